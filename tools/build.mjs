@@ -76,6 +76,7 @@ function build(force) {
   // Taken before reading the sources: what changes during the build is built again next time. Codegen changes the folder
   // that it writes to, which is no reason to build again.
   const startedAt = new Date();
+  if (force) rmSync(join(root, "dist/.tsbuildinfo"), { force: true });
   runOrFail(packageCommand("tsc"), ["-p", "tsconfig.build.json"], "the TypeScript build");
   for (const folder of ["dist/src", "dist/sim"]) removeOrphans(join(root, folder));
   runOrFail(process.execPath, ["tools/build/runtime.mjs"], "bundling");
