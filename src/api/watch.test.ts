@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { AuthStore } from "../auth/auth-store.ts";
-import type { Clock } from "../io/clock.ts";
+import { ManualClock } from "../io/testing/manual-clock.ts";
 import { WatchHub } from "../mvcc/watch-hub.ts";
 import { ArrayHistory } from "../mvcc/watch-testing.ts";
 import { WatchRequest, WatchResponse } from "../wire/generated/rpc.ts";
@@ -8,30 +8,6 @@ import { anyCaller } from "./auth/caller.ts";
 import { FakeStreamCall, settle } from "./stream-testing.ts";
 import { WatchService, type WatchServiceOptions } from "./watch.ts";
 import type { WatchStream } from "./watch-stream.ts";
-
-/** Time that stands still until the test moves it. */
-class ManualClock implements Clock {
-  #nowMs = 0;
-  readonly #timers = new Set<{ readonly atMs: number; readonly callback: () => void }>();
-
-  now = () => this.#nowMs;
-  wallNow = () => this.#nowMs;
-
-  setTimer(delayMs: number, callback: () => void) {
-    const timer = { atMs: this.#nowMs + delayMs, callback };
-    this.#timers.add(timer);
-    return { cancel: () => void this.#timers.delete(timer) };
-  }
-
-  advance(ms: number): void {
-    this.#nowMs += ms;
-    for (const timer of [...this.#timers]) {
-      if (timer.atMs > this.#nowMs) continue;
-      this.#timers.delete(timer);
-      timer.callback();
-    }
-  }
-}
 
 class Bench {
   readonly history = new ArrayHistory();

@@ -31,13 +31,23 @@ export function statusName(code: StatusCode): keyof typeof Status {
 
 const statusNames = Object.keys(Status);
 
+export interface StatusErrorOptions extends ErrorOptions {
+  readonly notExecuted?: boolean;
+}
+
 /** An expected failure with its gRPC code. The message is interface: clients compare it. */
 export class StatusError extends Error {
   override readonly name: string = "StatusError";
   readonly code: StatusCode;
+  /**
+   * True when it is certain that no server began the call, so that making it again does nothing twice. It speaks of that
+   * one call: a handler that passes the error on has been executed, and its caller is not told otherwise.
+   */
+  readonly notExecuted: boolean;
 
-  constructor(code: StatusCode, message: string, options?: ErrorOptions) {
+  constructor(code: StatusCode, message: string, options?: StatusErrorOptions) {
     super(message, options);
     this.code = code;
+    this.notExecuted = options?.notExecuted ?? false;
   }
 }

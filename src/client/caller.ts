@@ -5,10 +5,9 @@ import { Status, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/clock.ts";
 import { Metadata } from "../rpc/grpc/metadata.ts";
 import type { CallOptions as RpcCallOptions } from "../rpc/grpc/types.ts";
+import { Retries } from "../rpc/retry/retries.ts";
 import { EtcdErrors } from "../wire/errors.ts";
-import { Backoff } from "./backoff.ts";
 import type { TokenSource } from "./credentials.ts";
-import { delay } from "./delay.ts";
 import { ClosedError, PortalError, toPortalError } from "./errors.ts";
 import type { Transport } from "./transport.ts";
 
@@ -89,9 +88,9 @@ export class Caller {
     const timeoutMs = options.timeoutMs ?? this.#options.timeoutMs;
     const deadlineMs = timeoutMs > 0 ? clock.now() + timeoutMs : Number.POSITIVE_INFINITY;
     const repeatable = safety === "read" || (options.repeatable ?? false);
-    let backoff: Backoff | undefined;
+    let retries: Retries | undefined;
     let tokenRefreshes = 0;
-    for (let attempt = 1; ; attempt++) {
+    for (;;) {
       if (this.#closed) throw new ClosedError("Client");
       let token: string | undefined;
       try {
@@ -104,15 +103,11 @@ export class Caller {
           this.#tokens?.invalidate(ownToken);
           continue;
         }
-        const notExecuted = this.#wasNotExecuted(error);
-        if (!isRetryable(error, repeatable || notExecuted)) throw toPortalError(error, notExecuted);
-        backoff ??= this.#newBackoff();
-        const delayMs = backoff.nextDelayMs();
-        const mayRetry =
-          attempt < this.#options.retry.attempts && clock.now() + delayMs < deadlineMs;
-        if (!mayRetry) throw toPortalError(error, notExecuted);
-        await delay(clock, delayMs, options.signal);
-        if (options.signal?.aborted) throw cancelled(options.signal);
+        retries ??= this.#newRetries();
+        if (!retries.allows(error, repeatable)) throw toPortalError(error);
+        const { signal } = options;
+        if (await retries.pause({ deadlineMs, signal })) continue;
+        throw signal?.aborted ? cancelled(signal) : toPortalError(error);
       }
     }
   }
@@ -153,18 +148,14 @@ export class Caller {
     return STALE_TOKEN_TEXTS.has(error.message);
   }
 
-  #wasNotExecuted(error: StatusError): boolean {
-    return error instanceof PortalError ? error.notExecuted : this.transport.wasNotExecuted(error);
+  #newRetries(): Retries {
+    const { attempts, minDelayMs, maxDelayMs } = this.#options.retry;
+    const backoff = { initialMs: minDelayMs, maxMs: maxDelayMs, jitter: "half" } as const;
+    return new Retries(
+      { attemptsMax: attempts, codes: new Set([Status.UNAVAILABLE]), backoff },
+      this,
+    );
   }
-
-  #newBackoff(): Backoff {
-    const { minDelayMs, maxDelayMs } = this.#options.retry;
-    return new Backoff({ minMs: minDelayMs, maxMs: maxDelayMs, random: this.random });
-  }
-}
-
-function isRetryable(error: StatusError, isSafe: boolean): boolean {
-  return error.code === Status.UNAVAILABLE && isSafe;
 }
 
 function cancelled(signal: AbortSignal): PortalError {

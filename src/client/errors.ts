@@ -2,7 +2,7 @@
 // compare texts. The reason is the name of etcd's status where the text is one of them, else the
 // name of the code.
 
-import { Status, type StatusCode, StatusError } from "../base/status.ts";
+import { Status, type StatusCode, StatusError, type StatusErrorOptions } from "../base/status.ts";
 import { causeOf } from "../rpc/grpc/failure-cause.ts";
 import { type EtcdErrorName, EtcdErrors } from "../wire/errors.ts";
 
@@ -39,17 +39,14 @@ const reasonsByText: ReadonlyMap<string, EtcdErrorName> = new Map(
 export class PortalError extends StatusError {
   override readonly name: string = "PortalError";
   readonly reason: ErrorReason;
-  /** True when it is certain that the server did not act on the call. */
-  readonly notExecuted: boolean;
 
   constructor(
     code: StatusCode,
     message: string,
-    options: ErrorOptions & { readonly reason?: ErrorReason; readonly notExecuted?: boolean } = {},
+    options: StatusErrorOptions & { readonly reason?: ErrorReason } = {},
   ) {
     super(code, message, options);
     this.reason = options.reason ?? reasonOf(code, message);
-    this.notExecuted = options.notExecuted ?? false;
   }
 }
 
@@ -105,7 +102,7 @@ export function hasReason(error: unknown, reason: ErrorReason): boolean {
 }
 
 /** Any failure of the transport as a PortalError; what is not a StatusError is a bug and is left alone. */
-export function toPortalError(error: unknown, notExecuted = false): unknown {
+export function toPortalError(error: unknown): unknown {
   if (error instanceof PortalError || !(error instanceof StatusError)) return error;
   if (error.message === EtcdErrors.compacted.message) {
     return new CompactedError(0, { cause: error });
@@ -113,7 +110,11 @@ export function toPortalError(error: unknown, notExecuted = false): unknown {
   const told = causeOf(error);
   const message = told === undefined ? error.message : `${error.message} (${told})`;
   const reason = reasonOf(error.code, error.message);
-  return new PortalError(error.code, message, { cause: error, reason, notExecuted });
+  return new PortalError(error.code, message, {
+    cause: error,
+    reason,
+    notExecuted: error.notExecuted,
+  });
 }
 
 /** The error behind a text that a server sent outside of a gRPC status, e.g. as a reason to cancel a watch. */

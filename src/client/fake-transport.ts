@@ -101,7 +101,6 @@ export function fakeTransport(
     cluster: service(services.cluster),
     maintenance: service(services.maintenance),
     auth: service(services.auth),
-    wasNotExecuted: (error) => error.message.startsWith("not sent"),
     close: async () => {},
   };
 }

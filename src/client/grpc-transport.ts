@@ -1,10 +1,8 @@
 // The transport in production: one gRPC channel for all endpoints, which goes on to the next endpoint when
 // a connection is lost.
 
-import type { StatusError } from "../base/status.ts";
 import { Channel, type ChannelOptions } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
-import { RpcError, unsentTrailers } from "../rpc/grpc/rpc-error.ts";
 import {
   AuthDefinition,
   ClusterDefinition,
@@ -49,7 +47,6 @@ export function connectTransport(options: TransportOptions): Transport {
     cluster: createClient(ClusterDefinition, channel),
     maintenance: createClient(MaintenanceDefinition, channel),
     auth: createClient(AuthDefinition, channel),
-    wasNotExecuted,
     close: () => channel.close(),
   };
 }
@@ -58,8 +55,4 @@ function channelTarget(endpoint: ReturnType<typeof parseEndpoint>): string {
   if (endpoint.kind === "unix") return `unix:${endpoint.path}`;
   const host = endpoint.host.includes(":") ? `[${endpoint.host}]` : endpoint.host;
   return `${host}:${endpoint.port}`;
-}
-
-function wasNotExecuted(error: StatusError): boolean {
-  return error instanceof RpcError && error.metadata === unsentTrailers;
 }

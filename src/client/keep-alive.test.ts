@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { Status, StatusError } from "../base/status.ts";
-import type { Clock, Timer } from "../io/clock.ts";
+import { ManualClock } from "../io/testing/manual-clock.ts";
 import type { CallOptions } from "../rpc/grpc/types.ts";
 import {
   type DeepPartial,
@@ -14,38 +14,6 @@ import { FakeStream, fakeTransport } from "./fake-transport.ts";
 import { testClient } from "./test-client.ts";
 
 type Stream = FakeStream<DeepPartial<LeaseKeepAliveRequest>, LeaseKeepAliveResponse>;
-
-/** Time that passes only when told to. */
-class ManualClock implements Clock {
-  #now = 0;
-  readonly #timers = new Set<{ at: number; callback: () => void }>();
-  now = () => this.#now;
-  wallNow = () => this.#now;
-  setTimer(delayMs: number, callback: () => void): Timer {
-    // Longer ones overflow in Node, and go off at once.
-    expect(delayMs).toBeLessThan(2 ** 31);
-    const timer = { at: this.#now + delayMs, callback };
-    this.#timers.add(timer);
-    return { cancel: () => this.#timers.delete(timer) };
-  }
-  /** `ms` pass in which the process does nothing. */
-  pause(ms: number): void {
-    this.#now += ms;
-  }
-  /** Lets `ms` pass, timer by timer, and what they set off. */
-  async advance(ms: number): Promise<void> {
-    const end = this.#now + ms;
-    for (;;) {
-      await settle();
-      const [next] = [...this.#timers].filter(({ at }) => at <= end).sort((a, b) => a.at - b.at);
-      if (!next) break;
-      this.#now = Math.max(this.#now, next.at);
-      this.#timers.delete(next);
-      next.callback();
-    }
-    this.#now = end;
-  }
-}
 
 async function settle(): Promise<void> {
   for (let turn = 0; turn < 20; turn++) await Promise.resolve();
@@ -79,7 +47,7 @@ test("renews every third of the TTL, all leases on one stream", async () => {
   const { client, clock, streams, close } = leaseServer(9);
   const [one, two] = [await client.lease(9), await client.lease(9)];
   for (let round = 1; round <= 5; round++) {
-    await clock.advance(3_000);
+    await clock.pass(3_000);
     expect(streams[0]?.requests).toHaveLength(2 * round);
     streams[0]?.respond(renewed(one.id, 9));
     streams[0]?.respond(renewed(two.id, 9));
@@ -93,7 +61,7 @@ test("renews every third of the TTL, all leases on one stream", async () => {
 test("is lost when the server says so, and its signal aborts", async () => {
   const { client, clock, streams, close } = leaseServer(9);
   const lease = await client.lease(9);
-  await clock.advance(3_000);
+  await clock.pass(3_000);
   streams[0]?.respond(renewed(lease.id, 0));
   expect(await lease.lost).toBeInstanceOf(LeaseLostError);
   expect(lease.signal.reason).toMatchObject({ reason: "leaseLost", leaseId: lease.id });
@@ -105,9 +73,9 @@ test("is not held after a pause longer than its TTL, before any timer has said s
   const { client, clock, close } = leaseServer(9);
   const lease = await client.lease(9);
   const unkept = await client.leases.grant(9, { keepAlive: false });
-  clock.pause(8_999);
+  clock.stall(8_999);
   expect(lease.held).toBe(true);
-  clock.pause(1);
+  clock.stall(1);
   expect(lease.held).toBe(false);
   expect(unkept.held).toBe(true); // Its holder sees to it.
   await close();
@@ -116,9 +84,9 @@ test("is not held after a pause longer than its TTL, before any timer has said s
 test("is lost when it could not be renewed within its TTL", async () => {
   const { client, clock, close } = leaseServer(9);
   const lease = await client.lease(9);
-  await clock.advance(8_999);
+  await clock.pass(8_999);
   expect(lease.held).toBe(true);
-  await clock.advance(2);
+  await clock.pass(2);
   expect((await lease.lost).message).toContain("in time");
   await close();
 });
@@ -127,7 +95,7 @@ test("a late answer to a question that was repeated counts from the first one", 
   const { client, clock, streams, close } = leaseServer(9);
   const lease = await client.lease(9);
   expect(lease.expiresAtMs).toBe(9_000);
-  await clock.advance(6_500);
+  await clock.pass(6_500);
   expect(streams[0]?.requests).toHaveLength(2); // At 3 s and at 6 s.
   streams[0]?.respond(renewed(lease.id, 9));
   await settle();
@@ -141,13 +109,13 @@ test("a late answer to a question that was repeated counts from the first one", 
 test("goes on with a new stream when the stream breaks", async () => {
   const { client, clock, streams, close } = leaseServer(9);
   const lease = await client.lease(9);
-  await clock.advance(3_000);
+  await clock.pass(3_000);
   streams[0]?.fail(new StatusError(Status.UNAVAILABLE, "gone"));
-  await clock.advance(100);
+  await clock.pass(100);
   expect(streams).toHaveLength(2);
   expect(streams[1]?.requests).toEqual([{ ID: lease.id }]);
   streams[1]?.respond(renewed(lease.id, 9));
-  await clock.advance(8_000);
+  await clock.pass(8_000);
   expect(lease.held).toBe(true);
   await close();
 });
@@ -159,7 +127,7 @@ test("leaving its scope revokes it, and nothing is renewed any more", async () =
     expect(lease.id).toBe(1n);
   }
   expect(revoked).toEqual([1n]);
-  await clock.advance(20_000);
+  await clock.pass(20_000);
   expect(streams.flatMap((stream) => stream.requests)).toEqual([]);
   await close();
 });
@@ -167,7 +135,7 @@ test("leaving its scope revokes it, and nothing is renewed any more", async () =
 test("a lease that lasts for centuries takes no timer that long", async () => {
   const { client, clock, close } = leaseServer(9_000_000_000);
   const lease = await client.lease(9_000_000_000);
-  await clock.advance(1_000);
+  await clock.pass(1_000);
   expect(lease.held).toBe(true);
   lease.release();
   await close();

@@ -1,17 +1,17 @@
 // Keeps all leases of a client alive on one stream. Each is renewed every third of its TTL, counted from
 // when the renewal was sent, so that the client gives a lease up no later than the server does.
 
+import { Backoff } from "../base/backoff.ts";
 import { outsideOfCalls } from "../base/call-context.ts";
 import type { Timer } from "../io/clock.ts";
+import { delay } from "../io/delay.ts";
 import type { BidiStream } from "../rpc/grpc/types.ts";
 import type {
   DeepPartial,
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
 } from "../wire/generated/rpc.ts";
-import { Backoff } from "./backoff.ts";
 import type { Caller } from "./caller.ts";
-import { delay } from "./delay.ts";
 import { toPortalError } from "./errors.ts";
 
 /** Who is told about one lease. */
@@ -34,7 +34,7 @@ interface Entry {
 
 type Stream = BidiStream<DeepPartial<LeaseKeepAliveRequest>, LeaseKeepAliveResponse>;
 
-const RECONNECT = { minMs: 20, maxMs: 1_000 } as const;
+const RECONNECT = { initialMs: 20, maxMs: 1_000, jitter: "half" } as const;
 /** While an answer is awaited, the question is not repeated sooner. */
 const REPEAT_MIN_MS = 500;
 /** A lease may last for centuries; timers that overflow go off at once, again and again. */
@@ -89,7 +89,7 @@ export class KeepAlive {
   }
 
   async #run(): Promise<void> {
-    const backoff = new Backoff({ ...RECONNECT, random: this.#caller.random });
+    const backoff = new Backoff(RECONNECT, this.#caller.random);
     while (this.#entries.size > 0) {
       const abort = new AbortController();
       this.#abort = abort;

@@ -2,12 +2,12 @@
 // the lease is lost (a pause, a cut network, a cluster that was away), or somebody has deleted a key, they are written
 // again. What registers a service, a cache's peer or an address keeps it here.
 
+import { Backoff } from "../base/backoff.ts";
 import { typeName } from "../base/given-bytes.ts";
 import { type Logger, silentLogger } from "../base/log.ts";
 import { mayBeIgnored } from "../base/may-be-ignored.ts";
 import { Status } from "../base/status.ts";
 import { type Clock, systemClock, type Timer } from "../io/clock.ts";
-import { Backoff } from "./backoff.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
 import { compare } from "./compare.ts";
 import { ClosedError, hasReason, PortalError } from "./errors.ts";
@@ -45,7 +45,7 @@ export class KeptKeys {
   readonly #log: Logger;
   readonly #ttlSeconds: number;
   readonly #checkMs: number;
-  readonly #backoff = new Backoff({ minMs: 100, maxMs: 5_000 });
+  readonly #backoff = new Backoff({ initialMs: 100, maxMs: 5_000, jitter: "half" });
   readonly #wanted = new Map<string, Uint8Array>();
   /** Of the wanted keys, those that the current lease does not hold yet as they are wanted. */
   readonly #unwritten = new Set<string>();

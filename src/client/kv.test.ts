@@ -16,7 +16,7 @@ import { op } from "./operation.ts";
 import { testClient } from "./test-client.ts";
 
 const unavailable = () => new StatusError(Status.UNAVAILABLE, "connection reset");
-const notSent = () => new StatusError(Status.UNAVAILABLE, "not sent: nobody there");
+const notSent = () => new StatusError(Status.UNAVAILABLE, "nobody there", { notExecuted: true });
 
 test("a read is tried again when nobody answers, a write only when it was surely not executed", async () => {
   let [reads, writes, refused] = [0, 0, 0];

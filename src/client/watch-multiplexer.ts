@@ -2,8 +2,10 @@
 // when it breaks, and sorts what arrives. A watch's state on the stream is: awaiting creation
 // (in #pending, first in first out, as servers answer in order), or live (in #live by its id).
 
+import { Backoff } from "../base/backoff.ts";
 import { outsideOfCalls } from "../base/call-context.ts";
 import { Status, StatusError } from "../base/status.ts";
+import { delay } from "../io/delay.ts";
 import type { BidiStream } from "../rpc/grpc/types.ts";
 import type {
   DeepPartial,
@@ -11,9 +13,7 @@ import type {
   WatchRequest,
   WatchResponse,
 } from "../wire/generated/rpc.ts";
-import { Backoff } from "./backoff.ts";
 import type { Caller } from "./caller.ts";
-import { delay } from "./delay.ts";
 import {
   ClosedError,
   CompactedError,
@@ -36,7 +36,7 @@ export interface Subscription {
 
 type Stream = BidiStream<DeepPartial<WatchRequest>, WatchResponse>;
 
-const RECONNECT = { minMs: 20, maxMs: 2_000 } as const;
+const RECONNECT = { initialMs: 20, maxMs: 2_000, jitter: "half" } as const;
 
 export class WatchMultiplexer {
   readonly #caller: Caller;
@@ -91,7 +91,7 @@ export class WatchMultiplexer {
   }
 
   async #run(): Promise<void> {
-    const backoff = new Backoff({ ...RECONNECT, random: this.#caller.random });
+    const backoff = new Backoff(RECONNECT, this.#caller.random);
     while (this.#subscriptions.size > 0) {
       const abort = new AbortController();
       this.#abort = abort;

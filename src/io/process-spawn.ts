@@ -7,7 +7,8 @@ import { closeSync, constants, openSync } from "node:fs";
 import { constants as systemConstants } from "node:os";
 import type { Writable } from "node:stream";
 import { Status, StatusError } from "../base/status.ts";
-import { sleep, systemClock } from "./clock.ts";
+import { systemClock } from "./clock.ts";
+import { delay } from "./delay.ts";
 import { isNoSpace } from "./no-space.ts";
 import type { RunsAs } from "./process-needs.ts";
 import type { CommandOptions, ProcessEnd, SpawnOptions } from "./processes.ts";
@@ -97,7 +98,7 @@ export async function runCommand(
   clearTimeout(timer);
   killGroup(pid); // What it has left behind.
   // The last output may still be on its way; somebody who left the group may hold the pipes for ever.
-  await Promise.race([closed, sleep(systemClock, LAST_OUTPUT_MS)]);
+  await Promise.race([closed, delay(systemClock, LAST_OUTPUT_MS)]);
   child.stdout?.destroy();
   child.stderr?.destroy();
   return { ...end, timedOut, output: output.slice(0, OUTPUT_MAX).trim() };

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { Connection, ConnectionHandler, Network } from "../io/network.ts";
-import { ManualClock } from "../node/testing/manual-clock.ts";
+import { ManualClock } from "../io/testing/manual-clock.ts";
 import { MessageType } from "../wire/generated/portal.ts";
 import type { NativeCall } from "./native-call.ts";
 import { NativeListener } from "./native-listener.ts";

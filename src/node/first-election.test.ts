@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
+import { ManualClock } from "../io/testing/manual-clock.ts";
 import type { PeerHealth } from "../peer/types.ts";
 import { hastenFirstElection } from "./first-election.ts";
-import { ManualClock } from "./testing/manual-clock.ts";
 
 function world(hastensFirstElection = true) {
   const options = { hastensFirstElection, electionTimeoutMs: 1000, heartbeatMs: 100 };

@@ -1,7 +1,8 @@
 // Leadership handed to another member before this one stops, so that the others need not wait for an
 // election.
 
-import { type Clock, sleep } from "../io/clock.ts";
+import type { Clock } from "../io/clock.ts";
+import { delay } from "../io/delay.ts";
 import type { PeerHealth } from "../peer/types.ts";
 import type { RaftStatus } from "../raft/ready.ts";
 
@@ -27,5 +28,5 @@ export async function handOver(parts: HandOverParts): Promise<void> {
   if (best === undefined) return;
   parts.transferTo(best.id);
   const deadlineMs = clock.now() + electionTimeoutMs;
-  while (parts.isLeader() && clock.now() < deadlineMs) await sleep(clock, lookMs);
+  while (parts.isLeader() && clock.now() < deadlineMs) await delay(clock, lookMs);
 }

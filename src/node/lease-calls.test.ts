@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { ManualClock } from "../io/testing/manual-clock.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import type { Leadership } from "./leadership.ts";
@@ -6,7 +7,6 @@ import { LeaseCalls } from "./lease-calls.ts";
 import { MemberMetrics } from "./member-metrics.ts";
 import { Membership } from "./members/membership.ts";
 import { noPeerCalls } from "./no-peers.ts";
-import { ManualClock } from "./testing/manual-clock.ts";
 
 test("a leader that nobody confirms sends its clients away long before a request times out", async () => {
   const clock = new ManualClock();

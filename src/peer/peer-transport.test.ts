@@ -2,7 +2,8 @@ import http, { type IncomingMessage, type ServerResponse } from "node:http";
 import net from "node:net";
 import { afterEach, expect, test } from "vitest";
 import { ignoreStalls } from "../../test/support/ignore-stalls.ts";
-import { sleep, systemClock } from "../io/clock.ts";
+import { systemClock } from "../io/clock.ts";
+import { delay } from "../io/delay.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import type { PeerLimits } from "./index.ts";
 import { aMessage, plain } from "./testing/any-message.ts";
@@ -77,7 +78,7 @@ test("messages go both ways, in order, over the streams", async () => {
 test("streams stay up while nobody says anything", async () => {
   const [one, two] = (await start(2, { limits: hasty })) as [TestMember, TestMember];
   const since = healthOf(one, 2n)?.activeSinceMs;
-  await sleep(systemClock, 1_200);
+  await delay(systemClock, 1_200);
   expect(healthOf(one, 2n)?.activeSinceMs).toBe(since);
   expect(isConnected(one) && isConnected(two)).toBe(true);
   expect(one.transport.metrics.of(2n).disconnects.value).toBe(0);
@@ -141,7 +142,7 @@ test("a peer that is away is not flooded with connections", async () => {
   one.transport.addPeer(2n, [`http://127.0.0.1:${(server.address() as net.AddressInfo).port}`]);
   const sending = setInterval(() => one.transport.send([heartbeat(1n, 2n)]), 5);
   closers.push(() => clearInterval(sending));
-  await sleep(systemClock, 1_000);
+  await delay(systemClock, 1_000);
   expect(connections).toBeGreaterThan(2);
   expect(connections).toBeLessThan(40);
 });

@@ -8,7 +8,8 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { ignoreStalls } from "../../test/support/ignore-stalls.ts";
 import { writeUint64 } from "../base/bytes.ts";
 import { Random } from "../base/random.ts";
-import { sleep, systemClock } from "../io/clock.ts";
+import { systemClock } from "../io/clock.ts";
+import { delay } from "../io/delay.ts";
 import { systemDisk } from "../io/disk.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import { messageSize, writeMessage } from "./message-codec.ts";
@@ -72,7 +73,7 @@ test("a snapshot goes from disk to disk and is reported when it was taken over",
   const file = await databaseFile((3 << 20) + 17);
   one.transport.sendSnapshot(snapshotMessage(), file);
   await until(() => two.transport.metrics.of(1n).snapshotReceiveDoneBytes === file.sizeBytes);
-  await sleep(systemClock, 400); // longer than silence is allowed
+  await delay(systemClock, 400); // longer than silence is allowed
   expect(one.handler.snapshotsSent).toEqual([]);
   release();
   await until(() => one.handler.snapshotsSent.length === 1);

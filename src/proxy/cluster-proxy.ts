@@ -4,7 +4,8 @@
 
 import { hostname } from "node:os";
 import type { Logger } from "../base/log.ts";
-import { type Clock, sleep, type Timer } from "../io/clock.ts";
+import type { Clock, Timer } from "../io/clock.ts";
+import { delay } from "../io/delay.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import {
   LeaseGrantRequest,
@@ -126,7 +127,7 @@ export class ClusterProxy {
         log.warn("failed to create a session", { error });
       }
       this.#leaseId = 0n;
-      await sleep(clock, retryMs);
+      await delay(clock, retryMs);
     }
   }
 
@@ -152,7 +153,7 @@ export class ClusterProxy {
   async #keepAlive(): Promise<void> {
     const { clock } = this.#dependencies;
     const everyMs = (this.#options.resolverTtlSeconds * 1000) / 3;
-    while (!this.#isClosed && (await this.#renew())) await sleep(clock, everyMs);
+    while (!this.#isClosed && (await this.#renew())) await delay(clock, everyMs);
   }
 
   #renew(): Promise<boolean> {

@@ -4,16 +4,17 @@
 
 import type { Logger } from "../base/log.ts";
 import { Status } from "../base/status.ts";
-import { type Clock, sleep, type Timer } from "../io/clock.ts";
+import type { Clock, Timer } from "../io/clock.ts";
 import { Channel, type ChannelOptions } from "../rpc/grpc/client/channel.ts";
 import { Metadata } from "../rpc/grpc/metadata.ts";
-import { RpcError, unsentTrailers } from "../rpc/grpc/rpc-error.ts";
+import { RpcError } from "../rpc/grpc/rpc-error.ts";
 import type {
   CallOptions,
   ClientCallHandle,
   ClientCallListener,
   ServerCall,
 } from "../rpc/grpc/types.ts";
+import { Retries, type RetryRule } from "../rpc/retry/retries.ts";
 import { MemberListRequest, MemberListResponse } from "../wire/generated/rpc.ts";
 
 export interface UpstreamOptions {
@@ -37,9 +38,11 @@ export interface UnaryOptions {
   readonly isRead?: boolean;
 }
 
-const attemptsMax = 10;
-const retryMinMs = 25;
-const retryMaxMs = 1_000;
+const retryRule: RetryRule = {
+  attemptsMax: 10,
+  codes: new Set([Status.UNAVAILABLE]),
+  backoff: { initialMs: 50, maxMs: 1_000 },
+};
 /** What is under way over endpoints that are no longer used may go on for so long. */
 const graceMs = 60_000;
 
@@ -75,15 +78,14 @@ export class Upstream {
     const { passport, isRead = false, ...callOptions } = options;
     const call: CallOptions =
       passport === undefined ? callOptions : { ...callOptions, metadata: passport };
-    for (let attempt = 1; ; attempt += 1) {
+    let retries: Retries | undefined;
+    for (;;) {
       try {
         return await this.#channel.rawUnary(path, message, call);
       } catch (error) {
-        if (!(error instanceof RpcError) || attempt === attemptsMax) throw error;
-        const isSafe = isRead || error.metadata === unsentTrailers;
-        if (error.code !== Status.UNAVAILABLE || !isSafe || this.#isClosed) throw error;
-        await sleep(this.#clock, Math.min(retryMinMs * 2 ** attempt, retryMaxMs));
-        if (options.signal?.aborted) throw error;
+        if (!(error instanceof RpcError) || this.#isClosed) throw error;
+        retries ??= new Retries(retryRule, { clock: this.#clock });
+        if (!retries.allows(error, isRead) || !(await retries.pause(options))) throw error;
       }
     }
   }

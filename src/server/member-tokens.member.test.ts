@@ -8,7 +8,8 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { ignoreStalls } from "../../test/support/ignore-stalls.ts";
 import { TestAuthority } from "../config/testing/authority.ts";
-import { sleep, systemClock } from "../io/clock.ts";
+import { systemClock } from "../io/clock.ts";
+import { delay } from "../io/delay.ts";
 import { Permission_Type } from "../wire/generated/auth.ts";
 import { LockDefinition } from "../wire/generated/lock.ts";
 import { AuthWorld, addRole, addUser, bytes, type Flags } from "./testing/auth-world.ts";
@@ -51,7 +52,7 @@ test("a token that is used lives on; one that is not ends, and what streams bega
   await watch.write({ requestUnion: create });
   expect((await answers.next()).value?.created).toBe(true);
   for (let i = 0; i < 40; i++) {
-    await sleep(systemClock, 120);
+    await delay(systemClock, 120);
     expect(await used.put("a")).toBe("ok");
     expect(await root.put("x")).toBe("ok");
   }

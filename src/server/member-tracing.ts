@@ -6,7 +6,8 @@ import { Tracer } from "../api/tracing/tracer.ts";
 import type { Logger } from "../base/log.ts";
 import { serverVersion } from "../base/versions.ts";
 import type { TracingSettings } from "../config/tracing-settings.ts";
-import { sleep, systemClock } from "../io/clock.ts";
+import { systemClock } from "../io/clock.ts";
+import { delay } from "../io/delay.ts";
 import { Channel } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
 import { TraceServiceDefinition } from "../wire/generated/otlp.ts";
@@ -47,7 +48,7 @@ export function memberTracing(
   return {
     tracer,
     async close() {
-      await Promise.race([exporter.close(), sleep(systemClock, closeMs)]);
+      await Promise.race([exporter.close(), delay(systemClock, closeMs)]);
       await channel.close();
     },
   };

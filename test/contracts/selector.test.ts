@@ -3,13 +3,13 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { Random } from "../../src/base/random.ts";
 import { Status, type StatusCode, StatusError } from "../../src/base/status.ts";
+import { ManualClock } from "../../src/io/testing/manual-clock.ts";
 import { MemoryRegistry } from "../../src/micro/registry/memory-registry.ts";
 import type { ServiceNode } from "../../src/micro/registry/registry.ts";
 import { byEndpoint, byLabel, byVersion } from "../../src/micro/selector/filters.ts";
 import { NodeSelector } from "../../src/micro/selector/node-selector.ts";
 import type { SelectOptions } from "../../src/micro/selector/selector.ts";
 import { type StrategyName, strategies } from "../../src/micro/selector/strategies.ts";
-import { ManualClock } from "../../src/node/testing/manual-clock.ts";
 
 const service = "greeter";
 

@@ -7,7 +7,8 @@ import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { patience } from "../../src/base/testing/patience.ts";
-import { sleep, systemClock } from "../../src/io/clock.ts";
+import { systemClock } from "../../src/io/clock.ts";
+import { delay } from "../../src/io/delay.ts";
 import { createClient } from "../../src/micro/client/create-client.ts";
 import { defineService } from "../../src/micro/contract/contract.ts";
 import { PortalRegistry } from "../../src/micro/registry/portal-registry.ts";
@@ -66,7 +67,7 @@ test("a killed instance is out of use within a second", async () => {
   await vi.waitFor(() => expect(count.calls).toBeGreaterThan(100), patience);
   first.kill("SIGKILL");
   await once(first, "exit");
-  await sleep(systemClock, 1_000);
+  await delay(systemClock, 1_000);
   const { calls, onceFailed } = count;
   await vi.waitFor(() => expect(count.calls).toBeGreaterThan(calls + 200), patience);
   isOver = true;

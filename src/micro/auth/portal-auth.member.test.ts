@@ -2,7 +2,7 @@ import { expect, test, vi } from "vitest";
 import { Status } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { Client } from "../../client/index.ts";
-import { ManualClock } from "../../node/testing/manual-clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { Portal } from "../../portal.ts";
 import { PortalAuth } from "./portal-auth.ts";
 

@@ -4,11 +4,11 @@
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { toText } from "../../client/bytes.ts";
-import { atMost } from "../../client/delay.ts";
 import { compare, type KeyspaceClient, op } from "../../client/index.ts";
 import { ClientKeySource, type KeyChange } from "../../client/key-source.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { atMost } from "../../io/delay.ts";
 import {
   AccountAuth,
   type AccountRecord,

@@ -1,10 +1,10 @@
 // Where a call goes, and where next when that fails. A node that certainly has not acted on the call costs no retry: the next one is
 // asked at once. Everything else is tried again only when doing it twice does no harm, after a pause, and on another node if there is one.
 
+import { Backoff } from "../../base/backoff.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
-import { Backoff } from "../../client/backoff.ts";
-import { delay } from "../../client/delay.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import type { Call } from "../call/call.ts";
 import type { CallTime } from "../call/call-time.ts";
 import type { ServiceNode } from "../registry/registry.ts";
@@ -68,9 +68,9 @@ export class Attempts {
     attempt: Attempt<Result>,
     canRepeat: () => boolean = () => true,
   ): Promise<Result> {
-    const backoff = new Backoff({ minMs: 100, maxMs: 10_000 });
+    const backoff = new Backoff({ initialMs: 100, maxMs: 10_000, jitter: "half" });
     const pause = async (failure: StatusError) => {
-      if (backoff.attempts >= this.#retries) throw failure;
+      if (backoff.failures >= this.#retries) throw failure;
       time.waitingFor = `another attempt after this failure: ${failure.message}`;
       await delay(this.#clock, backoff.nextDelayMs(), call.signal);
       time.check();

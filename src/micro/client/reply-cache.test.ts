@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { ManualClock } from "../../node/testing/manual-clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { ReplyCache } from "./reply-cache.ts";
 
 const replyOf = (bytes: number) => ({ headers: {}, body: new Uint8Array(bytes) });

@@ -4,9 +4,9 @@
 import { parse as parseYaml } from "yaml";
 import { repeat } from "../../base/repeat.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { atMost } from "../../client/delay.ts";
 import { ClientKeySource, type KeyspaceClient, LiveView } from "../../client/index.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { atMost } from "../../io/delay.ts";
 import { type Disk, systemDisk } from "../../io/disk.ts";
 import { readTextFile } from "../../io/text-file.ts";
 import {

@@ -2,7 +2,7 @@ import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { Status, StatusError } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
-import { ManualClock } from "../../node/testing/manual-clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { MemoryAuth } from "../auth/memory-auth.ts";
 import { requireAccount } from "../auth/require-account.ts";
 import { MemoryBroker } from "../broker/memory-broker.ts";

@@ -12,7 +12,7 @@ import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { Status, StatusError } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
-import { ManualClock } from "../../node/testing/manual-clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { createClient } from "../client/create-client.ts";
 import { defineService } from "../contract/contract.ts";
 import { createTestClient, LocalClient } from "../local/local-client.ts";

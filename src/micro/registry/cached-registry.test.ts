@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
-import { ManualClock } from "../../node/testing/manual-clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { CachedRegistry } from "./cached-registry.ts";
 import { MemoryRegistry } from "./memory-registry.ts";
 import type { Registry, ServiceRecord } from "./registry.ts";

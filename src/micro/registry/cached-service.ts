@@ -1,13 +1,13 @@
 // What is known of one service: read once, then kept by a watch. While the watch is away, and with registries that can not
 // watch, it is read again now and then; what was known stays in use meanwhile.
 
+import { Backoff } from "../../base/backoff.ts";
 import { outsideOfCalls } from "../../base/call-context.ts";
 import type { Logger } from "../../base/log.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { Backoff } from "../../client/backoff.ts";
-import { delay } from "../../client/delay.ts";
 import { ClosedError } from "../../client/errors.ts";
 import type { Clock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import type { Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
 import type { NodeRecord } from "./service-record.ts";
 import { ServiceTable } from "./service-table.ts";
@@ -109,7 +109,7 @@ export class CachedService {
 
   async #follow(): Promise<void> {
     const { signal } = this.#abort;
-    const backoff = new Backoff({ minMs: 100, maxMs: 30_000 });
+    const backoff = new Backoff({ initialMs: 100, maxMs: 30_000, jitter: "half" });
     while (!signal.aborted) {
       try {
         const events = this.#registry.watch({ service: this.name, signal });

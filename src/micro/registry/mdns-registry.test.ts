@@ -3,7 +3,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { Status } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
-import { ManualClock } from "../../node/testing/manual-clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { MdnsRegistry, type MdnsRegistryOptions } from "./mdns-registry.ts";
 import type { ServiceRecord } from "./registry.ts";
 import { freeUdpPort } from "./testing/free-udp-port.ts";

@@ -5,7 +5,8 @@ import { randomBytes } from "node:crypto";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { repeat } from "../../base/repeat.ts";
 import { ClosedError } from "../../client/errors.ts";
-import { type Clock, sleep, systemClock, type Timer } from "../../io/clock.ts";
+import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import { EventHub, type WatchOptions } from "./event-hub.ts";
 import {
   type Announced,
@@ -143,7 +144,7 @@ export class MdnsRegistry implements Registry {
     const socket = await this.#open();
     this.#question ??= socket
       .query(serviceType)
-      .then(() => sleep(this.#clock, this.#options.answerMs ?? 500))
+      .then(() => delay(this.#clock, this.#options.answerMs ?? 500))
       .finally(() => {
         this.#question = undefined;
       });

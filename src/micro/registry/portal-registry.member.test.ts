@@ -4,7 +4,7 @@ import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { Status } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { Client } from "../../client/client.ts";
-import { ManualClock } from "../../node/testing/manual-clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { Portal } from "../../portal.ts";
 import { CachedRegistry } from "./cached-registry.ts";
 import { serviceNotFound } from "./not-found.ts";

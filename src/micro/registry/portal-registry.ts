@@ -4,13 +4,13 @@
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { Client } from "../../client/client.ts";
-import { atMost } from "../../client/delay.ts";
 import { ClosedError } from "../../client/errors.ts";
 import { KeptKeys } from "../../client/kept-keys.ts";
 import { ClientKeySource, type KeyChange } from "../../client/key-source.ts";
 import type { KeyspaceClient } from "../../client/keyspace-client.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { atMost } from "../../io/delay.ts";
 import { EventFeed, type WatchOptions } from "./event-hub.ts";
 import { nameOf } from "./not-found.ts";
 import { decodeRecord, encodeRecord } from "./record-json.ts";

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { patience, patienceMs } from "../../base/testing/patience.ts";
 import { Client } from "../../client/client.ts";
-import { ManualClock } from "../../node/testing/manual-clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { Portal } from "../../portal.ts";
 import { NodeSelector } from "../selector/node-selector.ts";
 import { PortalRegistry } from "./portal-registry.ts";

@@ -4,8 +4,8 @@
 import { randomBytes } from "node:crypto";
 import { networkInterfaces } from "node:os";
 import { type Logger, silentLogger } from "../../base/log.ts";
-import { atMost, delay } from "../../client/delay.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { atMost, delay } from "../../io/delay.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
 import type { Broker } from "../broker/broker.ts";
 import { topicOf } from "../broker/typed-messages.ts";

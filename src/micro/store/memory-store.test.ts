@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { ManualClock } from "../../node/testing/manual-clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { MemoryStore } from "./memory-store.ts";
 
 test("what has expired in one table makes room for the others", async () => {

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import type { Message } from "../../raft/message.ts";
 import { WalFullError } from "../../wal/errors.ts";
-import { ManualClock } from "../testing/manual-clock.ts";
 import { MemoryLog } from "./log.ts";
 import { LogWriter } from "./log-writer.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import type { Member } from "../../wire/generated/rpc.ts";
-import { ManualClock } from "../testing/manual-clock.ts";
 import { clusterVersionOf, nextClusterVersion, VersionMonitor } from "./cluster-version.ts";
 import { Membership } from "./membership.ts";
 

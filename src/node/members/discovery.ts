@@ -3,7 +3,8 @@
 // etcd's, so that members and services of both kinds go together.
 
 import type { Logger } from "../../base/log.ts";
-import { type Clock, sleep } from "../../io/clock.ts";
+import type { Clock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import type { NamedMember } from "./bootstrap.ts";
 
 /** What is needed of the cluster that serves as the registry. All reject when it can not be reached. */
@@ -86,7 +87,7 @@ class Lookup {
       });
     }
     while (found.length < size) {
-      await sleep(clock, pollMs);
+      await delay(clock, pollMs);
       signal?.throwIfAborted();
       found = await this.#found();
     }
@@ -143,7 +144,7 @@ class Lookup {
         if (error instanceof DiscoveryError) throw error;
         log.warn("retry connecting to discovery service", { reason: what, error });
       }
-      await sleep(clock, pauseMs);
+      await delay(clock, pauseMs);
     }
   }
 }

@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 import { StatusError } from "../../base/status.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { RaftStatus, Role } from "../../raft/ready.ts";
 import { ConfChangeKind } from "../../wire/conf-change.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import type { Member } from "../../wire/generated/rpc.ts";
 import { MemberMetrics } from "../member-metrics.ts";
-import { ManualClock } from "../testing/manual-clock.ts";
 import { memberIdOf } from "./identity.ts";
 import { Membership } from "./membership.ts";
 import { type ConfChangeRequest, Reconfigurer } from "./reconfigure.ts";

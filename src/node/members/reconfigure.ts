@@ -2,7 +2,8 @@
 // it is applied here. Promotions need the leader's knowledge and are handed on to it.
 
 import { Status, StatusError } from "../../base/status.ts";
-import { type Clock, sleep } from "../../io/clock.ts";
+import type { Clock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { RaftStatus } from "../../raft/ready.ts";
 import { ConfChangeKind } from "../../wire/conf-change.ts";
@@ -131,7 +132,7 @@ export class Reconfigurer {
           if (!(error instanceof StatusError) || settled.has(error.message)) throw error;
         }
       }
-      await sleep(clock, retryMs);
+      await delay(clock, retryMs);
     }
     throw toStatusError(EtcdErrors.timeout);
   }
@@ -174,7 +175,7 @@ export class Reconfigurer {
           "etcdserver: request timed out, leader transfer took too long",
         );
       }
-      await sleep(clock, Math.min(this.#options.heartbeatMs, deadline - clock.now()));
+      await delay(clock, Math.min(this.#options.heartbeatMs, deadline - clock.now()));
     }
   }
 

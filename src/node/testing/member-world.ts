@@ -6,6 +6,7 @@ import { type Logger, silentLogger } from "../../base/log.ts";
 import type { StatusCode } from "../../base/status.ts";
 import type { Disk, DiskFile } from "../../io/disk.ts";
 import { MemoryDisk, systemError } from "../../io/disk-memory.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { KeyValue } from "../../wire/generated/kv.ts";
 import {
   CompactionRequest,
@@ -23,7 +24,6 @@ import type { MemberReplica } from "../replica.ts";
 import { CommandField, type TicketReceiver } from "../replica-types.ts";
 import { CrashableDatabase, nextTurn } from "./crashable-backend.ts";
 import { CrashableDatabases } from "./crashable-databases.ts";
-import { ManualClock } from "./manual-clock.ts";
 
 export const testOptions: MemberOptions = {
   dataDir: "/data",

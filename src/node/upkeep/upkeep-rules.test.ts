@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { silentLogger } from "../../base/log.ts";
-import { ManualClock } from "../testing/manual-clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { autoCompaction } from "./auto-compaction.ts";
 import { AutoCompactor } from "./auto-compactor.ts";
 import { shouldDisarm } from "./auto-disarm.ts";

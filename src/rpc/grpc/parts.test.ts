@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ByteBudget } from "../../base/byte-budget.ts";
 import { Status } from "../../base/status.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import type { Http2Session } from "../http2/types.ts";
 import { DeadlineWheel } from "./deadline-wheel.ts";
 import { Keepalive, PingEnforcement } from "./keepalive.ts";
@@ -14,44 +14,6 @@ import { Metadata, type MetadataLike } from "./metadata.ts";
 import { decodeStatusMessage, encodeStatusMessage, parseStatusCode } from "./status-text.ts";
 import { parseTargets } from "./target.ts";
 import { formatTimeout, parseTimeout } from "./timeout.ts";
-
-/** Time that a test moves. */
-class TestClock implements Clock {
-  #nowMs = 1_000;
-  readonly #timers = new Map<number, { dueMs: number; callback: () => void }>();
-  #nextId = 0;
-
-  now(): number {
-    return this.#nowMs;
-  }
-
-  wallNow(): number {
-    return this.#nowMs;
-  }
-
-  setTimer(delayMs: number, callback: () => void): Timer {
-    const id = this.#nextId++;
-    this.#timers.set(id, { dueMs: this.#nowMs + delayMs, callback });
-    return { cancel: () => this.#timers.delete(id) };
-  }
-
-  get pending(): number {
-    return this.#timers.size;
-  }
-
-  advance(ms: number): void {
-    const untilMs = this.#nowMs + ms;
-    for (;;) {
-      const due = [...this.#timers].filter(([, timer]) => timer.dueMs <= untilMs);
-      const next = due.sort((a, b) => a[1].dueMs - b[1].dueMs)[0];
-      if (next === undefined) break;
-      this.#timers.delete(next[0]);
-      this.#nowMs = Math.max(this.#nowMs, next[1].dueMs);
-      next[1].callback();
-    }
-    this.#nowMs = untilMs;
-  }
-}
 
 function framed(payload: Uint8Array, flag = 0): Buffer {
   const frame = Buffer.alloc(5 + payload.length);
@@ -159,7 +121,7 @@ describe("DeadlineWheel", () => {
         fc.array(fc.tuple(fc.integer({ min: 0, max: 9_000 }), fc.boolean()), { maxLength: 50 }),
         fc.array(fc.integer({ min: 1, max: 3_000 }), { maxLength: 10 }),
         (deadlines, steps) => {
-          const clock = new TestClock();
+          const clock = new ManualClock(1_000);
           const wheel = new DeadlineWheel(clock);
           const fired = new Map<number, number>();
           for (const [index, [afterMs, isRemoved]] of deadlines.entries()) {
@@ -178,7 +140,7 @@ describe("DeadlineWheel", () => {
             expect(lateMs).toBeGreaterThanOrEqual(0);
             expect(lateMs).toBeLessThanOrEqual(5);
           }
-          expect([wheel.size, clock.pending]).toEqual([0, 0]);
+          expect([wheel.size, clock.timers]).toEqual([0, 0]);
         },
       ),
       { numRuns: 100, seed: 3 },
@@ -186,7 +148,7 @@ describe("DeadlineWheel", () => {
   });
 
   it("takes deadlines of years", () => {
-    const clock = new TestClock();
+    const clock = new ManualClock(1_000);
     const wheel = new DeadlineWheel(clock);
     const entry = wheel.add(clock.now() + 1e13, () => expect.unreachable());
     clock.advance(100_000);
@@ -358,7 +320,7 @@ function fakeSession() {
 
 describe("keepalive", () => {
   it("pings after silence and destroys without an answer", () => {
-    const clock = new TestClock();
+    const clock = new ManualClock(1_000);
     const { calls, session, asSession } = fakeSession();
     const options = { timeMs: 100, timeoutMs: 50, permitWithoutStream: false };
     const keepalive = new Keepalive(asSession, options, clock);
@@ -377,7 +339,7 @@ describe("keepalive", () => {
   });
 
   it("does not take a connection for dead on which something still comes", () => {
-    const clock = new TestClock();
+    const clock = new ManualClock(1_000);
     const { calls, session, asSession } = fakeSession();
     session.lastReceivedMs = clock.now();
     new Keepalive(asSession, { timeMs: 100, timeoutMs: 50, permitWithoutStream: false }, clock);

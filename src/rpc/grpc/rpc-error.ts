@@ -1,20 +1,30 @@
 // A StatusError that also carries metadata: on the server what goes into the trailers, on the client
 // the trailers that came.
 
-import { Status, type StatusCode, StatusError } from "../../base/status.ts";
+import {
+  Status,
+  type StatusCode,
+  StatusError,
+  type StatusErrorOptions,
+} from "../../base/status.ts";
 import { Metadata, type MetadataLike } from "./metadata.ts";
 
 export class RpcError extends StatusError {
   readonly metadata: Metadata;
 
-  constructor(code: StatusCode, message: string, metadata?: MetadataLike, options?: ErrorOptions) {
-    super(code, message, options);
+  constructor(
+    code: StatusCode,
+    message: string,
+    metadata?: MetadataLike,
+    options?: StatusErrorOptions,
+  ) {
+    super(code, message, { notExecuted: metadata instanceof UnsentTrailers, ...options });
     this.metadata = Metadata.from(metadata ?? {});
   }
 }
 
-/** The `metadata` of a call that failed before any server began it, and only of such a one. */
-export const unsentTrailers = new Metadata();
+/** Stand in for the trailers of a call that no server began: they carry `notExecuted` past all listeners to its error. */
+export class UnsentTrailers extends Metadata {}
 
 /** What a peer is told about an unknown exception. */
 export const unexpectedErrorMessage = "internal error";

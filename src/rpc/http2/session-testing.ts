@@ -1,9 +1,9 @@
 // Helpers of the session tests: a server whose handler records what it gets, a raw peer that writes
 // frames by hand and reads them back, and a clock that the test moves.
 
-import type { Clock, Timer } from "../../io/clock.ts";
 import type { ConnectionHandler } from "../../io/network.ts";
 import { MemoryConnection } from "../../io/network-memory.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { Flag, FrameType, PREFACE, readUint32, writeFrameHeader } from "./frames.ts";
 import { HpackEncoder } from "./hpack-encoder.ts";
 import { prepareHeaders } from "./prepared-headers.ts";
@@ -17,40 +17,6 @@ export const requestHeaders = [
   ...[":method", "POST", ":scheme", "http", ":path", "/s/m", ":authority", "test"],
   ...["content-type", "application/grpc", "te", "trailers"],
 ];
-
-/** A clock that stands still until it is told; timers fire when it passes them. */
-export class ManualClock implements Clock {
-  #now = 0;
-  readonly #timers = new Set<{ at: number; callback: () => void }>();
-
-  now(): number {
-    return this.#now;
-  }
-
-  wallNow(): number {
-    return this.#now;
-  }
-
-  setTimer(delayMs: number, callback: () => void): Timer {
-    const timer = { at: this.#now + delayMs, callback };
-    this.#timers.add(timer);
-    return { cancel: () => void this.#timers.delete(timer) };
-  }
-
-  advance(ms: number): void {
-    const until = this.#now + ms;
-    while (true) {
-      const next = [...this.#timers].filter((timer) => timer.at <= until);
-      next.sort((a, b) => a.at - b.at);
-      const timer = next[0];
-      if (timer === undefined) break;
-      this.#timers.delete(timer);
-      this.#now = timer.at;
-      timer.callback();
-    }
-    this.#now = until;
-  }
-}
 
 /** Collects a stream's input. */
 export class Recorder implements StreamReceiver {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { sleep } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
 import { NameTakenError } from "./registration.ts";
@@ -56,7 +56,7 @@ test("states are reported also when the slot was given anew while a report got l
       return commit(conditions, changes);
     }
     lost++;
-    await sleep(clock, 3_000);
+    await delay(clock, 3_000);
     throw new Error("no reply");
   };
   world.order(service);
@@ -100,7 +100,7 @@ test("what is finished is not run again by who reads its order from old news", a
   const watch = client.watch.bind(client);
   client.watch = async function* (prefix, revision, signal) {
     for await (const events of watch(prefix, revision, signal)) {
-      while (isLate) await sleep(clock, 100);
+      while (isLate) await delay(clock, 100);
       yield events;
     }
   };

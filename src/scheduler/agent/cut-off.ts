@@ -15,7 +15,8 @@
 // Two of what must be one can run only where an agent that was alone with its user is refused, and another machine is
 // added before it is let in again; the fencing token is for that.
 
-import { type Clock, sleep, type Timer } from "../../io/clock.ts";
+import type { Clock, Timer } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import type { StoreLease } from "../store/store.ts";
 
 /** On the agent's clock. */
@@ -81,7 +82,7 @@ export class CutOffWatch {
   /** Resolves when the guard knows the first deadline: nothing may be started before. Or when the signal aborts. */
   async begin(signal: AbortSignal): Promise<void> {
     while (!(await this.#tellGuard()) && !signal.aborted) {
-      await sleep(this.#dependencies.clock, GUARD_AGAIN_MS);
+      await delay(this.#dependencies.clock, GUARD_AGAIN_MS);
     }
     this.#tick();
   }

@@ -2,7 +2,8 @@
 // claim stands, and nobody else gets the slot.
 
 import type { Logger } from "../../base/log.ts";
-import { type Clock, sleep } from "../../io/clock.ts";
+import type { Clock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import type { InstanceOutcome } from "../instance/types.ts";
 import { keys } from "../model/keys.ts";
 import type { OrderRecord, ResultRecord } from "../model/records.ts";
@@ -52,7 +53,7 @@ export async function finishOrder(
       if (delayMs === RETRY.minMs) {
         dependencies.log.warn(`cannot give ${worker}/${slot} back yet, trying again`, { error });
       }
-      await sleep(dependencies.clock, delayMs);
+      await delay(dependencies.clock, delayMs);
       delayMs = Math.min(delayMs * 2, RETRY.maxMs);
     }
   }

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { MemoryDisk } from "../../io/disk-memory.ts";
 import { MemoryProcesses } from "../../io/processes-memory.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { readTextFile } from "../../io/text-file.ts";
-import { ManualClock } from "../../node/testing/manual-clock.ts";
 import { CutOffWatch, type WorkDeadline } from "./cut-off.ts";
 import { DEADLINE_FILE, parseDeadline } from "./deadline.ts";
 import { GuardKeeper } from "./guard-keeper.ts";

@@ -3,7 +3,8 @@
 // acts. Ends by itself when the agent is gone and nothing is left to watch, or when another guard has its place.
 
 import { join } from "node:path";
-import { sleep, systemClock } from "../../io/clock.ts";
+import { systemClock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import { systemDisk } from "../../io/disk.ts";
 import { systemProcesses } from "../../io/processes.ts";
 import { readTextFile } from "../../io/text-file.ts";
@@ -32,7 +33,7 @@ export async function guard(dataFolder: string): Promise<void> {
       waitMs = LOOK_CLOSELY_MS;
     }
     if (waitMs === undefined) return;
-    await sleep(systemClock, waitMs);
+    await delay(systemClock, waitMs);
   }
 }
 

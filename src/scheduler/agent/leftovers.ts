@@ -3,8 +3,9 @@
 
 import { join } from "node:path";
 import type { Logger } from "../../base/log.ts";
-import { type Clock, sleep } from "../../io/clock.ts";
+import type { Clock } from "../../io/clock.ts";
 import { systemControlGroups } from "../../io/control-groups.ts";
+import { delay } from "../../io/delay.ts";
 import type { Disk } from "../../io/disk.ts";
 import type { Processes } from "../../io/processes.ts";
 import { readTextFile } from "../../io/text-file.ts";
@@ -108,7 +109,7 @@ export async function killRuns(
     if (left.length === 0) return true;
     if (clock.now() > giveUpAtMs) return false;
     await Promise.all(left.map((run) => signalRun(run, "SIGKILL", dependencies)));
-    await sleep(clock, LOOK_AGAIN_MS);
+    await delay(clock, LOOK_AGAIN_MS);
   }
 }
 

@@ -2,7 +2,8 @@
 // anew. Anew means that others may have its work already, so what an earlier process has left running ends first.
 
 import type { Logger } from "../../base/log.ts";
-import { type Clock, sleep } from "../../io/clock.ts";
+import type { Clock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import { keys } from "../model/keys.ts";
 import { type AgentRecord, agentRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
@@ -148,7 +149,7 @@ async function untilFree(name: string, dependencies: RegistrationDependencies): 
   log.warn(`${who} is still registered as ${name}, on ${host}: waiting to see whether it lives`);
   const giveUpAtMs = clock.now() + SILENT_MS;
   while (!signal.aborted) {
-    await sleep(clock, LOOK_AGAIN_MS);
+    await delay(clock, LOOK_AGAIN_MS);
     const entry = await readAgent(name, store);
     if (entry === undefined) return;
     const isSilent = entry.modRevision === modRevision;

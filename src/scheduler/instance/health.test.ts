@@ -1,6 +1,6 @@
 // Checks over time: what they say is made up, and when they are asked is counted.
 import { describe, expect, test } from "vitest";
-import { ManualClock } from "../../node/testing/manual-clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { checksSchema } from "../model/worker-spec.ts";
 import { Health, type HealthOptions } from "./health.ts";
 import type { ActiveProbe } from "./probes.ts";

@@ -3,7 +3,8 @@
 
 import { Status } from "../../base/status.ts";
 import { LeaseLostError, PortalError } from "../../client/index.ts";
-import { type Clock, sleep, type Timer } from "../../io/clock.ts";
+import type { Clock, Timer } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import type { MemoryStore } from "./memory-store.ts";
 import {
@@ -95,7 +96,7 @@ export class MemoryClient implements Store {
       }
       // As after a new connection: what history holds from the position on, or that it is gone.
       const events = settled(() => this.#store.eventsAfter(position, prefix));
-      await sleep(this.clock, this.#delayMs());
+      await delay(this.clock, this.#delayMs());
       if (this.#isCut || signal.aborted) continue;
       if ("error" in events) throw events.error;
       position = next;

@@ -6,7 +6,8 @@ import type { Client } from "../../client/client.ts";
 import type { Comparison } from "../../client/compare.ts";
 import type { Leadership } from "../../client/election.ts";
 import { hasReason, isDeadlineExceeded, isUnavailable } from "../../client/errors.ts";
-import { type Clock, sleep } from "../../io/clock.ts";
+import type { Clock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 
 export interface Term {
   /** Aborts when the leadership is lost, and when the worker stops: end the work then, others begin theirs. */
@@ -52,7 +53,7 @@ export async function leadUntilDone(
       if (!mayPass(error)) throw error;
       if (!isWaiting) options.onWaiting(error);
       isWaiting = true;
-      await sleep(dependencies.clock, RETRY_MS);
+      await delay(dependencies.clock, RETRY_MS);
       continue;
     }
     isWaiting = false;

@@ -3,8 +3,8 @@
 // however many messages it has handled.
 
 import { randomBytes } from "node:crypto";
+import { Backoff } from "../../../base/backoff.ts";
 import { type Logger, silentLogger } from "../../../base/log.ts";
-import { Backoff } from "../../../client/backoff.ts";
 import {
   ClientKeySource,
   compare,
@@ -54,7 +54,7 @@ export class GroupReader implements TopicReader {
   readonly #claims: GroupClaims;
   readonly #picture: GroupPicture;
   readonly #views: readonly LiveView[];
-  readonly #backoff = new Backoff({ minMs: 20, maxMs: 5_000 });
+  readonly #backoff = new Backoff({ initialMs: 20, maxMs: 5_000, jitter: "half" });
   /** Claimed, and not taken yet. */
   readonly #ready: { readonly message: StoredMessage; readonly claim: Claim }[] = [];
   #batch = 1;

@@ -1,13 +1,13 @@
 // Reads a topic in the order of publishing and goes on with what comes: pages of what is there, then a watch. When the
 // store is away, or has forgotten the history that the watch needs, it reads on from where it was.
 
+import { Backoff } from "../../../base/backoff.ts";
 import { type Logger, silentLogger } from "../../../base/log.ts";
-import { Backoff } from "../../../client/backoff.ts";
-import { delay } from "../../../client/delay.ts";
 import type { KeyspaceClient, KeyValue } from "../../../client/index.ts";
 import { isCompacted } from "../../../client/index.ts";
 import { PageSize } from "../../../client/page-size.ts";
 import type { Clock } from "../../../io/clock.ts";
+import { delay } from "../../../io/delay.ts";
 import { decodeMessage } from "../message-bytes.ts";
 import type { StoredMessage, TakenMessage, TopicReader } from "../topics.ts";
 import { isLasting } from "./lasting.ts";
@@ -52,7 +52,7 @@ async function* follow(
   signal: AbortSignal,
   { client, clock, log = silentLogger }: LogDependencies,
 ): AsyncGenerator<StoredMessage, void> {
-  const backoff = new Backoff({ minMs: 50, maxMs: 5_000 });
+  const backoff = new Backoff({ initialMs: 50, maxMs: 5_000, jitter: "half" });
   const size = new PageSize();
   while (!signal.aborted) {
     try {

@@ -11,7 +11,7 @@ import type { CallFailure } from "../transport.ts";
  */
 export class NotExecutedError extends StatusError {
   constructor(message: string, cause?: unknown) {
-    super(Status.UNAVAILABLE, message, { cause });
+    super(Status.UNAVAILABLE, message, { cause, notExecuted: true });
   }
 }
 

@@ -5,7 +5,7 @@ import { systemClock } from "../../../io/clock.ts";
 import { Channel } from "../../../rpc/grpc/client/channel.ts";
 import { UnaryListener } from "../../../rpc/grpc/client/unary-listener.ts";
 import type { Metadata } from "../../../rpc/grpc/metadata.ts";
-import { RpcError, unsentTrailers } from "../../../rpc/grpc/rpc-error.ts";
+import { RpcError } from "../../../rpc/grpc/rpc-error.ts";
 import type {
   ClientCallHandle,
   ClientCallListener,
@@ -159,7 +159,7 @@ function callOptions(head: CallHead, signal: AbortSignal | undefined): GrpcCallO
 }
 
 function errorOf(error: RpcError): StatusError {
-  const isUnsent = error.metadata === unsentTrailers && error.code !== Status.CANCELLED;
+  const isUnsent = error.notExecuted && error.code !== Status.CANCELLED;
   if (isUnsent) return new NotExecutedError(error.message, error);
   return new StatusError(error.code, error.message, { cause: error });
 }

@@ -5,10 +5,10 @@ import { ByteBudget } from "../../../base/byte-budget.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/clock.ts";
 import type { ClientHttp2Session, HeaderList, PreparedHeaders } from "../../http2/types.ts";
+import { RetryThrottle } from "../../retry/retry-throttle.ts";
 import { DeadlineWheel } from "../deadline-wheel.ts";
 import { Metadata } from "../metadata.ts";
 import { RepeatedCall, type RepeatWorld } from "../retry/repeated-call.ts";
-import { RetryThrottle } from "../retry/retry-throttle.ts";
 import type {
   CallCredentials,
   CallInit,

@@ -17,7 +17,7 @@ import { compressMessage, expandMessage, parseEncoding } from "../compression.ts
 import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
 import { MessageReader, writeFrameHeader } from "../message-reader.ts";
 import { Metadata } from "../metadata.ts";
-import { unsentTrailers } from "../rpc-error.ts";
+import { UnsentTrailers } from "../rpc-error.ts";
 import { isGrpcContentType } from "../server/method-table.ts";
 import {
   codeOfHttpStatus,
@@ -270,7 +270,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
       ? `error reading from server: ${reason}`
       : `stream terminated by RST_STREAM with error code: ${nameOfErrorCode(errorCode)}`;
     // Too long to be kept for a repeat, or repeated too often; no server has begun it all the same.
-    const trailers = errorCode === ErrorCode.REFUSED_STREAM ? unsentTrailers : new Metadata();
+    const trailers = errorCode === ErrorCode.REFUSED_STREAM ? new UnsentTrailers() : new Metadata();
     this.#outcome = { code, message: text, trailers };
     this.#read();
   }
@@ -283,7 +283,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
 
   /** Ends the call from the channel's side, without a stream. */
   finish(code: StatusCode, message: string): void {
-    this.#finish(code, message, unsentTrailers);
+    this.#finish(code, message, new UnsentTrailers());
   }
 
   #frame(source: Uint8Array, start: number, end: number, compress: boolean): Output {

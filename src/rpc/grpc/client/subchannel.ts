@@ -1,6 +1,7 @@
 // One endpoint of a channel and its connection: IDLE until asked, CONNECTING, READY, and after a
 // failure TRANSIENT_FAILURE until its backoff is over. It never connects on its own.
 
+import { backoffDelayMs } from "../../../base/backoff.ts";
 import { outsideOfCalls } from "../../../base/call-context.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/clock.ts";
@@ -14,7 +15,7 @@ import {
 import { Keepalive, type KeepaliveOptions } from "../keepalive.ts";
 import { type Endpoint, endpointText } from "../target.ts";
 import type { ChannelState } from "../types.ts";
-import { type BackoffOptions, backoffDelayMs } from "./backoff.ts";
+import type { BackoffOptions } from "./backoff.ts";
 import { StateHistory } from "./state-history.ts";
 
 /** Opens a connection and starts HTTP/2 on it; rejects when either fails. */

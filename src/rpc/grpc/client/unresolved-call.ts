@@ -6,7 +6,7 @@ import { listenForAbort } from "../../../base/listen-for-abort.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
 import { Metadata } from "../metadata.ts";
-import { unsentTrailers } from "../rpc-error.ts";
+import { UnsentTrailers } from "../rpc-error.ts";
 import type { CallOptions, ClientCallHandle, ClientCallListener, WriteOptions } from "../types.ts";
 import type { ClientCall } from "./client-call.ts";
 
@@ -121,7 +121,7 @@ export class UnresolvedCall implements ClientCallHandle {
 
   /** Ends it from the channel's side, unless it has begun. */
   giveUp(code: StatusCode, message: string): void {
-    this.#end(code, message, unsentTrailers);
+    this.#end(code, message, new UnsentTrailers());
   }
 
   #end(code: StatusCode, message: string, trailers: Metadata): void {

@@ -2,10 +2,11 @@
 // and soon after a connection was lost, but never in quick succession; after a failure it tries again
 // at growing intervals.
 
+import { backoffDelayMs } from "../../../base/backoff.ts";
 import type { Clock, Timer } from "../../../io/clock.ts";
 import type { HostNames } from "../../../io/host-names.ts";
 import type { TextRecords } from "../../../io/text-records.ts";
-import { backoffDelayMs, connectionBackoff } from "../client/backoff.ts";
+import { connectionBackoff } from "../client/backoff.ts";
 import { type Endpoint, targetText } from "../target.ts";
 import { DnsServiceConfig } from "./dns-service-config.ts";
 import type { Resolver, ResolverListener } from "./resolver.ts";

@@ -7,14 +7,14 @@ import type { ByteBudget } from "../../../base/byte-budget.ts";
 import { listenForAbort } from "../../../base/listen-for-abort.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/clock.ts";
-import { backoffDelayMs } from "../client/backoff.ts";
+import { Retries } from "../../retry/retries.ts";
+import type { RetryThrottle } from "../../retry/retry-throttle.ts";
 import type { ClientCall } from "../client/client-call.ts";
 import type { RepeatPolicy } from "../client/service-config.ts";
 import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
 import { Metadata } from "../metadata.ts";
 import type { CallOptions, ClientCallHandle, ClientCallListener, WriteOptions } from "../types.ts";
 import { Attempt, type AttemptOwner } from "./attempt.ts";
-import type { RetryThrottle } from "./retry-throttle.ts";
 
 export interface RepeatWorld {
   readonly clock: Clock;
@@ -54,11 +54,7 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
   /** Until the call commits. */
   #kept: KeptMessage[] = [];
   #keptBytes = 0;
-  #attempts = 0;
-  /** Failures since the last time that the server said when to come back. */
-  #backoffSteps = 0;
-  /** The server wants no other attempt. */
-  #isLast = false;
+  readonly #retries: Retries;
   /** More was written than may be kept: the call commits to the attempt that has it all. */
   #isOverfull = false;
   #halfClosed = false;
@@ -83,11 +79,12 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
     this.#deadlineMs = deadlineMs;
     this.#listener = listener;
     this.#world = world;
+    this.#retries = new Retries(policy, world);
   }
 
   /** How many were begun. */
   get attempts(): number {
-    return this.#attempts;
+    return this.#retries.attempts;
   }
 
   begin(): void {
@@ -135,7 +132,7 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
 
   /** What is under way may still finish. */
   stopRepeating(reason: string): void {
-    this.#isLast = true;
+    this.#retries.stop();
     if (this.#live.size === 0) this.cancel(reason);
   }
 
@@ -171,10 +168,10 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
     const pushbackMs = readPushback(trailers);
     if (code === Status.OK) throttle?.onSuccess();
     else if (isRepeatable || pushbackMs === "never") throttle?.onFailure();
-    if (pushbackMs === "never") this.#isLast = true;
+    if (pushbackMs === "never") this.#retries.stop();
     const isFinal = !isRepeatable || attempt === this.#committed;
     if (!isFinal && this.#mayRepeat()) {
-      this.#repeatAfter(this.#delayMs(pushbackMs === "never" ? undefined : pushbackMs));
+      this.#repeatAfter(this.#retries.nextDelayMs(pushbackMs === "never" ? undefined : pushbackMs));
     } else if (isFinal || this.#live.size === 0) {
       this.#end({ code, message, trailers });
     }
@@ -183,7 +180,6 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
   #startAttempt(): void {
     const attempt = new Attempt(this);
     attempt.call = this.#world.start(this.#attemptOptions(), attempt);
-    this.#attempts++;
     this.#live.add(attempt);
     for (const { source, start, end, compress } of this.#kept) {
       attempt.write(source, start, end, compress);
@@ -200,36 +196,23 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
     // The signal is ours; the deadline is theirs as well, since it goes into their headers.
     const { signal: _signal, timeoutMs: _timeoutMs, ...rest } = this.#options;
     const options = { ...rest, deadlineMs: this.#deadlineMs };
-    if (this.#attempts === 0) return options;
+    if (this.attempts === 1) return options;
     const metadata = this.#options.metadata?.clone() ?? new Metadata();
-    metadata.set("grpc-previous-rpc-attempts", String(this.#attempts));
+    metadata.set("grpc-previous-rpc-attempts", String(this.attempts - 1));
     return { ...options, metadata };
   }
 
   #mayRepeat(): boolean {
-    return (
-      !this.#isLast &&
-      this.#committed === undefined &&
-      this.#attempts < this.#policy.attemptsMax &&
-      this.#world.throttle?.allowsRepeats !== false
-    );
-  }
-
-  #delayMs(pushbackMs: number | undefined): number {
-    const { backoff } = this.#policy;
-    if (pushbackMs !== undefined) {
-      this.#backoffSteps = 0;
-      return pushbackMs;
-    }
-    if (backoff === undefined) return 0;
-    return backoffDelayMs(backoff, this.#backoffSteps++, this.#world.random);
+    return this.#committed === undefined && this.#retries.hasMore;
   }
 
   #repeatAfter(delayMs: number): void {
     this.#timer?.cancel();
     this.#timer = this.#world.clock.setTimer(delayMs, () => {
       // Beside others that are under way it may have become too much; alone it was promised.
-      if (this.#live.size === 0 || this.#mayRepeat()) this.#startAttempt();
+      if (this.#live.size > 0 && !this.#mayRepeat()) return;
+      this.#retries.count();
+      this.#startAttempt();
     });
   }
 

@@ -3,10 +3,10 @@
 import { afterEach, expect, it, vi } from "vitest";
 import { Status } from "../../../base/status.ts";
 import { patience } from "../../../base/testing/patience.ts";
-import { type Clock, systemClock } from "../../../io/clock.ts";
+import { fastClock } from "../../../io/testing/fast-clock.ts";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { makeCertificate } from "../../../peer/testing/certificates.ts";
 import { HealthDefinition } from "../../../wire/generated/health.ts";
-import { ManualClock } from "../../http2/session-testing.ts";
 import { Channel, type ChannelOptions } from "../client/channel.ts";
 import { createClient } from "../client/client.ts";
 import { TextDefinition } from "../testing/text-service.ts";
@@ -76,12 +76,7 @@ it("maximum connection age: no call fails under load, however often connections 
   const { address } = await server.listen({ port: 0 });
   closers.push(() => server.shutdown(0));
   // Its clock runs a hundred times faster: to clients, connections that live for less than a second are failures.
-  const fastClock: Clock = {
-    ...systemClock,
-    now: () => systemClock.now() * 100,
-    setTimer: (delayMs, callback, timer) => systemClock.setTimer(delayMs / 100, callback, timer),
-  };
-  const channel = new Channel(address, { connectTimeoutMs: 6_000_000 }, { clock: fastClock });
+  const channel = new Channel(address, { connectTimeoutMs: 6_000_000 }, { clock: fastClock(100) });
   closers.push(() => channel.close());
   const client = createClient(TextDefinition, channel);
   let lastId = 0;

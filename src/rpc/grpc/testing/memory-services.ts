@@ -4,8 +4,8 @@
 import { type StatusCode, statusName } from "../../../base/status.ts";
 import type { Connection, Network, NetworkConnectOptions } from "../../../io/network.ts";
 import { MemoryConnection } from "../../../io/network-memory.ts";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { ServerSession } from "../../http2/server-session.ts";
-import { ManualClock } from "../../http2/session-testing.ts";
 import type { Http2Session } from "../../http2/types.ts";
 import { Channel, type ChannelDependencies, type ChannelOptions } from "../client/channel.ts";
 import { GrpcServer } from "../server/server.ts";

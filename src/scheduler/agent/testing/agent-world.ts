@@ -4,6 +4,7 @@
 import { createLogger } from "../../../base/log.ts";
 import type { Timer } from "../../../io/clock.ts";
 import { MemoryDisk } from "../../../io/disk-memory.ts";
+import { SteppedClock } from "../../../io/testing/stepped-clock.ts";
 import { keys, prefixes } from "../../model/keys.ts";
 import type { OrderRecord } from "../../model/records.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../../model/worker-spec.ts";
@@ -13,7 +14,6 @@ import { Agent, type AgentOptions } from "../agent.ts";
 import { AgentFolder } from "../agent-folder.ts";
 import type { Guard, WorkDeadline } from "../cut-off.ts";
 import { FakeProcesses } from "./fake-processes.ts";
-import { SteppedClock } from "./stepped-clock.ts";
 
 export interface RunningAgent {
   readonly agent: Agent;

@@ -4,7 +4,7 @@ import type { ControlGroups } from "../../../io/control-groups.ts";
 import { MemoryDisk } from "../../../io/disk-memory.ts";
 import type { Network } from "../../../io/network.ts";
 import { MemoryProcesses } from "../../../io/processes-memory.ts";
-import { ManualClock } from "../../../node/testing/manual-clock.ts";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../../model/worker-spec.ts";
 import { createInstances, type InstancesDependencies } from "../create-instances.ts";
 import type {

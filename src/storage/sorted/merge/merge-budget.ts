@@ -1,7 +1,8 @@
 // How many bytes a second merges may take. The log's writes share disk and processor with them, and every request waits
 // for one: when they take twice as long as without merges, the budget shrinks; else it grows.
 
-import { type Clock, sleep } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/clock.ts";
+import { delay } from "../../../io/delay.ts";
 
 const bytesPerSecondMin = 32 * 1024 * 1024;
 const bytesPerSecondMax = 1024 * 1024 * 1024;
@@ -58,7 +59,7 @@ export class Throttle {
     const costMs = nowMs < this.#validUntilMs ? (1000 * bytes) / this.#bytesPerSecond : 0;
     // The time that the work itself took counts, a long pause before it does not.
     this.#paidUntilMs = Math.max(this.#paidUntilMs, nowMs - 5) + costMs;
-    if (this.#paidUntilMs > nowMs + 1) await sleep(this.#clock, this.#paidUntilMs - nowMs);
+    if (this.#paidUntilMs > nowMs + 1) await delay(this.#clock, this.#paidUntilMs - nowMs);
     else await new Promise<void>((resolve) => setImmediate(resolve));
     signal.throwIfAborted();
   }

@@ -1,6 +1,7 @@
 // Waiting that can be called off, or has a limit.
 
-import type { Clock } from "../io/clock.ts";
+import { listenForAbort } from "../base/listen-for-abort.ts";
+import type { Clock } from "./clock.ts";
 
 /** Resolves after `delayMs`, or at once when `signal` aborts; the caller looks at the signal. */
 export function delay(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
@@ -11,8 +12,9 @@ export function delay(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
       signal?.removeEventListener("abort", done);
       resolve();
     };
-    const timer = clock.setTimer(delayMs, done);
-    signal?.addEventListener("abort", done, { once: true });
+    // As Node's timers do; a loop of waits then lets time pass on the clocks of tests, too.
+    const timer = clock.setTimer(Math.max(delayMs, 1), done);
+    if (signal) listenForAbort(signal, done);
   });
 }
 

@@ -1,7 +1,8 @@
 // Time that a test moves on in small steps, with room for everything that a step sets off. A child is the clock of one
 // process: when it is stopped, the process stands still, for a while or for good.
 
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Clock, Timer } from "../clock.ts";
+import { settle } from "./manual-clock.ts";
 
 interface Alarm {
   readonly atMs: number;
@@ -82,9 +83,4 @@ export class SteppedClock implements Clock {
     }
     for (const child of this.#children) child.#ring();
   }
-}
-
-/** Promises and immediates that are under way come to their end. */
-async function settle(): Promise<void> {
-  for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve));
 }

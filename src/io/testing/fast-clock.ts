@@ -1,0 +1,12 @@
+// Time that runs by itself, only faster: for tests with real sockets, which nobody can move on step by step.
+
+import { type Clock, systemClock } from "../clock.ts";
+
+export function fastClock(factor: number): Clock {
+  return {
+    now: () => systemClock.now() * factor,
+    wallNow: () => systemClock.wallNow(),
+    setTimer: (delayMs, callback, options) =>
+      systemClock.setTimer(delayMs / factor, callback, options),
+  };
+}
