@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { Status, type StatusCode } from "../base/status.ts";
 import type { Clock } from "../io/clock.ts";
 import { Lessor, type LessorOptions } from "../lease/lessor.ts";
-import type { Leadership } from "../node/leadership.ts";
+import type { Leadership } from "../node/leadership/known-leader.ts";
 import { LeaseCalls } from "../node/lease-calls.ts";
 import { MemberMetrics } from "../node/member-metrics.ts";
 import { Membership } from "../node/members/membership.ts";

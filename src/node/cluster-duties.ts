@@ -2,7 +2,7 @@
 // members, the version that all agree on.
 
 import type { LoggedCommand } from "./apply/state-machine.ts";
-import type { Leadership } from "./leadership.ts";
+import type { KnownLeader } from "./leadership/known-leader.ts";
 import { LeaseCalls } from "./lease-calls.ts";
 import { versionOfServer } from "./member-status.ts";
 import { VersionMonitor } from "./members/cluster-version.ts";
@@ -24,7 +24,7 @@ export interface DutiesHost {
   readonly replica: Pick<Replica, "peers" | "raftStatus" | "proposeAsync" | "readIndexAsync"> & {
     readonly isLeader: boolean;
   };
-  readonly leadership: Leadership;
+  readonly leadership: KnownLeader;
   /** Resolves when the change is applied here; rejects with a StatusError. */
   proposeConfChange(change: ConfChangeRequest): Promise<void>;
   transferTo(id: bigint): void;

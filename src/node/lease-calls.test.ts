@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { ManualClock } from "../io/testing/manual-clock.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import { EtcdErrors } from "../wire/errors.ts";
-import type { Leadership } from "./leadership.ts";
+import type { KnownLeader } from "./leadership/known-leader.ts";
 import { LeaseCalls } from "./lease-calls.ts";
 import { MemberMetrics } from "./member-metrics.ts";
 import { Membership } from "./members/membership.ts";
@@ -14,7 +14,7 @@ test("a leader that nobody confirms sends its clients away long before a request
     clock,
     lessor: {} as Lessor,
     membership: new Membership(undefined),
-    leadership: { role: "leader", leader: 1n } as Leadership,
+    leadership: { role: "leader", leader: 1n } as KnownLeader,
     metrics: new MemberMetrics(),
     calls: noPeerCalls,
     replica: {

@@ -6,7 +6,7 @@ import type { Clock } from "../io/clock.ts";
 import { type LeaseTimes, type Lessor, RenewResult } from "../lease/lessor.ts";
 import { EtcdErrors, toStatusError } from "../wire/errors.ts";
 import { LeaseCheckpointRequest } from "../wire/generated/rpc.ts";
-import type { Leadership } from "./leadership.ts";
+import type { KnownLeader } from "./leadership/known-leader.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import type { Membership } from "./members/membership.ts";
 import type { PeerCalls } from "./members/peer-calls.ts";
@@ -16,7 +16,7 @@ export interface LeaseCallsParts {
   readonly clock: Clock;
   readonly lessor: Lessor;
   readonly membership: Membership;
-  readonly leadership: Leadership;
+  readonly leadership: KnownLeader;
   readonly metrics: MemberMetrics;
   readonly calls: PeerCalls;
   readonly replica: Pick<Replica, "proposeAsync" | "readIndexAsync">;

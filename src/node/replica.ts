@@ -18,10 +18,10 @@ import { type EtcdError, EtcdErrors, toStatusError } from "../wire/errors.ts";
 import type { Member, ResponseHeader } from "../wire/generated/rpc.ts";
 import type { StateMachine } from "./apply/state-machine.ts";
 import { type ClusterDuties, clusterDuties } from "./cluster-duties.ts";
-import { hastenFirstElection } from "./first-election.ts";
-import { handOver } from "./hand-over.ts";
 import { Housekeeping } from "./housekeeping.ts";
-import { Leadership } from "./leadership.ts";
+import { hastenFirstElection } from "./leadership/first-election.ts";
+import { handOver } from "./leadership/hand-over.ts";
+import { KnownLeader } from "./leadership/known-leader.ts";
 import type { LeaseCalls } from "./lease-calls.ts";
 import type { Log } from "./loop/log.ts";
 import { PromiseReceiver } from "./loop/promise-receiver.ts";
@@ -69,7 +69,7 @@ export class MemberReplica implements Replica {
   readonly #peerSide: PeerSide;
   readonly #space: SpaceGate;
   readonly #housekeeping: Housekeeping;
-  readonly #leadership: Leadership;
+  readonly #leadership: KnownLeader;
   readonly #loop: RaftLoop;
   readonly #duties: ClusterDuties;
   #appliedIndex: number;
@@ -105,7 +105,7 @@ export class MemberReplica implements Replica {
     this.#snapshots = parts.snapshots;
     this.#appliedIndex = appliedIndex;
     this.#requests = new Requests(options, parts);
-    this.#leadership = new Leadership({ ...parts, ...options, peers: () => this.peers() });
+    this.#leadership = new KnownLeader({ ...parts, ...options, peers: () => this.peers() });
     this.#loop = new RaftLoop({
       ...parts,
       kept: options,

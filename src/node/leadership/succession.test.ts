@@ -1,8 +1,8 @@
 // The leader's process has ended: who campaigns when, and who does not.
 
 import { expect, it } from "vitest";
-import { ManualClock } from "../io/testing/manual-clock.ts";
-import type { RawNode } from "../raft/raw-node.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
 import { Succession } from "./succession.ts";
 
 function follower(memberId: bigint, voters: readonly bigint[], leader: bigint) {

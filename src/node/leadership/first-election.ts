@@ -2,8 +2,8 @@
 // to wait for, so its clock is put forward to shortly before an election. A leader that is there already
 // speaks up in time.
 
-import type { Clock, Timer } from "../io/clock.ts";
-import type { PeerHealth } from "../peer/types.ts";
+import type { Clock, Timer } from "../../io/clock.ts";
+import type { PeerHealth } from "../../peer/types.ts";
 
 export interface FirstElectionOptions {
   readonly hastensFirstElection?: boolean;

@@ -1,15 +1,15 @@
 // Who leads, since when, and what this member's own leadership starts and ends: the clock of leases, the
 // check of the cluster's version. It also knows why a request that ran out of time may have done so.
 
-import type { Clock } from "../io/clock.ts";
-import type { Lessor } from "../lease/lessor.ts";
-import type { PeerHealth } from "../peer/types.ts";
-import type { Role, SoftState } from "../raft/ready.ts";
-import { type EtcdError, EtcdErrors } from "../wire/errors.ts";
-import type { MemberMetrics } from "./member-metrics.ts";
-import type { Membership } from "./members/membership.ts";
+import type { Clock } from "../../io/clock.ts";
+import type { Lessor } from "../../lease/lessor.ts";
+import type { PeerHealth } from "../../peer/types.ts";
+import type { Role, SoftState } from "../../raft/ready.ts";
+import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
+import type { MemberMetrics } from "../member-metrics.ts";
+import type { Membership } from "../members/membership.ts";
 
-export interface LeadershipParts {
+export interface KnownLeaderParts {
   readonly memberId: bigint;
   readonly electionTimeoutMs: number;
   readonly heartbeatMs: number;
@@ -20,8 +20,8 @@ export interface LeadershipParts {
   peers(): readonly PeerHealth[];
 }
 
-export class Leadership {
-  readonly #parts: LeadershipParts;
+export class KnownLeader {
+  readonly #parts: KnownLeaderParts;
   #leader = 0n;
   #role: Role = "follower";
   #electedMs = Number.NEGATIVE_INFINITY;
@@ -30,7 +30,7 @@ export class Leadership {
   readonly #waiters: (() => void)[] = [];
   readonly #begun = deferred();
 
-  constructor(parts: LeadershipParts) {
+  constructor(parts: KnownLeaderParts) {
     this.#parts = parts;
     this.#lostMs = parts.clock.now();
   }

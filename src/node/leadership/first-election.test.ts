@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { ManualClock } from "../io/testing/manual-clock.ts";
-import type { PeerHealth } from "../peer/types.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
+import type { PeerHealth } from "../../peer/types.ts";
 import { hastenFirstElection } from "./first-election.ts";
 
 function world(hastensFirstElection = true) {
