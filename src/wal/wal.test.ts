@@ -83,7 +83,7 @@ test("as many segments stay as were asked for", async () => {
   }
 });
 
-test("later entries replace earlier ones; concurrent appends share a write", async () => {
+test("later entries replace earlier ones; concurrent appends keep their order", async () => {
   const disk = new MemoryDisk(2);
   const wal = await create(disk);
   const data = Buffer.from("x");

@@ -1,5 +1,5 @@
-// The log on disk, in etcd's format: what makes a write durable. Everything handed in while a disk write is under
-// way is encoded at once and goes out with the next: one write, durable when it resolves, per batch.
+// The log on disk, in etcd's format: what makes a write durable. Each call is one write, durable when it resolves,
+// and calls take turns. Gathering them into batches is the caller's business.
 // Invariant: position, checksum and last index are those of what is durable; a batch that fails changes none.
 
 import { dirname, join } from "node:path";
@@ -49,9 +49,9 @@ const firstFillBytes = 256 * 1024;
 
 /** What becomes durable with one write. */
 interface Batch {
-  readonly done: Promise<void>;
-  readonly resolve: () => void;
-  readonly reject: (error: Error) => void;
+  readonly entries?: readonly WalEntry[];
+  readonly hardState?: WalHardState | undefined;
+  readonly snapshot?: WalSnapshot;
 }
 
 export class Wal {
@@ -68,21 +68,10 @@ export class Wal {
   #lastIndex: number;
   #snapshotIndex: number;
   #hardState: WalHardState | undefined;
-
-  /** Takes new records while `#writing` is on its way to the disk. */
-  #staging = new RecordEncoder();
-  #writing = new RecordEncoder();
-  #stagedLastIndex: number;
-  #stagedSnapshotIndex: number;
-  #stagedState: WalHardState | undefined;
   /** Handed in without mustSync: goes out with the next write. */
   #deferredState: WalHardState | undefined;
-  /** What is staged begins a new segment (and already holds its head). */
-  #stagedCuts = false;
-  #stagedHeadBytes = 0;
-
-  #current: Batch | undefined;
-  #next: Batch | undefined;
+  readonly #records = new RecordEncoder();
+  #lastCall: Promise<unknown> = Promise.resolve();
   #spare: Promise<SegmentFile> | undefined;
   #spareFailed = false;
   #finishing: Promise<void> = Promise.resolve();
@@ -108,9 +97,6 @@ export class Wal {
     this.#lastIndex = state.recovered?.lastIndex ?? 0;
     this.#snapshotIndex = state.recovered?.snapshot.index ?? 0;
     this.#hardState = state.recovered?.hardState;
-    this.#stagedLastIndex = this.#lastIndex;
-    this.#stagedSnapshotIndex = this.#snapshotIndex;
-    this.#restage(this.#position >= this.#segmentBytes);
   }
 
   /** True when the folder holds a log. */
@@ -196,10 +182,10 @@ export class Wal {
 
   /**
    * Resolves when the entries, and the hard state if given, are durable. Entries with an index that is there
-   * already replace it and all after it. Calls made while a write is under way share the next one.
-   * A hard state alone may go without `mustSync`: it resolves at once and is written with what comes next.
+   * already replace it and all after it.
+   * A hard state alone may go without `mustSync`: it is written with what comes next.
    *
-   * Rejects with WalRefusedError: nothing of it, nor of other calls that waited, is in the log; append again later.
+   * Rejects with WalRefusedError: nothing of it is in the log; append again later.
    * Rejects with WalFailedError: the disk failed, what is on it is unknown, and the log takes nothing more.
    */
   append(
@@ -207,43 +193,16 @@ export class Wal {
     hardState: WalHardState | undefined,
     mustSync: boolean,
   ): Promise<void> {
-    if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    assert(!this.#closed, "append to a closed log");
-    for (let i = 0; i < entries.length; i++) {
-      const entry = entries[i] as WalEntry;
-      this.add(entry.term, entry.index, entry.type, entry.data, 0, entry.data.length);
-    }
-    if (hardState !== undefined) {
-      const promised = mustSync || entries.length > 0;
-      if (promised || this.#stagedState !== undefined) this.#stagedState = hardState;
-      if (!promised) this.#deferredState = hardState;
-    }
-    if (!mustSync && entries.length === 0) return Promise.resolve();
-    return this.#flush();
-  }
-
-  /** Encodes one entry, data source[start, end), into the batch that the next `append` (an empty one will do) writes. */
-  add(
-    term: number,
-    index: number,
-    type: number,
-    source: Uint8Array,
-    start: number,
-    end: number,
-  ): void {
-    assert(index <= this.#stagedLastIndex + 1, "the log has no gaps");
-    this.#staging.entry(term, index, type, source, start, end);
-    this.#stagedLastIndex = index;
+    return this.#inTurn(() => {
+      if (mustSync || entries.length > 0) return this.#write({ entries, hardState });
+      this.#deferredState = hardState ?? this.#deferredState;
+      return undefined;
+    });
   }
 
   /** Notes durably that everything up to this entry is kept elsewhere; `release` goes no further than the newest. */
   saveSnapshot(snapshot: WalSnapshot): Promise<void> {
-    if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    assert(!this.#closed, "saveSnapshot on a closed log");
-    this.#staging.snapshot(snapshot);
-    this.#stagedLastIndex = Math.max(this.#stagedLastIndex, snapshot.index);
-    this.#stagedSnapshotIndex = Math.max(this.#stagedSnapshotIndex, snapshot.index);
-    return this.#flush();
+    return this.#inTurn(() => this.#write({ snapshot }));
   }
 
   /**
@@ -269,11 +228,9 @@ export class Wal {
   /** Writes what was deferred, waits for the disk, and closes. Later calls are bugs, except another close. */
   async close(): Promise<void> {
     if (this.#closed) return;
-    if (this.#deferredState !== undefined && this.#failure === undefined) {
-      await this.#flush().catch(() => undefined); // a deferred hard state is not promised to anyone
-    }
+    const last = this.#inTurn(() => this.#deferredState && this.#write({}));
     this.#closed = true;
-    while (this.#current !== undefined) await this.#current.done.catch(() => undefined);
+    await last.catch(() => undefined); // a deferred hard state is not promised to anyone
     await this.#finishing;
     await this.#probe.close();
     await this.#tail.close();
@@ -283,44 +240,57 @@ export class Wal {
     await this.#disk.remove(spare.path);
   }
 
-  #flush(): Promise<void> {
-    this.#next ??= makeBatch();
-    const { done } = this.#next;
-    if (this.#current === undefined) this.#writeNext();
+  #inTurn(work: () => Promise<void> | undefined): Promise<void> {
+    assert(!this.#closed || this.#failure !== undefined, "a write to a closed log");
+    const done = this.#lastCall.then(() => {
+      if (this.#failure !== undefined) throw this.#failure;
+      return work();
+    });
+    this.#lastCall = done.catch(() => undefined);
     return done;
   }
 
-  /** Swaps the encoders and writes what was staged. */
-  #writeNext(): void {
-    const state = this.#stagedState ?? this.#deferredState;
-    if (state !== undefined) this.#staging.hardState(state);
-    const writing = this.#staging;
-    this.#staging = this.#writing;
-    this.#writing = writing;
-    this.#current = this.#next;
-    this.#next = undefined;
-    const batch: InFlight = {
-      cuts: this.#stagedCuts,
-      headBytes: this.#stagedHeadBytes,
-      end: (this.#stagedCuts ? 0 : this.#position) + writing.length,
-      crc: writing.crc,
-      lastIndex: this.#stagedLastIndex,
-      snapshotIndex: this.#stagedSnapshotIndex,
-      hardState: state ?? this.#hardState,
-      deferred: this.#deferredState,
-    };
-    this.#stagedState = undefined;
-    // What is staged from now on follows this batch: in a new segment when this one is then full.
-    this.#stageHead(batch.crc, batch.end >= this.#segmentBytes, batch.hardState);
-    this.#write(writing, batch).then(
-      () => this.#succeed(batch),
-      (error: unknown) => this.#fail(error, batch),
-    );
+  async #write({ entries = [], hardState = this.#deferredState, snapshot }: Batch): Promise<void> {
+    const records = this.#records;
+    const cuts = this.#position >= this.#segmentBytes;
+    records.reset(this.#crc);
+    if (cuts) {
+      records.openingCrc();
+      records.metadata(this.#metadata);
+      if (this.#hardState !== undefined) records.hardState(this.#hardState);
+    }
+    const headBytes = records.length;
+    const lastIndex = this.#encode(entries);
+    if (snapshot !== undefined) records.snapshot(snapshot);
+    if (hardState !== undefined) records.hardState(hardState);
+    const end = (cuts ? 0 : this.#position) + records.length;
+    try {
+      await (cuts ? this.#cut(records, headBytes) : this.#extend(records, end));
+    } catch (error) {
+      throw await this.#takeBack(error, cuts ? undefined : end);
+    }
+    this.#position = end;
+    this.#crc = records.crc;
+    this.#lastIndex = Math.max(lastIndex, snapshot?.index ?? 0);
+    this.#snapshotIndex = Math.max(this.#snapshotIndex, snapshot?.index ?? 0);
+    this.#hardState = hardState ?? this.#hardState;
+    this.#deferredState = undefined;
+    this.#layAhead();
   }
 
-  async #write(records: RecordEncoder, batch: InFlight): Promise<void> {
-    if (batch.cuts) return this.#cut(records, batch.headBytes);
-    if (this.#tail.zeroedTo < batch.end) await this.#tail.ensure(batch.end);
+  /** Returns what will be the last index. */
+  #encode(entries: readonly WalEntry[]): number {
+    let lastIndex = this.#lastIndex;
+    for (const { term, index, type, data } of entries) {
+      assert(index <= lastIndex + 1, "the log has no gaps");
+      this.#records.entry(term, index, type, data, 0, data.length);
+      lastIndex = index;
+    }
+    return lastIndex;
+  }
+
+  async #extend(records: RecordEncoder, end: number): Promise<void> {
+    if (this.#tail.zeroedTo < end) await this.#tail.ensure(end);
     if (failpoints.walBeforeSync !== undefined) await failpoints.walBeforeSync.reach();
     await this.#tail.write(records.buffer, records.length, this.#position);
     if (failpoints.walAfterSync !== undefined) await failpoints.walAfterSync.reach();
@@ -363,62 +333,20 @@ export class Wal {
     await this.#disk.remove(file.path);
   }
 
-  #succeed(batch: InFlight): void {
-    this.#position = batch.end;
-    this.#crc = batch.crc;
-    this.#lastIndex = batch.lastIndex;
-    this.#snapshotIndex = batch.snapshotIndex;
-    this.#hardState = batch.hardState;
-    if (this.#deferredState === batch.deferred) this.#deferredState = undefined;
-    this.#layAhead();
-    const { resolve } = this.#current as Batch;
-    this.#current = undefined;
-    if (this.#next !== undefined) this.#writeNext();
-    resolve();
-  }
-
-  async #fail(error: unknown, batch: InFlight): Promise<void> {
-    let failure: Error;
+  /** Of a failed write: erases what may have got into the last segment, up to `end`, and returns what to tell the caller. */
+  async #takeBack(error: unknown, end: number | undefined): Promise<Error> {
     try {
       const refusal = refusalOf(this.#tail.path, error);
       if (refusal === undefined) throw error;
-      const sizeBytes = this.#writing.length;
+      const sizeBytes = this.#records.length;
       refusal.hasPassed = () => this.#probe.hasRoom(sizeBytes);
-      failure = refusal;
-      // Whatever of the batch got into the file must not be found when it is opened again.
-      if (!batch.cuts) {
-        await this.#tail.erase(this.#position, Math.min(batch.end, this.#tail.zeroedTo));
-      }
+      if (end !== undefined)
+        await this.#tail.erase(this.#position, Math.min(end, this.#tail.zeroedTo));
+      return refusal;
     } catch (cause) {
       this.#failure = new WalFailedError(this.#tail.path, cause);
-      failure = this.#failure;
+      return this.#failure;
     }
-    this.#stagedLastIndex = this.#lastIndex;
-    this.#stagedSnapshotIndex = this.#snapshotIndex;
-    this.#stagedState = undefined;
-    this.#restage(batch.cuts);
-    const current = this.#current as Batch;
-    const next = this.#next;
-    this.#current = undefined;
-    this.#next = undefined;
-    current.reject(failure);
-    next?.reject(failure);
-  }
-
-  /** Starts staging anew behind what is durable. */
-  #restage(cuts: boolean): void {
-    this.#stageHead(this.#crc, cuts, this.#hardState);
-  }
-
-  #stageHead(crc: number, cuts: boolean, hardState: WalHardState | undefined): void {
-    const staging = this.#staging;
-    staging.reset(crc);
-    this.#stagedCuts = cuts;
-    if (!cuts) return;
-    staging.openingCrc();
-    staging.metadata(this.#metadata);
-    if (hardState !== undefined) staging.hardState(hardState);
-    this.#stagedHeadBytes = staging.length;
   }
 
   /**
@@ -452,27 +380,4 @@ export class Wal {
     await this.#disk.remove(path);
     return SegmentFile.create(this.#disk, path, sizeBytes);
   }
-}
-
-/** What will be true when the batch under way is durable. */
-interface InFlight {
-  readonly cuts: boolean;
-  /** Of the new segment, where it cuts. */
-  readonly headBytes: number;
-  readonly end: number;
-  readonly crc: number;
-  readonly lastIndex: number;
-  readonly snapshotIndex: number;
-  readonly hardState: WalHardState | undefined;
-  readonly deferred: WalHardState | undefined;
-}
-
-function makeBatch(): Batch {
-  let resolve!: () => void;
-  let reject!: (error: Error) => void;
-  const done = new Promise<void>((yes, no) => {
-    resolve = yes;
-    reject = no;
-  });
-  return { done, resolve, reject };
 }
