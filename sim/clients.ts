@@ -135,8 +135,7 @@ function perform(
   user: string,
   answer: (outcome: Outcome) => void,
 ): void {
-  const onFailed = (_ticket: number, _code: number, message: string): void =>
-    answer(outcomeOfError(message));
+  const fail = (_code: number, message: string): void => answer(outcomeOfError(message));
   if (action.kind === "keepAlive") {
     replica.leaseCalls.renew(action.lease).then(
       (ttlSeconds) => answer({ kind: "ok", revision: 0, succeeded: true, results: [], ttlSeconds }),
@@ -150,10 +149,10 @@ function perform(
       return;
     }
     const onReadable = (): void => answer(readNow(replica, action));
-    replica.readIndex({ onReadable, onFailed, onApplied: () => {} }, 0);
+    replica.readIndex({ onReadable, fail });
     return;
   }
-  propose(replica, action, user, answer, onFailed);
+  propose(replica, action, user, answer, fail);
 }
 
 function propose(
@@ -161,15 +160,14 @@ function propose(
   action: Proposed,
   user: string,
   answer: (outcome: Outcome) => void,
-  onFailed: (ticket: number, code: number, message: string) => void,
+  fail: (code: number, message: string) => void,
 ): void {
   const [field, message] = encodeCommand(action);
-  const onApplied = (_ticket: number, source: Uint8Array, start: number, end: number): void =>
+  const reply = (source: Uint8Array, start: number, end: number): void =>
     answer(decodeReply(action, source.subarray(start, end)));
-  const receiver = { onApplied, onFailed, onReadable: () => {} };
   // A token says no more than this.
   const asker = replica.auth.enabled ? replica.auth.infoOf(user) : undefined;
-  replica.propose(field, message, 0, message.length, receiver, 0, asker);
+  replica.propose(field, { reply, fail }, message, 0, message.length, asker);
 }
 
 const registerKeys = ["r0", "r1", "r2"];

@@ -233,7 +233,7 @@ class Simulation {
     outcomes.onOutcome = (_ticket, outcome) => this.#onOutcome(sent, outcome);
     this.#unknown.push(sent);
     const [field, message] = sent.command;
-    this.#world.replica.propose(field, message, 0, message.length, outcomes, 0);
+    this.#world.replica.propose(field, outcomes.proposer(0), message, 0, message.length);
   }
 
   #onOutcome(sent: Sent, outcome: Outcome): void {

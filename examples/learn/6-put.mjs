@@ -4,13 +4,13 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ProposedCalls } from "../../dist/src/api/proposed-calls.js";
 import { WatchHub } from "../../dist/src/mvcc/watch-hub.js";
 import { WriteTxn } from "../../dist/src/mvcc/write-txn.js";
 import { StateMachine } from "../../dist/src/node/apply/state-machine.js";
 import { MemberReplica } from "../../dist/src/node/replica.js";
 import { Portal } from "../../dist/src/portal.js";
 import { RawNode } from "../../dist/src/raft/raw-node.js";
+import { ServerUnaryCall } from "../../dist/src/rpc/grpc/server/server-unary-call.js";
 import { Wal } from "../../dist/src/wal/wal.js";
 
 let isFollowing = false;
@@ -25,14 +25,14 @@ function follow({ prototype }, method, describe) {
   };
 }
 
-follow(ProposedCalls, "propose", () => "api     a call came: it waits for its outcome");
+follow(ServerUnaryCall, "onData", () => "rpc     a call came: it waits for its outcome");
 follow(MemberReplica, "propose", () => "node    proposes it");
 follow(RawNode, "propose", () => "raft    gives it a place in the log");
 follow(Wal, "append", ([entry]) => entry && `wal     writes entry ${entry.index} to the disk`);
 follow(StateMachine, "apply", ({ index }) => `node    entry ${index} is committed: applies it`);
 follow(WriteTxn, "putRange", (key) => `mvcc    makes a new version of ${key}`);
 follow(WatchHub, "publish", ({ revision }) => `mvcc    tells watchers of revision ${revision}`);
-follow(ProposedCalls, "onApplied", () => "api     answers the call");
+follow(ServerUnaryCall, "reply", () => "rpc     answers the call");
 
 const dataDir = mkdtempSync(join(tmpdir(), "portal-learn-"));
 const portal = await Portal.start({ dataDir });

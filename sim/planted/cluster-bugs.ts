@@ -96,9 +96,9 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
         MemberReplica,
         "readIndex",
         (original) =>
-          function (this: MemberReplica, receiver, ticket) {
-            if (this.isLeader) original.call(this, receiver, ticket);
-            else receiver.onReadable(ticket);
+          function (this: MemberReplica, reader) {
+            if (this.isLeader) original.call(this, reader);
+            else reader.onReadable();
           },
       ),
   },
@@ -111,9 +111,9 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
         MemberReplica,
         "readIndex",
         (original) =>
-          function (this: MemberReplica, receiver, ticket) {
-            if (this.isLeader) receiver.onReadable(ticket);
-            else original.call(this, receiver, ticket);
+          function (this: MemberReplica, reader) {
+            if (this.isLeader) reader.onReadable();
+            else original.call(this, reader);
           },
       ),
   },

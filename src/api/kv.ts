@@ -1,5 +1,5 @@
-// The KV service on bytes: checks a request, hands it to the replica with a ticket, and answers the call
-// whose ticket comes back. Reads are served here, straight from the store.
+// The KV service on bytes: checks a request and proposes it; the replica answers the call.
+// Reads are served here, straight from the store.
 
 import type { AuthInfo } from "../auth/auth-info.ts";
 import { StatusError } from "../base/status.ts";
@@ -21,13 +21,13 @@ import {
 import { PutView, RangeView } from "../wire/kv-requests.ts";
 import { HeaderEncoder, ReplyWriter, rangeBodySize, writeRangeBody } from "../wire/reply-writer.ts";
 import { type CallerSource, refuseStale } from "./auth/caller.ts";
+import { failing, failWith, guarded } from "./failed-calls.ts";
 import { LongRanges } from "./limits/long-ranges.ts";
-import { failing, failWith, guarded, ProposedCalls } from "./proposed-calls.ts";
 import { CallRangeReceiver } from "./range-receiver.ts";
 import { sendRange } from "./range-reply.ts";
 import { registerRangeStream } from "./range-stream.ts";
 import { checkPut, checkRange, checkTxn, isReadOnlyTxn, isSerializableTxn } from "./txn-check.ts";
-import { WaitingReads } from "./waiting-reads.ts";
+import { WaitingRead } from "./waiting-read.ts";
 
 export interface KvOptions {
   readonly maxTxnOps: number;
@@ -43,8 +43,7 @@ export class KvService {
   readonly #writer = new ReplyWriter();
   readonly #put = new PutView();
   readonly #range = new RangeView();
-  readonly #calls: ProposedCalls;
-  readonly #waiting: WaitingReads;
+  readonly #serveLater: RawUnaryHandler;
   readonly #callers: CallerSource;
   readonly #longRanges: LongRanges;
 
@@ -52,12 +51,11 @@ export class KvService {
     this.#replica = replica;
     this.#longRanges = options.longRanges ?? new LongRanges();
     this.#callers = callers;
-    this.#calls = new ProposedCalls(replica);
     const serve: RawUnaryHandler = (call, message, start, end) => {
       this.#range.read(message, start, end);
       this.#serve(call, message, start, end);
     };
-    this.#waiting = new WaitingReads(replica, failing(guarded(serve)));
+    this.#serveLater = failing(guarded(serve));
     this.#options = options;
     this.#header = new HeaderEncoder(replica.clusterId, replica.memberId);
   }
@@ -91,7 +89,7 @@ export class KvService {
       refuse(call, error);
       return;
     }
-    this.#calls.propose(CommandField.put, call, message, start, end, this.#callers.of(call));
+    this.#replica.propose(CommandField.put, call, message, start, end, this.#callers.of(call));
   }
 
   #onDelete(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
@@ -101,7 +99,7 @@ export class KvService {
       return;
     }
     const asker = this.#callers.of(call);
-    this.#calls.propose(CommandField.deleteRange, call, message, start, end, asker);
+    this.#replica.propose(CommandField.deleteRange, call, message, start, end, asker);
   }
 
   #onTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
@@ -112,7 +110,7 @@ export class KvService {
       return;
     }
     if (!isReadOnlyTxn(request)) {
-      this.#calls.propose(CommandField.txn, call, message, start, end, this.#callers.of(call));
+      this.#replica.propose(CommandField.txn, call, message, start, end, this.#callers.of(call));
       return;
     }
     this.#whenReadable(call, isSerializableTxn(request), () => this.#serveTxn(call, request));
@@ -152,7 +150,7 @@ export class KvService {
       return;
     }
     if (range.serializable || this.#replica.canReadNow()) this.#serve(call, message, start, end);
-    else this.#waiting.add(call, message, start, end);
+    else this.#replica.readIndex(new WaitingRead(this.#serveLater, call, message, start, end));
   }
 
   /** Answers the request that `#range` has just read. */
@@ -222,7 +220,7 @@ export class KvService {
     const { physical } = decodeRequest(CompactionRequest, message, start, end);
     const asker = this.#callers.of(call);
     if (!physical) {
-      this.#calls.propose(CommandField.compaction, call, message, start, end, asker);
+      this.#replica.propose(CommandField.compaction, call, message, start, end, asker);
       return;
     }
     this.#compactPhysically(message.subarray(start, end), asker).then(

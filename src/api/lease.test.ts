@@ -2,12 +2,13 @@ import { describe, expect, test } from "vitest";
 import { Status, type StatusCode } from "../base/status.ts";
 import type { Clock } from "../io/clock.ts";
 import { Lessor, type LessorOptions } from "../lease/lessor.ts";
-import type { Leadership } from "../node/leadership/known-leader.ts";
+import type { KnownLeader } from "../node/leadership/known-leader.ts";
 import { LeaseCalls } from "../node/lease-calls.ts";
+import type { Proposer } from "../node/loop/proposals.ts";
 import { MemberMetrics } from "../node/member-metrics.ts";
 import { Membership } from "../node/members/membership.ts";
 import { noPeerCalls } from "../node/no-peers.ts";
-import { CommandField, type TicketReceiver } from "../node/replica-types.ts";
+import { CommandField } from "../node/replica-types.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../wire/errors.ts";
@@ -50,9 +51,9 @@ class FakeMember {
       auth: { enabled: false } as LeaseReplica["auth"],
       raftTerm: 3,
       header: () => ({ clusterId: 11n, memberId: 22n, revision: 9, raftTerm: 3 }),
-      propose: (field, message, start, end, receiver, ticket) => {
+      propose: (field, proposer, message, start, end) => {
         this.proposed.push({ field, message: Buffer.from(message.slice(start, end)) });
-        this.#answer(receiver as TicketReceiver, ticket);
+        this.#answer(proposer as Proposer);
       },
       proposeAsync: (_field, message) => {
         const request = LeaseCheckpointRequest.decode(message);
@@ -82,7 +83,7 @@ class FakeMember {
       clock,
       lessor: this.lessor,
       membership: new Membership(undefined),
-      leadership: leadership as unknown as Leadership,
+      leadership: leadership as unknown as KnownLeader,
       metrics: new MemberMetrics(),
       calls: noPeerCalls,
       replica: this.replica,
@@ -99,11 +100,11 @@ class FakeMember {
 
   failure: { readonly code: StatusCode; readonly message: string } | undefined;
 
-  #answer(receiver: TicketReceiver, ticket: number): void {
+  #answer(proposer: Proposer): void {
     const failure = this.failure;
     queueMicrotask(() => {
-      if (failure) receiver.onFailed(ticket, failure.code, failure.message);
-      else receiver.onApplied(ticket, Buffer.from("xreplyx"), 1, 6);
+      if (failure) proposer.fail(failure.code, failure.message);
+      else proposer.reply(Buffer.from("xreplyx"), 1, 6);
     });
   }
 

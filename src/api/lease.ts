@@ -18,8 +18,8 @@ import {
 import { HeaderEncoder, ReplyWriter } from "../wire/reply-writer.ts";
 import type { CallerSource } from "./auth/caller.ts";
 import { checkLeasesReadable } from "./auth/lease-keys.ts";
+import { failWith, guarded } from "./failed-calls.ts";
 import { type KeepAliveShared, KeepAliveStream } from "./lease-keep-alive.ts";
-import { failWith, guarded, ProposedCalls } from "./proposed-calls.ts";
 
 const servicePath = "/etcdserverpb.Lease/";
 const grantIdField = 2;
@@ -48,13 +48,11 @@ export class LeaseService {
   readonly #reader = new FieldReader(new Uint8Array(0));
   readonly #shared: KeepAliveShared;
   readonly #streams = new Set<KeepAliveStream>();
-  readonly #calls: ProposedCalls;
   readonly #callers: CallerSource;
 
   constructor(replica: LeaseReplica, clock: Clock, callers: CallerSource) {
     this.#replica = replica;
     this.#callers = callers;
-    this.#calls = new ProposedCalls(replica);
     this.#clock = clock;
     this.#ids = new LeaseIds(replica.memberId, clock.wallNow());
     this.#shared = {
@@ -72,7 +70,7 @@ export class LeaseService {
     add("LeaseGrant", (call, message, start, end) => this.#onGrant(call, message, start, end));
     add("LeaseRevoke", (call, message, start, end) => {
       const asker = callers.known(call);
-      this.#calls.propose(CommandField.leaseRevoke, call, message, start, end, asker);
+      this.#replica.propose(CommandField.leaseRevoke, call, message, start, end, asker);
     });
     add("LeaseTimeToLive", (call, message, start, end) =>
       this.#onTimeToLive(call, message, start, end),
@@ -101,11 +99,11 @@ export class LeaseService {
     }
     const asker = this.#callers.known(call);
     if (hasId) {
-      this.#calls.propose(CommandField.leaseGrant, call, message, start, end, asker);
+      this.#replica.propose(CommandField.leaseGrant, call, message, start, end, asker);
       return;
     }
     const named = withId(message, start, end, this.#ids.next());
-    this.#calls.propose(CommandField.leaseGrant, call, named, 0, named.length, asker);
+    this.#replica.propose(CommandField.leaseGrant, call, named, 0, named.length, asker);
   }
 
   #onTimeToLive(call: RawUnaryCall, message: Buffer, start: number, end: number): void {

@@ -242,15 +242,7 @@ export class Housekeeping {
         const bytes = message.finish();
         // Of whoever's keys hang on it: the cluster itself asks.
         const asker = this.#auth.ownInfo;
-        this.#replica.propose(
-          CommandField.leaseRevoke,
-          bytes,
-          0,
-          bytes.length,
-          undefined,
-          0,
-          asker,
-        );
+        this.#replica.propose(CommandField.leaseRevoke, undefined, bytes, 0, bytes.length, asker);
       }
     }
     const due = this.#lessor.dueCheckpoints(nowMs);
@@ -259,7 +251,7 @@ export class Housekeeping {
     const bytes = LeaseCheckpointRequest.encode(
       LeaseCheckpointRequest.fromPartial({ checkpoints }),
     ).finish();
-    this.#replica.propose(CommandField.leaseCheckpoint, bytes, 0, bytes.length, undefined, 0);
+    this.#replica.propose(CommandField.leaseCheckpoint, undefined, bytes, 0, bytes.length);
   }
 
   /** After the replies of this batch are on their way, and again until every watcher has caught up. */

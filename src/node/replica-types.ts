@@ -1,10 +1,8 @@
-// What the services in api/ may ask of the member they run in. Requests go in as bytes with a ticket,
-// replies come back as bytes with that ticket: no closures and no shared objects, so that either side
-// may move to another thread.
+// What the services in api/ may ask of the member they run in. Requests go in as bytes and replies come back as bytes, to
+// the call itself: a request costs no promise and no closure.
 
 import type { AuthInfo } from "../auth/auth-info.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
-import type { StatusCode } from "../base/status.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
 import type { WatchHub } from "../mvcc/watch-hub.ts";
@@ -12,6 +10,8 @@ import type { PeerHealth } from "../peer/types.ts";
 import type { RaftStatus } from "../raft/ready.ts";
 import type { Member, ResponseHeader } from "../wire/generated/rpc.ts";
 import type { LeaseCalls } from "./lease-calls.ts";
+import type { Proposer } from "./loop/proposals.ts";
+import type { Reader } from "./loop/read-rounds.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import type { DowngradeInfo } from "./members/membership.ts";
 import type { Reconfigurer } from "./members/reconfigure.ts";
@@ -51,15 +51,6 @@ export const CommandField = {
 
 export type CommandField = (typeof CommandField)[keyof typeof CommandField];
 
-/** Receives the outcomes of what was proposed or asked with a ticket; each ticket ends exactly once. */
-export interface TicketReceiver {
-  /** The command is durable and applied; source[start, end) is the encoded response message. */
-  onApplied(ticket: number, source: Uint8Array, start: number, end: number): void;
-  /** A linearizable read may now be served from the store. */
-  onReadable(ticket: number): void;
-  onFailed(ticket: number, code: StatusCode, message: string): void;
-}
-
 /** Facts of one member at one moment. Sizes in bytes. */
 export interface ReplicaStatus {
   readonly version: string;
@@ -98,21 +89,20 @@ export interface Replica {
 
   /**
    * Proposes a command: `message[start, end)` is the request as the client encoded it and is sliced into
-   * the log entry. The bytes must stay unchanged. Outcome through `receiver` with `ticket`. `asker` says who asks
+   * the log entry. The bytes must stay unchanged. Without a proposer it is a leader's duty. `asker` says who asks
    * for it: what that user may do is looked at when the command is applied.
    */
   propose(
     field: CommandField,
+    proposer: Proposer | undefined,
     message: Uint8Array,
     start: number,
     end: number,
-    receiver: TicketReceiver | undefined,
-    ticket: number,
     asker?: AuthInfo,
   ): void;
 
   /** Asks when a linearizable read may be served; all that wait share one round. May answer at once. */
-  readIndex(receiver: TicketReceiver, ticket: number): void;
+  readIndex(reader: Reader): void;
 
   /** As `propose`, for rare calls; resolves to the encoded response, rejects with a StatusError. */
   proposeAsync(field: CommandField, message: Uint8Array, asker?: AuthInfo): Promise<Uint8Array>;

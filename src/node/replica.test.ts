@@ -73,7 +73,7 @@ describe("the log", () => {
       return undefined;
     };
     const [field, message] = putCommand("a", "1");
-    world.replica.propose(field, message, 0, message.length, outcomes, 99);
+    world.replica.propose(field, outcomes.proposer(99), message, 0, message.length);
     await turns(20);
     expect([...outcomes.byTicket.keys()].sort((a, b) => a - b)).toEqual([0, 1, 99]);
     expect(log.writes).toBe(2);
@@ -264,7 +264,7 @@ describe("a failed disk", () => {
       return systemError("EIO", path);
     };
     const [field, message] = putCommand("failing", "1");
-    world.replica.propose(field, message, 0, message.length, outcomes, 7);
+    world.replica.propose(field, outcomes.proposer(7), message, 0, message.length);
     await turns(20);
     expect([...outcomes.byTicket.keys()].sort()).toEqual([0, 1, 7]);
     for (const outcome of outcomes.byTicket.values()) expect(outcome).toEqual(stopped);
@@ -410,7 +410,7 @@ describe("close", () => {
       proposeAll(world, outcomes, [grantCommand(5n, 10), putCommand("l", "1", { lease: 5n })]);
       const closing = world.replica.close();
       const [field, message] = putCommand("late", "1");
-      world.replica.propose(field, message, 0, message.length, outcomes, 1000);
+      world.replica.propose(field, outcomes.proposer(1000), message, 0, message.length);
       await closing;
       await turns(5);
       expect(outcomes.byTicket.get(1000)).toEqual(stopped);

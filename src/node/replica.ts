@@ -5,6 +5,7 @@ import type { AuthInfo } from "../auth/auth-info.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
 import { assert } from "../base/assert.ts";
 import { repeat } from "../base/repeat.ts";
+import { StatusError } from "../base/status.ts";
 import type { Clock, Timer } from "../io/clock.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
@@ -24,9 +25,10 @@ import { handOver } from "./leadership/hand-over.ts";
 import { KnownLeader } from "./leadership/known-leader.ts";
 import type { LeaseCalls } from "./lease-calls.ts";
 import type { Log } from "./loop/log.ts";
-import { PromiseReceiver } from "./loop/promise-receiver.ts";
+import { outcomeOf, Proposals, type Proposer } from "./loop/proposals.ts";
 import { RaftLoop } from "./loop/raft-loop.ts";
-import { Requests } from "./loop/requests.ts";
+import { type Reader, ReadRounds } from "./loop/read-rounds.ts";
+import { RequestIds } from "./loop/request-id.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import { memberStatus, shownAlarms, versionOfStorage } from "./member-status.ts";
 import type { DowngradeInfo, Membership, MembershipEffect } from "./members/membership.ts";
@@ -39,7 +41,6 @@ import type {
   MembershipChanges,
   Replica,
   ReplicaStatus,
-  TicketReceiver,
 } from "./replica-types.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import type { SnapshotReader } from "./snapshot/snapshot-reader.ts";
@@ -65,7 +66,8 @@ export class MemberReplica implements Replica {
   readonly #membership: Membership;
   readonly #stateMachine: StateMachine;
   readonly #snapshots: SnapshotExchange;
-  readonly #requests: Requests;
+  readonly #proposals: Proposals;
+  readonly #reads: ReadRounds;
   readonly #peerSide: PeerSide;
   readonly #space: SpaceGate;
   readonly #housekeeping: Housekeeping;
@@ -104,13 +106,16 @@ export class MemberReplica implements Replica {
     this.#stateMachine = parts.stateMachine;
     this.#snapshots = parts.snapshots;
     this.#appliedIndex = appliedIndex;
-    this.#requests = new Requests(options, parts);
+    const { clock, metrics } = parts;
+    const ids = new RequestIds(options.memberId, clock.wallNow());
+    this.#proposals = new Proposals(options, { ids, clock, failed: metrics.proposalsFailed });
+    this.#reads = new ReadRounds(options.maxPendingProposals, ids, metrics);
     this.#leadership = new KnownLeader({ ...parts, ...options, peers: () => this.peers() });
     this.#loop = new RaftLoop({
       ...parts,
       kept: options,
-      proposals: this.#requests.proposals,
-      reads: this.#requests.reads,
+      proposals: this.#proposals,
+      reads: this.#reads,
       handler: {
         apply: (entries) => this.#apply(entries),
         onTick: () => this.#leadership.onTick(),
@@ -205,28 +210,23 @@ export class MemberReplica implements Replica {
 
   propose(
     field: CommandField,
+    proposer: Proposer | undefined,
     message: Uint8Array,
     start: number,
     end: number,
-    receiver: TicketReceiver | undefined,
-    ticket: number,
     asker?: AuthInfo,
   ): void {
     const refusal = this.#refusal() ?? this.#space.refusal(field, message, start, end);
     if (refusal) {
-      receiver?.onFailed(ticket, refusal.code, refusal.message);
+      proposer?.fail(refusal.code, refusal.message);
       return;
     }
-    if (this.#requests.propose(field, message, start, end, receiver, ticket, asker)) {
-      this.#loop.queueRun();
-    }
+    this.#proposals.addCommand(field, proposer, message, start, end, asker);
+    this.#loop.queueRun();
   }
 
   proposeAsync(field: CommandField, message: Uint8Array, asker?: AuthInfo): Promise<Uint8Array> {
-    return new Promise((resolve, reject) => {
-      const receiver = new PromiseReceiver(resolve, reject);
-      this.propose(field, message, 0, message.length, receiver, 0, asker);
-    });
+    return outcomeOf((told) => this.propose(field, told, message, 0, message.length, asker));
   }
 
   /** Alone, what is applied is all that was ever acknowledged, once an entry of the own term is: no round needed. */
@@ -234,15 +234,15 @@ export class MemberReplica implements Replica {
     return this.#serving && this.#loop.isFreeAlone && this.#leadsSinceTerm === this.#raw.term;
   }
 
-  readIndex(receiver: TicketReceiver, ticket: number): void {
+  readIndex(reader: Reader): void {
     if (this.canReadNow()) {
-      receiver.onReadable(ticket);
+      reader.onReadable();
       return;
     }
     const refusal = this.#failure || this.#closing ? EtcdErrors.stopped : undefined;
-    if (refusal || !this.#requests.reads.add(receiver, ticket, this.#clock.now())) {
+    if (refusal || !this.#reads.add(reader, this.#clock.now())) {
       const { code, message } = refusal ?? EtcdErrors.tooManyRequests;
-      receiver.onFailed(ticket, code, message);
+      reader.fail(code, message);
       return;
     }
     this.#loop.queueRun();
@@ -251,7 +251,7 @@ export class MemberReplica implements Replica {
   readIndexAsync(): Promise<void> {
     if (this.canReadNow()) return Promise.resolve();
     return new Promise((resolve, reject) => {
-      this.readIndex(new PromiseReceiver(() => resolve(), reject), 0);
+      this.readIndex({ onReadable: resolve, fail: (...why) => reject(new StatusError(...why)) });
     });
   }
 
@@ -318,7 +318,7 @@ export class MemberReplica implements Replica {
   }
 
   get pendingProposals(): number {
-    return this.#requests.proposals.pending;
+    return this.#proposals.pending;
   }
 
   get leaseCalls(): LeaseCalls {
@@ -343,7 +343,7 @@ export class MemberReplica implements Replica {
     await this.#drain();
     for (const tick of this.#ticks) tick.cancel();
     this.#loop.stop();
-    this.#requests.refuseAll(EtcdErrors.stopped);
+    this.#endRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
     await this.#transport.close();
     await this.#snapshots.close();
     await this.#housekeeping.stop();
@@ -373,8 +373,7 @@ export class MemberReplica implements Replica {
   }
 
   #isDrained(): boolean {
-    const { proposals } = this.#requests;
-    return this.#loop.isIdle && proposals.waiting === 0 && proposals.pending === 0;
+    return this.#loop.isIdle && this.#proposals.waiting === 0 && this.#proposals.pending === 0;
   }
 
   async #handOver(): Promise<void> {
@@ -396,20 +395,19 @@ export class MemberReplica implements Replica {
 
   #refusal(): EtcdError | undefined {
     if (this.#failure || this.#closing) return EtcdErrors.stopped;
-    if (!this.#requests.proposals.hasRoom) return EtcdErrors.tooManyRequests;
+    if (!this.#proposals.hasRoom) return EtcdErrors.tooManyRequests;
     return this.#loop.isLogFull ? EtcdErrors.noSpace : undefined;
   }
 
-  #proposeConfChange(change: ConfChangeRequest): Promise<void> {
-    if (this.#failure || this.#closing) return Promise.reject(toStatusError(EtcdErrors.stopped));
-    const outcome = this.#requests.proposeConfChange(change);
+  async #proposeConfChange(change: ConfChangeRequest): Promise<void> {
+    if (this.#failure || this.#closing) throw toStatusError(EtcdErrors.stopped);
     this.#loop.queueRun();
-    return outcome;
+    await outcomeOf((proposer) => this.#proposals.addConfChange(change, proposer));
   }
 
   #onSoftState(state: SoftState): void {
     if (this.#leadership.onSoftState(state)) {
-      this.#requests.reads.restart();
+      this.#reads.restart();
       this.#loop.queueRun();
     }
     if (state.role !== "leader") this.#leadsSinceTerm = 0;
@@ -439,7 +437,7 @@ export class MemberReplica implements Replica {
       void this.#handOver();
       return false;
     }
-    this.#requests.refuseProposals(EtcdErrors.noSpace);
+    this.#proposals.endOlderThan(Number.POSITIVE_INFINITY, () => EtcdErrors.noSpace);
     return true;
   }
 
@@ -449,7 +447,7 @@ export class MemberReplica implements Replica {
     this.#serving = false;
     this.#ready = false;
     this.#loop.stop();
-    this.#requests.refuseAll(EtcdErrors.stopped);
+    this.#endRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
     this.#whenDrained?.();
     this.#leadership.fail(error);
     this.onFatal?.(error);
@@ -464,7 +462,9 @@ export class MemberReplica implements Replica {
       assert(entry.index === this.#appliedIndex + 1, "an entry is out of order");
       const refusal = machine.apply(entry, term);
       this.#appliedIndex = entry.index;
-      this.#requests.onApplied(machine, refusal);
+      const proposer = this.#proposals.take(machine.idPrefix, machine.idCounter);
+      if (refusal) proposer?.fail(refusal.code, refusal.message);
+      else proposer?.reply(machine.writer.buffer, machine.writer.start, machine.writer.end);
     }
     applyTimes.end(this.#clock.now());
     const leads = this.isLeader && this.#stateMachine.appliedTerm === term;
@@ -483,7 +483,12 @@ export class MemberReplica implements Replica {
     if (this.#failure) return;
     // Whoever waits too long is told. What was handed on may still be applied.
     const startedMs = this.#clock.now() - this.#options.requestTimeoutMs;
-    this.#requests.endOlderThan(startedMs, (startMs) => this.#leadership.refusalOfTimeout(startMs));
+    this.#endRequests(startedMs, (startMs) => this.#leadership.refusalOfTimeout(startMs));
     if (!this.#closing) this.#housekeeping.tick();
+  }
+
+  #endRequests(startedMs: number, refusalOf: (startedMs: number) => EtcdError): void {
+    this.#proposals.endOlderThan(startedMs, refusalOf);
+    this.#reads.endOlderThan(startedMs, refusalOf);
   }
 }

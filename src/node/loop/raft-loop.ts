@@ -206,11 +206,10 @@ export class RaftLoop {
     if (!leads) this.#proposals.forgetDuties();
     while (this.#proposals.waiting > 0 && this.#raw.leader !== 0n) {
       if (leads && this.#isGathering(nowMs)) return;
-      const taken = this.#proposals.takeWaiting(leads ? undefined : forwardedBytesMax);
-      if (this.#raw.propose(taken.proposals) === undefined) continue;
+      const batch = this.#proposals.firstWaiting(leads ? undefined : forwardedBytesMax);
       // A transfer of leadership, or too much that is not committed yet: later.
-      this.#proposals.putBack(taken);
-      return;
+      if (this.#raw.propose(batch) === "dropped") return;
+      this.#proposals.handedOn(batch.length);
     }
   }
 

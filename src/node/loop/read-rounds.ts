@@ -3,12 +3,19 @@
 // pass for an answer to a later one (etcd issue 20418). A change of leader voids the round under way.
 
 import type { Counter } from "../../base/instruments.ts";
+import type { StatusCode } from "../../base/status.ts";
 import type { EtcdError } from "../../wire/errors.ts";
-import type { TicketReceiver } from "../replica-types.ts";
+import type { RequestIds } from "./request-id.ts";
+
+/** Who waits to read; is told exactly once. */
+export interface Reader {
+  /** A linearizable read may now be served from the store. */
+  onReadable(): void;
+  fail(code: StatusCode, message: string): void;
+}
 
 interface Waiter {
-  readonly receiver: TicketReceiver;
-  readonly ticket: number;
+  readonly reader: Reader;
   readonly startedMs: number;
 }
 
@@ -24,26 +31,24 @@ interface ConfirmedRound {
   readonly index: number;
 }
 
-export interface ReadRoundsOptions {
-  readonly waitersMax: number;
-  /** After this time without an answer a round is asked again. */
-  readonly retryMs: number;
-  /** Counts the rounds that are asked again. */
-  readonly repeated: Counter;
-}
+type RoundCounters = Record<"readRounds" | "repeatedReadRounds" | "failedReadRounds", Counter>;
+
+/** After this time without an answer a round is asked again. */
+const retryMs = 500;
 
 export class ReadRounds {
-  readonly #options: ReadRoundsOptions;
-  /** Gives a context that no other round of any member has. */
-  readonly #nextContext: () => Uint8Array;
+  readonly #waitersMax: number;
+  readonly #ids: RequestIds;
+  readonly #counters: RoundCounters;
   #gathering: Waiter[] = [];
   #asked: Round | undefined;
   #confirmed: ConfirmedRound[] = [];
   #confirmedWaiters = 0;
 
-  constructor(options: ReadRoundsOptions, nextContext: () => Uint8Array) {
-    this.#options = options;
-    this.#nextContext = nextContext;
+  constructor(waitersMax: number, ids: RequestIds, counters: RoundCounters) {
+    this.#waitersMax = waitersMax;
+    this.#ids = ids;
+    this.#counters = counters;
   }
 
   get waiting(): number {
@@ -51,9 +56,9 @@ export class ReadRounds {
   }
 
   /** False when too many wait already. */
-  add(receiver: TicketReceiver, ticket: number, nowMs: number): boolean {
-    if (this.waiting >= this.#options.waitersMax) return false;
-    this.#gathering.push({ receiver, ticket, startedMs: nowMs });
+  add(reader: Reader, nowMs: number): boolean {
+    if (this.waiting >= this.#waitersMax) return false;
+    this.#gathering.push({ reader, startedMs: nowMs });
     return true;
   }
 
@@ -61,8 +66,8 @@ export class ReadRounds {
   nextQuestion(nowMs: number): Uint8Array | undefined {
     const asked = this.#asked;
     if (asked !== undefined) {
-      if (nowMs - asked.askedMs < this.#options.retryMs) return undefined;
-      this.#options.repeated.value += 1;
+      if (nowMs - asked.askedMs < retryMs) return undefined;
+      this.#counters.repeatedReadRounds.value += 1;
       return this.#ask(asked.waiters, nowMs);
     }
     if (this.#gathering.length === 0) return undefined;
@@ -82,7 +87,7 @@ export class ReadRounds {
   /** The core's answer: what was asked with `context` may be read once `index` is applied. */
   confirm(context: Uint8Array, index: number): void {
     const asked = this.#asked;
-    if (asked === undefined || !equal(asked.context, context)) return;
+    if (asked === undefined || Buffer.compare(asked.context, context) !== 0) return;
     this.#asked = undefined;
     this.#confirmed.push({ waiters: asked.waiters, index });
     this.#confirmedWaiters += asked.waiters.length;
@@ -95,18 +100,19 @@ export class ReadRounds {
       if (round.index > appliedIndex) return;
       this.#confirmed.shift();
       this.#confirmedWaiters -= round.waiters.length;
-      for (const { receiver, ticket } of round.waiters) receiver.onReadable(ticket);
+      for (const { reader } of round.waiters) reader.onReadable();
     }
   }
 
-  /** Refuses all that began at `startedMs` or before; returns how many these were. */
-  endOlderThan(startedMs: number, refusalOf: (startedMs: number) => EtcdError): number {
+  /** Refuses all that began at `startedMs` or before. */
+  endOlderThan(startedMs: number, refusalOf: (startedMs: number) => EtcdError): void {
     const before = this.waiting;
+    if (before === 0) return;
     const keep = (waiters: readonly Waiter[]): Waiter[] =>
       waiters.filter((waiter) => {
         if (waiter.startedMs > startedMs) return true;
         const refusal = refusalOf(waiter.startedMs);
-        waiter.receiver.onFailed(waiter.ticket, refusal.code, refusal.message);
+        waiter.reader.fail(refusal.code, refusal.message);
         return false;
       });
     this.#gathering = keep(this.#gathering);
@@ -116,18 +122,15 @@ export class ReadRounds {
     }
     this.#confirmed = this.#confirmed.map((round) => ({ ...round, waiters: keep(round.waiters) }));
     this.#confirmedWaiters = this.#confirmed.reduce((sum, round) => sum + round.waiters.length, 0);
-    return before - this.waiting;
+    if (this.waiting < before) this.#counters.failedReadRounds.value += 1;
   }
 
   #ask(waiters: readonly Waiter[], nowMs: number): Uint8Array {
-    const context = this.#nextContext();
+    this.#counters.readRounds.value += 1;
+    // A request's id, which no other round of any member has.
+    const context = Buffer.allocUnsafe(8);
+    context.writeBigUInt64BE(this.#ids.toBigInt(this.#ids.next()));
     this.#asked = { waiters, context, askedMs: nowMs };
     return context;
   }
-}
-
-function equal(a: Uint8Array, b: Uint8Array): boolean {
-  if (a.length !== b.length) return false;
-  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
-  return true;
 }

@@ -27,6 +27,11 @@ export class RequestIds {
   }
 }
 
+/** How many ids after `earlier` comes `later`, also when the counters have begun anew in between. */
+export function countersBetween(earlier: number, later: number): number {
+  return later >= earlier ? later - earlier : later - earlier + counterLimit;
+}
+
 /** Bytes that `writeRequestId` writes: a varint of ten bytes, shorter ids filled up with zero groups. */
 export const requestIdSize = 10;
 

@@ -19,9 +19,10 @@ import {
   TxnRequest,
   TxnResponse,
 } from "../../wire/generated/rpc.ts";
+import type { Proposer } from "../loop/proposals.ts";
 import { type MemberOptions, type OpenedMember, openMember } from "../open-member.ts";
 import type { MemberReplica } from "../replica.ts";
-import { CommandField, type TicketReceiver } from "../replica-types.ts";
+import { CommandField } from "../replica-types.ts";
 import { CrashableDatabase, nextTurn } from "./crashable-backend.ts";
 import { CrashableDatabases } from "./crashable-databases.ts";
 
@@ -60,23 +61,19 @@ export type Outcome =
   | { readonly ok: false; readonly code: StatusCode; readonly message: string };
 
 /** Collects outcomes by ticket, and notices when one comes twice. */
-export class Outcomes implements TicketReceiver {
+export class Outcomes {
   readonly byTicket = new Map<number, Outcome>();
   readonly order: number[] = [];
   /** Tickets given out by `proposeAll`. */
   issued = 0;
   onOutcome: ((ticket: number, outcome: Outcome) => void) | undefined;
 
-  onApplied(ticket: number, source: Uint8Array, start: number, end: number): void {
-    this.#note(ticket, { ok: true, reply: asBuffer(source.slice(start, end)) });
-  }
-
-  onReadable(): void {
-    throw new Error("no reads are asked for here");
-  }
-
-  onFailed(ticket: number, code: StatusCode, message: string): void {
-    this.#note(ticket, { ok: false, code, message });
+  proposer(ticket: number): Proposer {
+    return {
+      reply: (source, start, end) =>
+        this.#note(ticket, { ok: true, reply: Buffer.from(source.subarray(start, end)) }),
+      fail: (code, message) => this.#note(ticket, { ok: false, code, message }),
+    };
   }
 
   #note(ticket: number, outcome: Outcome): void {
@@ -257,7 +254,7 @@ export function proposeAll(
   commands: readonly Command[],
 ): void {
   for (const [field, message] of commands) {
-    world.replica.propose(field, message, 0, message.length, outcomes, outcomes.issued++);
+    world.replica.propose(field, outcomes.proposer(outcomes.issued++), message, 0, message.length);
   }
 }
 

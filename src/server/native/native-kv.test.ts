@@ -7,7 +7,8 @@ import { Output, OutputHost } from "../../io/output.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { NativeCall } from "../../native/native-call.ts";
 import { RequestView } from "../../native/request-view.ts";
-import type { Replica, TicketReceiver } from "../../node/replica-types.ts";
+import type { Reader } from "../../node/loop/read-rounds.ts";
+import type { Replica } from "../../node/replica-types.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
 import { HeldGets } from "./held-gets.ts";
 import { type KvSession, NativeKv } from "./native-kv.ts";
@@ -24,8 +25,7 @@ function openClient() {
   const replica = {
     metrics: { ranges: { value: 0 } },
     canReadNow: () => false,
-    readIndex: (receiver: TicketReceiver, ticket: number) =>
-      asked.push(() => receiver.onReadable(ticket)),
+    readIndex: (reader: Reader) => asked.push(() => reader.onReadable()),
     store: { getCurrentText: () => longValue, currentRevision: 1 },
     auth: { enabled: false },
   } as unknown as Replica;

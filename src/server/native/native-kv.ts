@@ -3,9 +3,7 @@
 
 import { type Call, type CallerSource, refuseStale } from "../../api/auth/caller.ts";
 import type { LimitsGuard } from "../../api/limits/limits-guard.ts";
-import { ProposedCalls } from "../../api/proposed-calls.ts";
 import { checkPut } from "../../api/txn-check.ts";
-import { WaitingReads } from "../../api/waiting-reads.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { NativeCall } from "../../native/native-call.ts";
 import { CommandField, type Replica } from "../../node/replica-types.ts";
@@ -36,18 +34,12 @@ const tooMuchUnread = "portal: too many bytes of earlier replies have not been r
 export class NativeKv {
   readonly #parts: NativeKvParts;
   readonly #replica: Replica;
-  readonly #calls: ProposedCalls;
-  readonly #waiting: WaitingReads<WaitingGet>;
   readonly #put = new PutView();
   readonly #range = new RangeView();
 
   constructor(parts: NativeKvParts) {
     this.#parts = parts;
     this.#replica = parts.replica;
-    this.#calls = new ProposedCalls(parts.replica);
-    this.#waiting = new WaitingReads(parts.replica, ({ call, session }) =>
-      session.onReadable(call),
-    );
   }
 
   get readsAtOnce(): boolean {
@@ -62,7 +54,7 @@ export class NativeKv {
       return;
     }
     const asker = this.#parts.callers.of(session.caller);
-    this.#calls.propose(CommandField.put, call, call.source, call.start, call.end, asker);
+    this.#replica.propose(CommandField.put, call, call.source, call.start, call.end, asker);
   }
 
   get(call: NativeCall, session: KvSession): void {
@@ -81,7 +73,7 @@ export class NativeKv {
     }
     const tooMany = session.enter(call);
     if (tooMany !== undefined) call.fail(tooMany.code, tooMany.message);
-    else this.#waiting.add(new WaitingGet(call, session), call.source, call.start, call.end);
+    else replica.readIndex(new WaitingGet(call, session));
   }
 
   /** Answers a Get of which `onReadable` was told. */
@@ -139,16 +131,18 @@ export class NativeKv {
   }
 }
 
-/** A Get that waits for the leader's word. */
+/** A Get that waits for the leader's word. Also that of a client that has gone is answered: it was counted, and has to leave. */
 class WaitingGet {
-  /** Also the call of a client that has gone is answered: it was counted, and has to leave. */
-  readonly cancelled = false;
   readonly call: NativeCall;
   readonly session: KvSession;
 
   constructor(call: NativeCall, session: KvSession) {
     this.call = call;
     this.session = session;
+  }
+
+  onReadable(): void {
+    this.session.onReadable(this.call);
   }
 
   fail(...answer: Parameters<NativeCall["fail"]>): void {

@@ -2,9 +2,9 @@
 // everything else is handed to the gRPC service of the same name, so that guards, limits and counters are the same.
 
 import type { Callers } from "../../api/auth/caller.ts";
+import { failWith } from "../../api/failed-calls.ts";
 import { LocalCall, LocalSession } from "../../api/gateway/local-call.ts";
 import type { InFlight } from "../../api/limits/in-flight.ts";
-import { failWith } from "../../api/proposed-calls.ts";
 import { Status } from "../../base/status.ts";
 import { serverVersion } from "../../base/versions.ts";
 import type { Output } from "../../io/output.ts";
