@@ -9,6 +9,12 @@ import { workerSpecSchema } from "./worker-spec.ts";
 const time = z.number().int().min(0).max(8_640_000_000_000_000);
 const generation = z.number().int().min(1);
 
+/** What a process printed before it failed, without the values of its secrets. */
+const lastLines = z.array(z.string()).optional();
+
+/** The same, and whose they are: "demo/0". */
+export const lastWordsSchema = z.object({ instance: z.string(), lines: z.array(z.string()) });
+
 /** Desired. Written by Transfers and the command line; the planner reads it. */
 export const workerRecordSchema = z.object({
   spec: workerSpecSchema,
@@ -49,6 +55,10 @@ export const deploymentRecordSchema = z.object({
   /** How many instances of it have proved to be well so far: when it grows, the deadline begins anew. */
   healthy: z.number().int().default(0),
   message: z.string().default(""),
+  /** Why nothing rolls: no instance is wanted, or it waits for other workers. The deadline begins anew afterwards. */
+  halted: z.enum(["stopped", "waiting"]).optional(),
+  /** Of the instance that made it fail, or made the generation fail that it takes back. */
+  lastWords: lastWordsSchema.optional(),
   /** How earlier generations ended, the last twenty, oldest first. */
   history: z
     .array(
@@ -83,6 +93,7 @@ export const setbackRecordSchema = z.object({
   agent: nameSchema,
   at: time,
   message: z.string().default(""),
+  lastLines,
 });
 
 /** One machine. Written by its Agent, on its lease: while the key is there, the Agent's work is its own. */
@@ -173,6 +184,9 @@ export const stateRecordSchema = z.object({
   /** Of the last process that ended. */
   exitCode: z.number().int().optional(),
   signal: z.string().optional(),
+  lastLines,
+  /** During `backoff`: when it starts again. */
+  restartAt: time.optional(),
   /** In words: why it is not ready, or what went wrong. */
   message: z.string().default(""),
   cpuUsed: z.number().default(0),
@@ -193,6 +207,7 @@ export const resultRecordSchema = z.object({
   startedAt: time.optional(),
   endedAt: time,
   message: z.string().default(""),
+  lastLines,
 });
 
 /** What happened, for people. Written by whoever did it, on a lease of a day. */
@@ -219,6 +234,7 @@ export const logRequestSchema = z.object({
   position: z.number().int().min(0).optional(),
 });
 
+export type LastWords = z.output<typeof lastWordsSchema>;
 export type WorkerRecord = z.output<typeof workerRecordSchema>;
 export type RevisionRecord = z.output<typeof revisionRecordSchema>;
 export type DeploymentRecord = z.output<typeof deploymentRecordSchema>;

@@ -1,12 +1,22 @@
 // What somebody wants to run: the JSON that people write, checked and with its defaults filled in. Nothing here
-// says where it runs or how it fares.
+// says where it runs or how it fares. A new field is optional and has no default: planners of an earlier version keep their
+// hands off a specification with a field that they do not know.
 
 import { z } from "zod";
 import { nameSchema } from "./names.ts";
 
+/** A text, for which YAML's and JSON's `3000` and `true` will do. */
+function scalar(lengthMax: number) {
+  const text = z.string().max(lengthMax);
+  const exact = z.number().refine((value) => Math.abs(value) <= Number.MAX_SAFE_INTEGER, {
+    error: "has more digits than a number keeps: put it in quotes",
+  });
+  return z.union([text, exact, z.boolean()]).transform(String).pipe(text);
+}
+
 const count = z.number().int().min(0).max(10_000);
 const milliseconds = z.number().int().min(0).max(86_400_000);
-const labels = z.record(z.string().min(1).max(63), z.string().max(255));
+const labels = z.record(z.string().min(1).max(63), scalar(255));
 const variable = z
   .string()
   .regex(/^[A-Za-z_][A-Za-z0-9_]*$/, "not the name of an environment variable");
@@ -14,12 +24,12 @@ const keyText = z.string().min(1).max(1024);
 
 /** What is executed: a program with its arguments, a line for the shell, or a Node module as threads of one process. */
 export const runSchema = z.union([
-  z.strictObject({ command: z.array(z.string().max(131_072)).min(1).max(1024) }),
+  z.strictObject({ command: z.array(scalar(131_072)).min(1).max(1024) }),
   z.strictObject({ shell: z.string().min(1).max(131_072) }),
   z.strictObject({
     /** Resolved against the worker's directory. */
     module: z.string().min(1).max(4096),
-    arguments: z.array(z.string().max(131_072)).max(1024).default([]),
+    arguments: z.array(scalar(131_072)).max(1024).default([]),
     threadCount: z.number().int().min(1).max(1024).default(1),
   }),
 ]);
@@ -27,7 +37,7 @@ export const runSchema = z.union([
 /** How to find out whether an instance is well. `message`: it says "ready" itself, by `portal-kv/worker`. */
 export const probeSchema = z.union([
   z.strictObject({ message: z.literal("ready") }),
-  z.strictObject({ command: z.array(z.string()).min(1).max(1024) }),
+  z.strictObject({ command: z.array(scalar(131_072)).min(1).max(1024) }),
   /** Good is a status from 200 to 399. */
   z.strictObject({ http: z.string().url() }),
   /** "host:port" */
@@ -68,8 +78,10 @@ export const stopSchema = z.strictObject({
   signal: z
     .enum(["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2"])
     .default("SIGTERM"),
-  /** Then the whole process group is killed. */
+  /** Then all its processes are killed. */
   timeoutMs: milliseconds.default(10_000),
+  /** The whole process group gets the signal at once. Otherwise a process gets it when its parent has ended. */
+  wholeGroup: z.boolean().optional(),
 });
 
 export const scheduleSchema = z.strictObject({
@@ -119,6 +131,10 @@ export const logsSchema = z.strictObject({
     .default(10 * 1024 * 1024),
   /** Old files that are kept beside the current one. */
   files: z.number().int().min(0).max(100).default(5),
+  /** Standard error has files of its own, with the same limits. The order between the two streams is lost then. */
+  stderrApart: z.boolean().optional(),
+  /** No last lines are copied into the store, neither at a failure nor for the time after the machine is lost. */
+  localOnly: z.boolean().optional(),
 });
 
 export const workerSpecSchema = z.strictObject({
@@ -129,14 +145,14 @@ export const workerSpecSchema = z.strictObject({
   /** How many instances; for a schedule, of each run. */
   count: count.default(1),
   schedule: scheduleSchema.optional(),
-  environment: z.record(variable, z.string().max(131_072)).default({}),
+  environment: z.record(variable, scalar(131_072)).default({}),
   /** Variable -> key of the store whose value it gets when an instance starts. Not shown, not logged. */
   secrets: z.record(variable, keyText).default({}),
   /** Variable -> key; `portal-kv/worker` also tells of changes while it runs. */
   configuration: z.record(variable, keyText).default({}),
   directory: z.string().max(4096).optional(),
   /** A user name or id; the Agent must run as root. */
-  user: z.string().max(64).optional(),
+  user: scalar(64).optional(),
   resources: resourcesSchema.prefault({}),
   placement: placementSchema.prefault({}),
   /** Higher ones get a place first, and take it from lower ones when there is none left. */

@@ -13,12 +13,15 @@ import {
   agentRecordSchema,
   deploymentRecordSchema,
   drainRecordSchema,
+  lastWordsSchema,
   phaseSchema,
 } from "../model/records.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
 
 const time = z.number().int();
 const generation = z.number().int().min(1);
+/** What it printed before it failed. */
+const lastLines = z.array(z.string()).optional();
 const threadCount = z.number().int().min(1).max(1024);
 
 /** Every reply with a status from 400 on. */
@@ -107,12 +110,38 @@ export const instanceViewSchema = z
     /** Of the last process that ended. */
     exitCode: z.number().int().optional(),
     signal: z.string().optional(),
+    lastLines,
+    /** During `backoff`: when it starts again. */
+    restartAt: time.optional(),
     /** From 0 to 1. */
     progress: z.number().optional(),
     /** Why it is not ready, in words; empty when all is well. */
     message: z.string(),
   })
   .meta({ id: "Instance" });
+
+export const runViewSchema = z
+  .object({
+    slot: slotSchema,
+    /** When the schedule wanted it. */
+    dueAt: time.optional(),
+    state: z.enum(["waiting", "running", "succeeded", "failed"]),
+    agent: nameSchema.optional(),
+    generation: generation.optional(),
+    startedAt: time.optional(),
+    endedAt: time.optional(),
+    exitCode: z.number().int().optional(),
+    signal: z.string().optional(),
+    progress: z.number().optional(),
+    message: z.string(),
+    lastLines,
+  })
+  .meta({ id: "Run" });
+
+/** `stopped`: the worker was stopped, or scaled to 0, before it was through. */
+export const deploymentViewSchema = deploymentRecordSchema.extend({
+  state: z.enum([...deploymentRecordSchema.shape.state.options, "stopped"]),
+});
 
 export const workerStatusSchema = z.enum([
   /** All that are wanted are ready, in the newest generation. */
@@ -152,10 +181,14 @@ export const workerViewSchema = z
     running: z.number().int(),
     /** How many can take work. */
     ready: z.number().int(),
-    deployment: deploymentRecordSchema.optional(),
+    deployment: deploymentViewSchema.optional(),
     instances: z.array(instanceViewSchema),
     /** Whole sentences, the most important first; empty when all is well. Why a change was taken back is the last. */
     problems: z.array(z.string()),
+    /** Of the failure behind `problems`, or of the last run if that has failed. */
+    lastWords: lastWordsSchema.optional(),
+    /** For jobs and schedules: the newest twenty, newest first. */
+    runs: z.array(runViewSchema).optional(),
     /** For a schedule: when the next run is due. */
     nextRunAt: time.optional(),
   })
@@ -194,6 +227,7 @@ export const whyViewSchema = z
     status: workerStatusSchema,
     /** Whole sentences, the most important first. One that says that all is well, if it is. */
     reasons: z.array(z.string()),
+    lastWords: lastWordsSchema.optional(),
     /** The last events of this worker, newest first. */
     events: z.array(eventViewSchema),
   })
@@ -206,26 +240,50 @@ export const logsQuerySchema = z.strictObject({
   /** How many of the last lines come first. */
   lines: z.coerce.number().int().min(0).max(100_000).default(100),
   follow: z.stringbool().default(false),
+  /** Only what was printed on this machine. */
+  agent: nameSchema.optional(),
+  /** For workers with `logs.stderrApart`; without it both. */
+  stream: z.enum(["stdout", "stderr"]).optional(),
+  /** Only lines with this text, in whatever letter case: the last `lines` of them in all that is kept. */
+  search: z.string().min(1).max(1000).optional(),
+  /** All that is kept instead of the last lines, as a file. */
+  download: z.stringbool().default(false),
 });
 
-// Jobs.
-
-export const runViewSchema = z
+/** GET /manage/workers/:name/log-sources: what `slot` and `agent` can ask for. */
+export const logSourceListSchema = z
   .object({
-    slot: slotSchema,
-    /** When the schedule wanted it. */
-    dueAt: time.optional(),
-    state: z.enum(["waiting", "running", "succeeded", "failed"]),
-    agent: nameSchema.optional(),
-    generation: generation.optional(),
-    startedAt: time.optional(),
-    endedAt: time.optional(),
-    exitCode: z.number().int().optional(),
-    signal: z.string().optional(),
-    progress: z.number().optional(),
-    message: z.string(),
+    sources: z.array(
+      z.object({
+        slot: slotSchema,
+        agent: nameSchema,
+        /** The instance is not there any more. */
+        isGone: z.boolean(),
+        /** Its agent is lost: the last lines that the store has are all that can be read. */
+        isTailOnly: z.boolean(),
+      }),
+    ),
   })
-  .meta({ id: "Run" });
+  .meta({ id: "LogSourceList" });
+
+/** GET /manage/workers/:name/usage, GET /manage/agents/:name/usage */
+export const usageQuerySchema = z.strictObject({ span: z.enum(["hour", "day"]).default("hour") });
+
+/** Columns of equal length, oldest first; null where nothing ran, or nobody measured. */
+export const usageViewSchema = z
+  .object({
+    stepMs: z.number(),
+    at: z.array(time),
+    /** Cores, the mean of each step. Of a worker: all its instances together. */
+    cpuUsed: z.array(z.number().nullable()),
+    /** The most of each step. */
+    memoryBytes: z.array(z.number().nullable()),
+    /** Agents that did not answer: their part is left out. */
+    missing: z.array(nameSchema),
+  })
+  .meta({ id: "Usage" });
+
+// Jobs.
 
 /** A worker that ends: of the kind `job`, or with a schedule. */
 export const jobViewSchema = z
@@ -252,6 +310,8 @@ export const agentViewSchema = agentRecordSchema
      */
     state: z.enum(["ready", "draining", "drained", "lost"]),
     drain: drainRecordSchema.optional(),
+    /** For a lost one that may live and be refused by the store: what to do. */
+    advice: z.string().optional(),
     instances: z.array(instanceViewSchema),
     /** What the instances have asked to be set aside. */
     reservedCpu: z.number(),
@@ -317,6 +377,9 @@ export type GenerationView = z.output<typeof generationViewSchema>;
 export type HistoryView = z.output<typeof historyViewSchema>;
 export type WhyView = z.output<typeof whyViewSchema>;
 export type LogsQuery = z.output<typeof logsQuerySchema>;
+export type LogSourceList = z.output<typeof logSourceListSchema>;
+export type UsageView = z.output<typeof usageViewSchema>;
+export type DeploymentView = z.output<typeof deploymentViewSchema>;
 export type RunView = z.output<typeof runViewSchema>;
 export type JobView = z.output<typeof jobViewSchema>;
 export type JobList = z.output<typeof jobListSchema>;

@@ -1,7 +1,6 @@
 // How far the newest generation of each worker has come, what is under way first.
 
-import type { DeploymentRecord } from "../../../scheduler/model/records.ts";
-import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import type { DeploymentView, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatAgo, formatDuration } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { Empty } from "../parts/empty.tsx";
@@ -11,13 +10,14 @@ import { Pill, type Tone } from "../parts/pill.tsx";
 import { useScheduler } from "./live-scheduler.ts";
 import { SchedulerNotice } from "./scheduler-notice.tsx";
 
-type Deployed = WorkerView & { readonly deployment: DeploymentRecord };
+type Deployed = WorkerView & { readonly deployment: DeploymentView };
 
-const TONES: Readonly<Record<DeploymentRecord["state"], Tone>> = {
+const TONES: Readonly<Record<DeploymentView["state"], Tone>> = {
   rolling: "busy",
   succeeded: "good",
   failed: "bad",
   "rolled-back": "warn",
+  stopped: "quiet",
 };
 
 export function DeploymentsPage() {
