@@ -4,6 +4,7 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import { Status } from "../../src/base/status.ts";
 import { patience } from "../../src/base/testing/patience.ts";
 import { TestAuthority } from "../../src/config/testing/authority.ts";
+import { type Network, systemNetwork } from "../../src/io/network.ts";
 import { GrpcTransport } from "../../src/micro/transport/grpc-transport.ts";
 import { HttpTransport } from "../../src/micro/transport/http-transport.ts";
 import { MemoryTransport } from "../../src/micro/transport/memory-transport.ts";
@@ -30,9 +31,25 @@ import {
 
 ignoreStalls();
 
+/** Its callers miss the offer of HTTP/2 in a server's greeting, as those of version 0.1 do. */
+const deafToOffers: Network = {
+  ...systemNetwork,
+  async connect(options) {
+    const connection = await systemNetwork.connect(options);
+    connection.pause();
+    setImmediate(() => {
+      const { handler } = connection;
+      connection.handler = { ...handler, onData: (hello) => handler.onData(hello.fill(0, 3, 4)) };
+      connection.resume();
+    });
+    return connection;
+  },
+};
+
 const transports: Readonly<Record<string, () => Transport>> = {
   memory: () => new MemoryTransport(),
   tcp: () => new TcpTransport(),
+  "portal-micro/1": () => new TcpTransport(deafToOffers),
   grpc: () => new GrpcTransport(),
   http: () => new HttpTransport(),
 };
@@ -346,6 +363,25 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     await filled;
     expect(await allOf(sink)).toEqual([String(total)]);
     flood.cancel();
+  });
+
+  it("carries calls beside many streams that nobody reads", async () => {
+    const { service, connection } = await connect();
+    // Its connections have a window of 8 MiB, as is usual for gRPC.
+    const count = name === "grpc" ? 2 : 40;
+    for (let i = 0; i < count; i++) connection.open(headOf("flood"));
+    await vi.waitFor(() => expect(service.sent).toBeGreaterThan(count * 25), patience);
+    const reply = await connection.call(headOf("large"), bytesOf("2000000"));
+    expect(reply.body).toHaveLength(2_000_000);
+  });
+
+  it("keeps apart the headers of calls that are nearly the same", async () => {
+    const { connection } = await connect();
+    const ids = ["a", "a", "a", "b", "a", "b", "b", "b"];
+    const replies = await Promise.all(
+      ids.map((id) => connection.call(headOf("echo", { headers: { "x-id": id } }), bytesOf(""))),
+    );
+    expect(replies.map(({ headers }) => headers["x-seen"])).toEqual(ids);
   });
 
   it("closes under load without a failed call", async () => {

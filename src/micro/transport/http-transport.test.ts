@@ -11,7 +11,7 @@ import {
 import { Code, ConnectError, createClient } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { EchoService, errorOf } from "../../../test/contracts/transport-testing.ts";
+import { EchoService, errorOf, headOf } from "../../../test/contracts/transport-testing.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { applicationHeaders } from "./http/http-head.ts";
 import { HttpTransport } from "./http-transport.ts";
@@ -176,3 +176,16 @@ test.each([true, false])(
     expect(crashed).toMatchObject({ code: Code.Internal, rawMessage: "internal error" });
   },
 );
+
+test("long requests take turns, so that more can be asked at once than a server holds", async () => {
+  const roomy = await new HttpTransport().listen("127.0.0.1:0", service);
+  const connection = new HttpTransport().dial(roomy.address);
+  const body = Buffer.alloc(4_000_000);
+  const calls = Array.from(
+    { length: 70 },
+    async () => (await connection.call(headOf("echo"), body)).body.length,
+  );
+  expect(new Set(await Promise.all(calls))).toEqual(new Set([body.length]));
+  await connection.close();
+  await roomy.close();
+});

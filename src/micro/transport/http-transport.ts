@@ -2,11 +2,10 @@
 // HTTP/2, which can cancel calls and says which ones were not begun.
 
 import { type Clock, systemClock } from "../../io/clock.ts";
-import { createConnector } from "../../rpc/grpc/client/connector.ts";
+import { systemNetwork } from "../../io/network.ts";
 import { NotHttp2Error } from "../../rpc/http2/not-http2-error.ts";
-import { endpointOf } from "./calls/address.ts";
+import { endpointOf, placeOf, tlsFor } from "./calls/address.ts";
 import { wasNotExecuted } from "./calls/call-error.ts";
-import { messageBytesMaxDefault } from "./calls/call-head.ts";
 import { SharedConnection } from "./calls/shared-connection.ts";
 import { HttpListener } from "./http/http-listener.ts";
 import { HttpSession } from "./http/http-session.ts";
@@ -29,16 +28,23 @@ export class HttpTransport implements Transport {
 
   /** `address` may also begin with "http://" or "https://". */
   dial(address: string, options: DialOptions = {}): Connection {
-    const { connectTimeoutMs = 5_000, messageBytesMax = messageBytesMaxDefault } = options;
-    const connector = createConnector({ tls: options.tls }, undefined);
-    const connect = async (signal: AbortSignal): Promise<HttpSession> => {
-      const endpoint = endpointOf(address);
-      const session = await connector(endpoint, {}, signal).catch((error: unknown) => {
-        throw error instanceof NotHttp2Error ? otherTransport(error) : error;
-      });
-      return new HttpSession(session, endpoint.authority, messageBytesMax, this.#clock);
-    };
-    return new SharedConnection({ address, connectTimeoutMs, connect }, this.#clock);
+    return new SharedConnection(address, options, {
+      clock: this.#clock,
+      connect: (signal) => {
+        const { secure = options.tls !== undefined } = endpointOf(address);
+        const tls = secure
+          ? { ALPNProtocols: ["h2"], ...tlsFor(address, options.tls ?? {}) }
+          : undefined;
+        return systemNetwork.connect({ ...placeOf(address), tls, signal });
+      },
+      start: (connection, settings) =>
+        HttpSession.start(connection, {
+          ...settings,
+          address: endpointOf(address).authority,
+        }).catch((error: unknown) => {
+          throw error instanceof NotHttp2Error ? otherTransport(error) : error;
+        }),
+    });
   }
 
   async listen(

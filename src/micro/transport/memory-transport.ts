@@ -4,17 +4,51 @@
 import { AsyncResource } from "node:async_hooks";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
-import type { Connection } from "../../io/network.ts";
+import type { Connection, NetworkListener } from "../../io/network.ts";
 import { MemoryConnection } from "../../io/network-memory.ts";
-import { type ByteNetwork, FramedTransport } from "./framed/framed-transport.ts";
+import { wasNotExecuted } from "./calls/call-error.ts";
+import { SharedConnection } from "./calls/shared-connection.ts";
+import { HttpListener } from "./http/http-listener.ts";
+import { HttpSession } from "./http/http-session.ts";
+import type {
+  Connection as CallConnection,
+  CallHandler,
+  DialOptions,
+  ListenOptions,
+  Transport,
+  TransportListener,
+} from "./transport.ts";
 
-export class MemoryTransport extends FramedTransport {
-  readonly #network: MemoryNetwork;
+export class MemoryTransport implements Transport {
+  readonly name: string = "memory";
+  readonly #network = new MemoryNetwork();
+  readonly #clock: Clock;
 
   constructor(clock: Clock = systemClock) {
-    const network = new MemoryNetwork();
-    super(network, clock);
-    this.#network = network;
+    this.#clock = clock;
+  }
+
+  dial(address: string, options: DialOptions = {}): CallConnection {
+    return new SharedConnection(address, options, {
+      clock: this.#clock,
+      connect: () => this.#network.connect(address),
+      start: (connection, settings) =>
+        HttpSession.start(connection, { ...settings, address: "memory" }),
+    });
+  }
+
+  async listen(
+    address: string,
+    handler: CallHandler,
+    options: ListenOptions = {},
+  ): Promise<TransportListener> {
+    const listener = new HttpListener(handler, options, this.#clock);
+    await listener.openBehind((passOn) => this.#network.listen(address, passOn));
+    return listener;
+  }
+
+  wasNotExecuted(error: unknown): boolean {
+    return wasNotExecuted(error);
   }
 
   /** As if the process at `address` had ended: its connections are lost, new ones refused. */
@@ -39,9 +73,7 @@ interface Listener {
   readonly context: AsyncResource;
 }
 
-class MemoryNetwork implements ByteNetwork {
-  readonly name = "memory";
-  readonly peer = "memory";
+class MemoryNetwork {
   readonly refused = new Set<string>();
   readonly #listeners = new Map<string, Listener>();
   readonly #connections = new Map<string, Set<MemoryConnection>>();
@@ -53,16 +85,18 @@ class MemoryNetwork implements ByteNetwork {
       throw new Error("nobody listens there");
     }
     const [near, far] = MemoryConnection.pair();
-    listener.onConnection(far);
+    // With the protocol known, the handler that it gets now is its last.
+    Object.assign(far, { protocol: "h2", remoteAddress: "memory" });
+    listener.context.runInAsyncScope(listener.onConnection, undefined, far);
     this.#keep(address, far, listener.context);
     return near;
   }
 
   async listen(
     address: string,
-    _options: unknown,
+
     onConnection: (connection: Connection) => void,
-  ): Promise<{ readonly address: string; close(): Promise<void> }> {
+  ): Promise<NetworkListener> {
     const bound = address.endsWith(":0") ? `${address.slice(0, -1)}${++this.#lastPort}` : address;
     if (this.#listeners.has(bound)) {
       throw new StatusError(Status.ALREADY_EXISTS, `Cannot listen at ${bound}: it is taken`);
@@ -71,6 +105,8 @@ class MemoryNetwork implements ByteNetwork {
     this.#listeners.set(bound, { onConnection, context });
     return {
       address: bound,
+      port: 0,
+      setSecureContext() {},
       close: async () => {
         this.#listeners.delete(bound);
       },

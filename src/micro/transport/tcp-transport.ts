@@ -1,28 +1,73 @@
-// The fastest transport: the toolkit's own frames on TCP, with or without TLS.
+// The HTTP transport under the name "tcp". Programs of version 0.1 mean frames of their own by that name, so each
+// connection begins with a greeting that tells the two apart (`framed/greeting.ts`).
 
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { type Network, systemNetwork } from "../../io/network.ts";
 import { placeOf, tlsFor, tlsForListener } from "./calls/address.ts";
-import { FramedTransport } from "./framed/framed-transport.ts";
+import { wasNotExecuted } from "./calls/call-error.ts";
+import { type Session, SharedConnection } from "./calls/shared-connection.ts";
+import { FramedCallers } from "./framed/framed-callers.ts";
+import { FramedSession } from "./framed/framed-session.ts";
+import { hearGreeting } from "./framed/greeting.ts";
+import { HttpListener } from "./http/http-listener.ts";
+import { HttpSession } from "./http/http-session.ts";
+import type {
+  CallHandler,
+  Connection,
+  DialOptions,
+  ListenOptions,
+  Transport,
+  TransportListener,
+} from "./transport.ts";
 
 /** Clients may be silent for as long as they like, but have to be there. */
 const keepAliveMs = 60_000;
 
-export class TcpTransport extends FramedTransport {
+/** For services whose callers know them as "tcp". `HttpTransport` is as fast, and answers curl as well. */
+export class TcpTransport implements Transport {
+  readonly name: string = "tcp";
+  readonly #network: Network;
+  readonly #clock: Clock;
+
   constructor(network: Network = systemNetwork, clock: Clock = systemClock) {
-    super(
-      {
-        name: "tcp",
-        peer: undefined,
-        connect: (address, { tls }, signal) =>
-          network.connect({ ...placeOf(address), tls: tlsFor(address, tls), signal }),
-        listen: (address, { tls }, onConnection) =>
-          network.listen(
-            { ...placeOf(address), tls: tlsForListener(tls), keepAliveMs },
-            onConnection,
-          ),
-      },
-      clock,
+    this.#network = network;
+    this.#clock = clock;
+  }
+
+  dial(address: string, options: DialOptions = {}): Connection {
+    return new SharedConnection(address, options, {
+      clock: this.#clock,
+      connect: (signal) =>
+        this.#network.connect({ ...placeOf(address), tls: tlsFor(address, options.tls), signal }),
+      start: (connection, settings) =>
+        hearGreeting<Session>(connection, (spoken) =>
+          spoken === "http/2"
+            ? HttpSession.start(connection, settings)
+            : new FramedSession(connection, settings),
+        ),
+    });
+  }
+
+  async listen(
+    address: string,
+    handler: CallHandler,
+    options: ListenOptions = {},
+  ): Promise<TransportListener> {
+    const http = new HttpListener(handler, options, this.#clock);
+    const framed = new FramedCallers(http.serving, this.#clock);
+    const place = { ...placeOf(address), tls: tlsForListener(options.tls), keepAliveMs };
+    await http.openBehind((passOn) =>
+      this.#network.listen(place, (connection) => framed.accept(connection, passOn)),
     );
+    return {
+      address: http.address,
+      close: async (graceMs = 0) => {
+        await Promise.all([http.close(graceMs), framed.close(graceMs)]);
+      },
+    };
+  }
+
+  wasNotExecuted(error: unknown): boolean {
+    return wasNotExecuted(error);
   }
 }

@@ -25,6 +25,7 @@ const LITERAL = 0x00;
 const NEVER_INDEXED = new Set(["authorization", "cookie", "proxy-authorization", "set-cookie"]);
 /** Different on most requests. */
 const VOLATILE = new Set([
+  "connect-timeout-ms",
   "content-length",
   "date",
   "grpc-message",
@@ -66,7 +67,7 @@ export class HpackEncoder implements EncodedBlock {
 
   #lastPrepared: PreparedHeaders | undefined = undefined;
   #lastCached: CachedBlock | undefined = undefined;
-  readonly #prepared = new Map<PreparedHeaders, CachedBlock>();
+  readonly #prepared = new WeakMap<PreparedHeaders, CachedBlock>();
 
   /** `tableBytesLimit`: the most we want to use, whatever the peer allows. */
   constructor(tableBytesLimit: number) {

@@ -4,7 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import type { HeaderList, PreparedHeaders } from "./types.ts";
 
-/** Makes a list that sessions encode once. Meant for module constants: each session remembers every one it has sent. */
+/** Makes a list that sessions encode once. They remember it for as long as it lives. */
 export function prepareHeaders(list: HeaderList): PreparedHeaders {
   assert(list.length % 2 === 0, "a header list alternates names and values");
   return new PreparedHeaderList(list);

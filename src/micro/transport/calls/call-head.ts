@@ -4,6 +4,7 @@
 import { Status, StatusError } from "../../../base/status.ts";
 import type { CallHead, Headers } from "../transport.ts";
 
+export const connectTimeoutMsDefault = 5_000;
 export const messageBytesMaxDefault = 4 * 1024 * 1024;
 /** Names and values together. */
 export const headersBytesMax = 8 * 1024;

@@ -18,6 +18,8 @@ export abstract class OutgoingCall {
   isOver = false;
   /** Set by the session that carries the call: the caller gave up. */
   onGivenUp: ((error: StatusError) => void) | undefined = undefined;
+  /** Called once, however it ends. */
+  onOver: (() => void) | undefined = undefined;
   readonly #time: CallTime;
   readonly #deadlineMs: number;
   #deadline: DeadlineEntry | undefined;
@@ -70,6 +72,7 @@ export abstract class OutgoingCall {
     this.onGivenUp = undefined;
     if (this.#deadline !== undefined) this.#time.deadlines.remove(this.#deadline);
     if (this.#onAbort !== undefined) this.#signal?.removeEventListener("abort", this.#onAbort);
+    this.onOver?.();
     return true;
   }
 }

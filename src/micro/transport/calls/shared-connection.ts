@@ -3,11 +3,19 @@
 
 import { outsideOfCalls } from "../../../base/call-context.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import { type Clock, systemClock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/clock.ts";
+import type { Connection as ByteConnection } from "../../../io/network.ts";
 import { DeadlineWheel } from "../../../rpc/grpc/deadline-wheel.ts";
-import type { CallHead, CallOptions, Connection, Reply, Socket } from "../transport.ts";
+import type {
+  CallHead,
+  CallOptions,
+  Connection,
+  DialOptions,
+  Reply,
+  Socket,
+} from "../transport.ts";
 import { NotExecutedError } from "./call-error.ts";
-import { checkHead } from "./call-head.ts";
+import { checkHead, connectTimeoutMsDefault, messageBytesMaxDefault } from "./call-head.ts";
 import { type CallTime, type OutgoingCall, StreamCall, UnaryCall } from "./outgoing-call.ts";
 
 /** One connection that works. */
@@ -22,18 +30,27 @@ export interface Session {
   readonly whenClosed: Promise<void>;
 }
 
-export interface SharedConnectionOptions {
+export interface SessionSettings {
   readonly address: string;
-  readonly connectTimeoutMs: number;
+  readonly messageBytesMax: number;
+  readonly clock: Clock;
+}
+
+export interface SharedConnectionDependencies {
+  readonly clock: Clock;
   /** Rejects when there is no connection to be had, or the signal aborts first. */
-  readonly connect: (signal: AbortSignal) => Promise<Session>;
+  connect(signal: AbortSignal): Promise<ByteConnection>;
+  /** Resolves when the server has said that it takes calls; rejects when the connection ends before. */
+  start(connection: ByteConnection, settings: SessionSettings): Promise<Session>;
 }
 
 /** Calls that may wait for a connection. */
 const waitingMax = 10_000;
 
 export class SharedConnection implements Connection {
-  readonly #options: SharedConnectionOptions;
+  readonly #address: string;
+  readonly #options: DialOptions;
+  readonly #dependencies: SharedConnectionDependencies;
   readonly #time: CallTime;
   /** Those that only finish their calls, too. */
   readonly #sessions = new Set<Session>();
@@ -42,7 +59,10 @@ export class SharedConnection implements Connection {
   #attempt: AbortController | undefined;
   #isClosed = false;
 
-  constructor(options: SharedConnectionOptions, clock: Clock = systemClock) {
+  constructor(address: string, options: DialOptions, dependencies: SharedConnectionDependencies) {
+    const { clock } = dependencies;
+    this.#address = address;
+    this.#dependencies = dependencies;
     this.#options = options;
     this.#time = { clock, deadlines: new DeadlineWheel(clock) };
   }
@@ -77,9 +97,7 @@ export class SharedConnection implements Connection {
     }
     if (this.#isClosed) {
       // Who has just picked this node, which others have just given up, tries the next one.
-      return call.fail(
-        new NotExecutedError(`the connection to ${this.#options.address} is closed`),
-      );
+      return call.fail(new NotExecutedError(`the connection to ${this.#address} is closed`));
     }
     call.watch(signal);
     if (call.isOver) return;
@@ -89,7 +107,7 @@ export class SharedConnection implements Connection {
 
   #wait(call: OutgoingCall): void {
     if (this.#waiting.size >= waitingMax) {
-      const text = `too many calls wait for a connection to ${this.#options.address}`;
+      const text = `too many calls wait for a connection to ${this.#address}`;
       return call.fail(new NotExecutedError(text));
     }
     this.#waiting.add(call);
@@ -98,7 +116,7 @@ export class SharedConnection implements Connection {
   }
 
   async #connect(): Promise<void> {
-    const { address, connect, connectTimeoutMs } = this.#options;
+    const { connectTimeoutMs = connectTimeoutMsDefault } = this.#options;
     const attempt = new AbortController();
     this.#attempt = attempt;
     const timer = this.#time.clock.setTimer(connectTimeoutMs, () =>
@@ -107,11 +125,11 @@ export class SharedConnection implements Connection {
     let session: Session | undefined;
     let failure: NotExecutedError | undefined;
     try {
-      session = await connect(attempt.signal);
+      session = await this.#open(attempt.signal);
       this.#keep(session);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      failure = new NotExecutedError(`Cannot connect to ${address}: ${reason}`, error);
+      failure = new NotExecutedError(`Cannot connect to ${this.#address}: ${reason}`, error);
     }
     timer.cancel();
     this.#attempt = undefined;
@@ -120,6 +138,20 @@ export class SharedConnection implements Connection {
     for (const call of waiting) {
       if (failure !== undefined) call.fail(failure);
       else if (!call.isOver) session?.begin(call);
+    }
+  }
+
+  async #open(signal: AbortSignal): Promise<Session> {
+    const { connect, start, clock } = this.#dependencies;
+    const { messageBytesMax = messageBytesMaxDefault } = this.#options;
+    const connection = await connect(signal);
+    const giveUp = (): void => connection.destroy(signal.reason as Error);
+    if (signal.aborted) giveUp();
+    signal.addEventListener("abort", giveUp, { once: true });
+    try {
+      return await start(connection, { address: this.#address, messageBytesMax, clock });
+    } finally {
+      signal.removeEventListener("abort", giveUp);
     }
   }
 

@@ -6,11 +6,11 @@ import { repeat } from "../../../base/repeat.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Timer } from "../../../io/clock.ts";
 import type { Connection } from "../../../io/network.ts";
-import type { OutputHost } from "../../../io/output.ts";
+import { OutputHost } from "../../../io/output.ts";
 import { NotExecutedError, tooLongError } from "../calls/call-error.ts";
 import { IdleWaiters } from "../calls/idle-waiters.ts";
 import { type OutgoingCall, StreamCall, UnaryCall } from "../calls/outgoing-call.ts";
-import type { Session } from "../calls/shared-connection.ts";
+import type { Session, SessionSettings } from "../calls/shared-connection.ts";
 import { FramedLink, type LinkOwner } from "./framed-link.ts";
 import { FramedStream } from "./framed-stream.ts";
 import {
@@ -20,7 +20,6 @@ import {
   encodeHead,
   FrameKind,
   headBytesMax,
-  protocolName,
 } from "./frames.ts";
 
 /** A server that says nothing for so long, although something was sent to it, is asked; the answer may take as long again. */
@@ -35,8 +34,6 @@ interface CarriedCall {
 }
 
 export class FramedSession implements Session, LinkOwner {
-  /** Settles when the server has said what it speaks; rejects when the connection ends before. */
-  readonly whenReady: Promise<void>;
   readonly whenClosed: Promise<void>;
   readonly #link: FramedLink;
   readonly #messageBytesMax: number;
@@ -48,21 +45,15 @@ export class FramedSession implements Session, LinkOwner {
   #count = 0;
   #isLeaving = false;
   #pingedMs = 0;
-  #onReady!: () => void;
-  #onUnready!: (error: Error) => void;
   #onClosed!: () => void;
 
-  constructor(connection: Connection, host: OutputHost, messageBytesMax: number) {
+  constructor(connection: Connection, { messageBytesMax, clock }: SessionSettings) {
+    const host = new OutputHost(clock);
     this.#host = host;
     this.#messageBytesMax = messageBytesMax;
     const payloadBytesMax = messageBytesMax + headBytesMax;
     const budget = new ByteBudget(2 * payloadBytesMax);
     this.#link = new FramedLink(connection, this, host, { payloadBytesMax, budget });
-    this.whenReady = new Promise((resolve, reject) => {
-      this.#onReady = resolve;
-      this.#onUnready = reject;
-    });
-    this.whenReady.catch(() => undefined);
     this.whenClosed = new Promise((resolve) => {
       this.#onClosed = resolve;
     });
@@ -108,7 +99,6 @@ export class FramedSession implements Session, LinkOwner {
   }
 
   onFrame(kind: number, id: number, payload: Buffer): void {
-    if (kind === FrameKind.hello) return this.#onHello(payload);
     if (kind === FrameKind.leaving) return this.#onLeaving(payload);
     const carried = this.#calls.get(id);
     // Its caller gave up, and the server did not know yet.
@@ -149,7 +139,6 @@ export class FramedSession implements Session, LinkOwner {
 
   onClose(error: Error | undefined): void {
     const reason = error?.message ?? "the server closed it";
-    this.#onUnready(new Error(`the connection was lost: ${reason}`));
     this.#watch.cancel();
     this.#failAfter(this.#link.callsWritten, `the connection was lost: ${reason}`);
     const lost = new StatusError(
@@ -161,11 +150,6 @@ export class FramedSession implements Session, LinkOwner {
     this.#calls.clear();
     this.#idleWaiters.tell();
     this.#onClosed();
-  }
-
-  #onHello(payload: Buffer): void {
-    if (payload.equals(protocolName)) return this.#onReady();
-    this.#link.destroy(new Error("the server speaks another protocol"));
   }
 
   #onLeaving(payload: Buffer): void {

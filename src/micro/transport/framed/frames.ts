@@ -1,6 +1,5 @@
-// The toolkit's own frames: a type and a length, 4 bytes each, big-endian, then the payload. The type is what the frame
-// is for (its first byte) and which call it belongs to. The server speaks first, so that a caller knows that somebody
-// listens before it sends anything.
+// portal-micro/1, which programs of version 0.1 speak as "tcp"; this folder is there for them alone. A frame's type is
+// what it is for (its first byte) and which call it belongs to.
 
 import { asBuffer, readUint32, writeUint32 } from "../../../base/bytes.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";

@@ -21,14 +21,7 @@ import { StreamSocket } from "../calls/stream-socket.ts";
 import type { CallFailure, CallHandler, CallHead } from "../transport.ts";
 import { FramedLink, type LinkOwner } from "./framed-link.ts";
 import { FramedStream } from "./framed-stream.ts";
-import {
-  encodeFailure,
-  encodeReplyHead,
-  FrameKind,
-  HeadReader,
-  headBytesMax,
-  protocolName,
-} from "./frames.ts";
+import { encodeFailure, encodeReplyHead, FrameKind, HeadReader, headBytesMax } from "./frames.ts";
 
 /** Bodies of unary calls under way, and replies that were not read: over either, no more is read. */
 const requestBytesMax = 64 * 1024 * 1024;
@@ -45,8 +38,7 @@ export interface ServedParts {
   /** For unfinished frames of all connections. */
   readonly budget: ByteBudget;
   readonly running: RunningCalls;
-  /** How the peer is shown; undefined: by its address. */
-  readonly peer: string | undefined;
+
   readonly onClose: (connection: ServedConnection) => void;
 }
 
@@ -73,11 +65,10 @@ export class ServedConnection implements LinkOwner {
 
   constructor(connection: Connection, parts: ServedParts) {
     this.#parts = parts;
-    this.#peer = parts.peer ?? connection.remoteAddress;
+    this.#peer = connection.remoteAddress;
     const payloadBytesMax = parts.messageBytesMax + headBytesMax;
     const options = { payloadBytesMax, budget: parts.budget };
     this.#link = new FramedLink(connection, this, parts.host, options);
-    this.#link.send(FrameKind.hello, 0, protocolName);
   }
 
   /** Takes no more calls; ends when those under way have their answers. */

@@ -13,7 +13,7 @@ import type {
   MethodInfo,
 } from "../../../rpc/grpc/types.ts";
 import { NotExecutedError } from "../calls/call-error.ts";
-import { checkHead, messageBytesMaxDefault } from "../calls/call-head.ts";
+import { checkHead, connectTimeoutMsDefault, messageBytesMaxDefault } from "../calls/call-head.ts";
 import { IdleWaiters } from "../calls/idle-waiters.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";
 import type {
@@ -133,7 +133,7 @@ function createChannel(address: string, options: DialOptions): Channel | StatusE
   try {
     return new Channel(address, {
       tls: options.tls,
-      connectTimeoutMs: options.connectTimeoutMs ?? 5_000,
+      connectTimeoutMs: options.connectTimeoutMs ?? connectTimeoutMsDefault,
       maxReceiveMessageBytes: options.messageBytesMax ?? messageBytesMaxDefault,
       keepalive,
       backoff,

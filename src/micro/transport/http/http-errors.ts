@@ -36,6 +36,10 @@ export function failureJson({ code, message }: CallFailure): {
   return { code: forms.find((form) => form[0] === code)?.[1] ?? "unknown", message };
 }
 
+export function failureBody(failure: CallFailure): Buffer {
+  return Buffer.from(`${JSON.stringify(failureJson(failure))}\n`);
+}
+
 /** Undefined when the value is no failure in its JSON form. */
 export function errorOfJson(value: unknown): StatusError | undefined {
   const { code, message } = (value ?? {}) as {

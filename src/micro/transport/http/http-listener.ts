@@ -1,10 +1,19 @@
 // The server's end over HTTP/1.1 and HTTP/2: `curl -d '{"name":"Ann"}' -H 'content-type: application/json'` is a call.
 // Streams go both ways at the same time over HTTP/2; over HTTP/1.1 the server begins when it has all of the request.
 
-import { ByteBudget } from "../../../base/byte-budget.ts";
-import { type Clock, systemClock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/clock.ts";
+import {
+  type Connection,
+  type Network,
+  type NetworkListener,
+  systemNetwork,
+} from "../../../io/network.ts";
 import type { HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
-import { type Listener, listen } from "../../../rpc/http2/listener.ts";
+import {
+  type ListenOptions as Http2ListenOptions,
+  type Listener,
+  listen,
+} from "../../../rpc/http2/listener.ts";
 import { ignoringReceiver } from "../../../rpc/http2/stream.ts";
 import {
   ErrorCode,
@@ -15,7 +24,7 @@ import {
 import { placeOf, tlsForListener } from "../calls/address.ts";
 import { cancelledError, deadlineError, otherKind, unknownEndpoint } from "../calls/call-error.ts";
 import { findHeader, messageBytesMaxDefault } from "../calls/call-head.ts";
-import { RunningCalls, runningMax } from "../calls/running-calls.ts";
+import { RunningCalls } from "../calls/running-calls.ts";
 import { serveStream, serveUnary } from "../calls/serve-call.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";
 import type {
@@ -25,89 +34,105 @@ import type {
   ListenOptions,
   TransportListener,
 } from "../transport.ts";
-import { failureJson, httpStatusOf } from "./http-errors.ts";
+import { failureBody, httpStatusOf } from "./http-errors.ts";
 import { type HttpCall, type HttpRefusal, readRequest, streamContentType } from "./http-head.ts";
-import {
-  createMessageReader,
-  encodeEnd,
-  encodeMessage,
-  type MessageLimits,
-  readFailure,
-} from "./http-messages.ts";
+import { http2Options, messageLimits } from "./http-limits.ts";
+import { createMessageReader, encodeEnd, encodeMessage, readFailure } from "./http-messages.ts";
 import { HttpStreamCall } from "./http-stream-call.ts";
+import { HttpUnaryCall, isFull, type Serving, sendFailure } from "./http-unary-call.ts";
+import { RepeatedHeaders } from "./repeated-headers.ts";
 
-/** What requests that have come in part may hold together. */
-const unfinishedBytesMax = 256 * 1024 * 1024;
 const jsonType = { "content-type": "application/json" };
 
 export class HttpListener implements TransportListener {
   address = "";
-  readonly #handler: CallHandler;
-  readonly #running: RunningCalls;
-  readonly #limits: MessageLimits;
+  readonly serving: Serving;
   #listener: Listener | undefined;
+  /** What the last header list said: sessions give the same list for the same bytes. */
+  #last: { readonly headers: HeaderList; readonly call: HttpCall | HttpRefusal } | undefined;
 
-  constructor(handler: CallHandler, options: ListenOptions, clock: Clock = systemClock) {
-    this.#handler = handler;
-    this.#running = new RunningCalls(clock);
-    const { messageBytesMax = messageBytesMaxDefault } = options;
-    const budget = new ByteBudget(Math.max(unfinishedBytesMax, 8 * messageBytesMax));
-    this.#limits = { messageBytesMax, budget };
+  constructor(handler: CallHandler, options: ListenOptions, clock: Clock) {
+    this.serving = {
+      handler,
+      running: new RunningCalls(clock),
+      limits: messageLimits(options.messageBytesMax ?? messageBytesMaxDefault),
+      replyHeaders: new RepeatedHeaders(),
+    };
   }
 
-  async open(address: string, options: ListenOptions): Promise<void> {
-    this.#listener = await listen({
-      ...placeOf(address),
-      tls: tlsForListener(options.tls),
-      httpBodyBytesMax: this.#limits.messageBytesMax,
-      httpHandler: (request, reply) => this.#onRequest(request, reply),
-      onPlainStream: (stream, headers, endStream) => this.#onStream(stream, headers, endStream),
-    });
-    this.address = this.#listener.address;
+  open(address: string, options: ListenOptions): Promise<void> {
+    return this.#open({ ...placeOf(address), tls: tlsForListener(options.tls) }, systemNetwork);
+  }
+
+  /** Serves the connections that somebody else accepts and passes on. */
+  openBehind(
+    openDoor: (passOn: (connection: Connection) => void) => Promise<NetworkListener>,
+  ): Promise<void> {
+    return this.#open({}, { ...systemNetwork, listen: (_place, passOn) => openDoor(passOn) });
   }
 
   async close(graceMs = 0): Promise<void> {
-    await Promise.all([this.#listener?.close(graceMs), this.#running.idle(graceMs)]);
+    await Promise.all([this.#listener?.close(graceMs), this.serving.running.idle(graceMs)]);
   }
 
-  /** Takes the streams of HTTP/2, and refuses what is too much before it begins. */
+  async #open(place: Http2ListenOptions, network: Network): Promise<void> {
+    const options: Http2ListenOptions = {
+      ...place,
+      http2Options,
+      httpBodyBytesMax: this.serving.limits.messageBytesMax,
+      httpHandler: (request, reply) => this.#onRequest(request, reply),
+      onPlainStream: (stream, headers, endStream) => this.#onStream(stream, headers, endStream),
+    };
+    this.#listener = await listen(options, { network });
+    this.address = this.#listener.address;
+  }
+
+  /** Takes the calls of HTTP/2, and refuses what is too much before it begins. */
   #onStream(
     stream: Http2Stream,
     headers: HeaderList,
     endStream: boolean,
   ): StreamReceiver | undefined {
-    if (this.#running.count >= runningMax || this.#handler.isFull) {
+    if (isFull(this.serving)) {
       stream.reset(ErrorCode.REFUSED_STREAM);
       return ignoringReceiver;
     }
-    if (!findHeader(headers, "content-type")?.includes("connect+")) return undefined;
-    const path = findHeader(headers, ":path") ?? "";
-    const call = this.#check(readRequest(findHeader(headers, ":method") ?? "", path, headers));
+    if (this.#last?.headers !== headers) {
+      if (findHeader(headers, ":method") !== "POST") return undefined;
+      this.#last = {
+        headers,
+        call: readRequest("POST", findHeader(headers, ":path") ?? "", headers),
+      };
+    }
+    const call = this.#check(this.#last.call);
     if ("httpStatus" in call) {
       // Now: its caller may wait for an answer before it ends its own part.
-      const body = Buffer.from(`${JSON.stringify(failureJson(call))}\n`);
-      const status = String(call.httpStatus);
-      stream.sendHeaders([":status", status, "content-type", "application/json"], false);
-      stream.sendData(body, 0, body.length, true);
+      sendFailure(stream, call.httpStatus, call);
       return { ...ignoringReceiver, onData: (_source, start, end) => stream.consume(end - start) };
     }
-    const { head } = call;
-    const served = new HttpStreamCall(stream, this.#limits, (onDeadline) =>
-      this.#running.begin(stream.session.remoteAddress, head.timeoutMs, onDeadline),
-    );
-    served.begin(this.#handler, head);
+    const served = call.isStream
+      ? this.#openStream(stream, call.head)
+      : new HttpUnaryCall(stream, call.head, this.serving);
     if (endStream) served.onTrailers();
     return served;
   }
 
-  /** Takes everything else. */
+  #openStream(stream: Http2Stream, head: CallHead): HttpStreamCall {
+    const served = new HttpStreamCall(stream, this.serving.limits, (onDeadline) =>
+      this.serving.running.begin(stream.session.remoteAddress, head.timeoutMs, onDeadline),
+    );
+    served.begin(this.serving.handler, head);
+    return served;
+  }
+
+  /** Takes HTTP/1.1, and what is no POST. */
   async #onRequest(request: HttpRequest, reply: HttpReply): Promise<void> {
     const list: string[] = [];
     for (const name in request.headers) list.push(name, request.headers[name] ?? "");
     const call = this.#check(readRequest(request.method, request.path, list));
     if ("httpStatus" in call) {
       const headers = call.httpStatus === 405 ? { ...jsonType, allow: "POST" } : jsonType;
-      reply.send(call.httpStatus, headers, `${JSON.stringify(failureJson(call))}\n`);
+      reply.send(call.httpStatus, headers, failureBody(call));
     } else if (call.isStream) await this.#serveWhole(call.head, request, reply);
     else await this.#serveUnary(call.head, request, reply);
   }
@@ -115,7 +140,7 @@ export class HttpListener implements TransportListener {
   #check(call: HttpCall | HttpRefusal): HttpCall | HttpRefusal {
     if ("httpStatus" in call) return call;
     const { service, endpoint } = call.head;
-    const kind = this.#handler.kindOf(service, endpoint);
+    const kind = this.serving.handler.kindOf(service, endpoint);
     if (kind === undefined) return { httpStatus: 404, ...unknownEndpoint(service, endpoint) };
     if ((kind === "stream") === call.isStream) return call;
     return { httpStatus: 415, ...otherKind(service, endpoint, kind === "stream") };
@@ -126,14 +151,13 @@ export class HttpListener implements TransportListener {
     const fail = (failure: CallFailure): void => {
       if (isOver || request.signal.aborted) return;
       isOver = true;
-      const body = `${JSON.stringify(failureJson(failure))}\n`;
-      reply.send(httpStatusOf(failure.code), jsonType, body);
+      reply.send(httpStatusOf(failure.code), jsonType, failureBody(failure));
     };
-    const running = this.#running.begin(request.remoteAddress, head.timeoutMs, () =>
+    const running = this.serving.running.begin(request.remoteAddress, head.timeoutMs, () =>
       fail(deadlineError()),
     );
     request.signal.addEventListener("abort", () => running.abort(cancelledError()), { once: true });
-    await serveUnary(this.#handler, head, request.body, running, {
+    await serveUnary(this.serving.handler, head, request.body, running, {
       reply: ({ headers, body }) => {
         if (isOver || request.signal.aborted) return;
         isOver = true;
@@ -152,7 +176,7 @@ export class HttpListener implements TransportListener {
       socket.finish();
       void reply.write(encodeEnd(failure)).then(() => reply.end());
     };
-    const running = this.#running.begin(request.remoteAddress, head.timeoutMs, () =>
+    const running = this.serving.running.begin(request.remoteAddress, head.timeoutMs, () =>
       end(deadlineError()),
     );
     const cancel = (): void => {
@@ -171,12 +195,12 @@ export class HttpListener implements TransportListener {
       pause: () => undefined,
       resume: () => undefined,
     });
-    const reader = createMessageReader(this.#limits);
+    const reader = createMessageReader(this.serving.limits);
     reader.push(request.body, 0, request.body.length);
     while (reader.next()) socket.onMessage(reader.message.subarray(reader.start, reader.end));
     const failure = readFailure(reader);
     if (failure === undefined) socket.onHalfClose();
     else end(failure);
-    await serveStream(this.#handler, head, socket, running, end);
+    await serveStream(this.serving.handler, head, socket, running, end);
   }
 }

@@ -1,7 +1,6 @@
 // The messages of a stream over HTTP/2, for either end: each behind a flag and its length, both ways at any time. The last
 // one of the server says how the call has ended.
 
-import type { ByteBudget } from "../../../base/byte-budget.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageReader, writeFrameHeader } from "../../../rpc/grpc/message-reader.ts";
 import { defaultHttp2Options } from "../../../rpc/http2/options.ts";
@@ -9,15 +8,10 @@ import type { Http2Stream } from "../../../rpc/http2/types.ts";
 import type { StreamCarrier, StreamSocket } from "../calls/stream-socket.ts";
 import type { CallFailure } from "../transport.ts";
 import { errorOfJson, failureJson, parseJson } from "./http-errors.ts";
+import type { MessageLimits } from "./http-limits.ts";
 
 const endFlag = 2;
 const flagMax = 3;
-
-export interface MessageLimits {
-  readonly messageBytesMax: number;
-  /** For messages that have come in part. */
-  readonly budget: ByteBudget;
-}
 
 /** Reads messages with their flags. */
 export function createMessageReader({ messageBytesMax, budget }: MessageLimits): MessageReader {

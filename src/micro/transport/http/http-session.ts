@@ -1,13 +1,14 @@
 // The caller's end over HTTP/2: one connection for any number of calls. HTTP/2 says of each request that a server has not
 // begun it, which HTTP/1.1 can not.
 
-import { ByteBudget } from "../../../base/byte-budget.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Connection } from "../../../io/network.ts";
 import { Keepalive } from "../../../rpc/grpc/keepalive.ts";
 import { codeOfReset } from "../../../rpc/grpc/status-text.ts";
+import { ClientSession } from "../../../rpc/http2/client-session.ts";
 import { RequestBody } from "../../../rpc/http2/request-body.ts";
 import {
+  type ClientHandler,
   type ClientHttp2Session,
   ErrorCode,
   type HeaderList,
@@ -16,32 +17,44 @@ import {
 } from "../../../rpc/http2/types.ts";
 import { NotExecutedError, tooLongError } from "../calls/call-error.ts";
 import { type OutgoingCall, StreamCall, UnaryCall } from "../calls/outgoing-call.ts";
-import type { Session } from "../calls/shared-connection.ts";
+import type { Session, SessionSettings } from "../calls/shared-connection.ts";
 import { errorOfReply } from "./http-errors.ts";
 import { applicationHeaders, requestHeaders } from "./http-head.ts";
-import { HttpMessages, type MessageLimits } from "./http-messages.ts";
+import { http2Options, type MessageLimits, messageLimits } from "./http-limits.ts";
+import { HttpMessages } from "./http-messages.ts";
+import { LongRequests, longRequestBytes } from "./long-requests.ts";
+import { RepeatedHeaders } from "./repeated-headers.ts";
 
 const keepalive = { timeMs: 15_000, timeoutMs: 15_000, permitWithoutStream: false };
-/** What replies that have come in part may hold together. */
-const unfinishedBytesMax = 256 * 1024 * 1024;
 
 export class HttpSession implements Session {
   readonly whenClosed: Promise<void>;
   readonly limits: MessageLimits;
   isClosing = false;
   readonly #session: ClientHttp2Session;
-  readonly #authority: string;
+  readonly #target: { readonly authority: string; readonly secure: boolean };
+  readonly #requestHeaders = new RepeatedHeaders();
+  readonly #longRequests = new LongRequests((call) => this.#send(call));
 
-  constructor(
+  /** Takes over the connection at once, and resolves with the server's settings. */
+  static start(connection: Connection, settings: SessionSettings): Promise<HttpSession> {
+    return new Promise((resolve, reject) => {
+      const events: ClientHandler = {
+        onReady: (session) => resolve(new HttpSession(session, settings)),
+        onClose: (_session, error) =>
+          reject(error ?? new Error("the server closed the connection")),
+      };
+      new ClientSession(connection, events, http2Options);
+    });
+  }
+
+  private constructor(
     session: ClientHttp2Session,
-    authority: string,
-    messageBytesMax: number,
-    clock: Clock,
+    { address, messageBytesMax, clock }: SessionSettings,
   ) {
     this.#session = session;
-    this.#authority = authority;
-    const budget = new ByteBudget(Math.max(unfinishedBytesMax, 4 * messageBytesMax));
-    this.limits = { messageBytesMax, budget };
+    this.#target = { authority: address, secure: session.secure };
+    this.limits = messageLimits(messageBytesMax);
     const watch = new Keepalive(session, keepalive, clock);
     this.whenClosed = session.whenClosed.then(() => watch.stop());
   }
@@ -51,9 +64,15 @@ export class HttpSession implements Session {
   }
 
   begin(call: OutgoingCall): void {
+    const isLong = call instanceof UnaryCall && call.body.length > longRequestBytes;
+    if (isLong) this.#longRequests.add(call);
+    else this.#send(call);
+  }
+
+  #send(call: OutgoingCall): void {
     const isStream = call instanceof StreamCall;
-    const target = { authority: this.#authority, secure: this.#session.secure };
-    const headers = requestHeaders(call.head, call.timeLeftMs, isStream, target);
+    const list = requestHeaders(call.head, call.timeLeftMs, isStream, this.#target);
+    const headers = this.#requestHeaders.of(call.head.endpoint, list);
     const exchange = isStream ? new StreamExchange(this, call) : new Exchange(this, call);
     const stream = this.#session.request(headers, false, exchange);
     exchange.begin(stream);
@@ -76,7 +95,7 @@ class Exchange implements StreamReceiver {
   protected stream: Http2Stream | undefined;
   protected status = 0;
   readonly #call: OutgoingCall;
-  readonly #body: RequestBody;
+  #pieces: RequestBody | undefined;
   /** A reply that came in one piece. */
   #whole: Buffer | undefined;
   #headers: HeaderList = [];
@@ -84,8 +103,6 @@ class Exchange implements StreamReceiver {
   constructor(session: HttpSession, call: OutgoingCall) {
     this.session = session;
     this.#call = call;
-    const { messageBytesMax, budget } = session.limits;
-    this.#body = new RequestBody(messageBytesMax, budget);
   }
 
   begin(stream: Http2Stream): void {
@@ -93,7 +110,7 @@ class Exchange implements StreamReceiver {
   }
 
   release(): void {
-    this.#body.release();
+    this.#pieces?.release();
   }
 
   onHeaders(headers: HeaderList, endStream: boolean): void {
@@ -106,12 +123,17 @@ class Exchange implements StreamReceiver {
 
   onData(source: Buffer, start: number, end: number, endStream: boolean): void {
     if (this.#call.isOver) return;
-    const { messageBytesMax } = this.session.limits;
-    if (endStream && this.#body.bytes.length === 0 && end - start <= messageBytesMax) {
+    const { messageBytesMax, budget } = this.session.limits;
+    if (endStream && this.#pieces === undefined && end - start <= messageBytesMax) {
       this.#whole = source.subarray(start, end);
-    } else if (this.#body.add(source, start, end) !== undefined) {
-      this.#call.giveUp(tooLongError(messageBytesMax));
-      return;
+    } else {
+      this.#pieces ??= new RequestBody(messageBytesMax, budget);
+      const refusal = this.#pieces.add(source, start, end);
+      if (refusal === 413) return this.#call.giveUp(tooLongError(messageBytesMax));
+      if (refusal !== undefined) {
+        const text = "too many long replies are on their way: make fewer calls at a time";
+        return this.#call.giveUp(new StatusError(Status.RESOURCE_EXHAUSTED, text));
+      }
     }
     this.stream?.consume(end - start);
     if (endStream) this.onEnd();
@@ -130,7 +152,7 @@ class Exchange implements StreamReceiver {
 
   protected onEnd(): void {
     const call = this.#call;
-    const body = this.#whole ?? this.#body.bytes;
+    const body = this.#whole ?? this.#pieces?.bytes ?? Buffer.alloc(0);
     if (this.status !== 200) call.fail(errorOfReply(this.status, body));
     else if (call instanceof UnaryCall) {
       call.reply({ headers: applicationHeaders(this.#headers), body });
@@ -171,14 +193,14 @@ class StreamExchange extends Exchange {
   override begin(stream: Http2Stream): void {
     super.begin(stream);
     const call = this.#call;
-    const early = new StatusError(Status.INTERNAL, "the reply ended before the server said how");
+    const early = "the reply ended before the server said how";
     this.#messages = new HttpMessages(stream, call.socket, this.session.limits, {
       onEnd: (error) => {
         if (error === undefined) call.finish();
         else call.fail(error);
         this.leave();
       },
-      onInputEnd: () => call.fail(early),
+      onInputEnd: () => call.fail(new StatusError(Status.INTERNAL, early)),
       onFailure: (error) => call.giveUp(error),
     });
     call.socket.attach(this.#messages);

@@ -8,7 +8,8 @@ import { serveStream } from "../calls/serve-call.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";
 import type { CallFailure, CallHandler, CallHead } from "../transport.ts";
 import { streamContentType } from "./http-head.ts";
-import { encodeEnd, HttpMessages, type MessageLimits } from "./http-messages.ts";
+import type { MessageLimits } from "./http-limits.ts";
+import { encodeEnd, HttpMessages } from "./http-messages.ts";
 
 export class HttpStreamCall implements StreamReceiver {
   readonly #stream: Http2Stream;

@@ -1,0 +1,76 @@
+// Stands at the door of a "tcp" listener: greets who comes, passes on who speaks HTTP/2, and serves the others itself.
+
+import { repeat } from "../../../base/repeat.ts";
+import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Connection } from "../../../io/network.ts";
+import { OutputHost } from "../../../io/output.ts";
+import type { Serving } from "../http/http-unary-call.ts";
+import { greet } from "./greeting.ts";
+import { ServedConnection, type ServedParts } from "./served-connection.ts";
+
+const lookEveryMs = 5_000;
+
+export class FramedCallers {
+  readonly #clock: Clock;
+  readonly #parts: ServedParts;
+  /** For each that was greeted and has said nothing: what ends the wait. */
+  readonly #silent = new Set<() => void>();
+  readonly #served = new Set<ServedConnection>();
+  readonly #whenEmpty: (() => void)[] = [];
+  #looks: Timer | undefined;
+  #isClosing = false;
+
+  constructor({ handler, running, limits }: Serving, clock: Clock) {
+    this.#clock = clock;
+    const onClose = (served: ServedConnection) => {
+      this.#served.delete(served);
+      this.#onFewer();
+    };
+    this.#parts = { handler, running, ...limits, host: new OutputHost(clock), onClose };
+  }
+
+  accept(connection: Connection, passOn: (connection: Connection) => void): void {
+    // Without a word: the caller knows that nobody has listened.
+    if (this.#isClosing) return connection.destroy();
+    const settle = greet(connection, (spoken) => {
+      this.#silent.delete(settle);
+      if (spoken === "http/2") passOn(connection);
+      else this.#serve(connection);
+      this.#onFewer();
+    });
+    this.#silent.add(settle);
+  }
+
+  async close(graceMs: number): Promise<void> {
+    this.#isClosing = true;
+    // A first call may be on its way, whose caller has to hear that it is not taken.
+    for (const settle of this.#silent) settle();
+    for (const served of this.#served) served.leave();
+    if (this.#isEmpty) return;
+    const cut = this.#clock.setTimer(graceMs, () => {
+      for (const served of this.#served) served.cut();
+    });
+    await new Promise<void>((resolve) => this.#whenEmpty.push(resolve));
+    cut.cancel();
+  }
+
+  get #isEmpty(): boolean {
+    return this.#silent.size + this.#served.size === 0;
+  }
+
+  #serve(connection: Connection): void {
+    const served = new ServedConnection(connection, this.#parts);
+    this.#served.add(served);
+    if (this.#isClosing) served.leave();
+    this.#looks ??= repeat(this.#clock, lookEveryMs, () => {
+      for (const one of this.#served) one.look();
+    });
+  }
+
+  #onFewer(): void {
+    if (!this.#isEmpty) return;
+    this.#looks?.cancel();
+    this.#looks = undefined;
+    for (const resolve of this.#whenEmpty.splice(0)) resolve();
+  }
+}

@@ -1,0 +1,103 @@
+// One call with one message each way, at the server over HTTP/2. A request that comes in one piece is not copied.
+
+import { RequestBody } from "../../../rpc/http2/request-body.ts";
+import { ErrorCode, type Http2Stream, type StreamReceiver } from "../../../rpc/http2/types.ts";
+import { cancelledError, deadlineError, tooLongError } from "../calls/call-error.ts";
+import { type RunningCall, type RunningCalls, runningMax } from "../calls/running-calls.ts";
+import { serveUnary } from "../calls/serve-call.ts";
+import type { CallFailure, CallHandler, CallHead, Reply } from "../transport.ts";
+import { failureBody, httpStatusOf } from "./http-errors.ts";
+import type { MessageLimits } from "./http-limits.ts";
+import type { RepeatedHeaders } from "./repeated-headers.ts";
+
+/** What the calls of one listener share. */
+export interface Serving {
+  readonly handler: CallHandler;
+  readonly running: RunningCalls;
+  readonly limits: MessageLimits;
+  readonly replyHeaders: RepeatedHeaders;
+}
+
+const noBytes = Buffer.alloc(0);
+
+export class HttpUnaryCall implements StreamReceiver {
+  readonly #stream: Http2Stream;
+  readonly #head: CallHead;
+  readonly #serving: Serving;
+  #pieces: RequestBody | undefined;
+  #running: RunningCall | undefined;
+
+  constructor(stream: Http2Stream, head: CallHead, serving: Serving) {
+    this.#stream = stream;
+    this.#head = head;
+    this.#serving = serving;
+  }
+
+  onData(source: Buffer, start: number, end: number, endStream: boolean): void {
+    const stream = this.#stream;
+    stream.consume(end - start);
+    if (stream.writeEnded) return;
+    const { messageBytesMax, budget } = this.#serving.limits;
+    if (endStream && this.#pieces === undefined && end - start <= messageBytesMax) {
+      return this.#begin(source.subarray(start, end));
+    }
+    this.#pieces ??= new RequestBody(messageBytesMax, budget);
+    const refusal = this.#pieces.add(source, start, end);
+    if (refusal === 413) sendFailure(stream, refusal, tooLongError(messageBytesMax));
+    else if (refusal !== undefined) this.#refuse();
+    else if (endStream) this.#begin(this.#pieces.bytes);
+  }
+
+  onTrailers(): void {
+    this.onData(noBytes, 0, 0, true);
+  }
+
+  onReset(): void {
+    if (this.#running === undefined) this.#pieces?.release();
+    else this.#running.abort(cancelledError());
+  }
+
+  onWritable(): void {}
+
+  reply({ headers, body }: Reply): void {
+    this.#pieces?.release();
+    if (this.#stream.writeEnded) return;
+    const { endpoint, contentType } = this.#head;
+    const list = [":status", "200", "content-type", contentType];
+    for (const name in headers) list.push(name, headers[name] as string);
+    this.#stream.sendHeaders(this.#serving.replyHeaders.of(endpoint, list), false);
+    this.#stream.sendData(body, 0, body.length, true);
+  }
+
+  fail(failure: CallFailure): void {
+    this.#pieces?.release();
+    sendFailure(this.#stream, httpStatusOf(failure.code), failure);
+  }
+
+  #begin(body: Buffer): void {
+    // Others may have begun while its body was on the way.
+    if (isFull(this.#serving)) return this.#refuse();
+    const { handler, running } = this.#serving;
+    const peer = this.#stream.session.remoteAddress;
+    this.#running = running.begin(peer, this.#head.timeoutMs, () => this.fail(deadlineError()));
+    void serveUnary(handler, this.#head, body, this.#running, this);
+  }
+
+  /** Tells the caller that nothing was begun. */
+  #refuse(): void {
+    this.#pieces?.release();
+    this.#stream.reset(ErrorCode.REFUSED_STREAM);
+  }
+}
+
+export function isFull({ running, handler }: Serving): boolean {
+  return running.count >= runningMax || handler.isFull === true;
+}
+
+/** Does nothing where the stream has its answer. */
+export function sendFailure(stream: Http2Stream, httpStatus: number, failure: CallFailure): void {
+  if (stream.writeEnded) return;
+  const body = failureBody(failure);
+  stream.sendHeaders([":status", String(httpStatus), "content-type", "application/json"], false);
+  stream.sendData(body, 0, body.length, true);
+}
