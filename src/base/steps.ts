@@ -1,0 +1,54 @@
+// Long work, written as a generator that yields after each fraction of a millisecond. It knows no clock and no event
+// loop: whoever runs it decides at each yield whether others get a turn.
+
+export type Steps<Result = void> = Generator<undefined, Result, undefined>;
+
+/** Runs all steps now. */
+export function finish<Result>(steps: Steps<Result>): Result {
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
+}
+
+const sortedPerStep = 1024;
+const mergedPerStep = 8192;
+
+/** The items in order; equal ones keep theirs. `items` is used up. */
+export function* sortInSteps<Item>(
+  items: Item[],
+  compare: (a: Item, b: Item) => number,
+): Steps<Item[]> {
+  if (items.length <= sortedPerStep) return items.sort(compare);
+  let runs: Item[][] = [];
+  for (let at = 0; at < items.length; at += sortedPerStep) {
+    runs.push(items.slice(at, at + sortedPerStep).sort(compare));
+    yield;
+  }
+  while (runs.length > 1) {
+    const longer: Item[][] = [];
+    for (let at = 0; at < runs.length; at += 2) {
+      const [first, second] = [runs[at] as Item[], runs[at + 1]];
+      longer.push(second ? yield* merge(first, second, compare) : first);
+      yield;
+    }
+    runs = longer;
+  }
+  return runs[0] as Item[];
+}
+
+function* merge<Item>(
+  first: Item[],
+  second: Item[],
+  compare: (a: Item, b: Item) => number,
+): Steps<Item[]> {
+  if (compare(first.at(-1) as Item, second[0] as Item) <= 0) return first.concat(second);
+  const merged: Item[] = [];
+  let a = 0;
+  let b = 0;
+  while (a < first.length && b < second.length) {
+    const takesFirst = compare(first[a] as Item, second[b] as Item) <= 0;
+    if (merged.push((takesFirst ? first[a++] : second[b++]) as Item) % mergedPerStep === 0) yield;
+  }
+  return merged.concat(first.slice(a), second.slice(b));
+}
