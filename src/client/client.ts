@@ -174,7 +174,7 @@ function tokenSource(
         error instanceof StatusError && error.message === EtcdErrors.authNotEnabled.message;
       if (isOff) return "";
       // Whatever call this was for has not been sent.
-      throw toPortalError(error);
+      throw toPortalError(error, true);
     }
   });
 }

@@ -102,7 +102,7 @@ export function hasReason(error: unknown, reason: ErrorReason): boolean {
 }
 
 /** Any failure of the transport as a PortalError; what is not a StatusError is a bug and is left alone. */
-export function toPortalError(error: unknown): unknown {
+export function toPortalError(error: unknown, isUnsent = false): unknown {
   if (error instanceof PortalError || !(error instanceof StatusError)) return error;
   if (error.message === EtcdErrors.compacted.message) {
     return new CompactedError(0, { cause: error });
@@ -113,7 +113,7 @@ export function toPortalError(error: unknown): unknown {
   return new PortalError(error.code, message, {
     cause: error,
     reason,
-    notExecuted: error.notExecuted,
+    notExecuted: isUnsent || error.notExecuted,
   });
 }
 
