@@ -1,15 +1,9 @@
 // One request of a connection, as whoever serves it sees it: where its bytes lie, and how it is answered.
 
 import type { StatusCode } from "../base/status.ts";
+import type { FrameTarget } from "../frames/write-frame.ts";
 import { MessageType } from "../wire/generated/portal.ts";
-import {
-  type Answered,
-  type FrameTarget,
-  writeError,
-  writeGetReply,
-  writeReply,
-  writeSetReply,
-} from "./replies.ts";
+import { type Answered, writeError, writeGetReply, writeReply, writeSetReply } from "./replies.ts";
 import type { RequestView } from "./request-view.ts";
 
 /** Where a call's answer goes. */

@@ -4,17 +4,17 @@
 
 import type { ConnectionOptions } from "node:tls";
 import { ByteBudget } from "../base/byte-budget.ts";
-import { FrameReader } from "../base/frame-reader.ts";
 import { bytesOf } from "../base/given-bytes.ts";
 import { mayBeIgnored } from "../base/may-be-ignored.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import { FieldReader } from "../base/varint.ts";
+import { FrameReader } from "../frames/frame-reader.ts";
+import { writeFrame } from "../frames/write-frame.ts";
 import { systemClock } from "../io/clock.ts";
 import { type Connection, type ConnectionHandler, systemNetwork } from "../io/network.ts";
 import { Output, OutputHost } from "../io/output.ts";
 import * as portal from "../wire/generated/portal.ts";
 import { NativeWatch } from "./native-watch.ts";
-import { writeFrame } from "./replies.ts";
 
 const { MessageType } = portal;
 type Bytes = string | Uint8Array;

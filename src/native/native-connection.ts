@@ -2,18 +2,17 @@
 // event loop has answered. While too much is under way, or the client does not read its replies, nothing more is read.
 
 import { AssertionError } from "../base/assert.ts";
-import type { ByteBudget } from "../base/byte-budget.ts";
-import { FrameReader } from "../base/frame-reader.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
-import { linger } from "../io/linger.ts";
-import type { Connection, ConnectionHandler } from "../io/network.ts";
-import { Output, type OutputHost } from "../io/output.ts";
+import { FrameLink, type FrameLinkOwner, type FrameLinkParts } from "../frames/frame-link.ts";
+import { hasRoom, outputBytesMax } from "../frames/output-room.ts";
+import type { FrameTarget } from "../frames/write-frame.ts";
+import type { Connection } from "../io/network.ts";
+import type { Output } from "../io/output.ts";
 import { MessageType } from "../wire/generated/portal.ts";
 import { type CallOwner, HeldFrame, NativeCall } from "./native-call.ts";
 import type { NativeSession, OpenSession } from "./native-session.ts";
 import { OrderedCalls } from "./ordered-calls.ts";
-import { hasRoom, outputBytesMax } from "./output-room.ts";
-import { type FrameTarget, writeError } from "./replies.ts";
+import { writeError } from "./replies.ts";
 import { RequestView } from "./request-view.ts";
 
 /** Calls of one connection that are under way at a time. More wait in the socket. */
@@ -27,41 +26,28 @@ const requestTypes: ReadonlySet<number> = new Set(
     .map(([, type]) => type as number),
 );
 
-export interface ConnectionParts {
-  readonly host: OutputHost;
-  /** For unfinished frames, of all connections. */
-  readonly budget: ByteBudget;
-  readonly payloadBytesMax: number;
+export interface ConnectionParts extends FrameLinkParts {
   readonly open: OpenSession;
   readonly onClose: (connection: NativeConnection) => void;
 }
 
-export class NativeConnection implements ConnectionHandler, CallOwner {
+export class NativeConnection implements FrameLinkOwner, CallOwner {
+  readonly link: FrameLink;
   readonly output: Output;
-  isClosed = false;
-  /** When the last bytes came. */
-  receivedMs: number;
   readonly #parts: ConnectionParts;
-  readonly #connection: Connection;
-  readonly #reader: FrameReader;
   readonly #view = new RequestView();
   readonly #session: NativeSession;
   readonly #ordered: OrderedCalls;
   #calls = 0;
   #requestBytes = 0;
-  /** Too much is under way: the reader and the socket wait. */
-  #isPaused = false;
   #isSettling = false;
   /** No more requests come: those that are here are answered, then it ends. */
   #isLast = false;
-  #hasEnded = false;
 
   constructor(connection: Connection, parts: ConnectionParts) {
     this.#parts = parts;
-    this.#connection = connection;
-    this.output = new Output(connection, parts.host);
-    this.receivedMs = parts.host.clock.now();
-    this.#reader = new FrameReader(parts.payloadBytesMax, parts.budget);
+    this.link = new FrameLink(connection, this, parts);
+    this.output = this.link.output;
     this.#session = parts.open({
       remoteAddress: connection.remoteAddress,
       secure: connection.secure,
@@ -78,23 +64,35 @@ export class NativeConnection implements ConnectionHandler, CallOwner {
         this.output.length = at + frame.length;
       },
     });
-    connection.handler = this;
   }
 
-  /** A frame has begun and its rest does not come; not so when it is us who do not read. */
-  get isMidFrame(): boolean {
-    return !this.#isPaused && !this.#isLast && this.#reader.isMidFrame;
+  get isClosed(): boolean {
+    return this.link.isClosed;
   }
 
-  onData(chunk: Buffer): void {
-    if (this.#isLast || this.#hasEnded) return;
-    this.receivedMs = this.#parts.host.clock.now();
-    this.#reader.push(chunk);
-    this.#read();
+  onFrame(type: number, source: Buffer, start: number, end: number): void {
+    this.#take(type, source, start, end);
+    if (this.#isFull) this.link.pause();
+  }
+
+  onTooLong(type: number, length: number): void {
+    if (!requestTypes.has(type)) {
+      // Another protocol: what follows can not be frames.
+      const what = "these are no frames of Portal's native protocol";
+      this.refuse(Status.INVALID_ARGUMENT, `portal: ${what}; gRPC and HTTP have another port`);
+      return;
+    }
+    const limit = this.#parts.payloadBytesMax;
+    const text = `portal: request is too large: ${length} bytes, at most ${limit} (see --max-request-bytes)`;
+    this.#failUnread(type, Status.INVALID_ARGUMENT, text);
+    if (this.#isFull) this.link.pause();
+  }
+
+  onNoMemory(): void {
+    this.refuse(Status.RESOURCE_EXHAUSTED, "portal: too many unfinished requests: try again later");
   }
 
   onWritable(): void {
-    this.output.onWritable();
     if (this.output.writing) return;
     this.#session.onDrained();
     this.#ordered.onDrained();
@@ -106,10 +104,6 @@ export class NativeConnection implements ConnectionHandler, CallOwner {
   }
 
   onClose(): void {
-    if (this.isClosed) return;
-    this.isClosed = true;
-    this.output.discard();
-    this.#reader.release();
     this.#session.close();
     this.#parts.onClose(this);
   }
@@ -117,20 +111,16 @@ export class NativeConnection implements ConnectionHandler, CallOwner {
   /** Takes no more requests; ends when those under way have their answers. */
   shutdown(): void {
     this.#isLast = true;
+    this.link.stopListening();
     this.#settleSoon();
-  }
-
-  /** Cuts it off. */
-  destroy(): void {
-    this.#connection.destroy();
   }
 
   /** Says why, then ends. */
   refuse(code: StatusCode, message: string): void {
-    if (this.#hasEnded || this.isClosed) return;
-    const { type } = this.#reader;
+    if (this.link.isClosing) return;
+    const type = this.link.lastType;
     writeError(this.output, { type, source: noBytes, end: 0, idEnd: 0 }, code, message);
-    this.#end();
+    this.link.close();
   }
 
   targetOf(call: NativeCall): FrameTarget {
@@ -144,7 +134,7 @@ export class NativeConnection implements ConnectionHandler, CallOwner {
     this.#requestBytes -= call.idEnd - call.start;
     if (call.isCounted) this.#session.onAnswered(call);
     if (call.place !== "free") this.#ordered.onAnswered(call);
-    if (this.#isPaused || this.#isLast) this.#settleSoon();
+    if (this.link.isPaused || this.#isLast) this.#settleSoon();
   }
 
   get #isFull(): boolean {
@@ -154,26 +144,6 @@ export class NativeConnection implements ConnectionHandler, CallOwner {
       this.#requestBytes >= requestBytesMax ||
       this.output.pendingBytes >= outputBytesMax
     );
-  }
-
-  #read(): void {
-    const reader = this.#reader;
-    while (!this.#hasEnded) {
-      if (this.#isFull) {
-        this.#isPaused = true;
-        this.#connection.pause();
-        return;
-      }
-      const found = reader.next();
-      if (found === "frame") this.#onFrame();
-      else if (found === "nothing") return;
-      else if (found === "no memory") {
-        this.refuse(
-          Status.RESOURCE_EXHAUSTED,
-          "portal: too many unfinished requests: try again later",
-        );
-      } else this.#onTooLong();
-    }
   }
 
   /** Answers come in the middle of other work, which goes first. */
@@ -186,31 +156,12 @@ export class NativeConnection implements ConnectionHandler, CallOwner {
   /** Reads on where there is room again, and ends where nothing is left to do. */
   settle(): void {
     this.#isSettling = false;
-    if (this.isClosed || this.#hasEnded) return;
-    if (this.#isPaused && !this.#isFull) {
-      this.#isPaused = false;
-      this.receivedMs = this.#parts.host.clock.now();
-      this.#read();
-      if (!this.#isPaused) this.#connection.resume();
-    }
-    if (this.#isLast && !this.#isPaused && this.#calls === 0) this.#end();
+    if (this.link.isClosing) return;
+    if (!this.#isFull) this.link.resume();
+    if (this.#isLast && !this.link.isPaused && this.#calls === 0) this.link.close();
   }
 
-  #onTooLong(): void {
-    const { type, length } = this.#reader;
-    if (!requestTypes.has(type)) {
-      // Another protocol: what follows can not be frames.
-      const what = "these are no frames of Portal's native protocol";
-      this.refuse(Status.INVALID_ARGUMENT, `portal: ${what}; gRPC and HTTP have another port`);
-      return;
-    }
-    const limit = this.#parts.payloadBytesMax;
-    const text = `portal: request is too large: ${length} bytes, at most ${limit} (see --max-request-bytes)`;
-    this.#failUnread(type, Status.INVALID_ARGUMENT, text);
-  }
-
-  #onFrame(): void {
-    const { type, source, start, end } = this.#reader;
+  #take(type: number, source: Buffer, start: number, end: number): void {
     if (!requestTypes.has(type)) {
       this.#failUnread(type, Status.UNIMPLEMENTED, `portal: unknown message type ${type}`);
       return;
@@ -251,14 +202,6 @@ export class NativeConnection implements ConnectionHandler, CallOwner {
       if (error instanceof StatusError) call.fail(error.code, error.message);
       else call.fail(Status.INTERNAL, "internal error");
     }
-  }
-
-  #end(): void {
-    this.#hasEnded = true;
-    this.output.end();
-    // What still comes is dropped: unread bytes would turn the end into a reset, which takes our last words along.
-    this.#connection.resume();
-    linger(this, this.#parts.host.clock);
   }
 }
 

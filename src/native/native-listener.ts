@@ -78,7 +78,7 @@ export class NativeListener {
     await this.#listener?.close();
     for (const connection of this.connections) connection.shutdown();
     const cut = this.#host.clock.setTimer(graceMs, () => {
-      for (const connection of this.connections) connection.destroy();
+      for (const connection of this.connections) connection.link.destroy();
     });
     if (this.connections.size > 0) {
       await new Promise<void>((resolve) => {
@@ -108,7 +108,7 @@ export class NativeListener {
   #look(): void {
     const beforeMs = this.#host.clock.now() - frameTimeoutMs;
     for (const connection of this.connections) {
-      if (!connection.isMidFrame || connection.receivedMs > beforeMs) continue;
+      if (!connection.link.isMidFrame || connection.link.receivedMs > beforeMs) continue;
       const seconds = frameTimeoutMs / 1000;
       const text = `portal: the rest of a request did not come within ${seconds} s`;
       connection.refuse(Status.DEADLINE_EXCEEDED, text);

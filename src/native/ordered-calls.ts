@@ -5,9 +5,9 @@
 
 import { assert } from "../base/assert.ts";
 import { BoundedQueue } from "../base/queue.ts";
+import { outputBytesMax } from "../frames/output-room.ts";
 import { MessageType } from "../wire/generated/portal.ts";
 import type { NativeCall } from "./native-call.ts";
-import { outputBytesMax } from "./output-room.ts";
 
 export interface OrderedCallsParts {
   /** Reads are served at once, without asking other members. */

@@ -1,19 +1,13 @@
 // Writes the frames that go to clients, straight into the connection's output. The request's id goes back as the bytes in
 // which it came.
 
-import { copyRange, writeUint32 } from "../base/bytes.ts";
-import { frameHeaderBytes } from "../base/frame-reader.ts";
+import { copyRange } from "../base/bytes.ts";
 import type { StatusCode } from "../base/status.ts";
 import { FieldReader, WireType, writeVarint, writeVarintBig } from "../base/varint.ts";
+import { frameHeaderBytes } from "../frames/frame-reader.ts";
+import { type FrameTarget, writeFrame, writeHeader } from "../frames/write-frame.ts";
 import { MessageType } from "../wire/generated/portal.ts";
 import { KeyValueView } from "../wire/key-value.ts";
-
-/** Where frames are written: bytes[length, ...) after `reserve`. */
-export interface FrameTarget {
-  bytes: Buffer;
-  length: number;
-  reserve(bytes: number): number;
-}
 
 /** What a reply takes from its request. */
 export interface Answered {
@@ -47,19 +41,6 @@ export function writeReply(
   at = writeHeader(target.bytes, at, type, length);
   at = copyRange(source, start, end, target.bytes, at);
   target.length = copyId(target.bytes, at, call);
-}
-
-/** A frame whose payload is source[start, end). */
-export function writeFrame(
-  target: FrameTarget,
-  type: number,
-  source: Uint8Array,
-  start: number,
-  end: number,
-): void {
-  const at = target.reserve(frameHeaderBytes + end - start);
-  const from = writeHeader(target.bytes, at, type, end - start);
-  target.length = copyRange(source, start, end, target.bytes, from);
 }
 
 /** A WatchEvent, whose payload is source[start, end). */
@@ -181,10 +162,6 @@ function copyValue(bytes: Buffer, at: number, found: Uint8Array): number {
     from = next;
   }
   return at;
-}
-
-function writeHeader(bytes: Buffer, at: number, type: number, length: number): number {
-  return writeUint32(bytes, writeUint32(bytes, at, type), length);
 }
 
 function finish(target: FrameTarget, from: number, type: number, end: number): void {

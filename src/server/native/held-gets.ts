@@ -2,9 +2,9 @@
 // reads ends for thousands at once, and each answer may be long.
 
 import { Status } from "../../base/status.ts";
+import { hasRoom } from "../../frames/output-room.ts";
 import type { Output } from "../../io/output.ts";
 import type { NativeCall } from "../../native/native-call.ts";
-import { hasRoom } from "../../native/output-room.ts";
 
 export class HeldGets {
   readonly #output: Output;

@@ -3,7 +3,7 @@
 
 import type { ByteBudget } from "../../../base/byte-budget.ts";
 import { writeUint32 } from "../../../base/bytes.ts";
-import { FrameReader, frameHeaderBytes } from "../../../base/frame-reader.ts";
+import { FrameReader, frameHeaderBytes } from "../../../frames/frame-reader.ts";
 import type { Connection, ConnectionHandler } from "../../../io/network.ts";
 import { Output, type OutputHost } from "../../../io/output.ts";
 import { callIdMax, FrameKind } from "./frames.ts";
