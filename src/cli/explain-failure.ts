@@ -1,11 +1,12 @@
 // Turns a failed call into a message that says what to do next. A failure to reach anyone is looked
 // into: is nobody there, does nobody answer, or do both sides disagree about TLS?
 
-import { connect, type Socket } from "node:net";
+import type { ConnectionOptions } from "node:tls";
 import { Status } from "../base/status.ts";
 import type { Client } from "../client/client.ts";
 import { type Endpoint, formatEndpoint, parseEndpoint } from "../client/endpoint.ts";
 import { PortalError } from "../client/errors.ts";
+import { systemNetwork } from "../io/network.ts";
 import { causeOf } from "../rpc/grpc/failure-cause.ts";
 import type { GlobalOptions } from "./commands/global-options.ts";
 import { CommandError, ExitCode } from "./exit-code.ts";
@@ -13,7 +14,7 @@ import { fullDiskHint, noSpaceHint } from "./explain-no-space.ts";
 
 type Finding = "refused" | "silent" | "unknown-host" | "speaks-tls" | "reachable";
 
-const PROBE_MS = 500;
+const PROBE_MS = 1000;
 
 /** The error to show; what is not a failure of a call comes back as it is. */
 export async function explainFailure(
@@ -41,7 +42,12 @@ export async function explainFailure(
     endpoints.map(async (text) => {
       const endpoint = parseEndpoint(text);
       const finding = await probe(endpoint, plain && !endpoint.secure);
-      return describe(finding, formatEndpoint(endpoint), error);
+      return describe(
+        finding,
+        formatEndpoint(endpoint),
+        error,
+        await tlsHint(error, globals, client),
+      );
     }),
   );
   // Where one of them answers, the others being away is not why the call failed.
@@ -50,7 +56,12 @@ export async function explainFailure(
   return first ?? new CommandError(ExitCode.error, error.message, hintFor(error));
 }
 
-function describe(finding: Finding, where: string, error: PortalError): CommandError | undefined {
+function describe(
+  finding: Finding,
+  where: string,
+  error: PortalError,
+  aboutTls: string,
+): CommandError | undefined {
   switch (finding) {
     case "refused":
       return new CommandError(
@@ -78,11 +89,7 @@ function describe(finding: Finding, where: string, error: PortalError): CommandE
       );
     case "reachable":
       return isTlsTrouble(error)
-        ? new CommandError(
-            ExitCode.error,
-            `TLS with ${where} failed: ${error.message}`,
-            tlsHint(error),
-          )
+        ? new CommandError(ExitCode.error, `TLS with ${where} failed: ${error.message}`, aboutTls)
         : undefined;
   }
 }
@@ -147,12 +154,23 @@ function isTlsTrouble(error: PortalError): boolean {
   );
 }
 
-function tlsHint(error: PortalError): string {
+async function tlsHint(
+  error: PortalError,
+  { caFile, certFile }: GlobalOptions,
+  client: Client | undefined,
+): Promise<string> {
   if (/wrong version number|packet length|before secure TLS/i.test(error.message)) {
     return "the server seems to speak cleartext: use http:// or no scheme in --endpoints";
   }
-  if (/self.signed|issuer|unable to verify/i.test(error.message)) {
-    return "give the CA that signed the server's certificate with --cacert";
+  const contents = async (pem: unknown) =>
+    (await import("../config/pem-contents.ts")).describeContents(Buffer.from(String(pem)));
+  if (/self.signed|issuer|unable to verify|signature failure/i.test(error.message)) {
+    const advice = "give the CA that signed the server's certificate with --cacert";
+    if (!caFile) return advice;
+    return `${caFile} is not that of this server: it ${await contents(client?.tls?.ca)}; ${advice}`;
+  }
+  if (certFile && /alert/i.test(error.message)) {
+    return `the server does not accept ${certFile}, which ${await contents(client?.tls?.cert)}`;
   }
   return "check --cacert, --cert and --key; https:// in --endpoints asks for TLS";
 }
@@ -160,29 +178,21 @@ function tlsHint(error: PortalError): string {
 /** Knocks at `endpoint`; one that hears no cleartext (`mayBeTls`) is tried with TLS. */
 async function probe(endpoint: Endpoint, mayBeTls: boolean): Promise<Finding> {
   const target = endpoint.kind === "unix" ? { path: endpoint.path } : hostAndPort(endpoint);
-  const found = await knock(connect(target), "connect");
+  const knock = async (tls?: ConnectionOptions): Promise<Finding> => {
+    try {
+      const signal = AbortSignal.timeout(PROBE_MS);
+      (await systemNetwork.connect({ ...target, tls, signal })).destroy();
+      return "reachable";
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code === "ECONNREFUSED" || code === "ENOENT") return "refused";
+      return code === "ENOTFOUND" || code === "EAI_AGAIN" ? "unknown-host" : "silent";
+    }
+  };
+  const found = await knock();
   if (found !== "reachable" || !mayBeTls) return found;
-  const { connect: connectTls } = await import("node:tls");
-  const secure = connectTls({ ...target, rejectUnauthorized: false, ALPNProtocols: ["h2"] });
-  return (await knock(secure, "secureConnect")) === "reachable" ? "speaks-tls" : "reachable";
-}
-
-function knock(socket: Socket, opened: "connect" | "secureConnect"): Promise<Finding> {
-  return new Promise((resolve) => {
-    const finish = (finding: Finding) => {
-      clearTimeout(timer);
-      socket.destroy();
-      resolve(finding);
-    };
-    const timer = setTimeout(() => finish("silent"), PROBE_MS);
-    socket.on(opened, () => finish("reachable"));
-    socket.on("close", () => finish("silent"));
-    socket.on("error", (error: NodeJS.ErrnoException) => {
-      if (error.code === "ECONNREFUSED" || error.code === "ENOENT") finish("refused");
-      else if (error.code === "ENOTFOUND" || error.code === "EAI_AGAIN") finish("unknown-host");
-      else finish("silent");
-    });
-  });
+  const secure = await knock({ rejectUnauthorized: false, ALPNProtocols: ["h2"] });
+  return secure === "reachable" ? "speaks-tls" : "reachable";
 }
 
 function hostAndPort({ host, port }: Extract<Endpoint, { kind: "tcp" }>) {

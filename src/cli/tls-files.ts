@@ -1,7 +1,8 @@
-// The certificates that --cacert, --cert and --key name.
+// The certificates that --cacert, --cert and --key name, and their likes.
 
-import fs from "node:fs";
 import type { TlsOptions } from "../client/grpc-transport.ts";
+import { ConfigError } from "../config/config-error.ts";
+import type { TlsFiles, TlsFlags } from "../config/pem-files.ts";
 import type { GlobalOptions } from "./commands/global-options.ts";
 import { badArguments } from "./exit-code.ts";
 
@@ -10,30 +11,18 @@ export async function loadTls(
   globals: GlobalOptions,
   endpoints: readonly string[],
 ): Promise<TlsOptions | undefined> {
-  const { caFile, certFile, keyFile, insecureSkipTlsVerify } = globals;
+  const { caFile, certFile, keyFile, insecureSkipTlsVerify: skipVerify } = globals;
   const isSecure = endpoints.some((endpoint) => /^(https|unixs):/i.test(endpoint));
-  if (!isSecure && !caFile && !certFile && !keyFile && !insecureSkipTlsVerify) return undefined;
-  if ((certFile === undefined) !== (keyFile === undefined)) {
-    throw badArguments("--cert and --key go together", "give both or neither");
-  }
-  const [ca, cert, key] = await Promise.all([
-    load("cacert", caFile),
-    load("cert", certFile),
-    load("key", keyFile),
-  ]);
-  return {
-    ...(ca && { ca }),
-    ...(cert && { cert }),
-    ...(key && { key }),
-    ...(insecureSkipTlsVerify && { rejectUnauthorized: false }),
-  };
+  if (!isSecure && !caFile && !certFile && !keyFile && !skipVerify) return undefined;
+  return loadTlsFiles({ caFile, certFile, keyFile, skipVerify });
 }
 
-async function load(flag: string, path: string | undefined): Promise<Buffer | undefined> {
-  if (path === undefined) return undefined;
+/** `readTlsFiles`, with a command's errors. */
+export async function loadTlsFiles(files: TlsFiles, flags?: TlsFlags) {
+  const { readTlsFiles } = await import("../config/pem-files.ts");
   try {
-    return await fs.promises.readFile(path);
+    return readTlsFiles(files, flags);
   } catch (error) {
-    throw badArguments(`--${flag}: cannot read ${path}: ${(error as Error).message}`);
+    throw error instanceof ConfigError ? badArguments(error.message, error.hint) : error;
   }
 }

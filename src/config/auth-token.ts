@@ -4,6 +4,7 @@
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { parseDuration } from "../base/durations.ts";
+import { tidyPem } from "../io/pem.ts";
 import { ConfigError } from "./config-error.ts";
 
 /** What --auth-token says, before any file is read. */
@@ -83,8 +84,10 @@ export function readJwtKeys(options: ReadonlyMap<string, string>): JwtKeys {
     const key = createSecretKey(privatePem);
     return { method, signKey: key, verifyKey: key, ttlMs };
   }
-  const signKey = privatePem && readKey(method, "priv-key", () => createPrivateKey(privatePem));
-  const publicKey = publicPem && readKey(method, "pub-key", () => createPublicKey(publicPem));
+  const signKey =
+    privatePem && readKey(method, "priv-key", () => createPrivateKey(tidyPem(privatePem)));
+  const publicKey =
+    publicPem && readKey(method, "pub-key", () => createPublicKey(tidyPem(publicPem)));
   const verifyKey = signKey ? createPublicKey(signKey) : publicKey;
   if (verifyKey === undefined) throw missingKey();
   if (publicKey !== undefined && !publicKey.equals(verifyKey)) {

@@ -17,6 +17,12 @@ export class ConfigError extends Error {
   }
 }
 
+/** With the file's name, which the system's error lacks for a folder: Docker makes one of a mount that is misspelled. */
+export function whyUnreadable(error: unknown, file: string): string {
+  const { code, message } = error as NodeJS.ErrnoException;
+  return code === "EISDIR" ? `${file} is a folder` : message;
+}
+
 /** The candidate nearest to `word` by edit distance, or undefined when none is near. */
 export function nearest(word: string, candidates: Iterable<string>): string | undefined {
   let best: string | undefined;

@@ -1,9 +1,11 @@
 // Reads certificates, keys, CA bundles and revocation lists, whole and sound or not at all: a file that somebody is
 // still writing must not be taken for a shorter one. Every refusal names the file.
 
-import { createPrivateKey, X509Certificate } from "node:crypto";
+import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { ConfigError } from "./config-error.ts";
+import { pemBlocks, tidyPem } from "../io/pem.ts";
+import { ConfigError, whyUnreadable } from "./config-error.ts";
+import { describeContents, describeLapse, isCertificate, isPrivateKey } from "./pem-contents.ts";
 import { parseRevocationList, type RevokedSerials } from "./revocation-list.ts";
 
 /** A certificate with those that lead to its CA, and its key. */
@@ -17,30 +19,81 @@ export function readTlsFile(file: string, flag: string): Buffer {
   try {
     return readFileSync(file);
   } catch (error) {
-    throw new ConfigError(`${flag} can not be read: ${reasonOf(error)}`, {
+    throw new ConfigError(`${flag} can not be read: ${whyUnreadable(error, file)}`, {
       hint: "Check the path and that this user may read the file.",
     });
   }
 }
 
+/** Those of somebody who calls others; a name that is empty is not given. */
+export interface TlsFiles {
+  readonly caFile: string | undefined;
+  readonly certFile: string | undefined;
+  readonly keyFile: string | undefined;
+  readonly skipVerify?: boolean;
+}
+
+export type TlsFlags = readonly [ca: string, cert: string, key: string];
+
+export function readTlsFiles(
+  { caFile, certFile, keyFile, skipVerify }: TlsFiles,
+  [caFlag, certFlag, keyFlag]: TlsFlags = ["--cacert", "--cert", "--key"],
+): Partial<CertificateAndKey> & { readonly ca?: Buffer; readonly rejectUnauthorized?: false } {
+  if (!certFile !== !keyFile) {
+    throw new ConfigError(`${certFlag} and ${keyFlag} go together`, {
+      hint: "Give both or neither.",
+    });
+  }
+  const pair = certFile && keyFile ? readPairOf(certFile, keyFile, certFlag, keyFlag) : {};
+  if (skipVerify) return { ...pair, rejectUnauthorized: false };
+  return caFile ? { ...pair, ca: Buffer.from(readAuthorities(caFile, caFlag).join("")) } : pair;
+}
+
 /** `prefix`: of the flags, as in --peer-cert-file. */
 export function readPair(certFile: string, keyFile: string, prefix: string): CertificateAndKey {
-  const cert = readTlsFile(certFile, `--${prefix}cert-file`);
-  const key = readTlsFile(keyFile, `--${prefix}key-file`);
-  const [certificate] = parseCertificates(cert, certFile);
-  let matches: boolean;
+  return readPairOf(certFile, keyFile, `--${prefix}cert-file`, `--${prefix}key-file`);
+}
+
+function readPairOf(
+  certFile: string,
+  keyFile: string,
+  certFlag: string,
+  keyFlag: string,
+): CertificateAndKey {
+  const certBytes = readTlsFile(certFile, certFlag);
+  const keyBytes = readTlsFile(keyFile, keyFlag);
+  const [inCert, inKey] = [pemBlocks(certBytes), pemBlocks(keyBytes)];
+  if (!inCert.some(isCertificate) && inCert.some(isPrivateKey) && inKey.some(isCertificate)) {
+    const found = `${certFile} has a private key and no certificate, ${keyFile} ${describeContents(keyBytes)}`;
+    throw new ConfigError(`${certFlag} and ${keyFlag} are swapped: ${found}`, {
+      hint: `Give ${certFlag} ${keyFile} ${keyFlag} ${certFile}`,
+    });
+  }
+  const chain = certificatesIn(certBytes, certFile, certFlag);
+  const key = Buffer.from(inKey.find(isPrivateKey)?.text ?? "");
+  let privateKey: KeyObject;
   try {
-    matches = certificate.checkPrivateKey(createPrivateKey(key));
-  } catch (error) {
+    privateKey = createPrivateKey(key);
+  } catch {
+    const found = `it ${describeContents(keyBytes)}`;
     throw new ConfigError(
-      `${keyFile} holds no usable private key in PEM form (${reasonOf(error)})`,
-      {
-        hint: "Keys with a passphrase are not supported; decrypt it with `openssl pkey`.",
-      },
+      `${keyFlag}: ${keyFile} holds no usable private key in PEM form: ${found}`,
     );
   }
-  if (!matches) throw new ConfigError(`the key in ${keyFile} does not belong to ${certFile}`);
-  return { cert, key };
+  const own = chain.findIndex((one) => new X509Certificate(one).checkPrivateKey(privateKey));
+  if (own === 0) return { cert: Buffer.from(chain.join("")), key };
+  throw new ConfigError(
+    `the key in ${keyFile} does not belong to ${certFile}, which ${describeContents(certBytes)}`,
+    {
+      hint: own > 0 ? `The key's certificate is number ${own + 1} there: it must come first.` : "",
+    },
+  );
+}
+
+/** What to tell of a certificate that loads, and that nobody will accept at this time. */
+export function lapseOf(cert: unknown): string | undefined {
+  const lapse = Buffer.isBuffer(cert) ? describeLapse(new X509Certificate(cert)) : undefined;
+  return lapse && `the certificate ${lapse}: others will refuse it. Renew it, or set the clock`;
 }
 
 /**
@@ -54,15 +107,16 @@ export function passesForSelfSigned(cert: Buffer): boolean {
 
 /** A bundle of one CA or many. */
 export function readAuthorities(file: string, flag: string): string[] {
-  return parseCertificates(readTlsFile(file, flag), file).map((one) => one.toString());
+  return certificatesIn(readTlsFile(file, flag), file, flag);
 }
 
 export function readRevocations(file: string, flag: string): RevokedSerials {
+  const bytes = readTlsFile(file, flag);
   try {
-    return parseRevocationList(readTlsFile(file, flag));
+    return parseRevocationList(Buffer.from(tidyPem(bytes)));
   } catch (error) {
-    if (error instanceof ConfigError) throw error;
-    throw new ConfigError(`${file} holds no certificate revocation list (${reasonOf(error)})`);
+    const found = `(${reasonOf(error)}): it ${describeContents(bytes)}`;
+    throw new ConfigError(`${flag}: ${file} holds no certificate revocation list ${found}`);
   }
 }
 
@@ -89,20 +143,21 @@ export function readSystemAuthorities(): Buffer | undefined {
   return undefined;
 }
 
-function parseCertificates(bytes: Buffer, file: string): [X509Certificate, ...X509Certificate[]] {
-  const text = bytes.toString("latin1");
-  const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
-  const begun = text.split("-----BEGIN CERTIFICATE-----").length - 1;
-  if (begun !== blocks.length) {
-    throw new ConfigError(`${file} is cut off: a certificate in it has no end`);
+function certificatesIn(bytes: Buffer, file: string, flag: string): string[] {
+  const refusal = (state: string) => new ConfigError(`${flag}: ${file} ${state}`);
+  const blocks = pemBlocks(bytes).filter(isCertificate);
+  if (blocks.length === 0) {
+    throw refusal(`holds no certificate in PEM form: it ${describeContents(bytes)}`);
   }
-  try {
-    const [first, ...others] = blocks.map((block) => new X509Certificate(block));
-    if (first !== undefined) return [first, ...others];
-  } catch (error) {
-    throw new ConfigError(`${file} holds a certificate that can not be read (${reasonOf(error)})`);
-  }
-  throw new ConfigError(`${file} holds no certificate in PEM form`);
+  return blocks.map(({ text }, index) => {
+    if (text === undefined) throw refusal(`is cut off: certificate ${index + 1} in it has no end`);
+    try {
+      new X509Certificate(text);
+      return text;
+    } catch (error) {
+      throw refusal(`is damaged: certificate ${index + 1} can not be read (${reasonOf(error)})`);
+    }
+  });
 }
 
 function reasonOf(error: unknown): string {

@@ -6,6 +6,7 @@ import net from "node:net";
 import type { Duplex } from "node:stream";
 import type tls from "node:tls";
 import { keepDescriptorReserve } from "./descriptor-reserve.ts";
+import { dial, reasonOfAbort, tcpKeepAliveMs, wrapOrClose } from "./dial.ts";
 import { nodeTls } from "./node-modules.ts";
 import {
   describeRejected,
@@ -15,6 +16,7 @@ import {
   sortOut,
   type TlsRules,
 } from "./tls-door.ts";
+import { setServerContext, trustIntermediates, usableTls } from "./tls-trust.ts";
 
 /** What a connection tells its owner. Calls never come from inside a call to the connection. */
 export interface ConnectionHandler {
@@ -70,7 +72,7 @@ export interface NetworkListenOptions extends NetworkAddress {
   /** Connections without TLS are taken as well: the first byte tells. Only with `tls`. */
   readonly alsoPlain?: boolean | undefined;
   readonly tlsRules?: TlsRules | undefined;
-  /** After so long a silence the system asks whether the peer is still there. Default: never. */
+  /** After so long a silence the system asks whether the peer is still there. Default: 30 s. */
   readonly keepAliveMs?: number | undefined;
 }
 
@@ -129,46 +131,48 @@ export const systemNetwork: Network = {
     });
   },
 
-  connect(options) {
-    const target =
-      options.path !== undefined
-        ? { path: options.path }
-        : { host: options.host ?? "127.0.0.1", port: options.port ?? 0, noDelay: true };
-    const socket =
-      options.tls !== undefined
-        ? nodeTls().connect({ ...target, ...options.tls } as tls.ConnectionOptions)
-        : net.connect({ ...target, allowHalfOpen: true });
-    const event = options.tls !== undefined ? "secureConnect" : "connect";
-    const signal = options.signal;
-    return new Promise((resolve, reject) => {
-      const fail = (error: Error): void => {
-        signal?.removeEventListener("abort", abort);
-        socket.on("error", () => {});
-        socket.destroy();
-        reject(error);
-      };
-      const abort = (): void => {
-        const reason: unknown = signal?.reason;
-        fail(reason instanceof Error ? reason : new Error("connecting was given up"));
-      };
-      const closed = (): void => fail(new Error("connection closed while connecting"));
-      if (signal?.aborted) return abort();
-      signal?.addEventListener("abort", abort, { once: true });
-      socket.once("error", fail);
-      socket.once("close", closed);
-      socket.once(event, () => {
-        signal?.removeEventListener("abort", abort);
-        socket.off("error", fail);
-        socket.off("close", closed);
-        resolve(new SocketConnection(socket));
-      });
-    });
+  async connect({ host = "127.0.0.1", port = 0, path, tls: secure, signal }) {
+    const target = path !== undefined ? { path } : { host, port };
+    const socket = await dial({ ...target, allowHalfOpen: secure === undefined }, signal);
+    if (secure === undefined) return new SocketConnection(socket);
+    const begin = () => nodeTls().connect({ ...target, ...usableTls(secure), socket });
+    return afterHandshake(wrapOrClose(socket, begin), signal);
   },
 };
 
-function serverOptions({ keepAliveMs }: NetworkListenOptions): net.ServerOpts {
-  const keepAlive = { keepAlive: true, keepAliveInitialDelay: keepAliveMs ?? 0 };
-  return { noDelay: true, allowHalfOpen: true, ...(keepAliveMs !== undefined && keepAlive) };
+function afterHandshake(
+  socket: tls.TLSSocket,
+  signal: AbortSignal | undefined,
+): Promise<Connection> {
+  return new Promise((resolve, reject) => {
+    const fail = (error: Error): void => {
+      signal?.removeEventListener("abort", abort);
+      socket.on("error", () => {});
+      socket.destroy();
+      reject(error);
+    };
+    const abort = (): void => fail(reasonOfAbort(signal));
+    const closed = (): void => fail(new Error("connection closed while connecting"));
+    if (signal?.aborted) return abort();
+    signal?.addEventListener("abort", abort, { once: true });
+    socket.once("error", fail);
+    socket.once("close", closed);
+    socket.once("secureConnect", () => {
+      signal?.removeEventListener("abort", abort);
+      socket.off("error", fail);
+      socket.off("close", closed);
+      resolve(new SocketConnection(socket));
+    });
+  });
+}
+
+function serverOptions({ keepAliveMs = tcpKeepAliveMs }: NetworkListenOptions): net.ServerOpts {
+  return {
+    noDelay: true,
+    allowHalfOpen: true,
+    keepAlive: true,
+    keepAliveInitialDelay: keepAliveMs,
+  };
 }
 
 /** What listens, and what speaks TLS with those who come. */
@@ -199,7 +203,9 @@ function secureDoor(
   const timeout = { handshakeTimeout: TLS_HANDSHAKE_TIMEOUT_MS };
   // A socket that is half open would stay for ever when the client goes in the middle of the handshake.
   const closing = { ...serverOptions(options), allowHalfOpen: false };
-  const secure = nodeTls().createServer({ ...timeout, ...closing, ...options.tls });
+  const context = usableTls(options.tls ?? {});
+  const secure = nodeTls().createServer({ ...timeout, ...closing, ...context });
+  trustIntermediates(secure, context);
   followHandshakes(secure, rules);
   secure.on("secureConnection", (socket) => {
     const refused = rules.refuses?.(shownCertificate(socket, true));
@@ -237,7 +243,7 @@ class SocketListener implements NetworkListener {
   }
 
   setSecureContext(options: tls.SecureContextOptions): void {
-    this.#door.secure?.setSecureContext(options);
+    if (this.#door.secure) setServerContext(this.#door.secure, options);
   }
 
   close(): Promise<void> {

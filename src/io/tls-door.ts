@@ -142,5 +142,11 @@ export function verifyServerName(
 /** "address:port", "[address]:port", or "unix:". */
 export function formatAddress(address: string | undefined, port: number | undefined): string {
   if (address === undefined || port === undefined) return "unix:";
-  return address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`;
+  const host = plainAddress(address);
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+/** A socket on [::] sees 10.0.0.2 as "::ffff:10.0.0.2". Certificates, limits and people know it without. */
+export function plainAddress(address: string): string {
+  return address.replace(/^::ffff:(?=\d+\.)/, "");
 }

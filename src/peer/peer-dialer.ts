@@ -6,11 +6,12 @@ import https from "node:https";
 import type { Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import type { Clock } from "../io/clock.ts";
+import { withDial } from "../io/dial.ts";
+import { usableTls } from "../io/tls-trust.ts";
 import type { PeerAddress } from "./peer-url.ts";
 
 /** A peer closes idle connections after 5 s. */
-const idleConnectionMs = 4500;
-const idleConnectionsMax = 8;
+const idleConnections = { keepAlive: true, timeout: 4500, maxFreeSockets: 8 };
 
 /** How to dial https and unixs addresses: certificate, key, `ca`, and what else TLS takes. */
 export type PeerDialTls = ConnectionOptions;
@@ -24,11 +25,7 @@ export interface PeerRequest {
 export class PeerDialer {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  readonly #plain = new http.Agent({
-    keepAlive: true,
-    timeout: idleConnectionMs,
-    maxFreeSockets: idleConnectionsMax,
-  });
+  readonly #plain: http.Agent;
   readonly #localAddress: string | undefined;
   #secure: https.Agent;
 
@@ -42,13 +39,14 @@ export class PeerDialer {
     this.#localAddress = localAddress;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
-    this.#secure = secureAgent(tls);
+    this.#plain = withDial(new http.Agent(idleConnections), timeoutMs);
+    this.#secure = secureAgent(tls, this.#timeoutMs);
   }
 
   /** From now on new connections use these certificates. */
   setTls(tls: PeerDialTls | undefined): void {
     const old = this.#secure;
-    this.#secure = secureAgent(tls);
+    this.#secure = secureAgent(tls, this.#timeoutMs);
     dropIdle(old);
   }
 
@@ -75,7 +73,7 @@ export class PeerDialer {
   }
 
   #limitConnecting(request: http.ClientRequest, socket: Socket, secure: boolean): void {
-    if (request.reusedSocket) return;
+    if (request.reusedSocket || !(secure || socket.connecting)) return;
     const timer = this.#clock.setTimer(
       this.#timeoutMs,
       () => request.destroy(new Error(`no connection within ${this.#timeoutMs} ms`)),
@@ -91,13 +89,8 @@ function hostOf(url: string): string {
   return /^\w+:\/\/([^/]+)/.exec(url)?.[1] ?? "localhost";
 }
 
-function secureAgent(tls: PeerDialTls | undefined): https.Agent {
-  return new https.Agent({
-    ...tls,
-    keepAlive: true,
-    timeout: idleConnectionMs,
-    maxFreeSockets: idleConnectionsMax,
-  });
+function secureAgent(tls: PeerDialTls | undefined, timeoutMs: number): https.Agent {
+  return withDial(new https.Agent({ ...usableTls(tls ?? {}), ...idleConnections }), timeoutMs);
 }
 
 function dropIdle(agent: http.Agent): void {

@@ -9,13 +9,16 @@ import type { DetailedPeerCertificate, TLSSocket, TlsOptions } from "node:tls";
 import type { Logger } from "../base/log.ts";
 import { systemClock } from "../io/clock.ts";
 import { keepDescriptorReserve } from "../io/descriptor-reserve.ts";
+import { tcpKeepAliveMs } from "../io/dial.ts";
 import { RejectionLog } from "../io/rejection-log.ts";
 import {
   describeRejected,
   followHandshakes,
+  plainAddress,
   shownCertificate,
   turnedAway,
 } from "../io/tls-door.ts";
+import { setServerContext, trustIntermediates } from "../io/tls-trust.ts";
 import type { PeerServer } from "./peer-server.ts";
 
 const bodyBytesMax = 4 << 20;
@@ -99,6 +102,7 @@ export class PeerListener {
       headersTimeout: handshakeMs,
       connectionsCheckingInterval: handshakeMs / 2,
       keepAlive: true,
+      keepAliveInitialDelay: tcpKeepAliveMs,
       noDelay: true,
     };
     const onRequest = (request: IncomingMessage, response: ServerResponse): void =>
@@ -117,6 +121,7 @@ export class PeerListener {
     });
     this.#http.on("secureConnection", (socket: TLSSocket) => this.#admit(socket));
     if (!(this.#http instanceof https.Server)) return;
+    trustIntermediates(this.#http, options.tls?.options ?? {});
     followHandshakes(this.#http, {
       onHandshake: () => this.#tls?.onHandshake?.(),
       onRejected: (rejected) => this.#rejections.tell(rejected),
@@ -153,7 +158,7 @@ export class PeerListener {
   /** New certificates and names, for connections to come. Only for a listener that began with TLS. */
   setTls(tls: PeerListenTls): void {
     this.#tls = tls;
-    if (this.#http instanceof https.Server) this.#http.setSecureContext(tls.options);
+    if (this.#http instanceof https.Server) setServerContext(this.#http, tls.options);
   }
 
   /** Accepts no more and cuts all connections: streams between members have no end of their own. */
@@ -172,7 +177,8 @@ export class PeerListener {
     const refuses = this.#tls?.refuses;
     if (refuses === undefined) return;
     const shown = shownCertificate(socket, true);
-    const decision = refuses(shown, socket.remoteAddress ?? "")
+    // No certificate names the interface of a link-local address.
+    const decision = refuses(shown, plainAddress(socket.remoteAddress ?? "").replace(/%.*/, ""))
       .catch((error: unknown) => String(error))
       .then((reason) => {
         if (reason === undefined) this.#undecided.delete(socket);

@@ -3,6 +3,8 @@
 import http from "node:http";
 import https from "node:https";
 import type { ConnectionOptions } from "node:tls";
+import { withDial } from "../io/dial.ts";
+import { usableTls } from "../io/tls-trust.ts";
 
 export interface FetchedPage {
   readonly status: number;
@@ -20,8 +22,9 @@ export function fetchPage(
 ): Promise<FetchedPage> {
   return new Promise((resolve, reject) => {
     const isSecure = url.startsWith("https:");
-    const options = { timeout: timeoutMs, agent: false as const };
-    const secure = { ...options, ca, cert, key, rejectUnauthorized };
+    const agent = withDial(isSecure ? new https.Agent() : new http.Agent(), timeoutMs);
+    const options = { timeout: timeoutMs, agent };
+    const secure = { ...options, ...usableTls({ ca, cert, key }), rejectUnauthorized };
     const take = (response: http.IncomingMessage) => {
       const chunks: Buffer[] = [];
       let bytes = 0;

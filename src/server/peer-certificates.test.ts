@@ -141,3 +141,24 @@ test("who has a certificate that others will call self-signed is told so at the 
   expect(await call(one, namesake)).toMatch(/self-signed/);
   expect(logged).toContain("the certificate has the name of the authority that signed it");
 });
+
+test("members that hold only an intermediate authority reach each other, also by name", async () => {
+  const intermediate = await stranger.delegate("intermediate");
+  const flags = { "peer-trusted-ca-file": join(folder, "intermediate") };
+  await writeFile(flags["peer-trusted-ca-file"], intermediate.cert);
+  const one = await open(await intermediate.issue("one"), flags);
+  const two = await open(await intermediate.issue("two", ["localhost"]), flags);
+  const byName = (side: Side) => ({ ...side, url: side.url.replace("127.0.0.1", "localhost") });
+  expect(await call(one, byName(two))).toBe("welcome");
+  expect(await call(one, byName(one))).toContain("does not match");
+});
+
+test("an IPv4 member is known by its address on an IPv6 socket", async ({ skip }) => {
+  const pair = await authority.issue("member");
+  const mapped = "[::ffff:127.0.0.1]";
+  const both = await open(pair, { "listen-peer-urls": `https://${mapped}:0` }).catch((error) => {
+    return error.syscall === "listen" ? skip("this machine has no IPv6") : Promise.reject(error);
+  });
+  const url = both.url.replace(mapped, "127.0.0.1");
+  expect(await call(await open(pair), { ...both, url })).toBe("welcome");
+});

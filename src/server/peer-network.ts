@@ -8,6 +8,7 @@ import { serverVersion } from "../base/versions.ts";
 import { CertificateWatch } from "../config/certificate-watch.ts";
 import { bindHost, type ListenUrl } from "../config/listen-url.ts";
 import { PeerTls } from "../config/peer-tls.ts";
+import { lapseOf } from "../config/pem-files.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { systemClock } from "../io/clock.ts";
 import type { Disk } from "../io/disk.ts";
@@ -71,6 +72,8 @@ export class PeerNetwork {
         "Make it with another subject, or with an authority key identifier";
       log.named("api/server").warn(text, { file: tls.unusableCertificate });
     }
+    const lapse = lapseOf(tls.server?.cert);
+    if (lapse !== undefined) log.named("api/server").warn(lapse, { file: tls.files[0] });
     const network = new PeerNetwork(config, tls, disk, log);
     try {
       for (const url of config.listenPeerUrls) await network.#listen(url);

@@ -7,6 +7,7 @@ import type { Logger } from "../base/log.ts";
 import type { DiscoverySettings } from "../config/discovery-settings.ts";
 import { LimitsFile } from "../config/limits-file.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
+import { lapseOf } from "../config/pem-files.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { ServerTls } from "../config/tls.ts";
 import { systemClock } from "../io/clock.ts";
@@ -86,6 +87,8 @@ export async function startServer(
   if (tls?.madeCertificate !== undefined) {
     log.named("api/server").warn("made a self-signed certificate", { file: tls.madeCertificate });
   }
+  const lapse = lapseOf(tls?.options.cert);
+  if (lapse !== undefined) log.named("api/server").warn(lapse, { file: tls?.files[0] });
   const disk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
   const parts: Parts = { network: await openPeerNetwork(config, disk, log, options) };
   try {

@@ -5,6 +5,7 @@ import { request as requestPlain } from "node:http";
 import { request as requestTls } from "node:https";
 import type { Client } from "../../client/client.ts";
 import { parseEndpoint } from "../../client/endpoint.ts";
+import { usableTls } from "../../io/tls-trust.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
@@ -126,7 +127,7 @@ async function metricsOf(run: CommandRun, endpointText: string): Promise<string>
     endpoint.kind === "unix"
       ? { socketPath: endpoint.path }
       : { host: endpoint.host, port: endpoint.port };
-  const options = { ...where, ...(isSecure ? tls : {}), path: "/metrics" };
+  const options = { ...where, ...usableTls(tls ?? {}), path: "/metrics" };
   return new Promise((resolve, reject) => {
     const request = (isSecure ? requestTls : requestPlain)(options, (response) => {
       let text = "";

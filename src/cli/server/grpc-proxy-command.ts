@@ -1,10 +1,10 @@
 // `grpc-proxy start`: a proxy for etcd's API, with etcd's flags.
 
 import { X509Certificate } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import type { Logger } from "../../base/log.ts";
 import { ConfigError } from "../../config/config-error.ts";
 import { parseListenUrls } from "../../config/listen-url.ts";
+import { readTlsFiles } from "../../config/pem-files.ts";
 import { ServerTls } from "../../config/tls.ts";
 import { GrpcProxy, type GrpcProxyOptions } from "../../proxy/grpc-proxy.ts";
 import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
@@ -72,7 +72,7 @@ async function proxyOptions(flags: Flags, log: Logger): Promise<GrpcProxyOptions
     endpoints,
     syncIntervalMs: flags["endpoints-auto-sync-interval"],
     channel: {
-      tls: await upstreamTls(flags, log),
+      tls: upstreamTls(flags, log),
       connectTimeoutMs: 5_000,
       maxSendMessageBytes: flags["max-send-bytes"],
       maxReceiveMessageBytes: flags["max-recv-bytes"],
@@ -138,7 +138,7 @@ function selfTls({ options }: ServerTls, flags: Flags): ChannelOptions["tls"] {
   return { cert, key, ...(ca === undefined ? {} : { ca }) };
 }
 
-async function upstreamTls(flags: Flags, log: Logger): Promise<ChannelOptions["tls"]> {
+function upstreamTls(flags: Flags, log: Logger): ChannelOptions["tls"] {
   const { cert: certFile, key: keyFile, cacert, "insecure-skip-tls-verify": skips } = flags;
   if (certFile === "" && keyFile === "" && cacert === "" && !skips) return undefined;
   if ((certFile === "") !== (keyFile === "")) {
@@ -146,8 +146,8 @@ async function upstreamTls(flags: Flags, log: Logger): Promise<ChannelOptions["t
       hint: "Give --cert and --key together.",
     });
   }
-  const load = (file: string) => (file === "" ? undefined : readFile(file));
-  const [cert, key, ca] = await Promise.all([load(certFile), load(keyFile), load(cacert)]);
+  const tls = readTlsFiles({ caFile: cacert, certFile, keyFile, skipVerify: skips });
+  const { cert } = tls;
   // Members would take the name for that of whoever calls through the proxy.
   const name = cert && /^CN=(.+)$/m.exec(new X509Certificate(cert).subject)?.[1];
   if (name) throw new ConfigError(`cert has non empty Common Name (${name}): ${certFile}`);
@@ -156,12 +156,7 @@ async function upstreamTls(flags: Flags, log: Logger): Promise<ChannelOptions["t
       "--insecure-skip-tls-verify was given, this grpc proxy process skips authentication of etcd server TLS certificates. This option should be enabled only for testing purposes.",
     );
   }
-  return {
-    ...(cert && { cert }),
-    ...(key && { key }),
-    ...(ca && { ca }),
-    ...(skips && { rejectUnauthorized: false }),
-  };
+  return tls;
 }
 
 function metricsAddress(url: string): GrpcProxyOptions["metrics"] {

@@ -1,7 +1,6 @@
 // What `portal transfer` runs: the HTTP server, its part in planning, and, where asked for, this machine's agent. When
 // one of them can not start or go on, the others do.
 
-import { readFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { createLogger, type Logger } from "../../base/log.ts";
 import type { Client } from "../../client/client.ts";
@@ -14,6 +13,7 @@ import type { CommandRun } from "../commands/command-run.ts";
 import type { TransferFlags } from "../commands/transfer-command.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { aborted, onInterrupt } from "../interrupt.ts";
+import { loadTlsFiles } from "../tls-files.ts";
 import { PORTAL_VERSION } from "../versions.ts";
 import { accessOf } from "../worker/agent-access.ts";
 import { openTransferServer, type RunningTransfer } from "./transfer-server.ts";
@@ -132,12 +132,8 @@ function parseListen(text: string): { readonly host: string; readonly port: numb
 async function loadTls({ tlsCert, tlsKey, tlsClientCa }: TransferFlags) {
   if (!tlsCert && !tlsKey && !tlsClientCa) return undefined;
   if (!tlsCert || !tlsKey) throw badArguments("--tls-cert and --tls-key go together", "give both");
-  const load = (file: string) =>
-    readFile(file).catch((error: Error) => {
-      throw badArguments(`cannot read ${file}: ${error.message}`);
-    });
-  const [cert, key] = await Promise.all([load(tlsCert), load(tlsKey)]);
-  return { cert, key, ...(tlsClientCa && { ca: await load(tlsClientCa) }) };
+  const files = { caFile: tlsClientCa, certFile: tlsCert, keyFile: tlsKey };
+  return loadTlsFiles(files, ["--tls-client-ca", "--tls-cert", "--tls-key"]);
 }
 
 function explainListen({ listen }: TransferFlags) {

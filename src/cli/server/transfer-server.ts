@@ -1,12 +1,15 @@
 // One HTTP server for the scheduler's REST calls and, beside them, the dashboard. Keeps nothing: any number may run.
 
+import type { SecureContextOptions, Server as TlsServer } from "node:tls";
 import fastify, { type FastifyInstance } from "fastify";
 import type { Logger } from "../../base/log.ts";
 import type { Client } from "../../client/client.ts";
 import { dashboardPlugin } from "../../dashboard/index.ts";
 import { systemClock } from "../../io/clock.ts";
 import { keepDescriptorReserve } from "../../io/descriptor-reserve.ts";
+import { tcpKeepAliveMs } from "../../io/dial.ts";
 import { RejectionLog } from "../../io/rejection-log.ts";
+import { trustIntermediates } from "../../io/tls-trust.ts";
 import { fetchPage } from "../../proxy/fetch-page.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { transferRoutes } from "../../scheduler/transfer/routes.ts";
@@ -16,7 +19,7 @@ export interface TransferServerOptions {
   readonly host: string;
   /** 0: any that is free. */
   readonly port: number;
-  readonly tls?: { readonly cert: Buffer; readonly key: Buffer; readonly ca?: Buffer } | undefined;
+  readonly tls?: Pick<SecureContextOptions, "cert" | "key" | "ca"> | undefined;
   /** Names under which it is opened, beside addresses and the machine's own. */
   readonly hosts: readonly string[];
   readonly hasDashboard: boolean;
@@ -33,7 +36,8 @@ const limits = {
   bodyLimit: 4 * 1024 * 1024,
   /** For a request to arrive as a whole. */
   requestTimeout: 30_000,
-  keepAliveTimeout: 75_000,
+  /** Longer than proxies and Go's clients keep theirs. */
+  keepAliveTimeout: 620_000,
   /** For a part of it to start. None: on a busy machine 10 s may not do, and nothing is wrong then. */
   pluginTimeout: 0,
 } as const;
@@ -50,6 +54,8 @@ export async function openTransferServer(
   const common = { ...limits, forceCloseConnections: true };
   const https = tls && { ...tls, requestCert: tls.ca !== undefined };
   const server: FastifyInstance = fastify({ ...common, ...(https && { https }) } as typeof common);
+  if (tls) trustIntermediates(server.server as unknown as TlsServer, tls);
+  server.server.on("connection", (socket) => socket.setKeepAlive(true, tcpKeepAliveMs));
   server.server.maxConnections = connectionsMax;
   limitBodies(server, { bodyLimit: limits.bodyLimit, bytesMax: bodiesBytesMax });
   server.setNotFoundHandler((request, reply) =>

@@ -46,6 +46,22 @@ export class TestAuthority {
     return new TestAuthority(certificate, keys);
   }
 
+  /** An intermediate authority. */
+  async delegate(name: string, validDays = 1): Promise<TestAuthority> {
+    const keys = await makeKeys();
+    const certificate = await X509CertificateGenerator.create({
+      subject: `CN=${name}`,
+      issuer: this.#certificate.subject,
+      notBefore: new Date(Date.now() - 9 * dayMs),
+      notAfter: new Date(Date.now() + validDays * dayMs),
+      signingAlgorithm: algorithm,
+      publicKey: keys.publicKey,
+      signingKey: this.#keys.privateKey,
+      extensions: [new BasicConstraintsExtension(true, undefined, true)],
+    });
+    return new TestAuthority(certificate, keys);
+  }
+
   /** For both ends of a connection. */
   async issue(commonName: string, names: readonly string[] = ["127.0.0.1"]): Promise<TestPair> {
     const keys = await makeKeys();
