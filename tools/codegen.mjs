@@ -96,11 +96,22 @@ function generate() {
  */
 function adjustDecoders(path) {
   const source = readFileSync(path, "utf8");
-  const adjusted = source
+  const adjusted = sharingEmptyBytes(source)
     .replaceAll(
       /throw new globalThis\.Error\("Value is (?:larger|smaller) than Number\.(M\w+)"\);/g,
       "return globalThis.Number.$1;",
     )
     .replaceAll("previousRecursionDepth >= 100", "previousRecursionDepth >= 300");
   if (adjusted !== source) writeFileSync(path, adjusted);
+}
+
+/**
+ * An empty array for each field that is about to be read costs more than reading it. Not in responses: users get those,
+ * and may transfer their memory.
+ */
+function sharingEmptyBytes(source) {
+  const shared = source.replace(/^function createBase(?:\w+Request|Compare)\(.*?^}/gms, (base) =>
+    base.replaceAll("new Uint8Array(0)", "noBytes"),
+  );
+  return shared === source ? source : `${shared}\nconst noBytes = new Uint8Array(0);\n`;
 }
