@@ -7,6 +7,8 @@ import { assert } from "../base/assert.ts";
 import type { Disk, DiskFile } from "../io/disk.ts";
 
 const chunkBytes = 1024 * 1024;
+/** Zeros laid before a new file is ready; more follow as it grows. */
+const firstFillBytes = 256 * 1024;
 const pageBytes = 4096;
 const zeros = Buffer.alloc(chunkBytes);
 
@@ -29,7 +31,7 @@ export class SegmentFile {
   }
 
   /** A new file of zeros. */
-  static async create(disk: Disk, path: string, sizeBytes: number): Promise<SegmentFile> {
+  static async create(disk: Disk, path: string, sizeBytes = firstFillBytes): Promise<SegmentFile> {
     const segment = new SegmentFile(path, await disk.open(path, "create-exclusive-durable"), 0);
     try {
       await segment.ensure(sizeBytes);

@@ -287,3 +287,28 @@ test("a segment may begin with a note of a snapshot that trails the log", async 
   expectSame(reopened.recovered.entries, log.slice(cutAt + 1));
   await reopened.wal.close();
 });
+
+test("the disk has an append at once, and a new segment is begun before all its zeros are laid", async () => {
+  const disk = new MemoryDisk(7);
+  const open = disk.open.bind(disk);
+  let writes = 0;
+  disk.open = async (path, mode) => {
+    const file = await open(path, mode);
+    const write = file.write.bind(file);
+    file.write = (source, start, end, position) => {
+      writes++;
+      const isFarAhead = path.endsWith(".tmp") && position > 0;
+      return isFarAhead ? new Promise(() => {}) : write(source, start, end, position);
+    };
+    return file;
+  };
+  const wal = await Wal.create({ folder, segmentBytes: 600_000, ...ids }, { disk });
+  const random = new Random(7);
+  const log: WalEntry[] = [];
+  writes = 0;
+  const appended = appendBatch(wal, random, log, 1);
+  expect(writes).toBe(1);
+  await appended;
+  while (wal.segmentCount === 1) await appendBatch(wal, random, log, 50);
+  expect(wal.lastIndex).toBe(log.length);
+});

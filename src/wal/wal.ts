@@ -27,6 +27,7 @@ import {
 } from "./recover.ts";
 import { RoomProbe } from "./room-probe.ts";
 import { SegmentFile } from "./segment-file.ts";
+import { SpareSegment } from "./spare-segment.ts";
 
 export { WalCorruptError, WalFailedError, WalFullError } from "./errors.ts";
 export type { WalEntry, WalHardState, WalSnapshot } from "./format.ts";
@@ -43,9 +44,6 @@ export interface WalOptions {
 export interface WalDependencies {
   readonly disk: Disk;
 }
-
-/** Zeros laid before a new log is ready; more follow as it grows. */
-const firstFillBytes = 256 * 1024;
 
 /** What becomes durable with one write. */
 interface Batch {
@@ -71,9 +69,9 @@ export class Wal {
   /** Handed in without mustSync: goes out with the next write. */
   #deferredState: WalHardState | undefined;
   readonly #records = new RecordEncoder();
-  #lastCall: Promise<unknown> = Promise.resolve();
-  #spare: Promise<SegmentFile> | undefined;
-  #spareFailed = false;
+  #lastCall = Promise.resolve();
+  #calls = 0;
+  readonly #spare: SpareSegment;
   #finishing: Promise<void> = Promise.resolve();
   #failure: WalFailedError | undefined;
   #closed = false;
@@ -89,6 +87,7 @@ export class Wal {
     this.#segmentBytes = options.segmentBytes ?? segmentBytesDefault;
     this.#keptSegments = options.keptSegments ?? 1;
     this.#probe = new RoomProbe(options.folder, dependencies.disk);
+    this.#spare = new SpareSegment(options.folder, dependencies.disk);
     this.#metadata = metadata;
     this.#segments = [...state.at.segments];
     this.#tail = state.tail;
@@ -123,7 +122,7 @@ export class Wal {
     head.openingCrc();
     head.metadata({ nodeId, clusterId });
     head.snapshot({ index: 0, term: 0, confState: Buffer.alloc(0) });
-    const tail = await SegmentFile.create(disk, join(building, fileName), firstFillBytes);
+    const tail = await SegmentFile.create(disk, join(building, fileName));
     try {
       await tail.write(head.buffer, head.length, 0);
       await disk.syncFolder(building);
@@ -234,20 +233,22 @@ export class Wal {
     await this.#finishing;
     await this.#probe.close();
     await this.#tail.close();
-    const spare = await this.#spare?.catch(() => undefined);
-    if (spare === undefined) return;
-    await spare.close();
-    await this.#disk.remove(spare.path);
+    await this.#spare.close();
   }
 
+  /** When no other call is under way, the disk has begun before this returns. */
   #inTurn(work: () => Promise<void> | undefined): Promise<void> {
     assert(!this.#closed || this.#failure !== undefined, "a write to a closed log");
-    const done = this.#lastCall.then(() => {
-      if (this.#failure !== undefined) throw this.#failure;
-      return work();
-    });
-    this.#lastCall = done.catch(() => undefined);
-    return done;
+    const run = async () => {
+      try {
+        if (this.#failure !== undefined) throw this.#failure;
+        await work();
+      } finally {
+        this.#calls--;
+      }
+    };
+    this.#lastCall = this.#calls++ === 0 ? run() : this.#lastCall.then(run, run);
+    return this.#lastCall;
   }
 
   async #write({ entries = [], hardState = this.#deferredState, snapshot }: Batch): Promise<void> {
@@ -298,7 +299,7 @@ export class Wal {
 
   /** Writes the batch as the beginning of a new segment, which appears under its name when it is durable. */
   async #cut(records: RecordEncoder, headBytes: number): Promise<void> {
-    const file = await this.#takeSpare();
+    const file = await this.#spare.take();
     const last = this.#segments[this.#segments.length - 1] as SegmentName;
     const name = { sequence: last.sequence + 1, firstIndex: this.#lastIndex + 1 };
     const path = join(this.#folder, segmentFileName(name.sequence, name.firstIndex));
@@ -359,25 +360,6 @@ export class Wal {
       this.#tail.fillTo(Math.min(this.#segmentBytes, zeroedTo * 4));
     }
     if (this.#position < this.#segmentBytes / 2 || this.#closed) return;
-    if (this.#spare !== undefined || this.#spareFailed) return;
-    this.#spare = this.#makeSpare(this.#segmentBytes);
-    this.#spare.catch(() => {
-      this.#spare = undefined;
-      this.#spareFailed = true; // tried again when it is needed
-    });
-  }
-
-  async #takeSpare(): Promise<SegmentFile> {
-    const ready = await this.#spare?.catch(() => undefined);
-    this.#spare = undefined;
-    this.#spareFailed = false;
-    return ready ?? this.#makeSpare(firstFillBytes);
-  }
-
-  async #makeSpare(sizeBytes: number): Promise<SegmentFile> {
-    const last = this.#segments[this.#segments.length - 1] as SegmentName;
-    const path = join(this.#folder, `${(last.sequence + 1) % 2}.tmp`);
-    await this.#disk.remove(path);
-    return SegmentFile.create(this.#disk, path, sizeBytes);
+    this.#spare.prepare(this.#segmentBytes);
   }
 }

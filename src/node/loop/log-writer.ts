@@ -114,9 +114,10 @@ export class LogWriter {
   /** Returns the bytes of the entries. */
   async #write(batch: readonly Message[]): Promise<number> {
     if (failpoints.raftBeforeSave !== undefined) await this.#hold(failpoints.raftBeforeSave);
-    const start = Math.max(0, batch.findLastIndex(hasSnapshot));
-    await this.#install(batch, start);
-    const bytes = await this.#append(batch, start, batch.length);
+    const snapshotAt = batch.findLastIndex(hasSnapshot);
+    // Without one nothing is awaited first: the disk writes this batch while the loop applies the one before.
+    if (snapshotAt >= 0) await this.#install(batch, snapshotAt);
+    const bytes = await this.#append(batch, Math.max(0, snapshotAt));
     if (failpoints.raftAfterSave !== undefined) await this.#hold(failpoints.raftAfterSave);
     return bytes;
   }
@@ -134,12 +135,12 @@ export class LogWriter {
     this.#installed.add(message);
   }
 
-  async #append(batch: readonly Message[], start: number, end: number): Promise<number> {
+  async #append(batch: readonly Message[], start: number): Promise<number> {
     const before = this.#hardState;
     let hardState: HardState | undefined;
     let bytes = 0;
     let entries: readonly Entry[] = [];
-    for (let i = start; i < end; i++) {
+    for (let i = start; i < batch.length; i++) {
       const message = batch[i] as Message;
       if (message.entries.length > 0) {
         entries = entries.length === 0 ? message.entries : entries.concat(message.entries);
