@@ -5,6 +5,7 @@ import { latin1Bytes, readUint64 } from "../../base/bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
+import { Pace } from "../../io/pace.ts";
 import { LeaseKeyRows } from "../../lease/lease-key-rows.ts";
 import type { StoreMarks } from "../../mvcc/export.ts";
 import { StoreImporter } from "../../mvcc/import.ts";
@@ -17,7 +18,6 @@ import { MetaKey } from "../apply/state-machine.ts";
 import { encodeConfState } from "../members/conf-state.ts";
 import { checkAuthRow } from "./auth-rows.ts";
 import { type MemberRows, type Row, readMemberRows } from "./member-rows.ts";
-import { Pace } from "./pace.ts";
 import {
   authTables,
   Bucket,

@@ -5,6 +5,7 @@ import { latin1Bytes } from "../../base/bytes.ts";
 import { storageVersionIn } from "../../base/versions.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
+import { Pace } from "../../io/pace.ts";
 import { HistoryExport, readMarks, type StoreMarks } from "../../mvcc/export.ts";
 import type { BackendSnapshot, TableName } from "../../storage/backend.ts";
 import { type BboltBucket, BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
@@ -13,7 +14,6 @@ import { MetaKey } from "../apply/state-machine.ts";
 import { storedConfState } from "../members/conf-state.ts";
 import { Membership } from "../members/membership.ts";
 import { memberRows, type Row } from "./member-rows.ts";
-import { Pace } from "./pace.ts";
 import {
   authTables,
   Bucket,

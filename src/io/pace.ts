@@ -1,0 +1,51 @@
+// Long work in slices, so that the member serves between them: whoever works asks for a rest after each piece, and
+// gets one when its slice is used up. A slice is as long as the others took during the last rest: short on a calm
+// member, where it is all that a request waits for, and long enough on a busy one for the work to keep up.
+
+import { Status, StatusError } from "../base/status.ts";
+import type { Steps } from "../base/steps.ts";
+import type { Clock } from "./clock.ts";
+
+const sliceMsMin = 0.5;
+const sliceMsMax = 8;
+/** A clock that stands still, as in tests, must not keep everyone else waiting. */
+const piecesMax = 64;
+
+export class Pace {
+  readonly #clock: Pick<Clock, "now">;
+  readonly #signal: AbortSignal | undefined;
+  #endMs: number;
+  #pieces = 0;
+
+  /** Once `signal` is aborted, `rest` throws its reason. */
+  constructor(clock: Pick<Clock, "now">, signal?: AbortSignal) {
+    this.#clock = clock;
+    this.#signal = signal;
+    this.#endMs = clock.now() + sliceMsMin;
+  }
+
+  async run<Result>(steps: Steps<Result>): Promise<Result> {
+    for (;;) {
+      const step = steps.next();
+      if (step.done) return step.value;
+      await this.rest();
+    }
+  }
+
+  async rest(): Promise<void> {
+    if (this.#signal?.aborted) throw cancelled(this.#signal);
+    const stoppedMs = this.#clock.now();
+    if (stoppedMs < this.#endMs && ++this.#pieces < piecesMax) return;
+    await new Promise<void>((resolve) => setImmediate(resolve));
+    const nowMs = this.#clock.now();
+    // A little less, or two that take turns would drive each other's slices up.
+    this.#endMs = nowMs + Math.min(sliceMsMax, Math.max(sliceMsMin, 0.75 * (nowMs - stoppedMs)));
+    this.#pieces = 0;
+    if (this.#signal?.aborted) throw cancelled(this.#signal);
+  }
+}
+
+function cancelled({ reason }: AbortSignal): StatusError {
+  if (reason instanceof StatusError) return reason;
+  return new StatusError(Status.CANCELLED, "the work was cancelled", { cause: reason });
+}
