@@ -1,5 +1,7 @@
 // The world as commands see it, so that tests can take its place.
 
+import { CommandError, ExitCode } from "./exit-code.ts";
+
 export interface OutputStream {
   write(chunk: string | Uint8Array): boolean;
   once(event: "drain", listener: () => void): unknown;
@@ -33,15 +35,26 @@ export async function readAll(stdin: CliIo["stdin"]): Promise<Uint8Array> {
   return Buffer.concat(chunks);
 }
 
-/** Standard input line by line, without the line ends. */
+/** Standard input line by line, without the line ends. A file in UTF-16 is read; an old code page is refused. */
 export async function* readLines(stdin: CliIo["stdin"]): AsyncGenerator<string, void> {
-  const decoder = new TextDecoder();
+  let decoder: InstanceType<typeof TextDecoder> | undefined;
+  const decode = (bytes: Uint8Array, stream: boolean): string => {
+    const encoding = { 255: "utf-16le", 254: "utf-16be" }[bytes[0] ?? 0] ?? "utf-8";
+    decoder ??= new TextDecoder(encoding, { fatal: true });
+    try {
+      return decoder.decode(bytes, { stream });
+    } catch {
+      const hint = "save it in the encoding UTF-8";
+      throw new CommandError(ExitCode.invalidInput, "standard input is not UTF-8", hint);
+    }
+  };
   let rest = "";
   for await (const chunk of stdin) {
-    rest += typeof chunk === "string" ? chunk : decoder.decode(chunk, { stream: true });
+    rest += typeof chunk === "string" ? chunk : decode(chunk, true);
     const lines = rest.split("\n");
     rest = lines.pop() as string;
     for (const line of lines) yield line.replace(/\r$/, "");
   }
+  rest += decode(new Uint8Array(), false);
   if (rest !== "") yield rest;
 }

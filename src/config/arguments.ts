@@ -2,13 +2,18 @@
 // of Go's flag package (--f=v, --f v, -f v; a boolean takes no separate value; the last one wins).
 
 import { ConfigError, nearest } from "./config-error.ts";
-import { FlagValueError } from "./flag.ts";
-import { type FlagName, flagNames, flags, forgottenFlags, isFlagName } from "./flag-table.ts";
+import { type Flag, FlagValueError } from "./flag.ts";
+import { type FlagName, flagNames, forgottenFlags } from "./flag-table.ts";
+import { meantValue } from "./meant-value.ts";
+import { anyFlag, olderFlag } from "./older-flags.ts";
 
 export type FlagTexts = ReadonlyMap<FlagName, string>;
 
+/** By the names that were used, which may be older ones. */
+export type GivenTexts = ReadonlyMap<string, string>;
+
 export interface ParsedArguments {
-  readonly texts: FlagTexts;
+  readonly texts: GivenTexts;
   readonly configFile: string;
   /** Set when the command line asks for words instead of a server. */
   readonly asksFor: "help" | "version" | undefined;
@@ -17,7 +22,7 @@ export interface ParsedArguments {
 
 /** Throws a ConfigError for anything that is no flag of the server. */
 export function parseArguments(argv: readonly string[]): ParsedArguments {
-  const texts = new Map<FlagName, string>();
+  const texts = new Map<string, string>();
   const warnings: string[] = [];
   let configFile = "";
   for (let at = 0; at < argv.length; at++) {
@@ -27,7 +32,7 @@ export function parseArguments(argv: readonly string[]): ParsedArguments {
       const hint = argument.includes("=") ? "Flags start with two dashes: --name=value." : "";
       throw new ConfigError(`"${argument}" is not a valid flag`, { hint });
     }
-    const name = match[1]!;
+    const name = match[1]!.trimEnd();
     let value = match[2];
     if (name === "help" || name === "h") return { texts, configFile, asksFor: "help", warnings };
     if (name === "version") return { texts, configFile, asksFor: "version", warnings };
@@ -35,17 +40,21 @@ export function parseArguments(argv: readonly string[]): ParsedArguments {
       warnings.push(`--${name} means nothing any more and is ignored`);
       continue;
     }
-    if (name !== "config-file" && !isFlagName(name)) throw unknownFlag(name);
+    const flag = anyFlag(name);
+    if (name !== "config-file" && flag === undefined) throw unknownFlag(name);
     if (value === undefined) {
-      const isBoolean = name !== "config-file" && flags[name].kind === "boolean";
+      const isBoolean = flag?.kind === "boolean";
       if (!isBoolean) at++;
       value = isBoolean ? "true" : argv[at];
     }
     if (value === undefined) {
       throw new ConfigError(`flag needs an argument: --${name}`, { exitCode: 2 });
     }
-    if (name === "config-file") configFile = value;
-    else texts.set(name, checked(name, value, `flag -${name}`, 2));
+    value = meantValue(name, value, `--${name}`);
+    const hint = olderFlag(name)?.objection?.(value);
+    if (hint !== undefined) throw new ConfigError(`--${name} is gone`, { hint, exitCode: 2 });
+    if (flag === undefined) configFile = value;
+    else texts.set(name, checked(flag, value, `flag -${name}`, 2));
   }
   return { texts, configFile, asksFor: undefined, warnings };
 }
@@ -59,9 +68,14 @@ function unknownFlag(name: string): ConfigError {
 }
 
 /** Returns `value` when the flag can read it; else throws, naming `source`. */
-export function checked(name: FlagName, value: string, source: string, exitCode: 1 | 2): string {
+export function checked(
+  flag: Flag<unknown>,
+  value: string,
+  source: string,
+  exitCode: 1 | 2,
+): string {
   try {
-    flags[name].parse(value);
+    flag.parse(value);
     return value;
   } catch (error) {
     if (!(error instanceof FlagValueError)) throw error;
@@ -71,9 +85,9 @@ export function checked(name: FlagName, value: string, source: string, exitCode:
 }
 
 export interface ParsedEnvironment {
-  readonly texts: FlagTexts;
+  readonly texts: GivenTexts;
   /** Flags whose variable is set although the command line sets them too. */
-  readonly shadowed: readonly FlagName[];
+  readonly shadowed: readonly string[];
   readonly warnings: readonly string[];
 }
 
@@ -85,23 +99,27 @@ export function environmentName(flag: string): string {
 /** Reads ETCD_* variables; what the command line set keeps its value. */
 export function parseEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
-  set: FlagTexts,
+  set: GivenTexts,
 ): ParsedEnvironment {
-  const byVariable = new Map(flagNames.map((name) => [environmentName(name), name]));
-  const texts = new Map<FlagName, string>();
-  const shadowed: FlagName[] = [];
+  const texts = new Map<string, string>();
+  const shadowed: string[] = [];
   const warnings: string[] = [];
-  for (const [variable, value] of Object.entries(environment)) {
-    if (!variable.startsWith("ETCD_") || !value || otherVariables.has(variable)) continue;
-    const name = byVariable.get(variable);
-    if (name === undefined) {
-      const near = nearest(variable, byVariable.keys());
+  for (const [written, given] of Object.entries(environment)) {
+    // The first variable of a file may come with its byte-order mark.
+    const variable = written.trim();
+    if (!variable.startsWith("ETCD_") || !given || otherVariables.has(variable)) continue;
+    const name = variable.slice("ETCD_".length).toLowerCase().replaceAll("_", "-");
+    const flag = anyFlag(name);
+    const value = flag === undefined ? given : meantValue(name, given, variable);
+    if (value === "") continue;
+    if (flag === undefined) {
+      const near = nearest(variable, flagNames.map(environmentName));
       const hint = near ? `; did you mean ${near}?` : "";
       warnings.push(`unrecognized environment variable ${variable}${hint}`);
     } else if (set.has(name)) {
       shadowed.push(name);
     } else {
-      texts.set(name, checked(name, value, variable, 1));
+      texts.set(name, checked(flag, value, variable, 1));
     }
   }
   return { texts, shadowed, warnings };

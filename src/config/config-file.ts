@@ -2,10 +2,14 @@
 // and socket settings in sections of their own. Durations may be nanoseconds, as etcd wants them, or
 // text as on the command line. Keys that are unknown are told and left alone, as etcd leaves them.
 
-import { readFile } from "node:fs/promises";
-import { checked, type FlagTexts } from "./arguments.ts";
+import { checked, type GivenTexts } from "./arguments.ts";
 import { ConfigError, nearest } from "./config-error.ts";
-import { type FlagName, flagNames, flags, isFlagName } from "./flag-table.ts";
+import type { Flag } from "./flag.ts";
+import { type FlagName, flagNames } from "./flag-table.ts";
+import { namesData } from "./meant-value.ts";
+import { anyFlag } from "./older-flags.ts";
+import { readYamlFile } from "./yaml-file.ts";
+import { isMapping, yamlBoolean, yamlNumber } from "./yaml-values.ts";
 
 /** Flags by the keys of a section, where the two differ from `prefix + key`. */
 const sections: Readonly<Record<string, Readonly<Record<string, FlagName>>>> = {
@@ -60,43 +64,43 @@ const sections: Readonly<Record<string, Readonly<Record<string, FlagName>>>> = {
 };
 
 export interface ParsedFile {
-  readonly texts: FlagTexts;
+  readonly texts: GivenTexts;
   readonly warnings: readonly string[];
 }
 
 /** Reads and checks the file; throws a ConfigError that names the file and the key. */
-export async function readConfigFile(path: string): Promise<ParsedFile> {
-  return parseConfigFile(await readSettings(path), path);
-}
-
-async function readSettings(path: string): Promise<unknown> {
-  let source: string;
-  try {
-    source = await readFile(path, "utf8");
-  } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new ConfigError(`the configuration file can not be read: ${reason}`, {
-      hint: "Check the path that --config-file or ETCD_CONFIG_FILE gives.",
-    });
+export function readConfigFile(path: string): ParsedFile {
+  const { documents, repeatedKeys } = readYamlFile(path, "--config-file");
+  const { texts, warnings } = parseConfigFile(documents[0], path);
+  const notes = repeatedKeys.map(
+    (key) => `${key} stands more than once in ${path}: the last one counts`,
+  );
+  if (documents.length > 1) {
+    notes.push(`${path} has ${documents.length} documents (---): all but the first are ignored`);
   }
-  const { parse } = await import("yaml");
-  try {
-    return parse(source);
-  } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new ConfigError(`${path} is not valid YAML: ${reason.trimEnd()}`);
-  }
+  return { texts, warnings: [...notes, ...warnings] };
 }
 
 /** The settings of a parsed file. */
 export function parseConfigFile(settings: unknown, path: string): ParsedFile {
-  const texts = new Map<FlagName, string>();
+  const texts = new Map<string, string>();
   const warnings: string[] = [];
   const source = settings ?? {};
-  if (!isMapping(source)) throw new ConfigError(`${path} does not hold settings (key: value)`);
-  const set = (name: FlagName, key: string, value: unknown) => {
+  if (!isMapping(source)) {
+    const isEnvironment = /\bETCD_\w+=/.test(String(source));
+    throw new ConfigError(`${path} does not hold settings (key: value)`, {
+      hint: isEnvironment ? "It holds variables: name it as EnvironmentFile= or --env-file." : "",
+    });
+  }
+  const set = (name: string, key: string, value: unknown) => {
     if (value === null || value === undefined) return;
-    texts.set(name, checked(name, textOf(name, value), `${key} in ${path}`, 1));
+    const parts = [value].flat().filter((part) => part !== null);
+    if (parts.some((part) => typeof part === "object")) {
+      throw new ConfigError(`invalid ${key} in ${path}: it takes a value, not a section`);
+    }
+    const flag = anyFlag(name) as Flag<unknown>;
+    const text = textOf(name, flag, parts.join(","));
+    if (text !== undefined) texts.set(name, checked(flag, text, `${key} in ${path}`, 1));
   };
   const setSection = (key: string, value: unknown) => {
     if (value === null) return;
@@ -104,16 +108,16 @@ export function parseConfigFile(settings: unknown, path: string): ParsedFile {
     const section = sections[key] ?? {};
     for (const [inner, innerValue] of Object.entries(value)) {
       const whole = `${key}.${inner}`;
-      const name = section[inner];
+      const name = Object.hasOwn(section, inner) ? section[inner] : undefined;
       if (name !== undefined) set(name, whole, innerValue);
       else if (sections[whole] !== undefined) setSection(whole, innerValue);
       else warnings.push(unknownKey(whole, path, nearest(inner, Object.keys(section))));
     }
   };
   for (const [key, value] of Object.entries(source)) {
-    if (sections[key] !== undefined) {
+    if (Object.hasOwn(sections, key)) {
       setSection(key, value);
-    } else if (isFlagName(key)) {
+    } else if (anyFlag(key) !== undefined) {
       set(key, key, value);
     } else {
       warnings.push(unknownKey(key, path, nearest(key, [...flagNames, ...Object.keys(sections)])));
@@ -126,13 +130,21 @@ function unknownKey(key: string, path: string, near: string | undefined): string
   return `unknown key ${key} in ${path} is ignored${near ? `; did you mean ${near}?` : ""}`;
 }
 
-/** A YAML value as the command line would write it. */
-function textOf(name: FlagName, value: unknown): string {
-  if (Array.isArray(value)) return value.map(String).join(",");
-  if (typeof value === "number" && flags[name].kind === "duration") return `${value}ns`;
-  return String(value);
-}
-
-function isMapping(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
+/** A YAML value as the command line would write it; undefined where it stands for the default. */
+function textOf(name: string, { kind }: Flag<unknown>, text: string): string | undefined {
+  if (kind === "boolean") return String(yamlBoolean(text) ?? text);
+  if (kind === "choice" && text === "") return undefined;
+  if (name === "self-signed-cert-validity" && text === "0") return undefined;
+  const number = yamlNumber(kind === "text" ? text : text.replace(/^0(?=[0-7]+$)/, "0o"));
+  if (Number.isNaN(number)) {
+    // A folded value (>) ends with a line feed.
+    return namesData(name, text) ? text : text.replace(/\n+$/, "");
+  }
+  if (kind === "duration") return `${number}ns`;
+  // `data-dir: 01` may have made a folder "1".
+  const isNumber =
+    kind === "number" ||
+    name === "auto-compaction-retention" ||
+    (!namesData(name, text) && namesData(name, String(number)));
+  return isNumber ? String(number) : text;
 }

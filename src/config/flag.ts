@@ -38,7 +38,8 @@ export function boolean(defaultValue: boolean, help: string): Flag<boolean> {
 /** A whole number from `least` up. */
 export function number(defaultValue: number, help: string, least = 0): Flag<number> {
   const parse = (value: string) => {
-    const parsed = /^[+-]?\d+$/.test(value) ? Number(value) : Number.NaN;
+    const isWhole = /^([+-]?\d+(_\d+)*|0x[\da-f]+)$/i.test(value);
+    const parsed = isWhole ? Number(value.replaceAll("_", "")) : Number.NaN;
     if (!Number.isSafeInteger(parsed) || parsed < least) {
       throw new FlagValueError(`it must be a whole number, ${least} or more`);
     }
@@ -81,7 +82,8 @@ export function nativeUrls(help: string): Flag<readonly ListenUrl[]> {
 
 /** Comma-separated words. */
 export function list(defaultText: string, help: string): Flag<readonly string[]> {
-  const parse = (value: string) => (value === "" ? [] : [...new Set(value.split(","))]);
+  const parse = (value: string) =>
+    value === "" ? [] : [...new Set(value.split(",").map((one) => one.trim()))];
   return make("list", parse(defaultText), defaultText, help, parse);
 }
 
@@ -90,7 +92,7 @@ export function choice<const Choice extends string>(
   help: string,
 ): Flag<Choice> {
   const parse = (value: string) => {
-    const found = choices.find((one) => one === value);
+    const found = choices.find((one) => one.toLowerCase() === value.toLowerCase());
     if (found === undefined) {
       // In the words of Go's flags, and what would be right.
       const wrong = `invalid value ${JSON.stringify(value)}`;

@@ -12,7 +12,7 @@ export interface ClusterMember {
 
 export function parseInitialCluster(text: string): readonly ClusterMember[] {
   const urlsByName = new Map<string, string[]>();
-  for (const part of text.split(",")) {
+  for (const part of text.split(",").map((one) => one.trim())) {
     if (part === "") continue;
     const equals = part.indexOf("=");
     const name = equals < 0 ? part : part.slice(0, equals);

@@ -1,48 +1,44 @@
 // Reads the limits file: YAML with rates and quotas. What is misspelled is refused and named: a limit that silently does not
 // hold would be worse than none.
 
-import { readFileSync } from "node:fs";
 import type { LimitRules, QuotaRule, RateRule } from "../base/limit-rules.ts";
 import { fingerprintOf, type LoadedFiles } from "./certificate-watch.ts";
 import { ConfigError, nearest } from "./config-error.ts";
+import type { readYamlFile } from "./yaml-file.ts";
+import { isMapping, yamlNumber } from "./yaml-values.ts";
 
 /** As the file was at one moment. */
 export class LimitsFile implements LoadedFiles {
   readonly files: readonly string[];
   readonly fingerprint: string;
   readonly rules: LimitRules;
-  readonly #parse: (text: string) => unknown;
+  readonly #read: typeof readYamlFile;
 
-  private constructor(path: string, parse: (text: string) => unknown) {
+  private constructor(path: string, read: typeof readYamlFile) {
     this.files = [path];
     this.fingerprint = fingerprintOf(this.files);
-    this.#parse = parse;
-    this.rules = parseLimits(read(path, parse), path);
+    this.#read = read;
+    const { documents, repeatedKeys } = read(path, "--limits-file");
+    if (repeatedKeys.length > 0) {
+      throw new ConfigError(`${path}: ${repeatedKeys[0]} stands twice, and one would be lost`, {
+        hint: "Keep one, or begin each rule of a list with a dash.",
+      });
+    }
+    const all = documents.map((one) => parseLimits(one, path));
+    this.rules = {
+      rates: all.flatMap((one) => one.rates),
+      quotas: all.flatMap((one) => one.quotas),
+    };
   }
 
   /** Throws ConfigError. */
   static async load(path: string): Promise<LimitsFile> {
-    const { parse } = await import("yaml");
-    return new LimitsFile(path, parse);
+    return new LimitsFile(path, (await import("./yaml-file.ts")).readYamlFile);
   }
 
   /** The same from the file as it is now. Throws ConfigError. */
   reload(): LimitsFile {
-    return new LimitsFile(this.files[0] as string, this.#parse);
-  }
-}
-
-function read(path: string, parse: (text: string) => unknown): unknown {
-  let text: string;
-  try {
-    text = readFileSync(path, "utf8");
-  } catch (error) {
-    throw new ConfigError(`--limits-file can not be read: ${reasonOf(error)}`);
-  }
-  try {
-    return parse(text);
-  } catch (error) {
-    throw new ConfigError(`${path} is not valid YAML: ${reasonOf(error).trimEnd()}`);
+    return new LimitsFile(this.files[0] as string, this.#read);
   }
 }
 
@@ -74,7 +70,7 @@ function rate(value: unknown, where: string): RateRule {
   return {
     prefix: latin1(text(one.prefix, `${where}: prefix`)),
     user: text(one.user, `${where}: user`),
-    client: text(one.client, `${where}: client`),
+    client: text(one.client, `${where}: client`).replace(/^\[::ffff:([\d.]+)\]$/, "$1"),
     writesPerSecond: writesPerSecond ?? Number.POSITIVE_INFINITY,
     readsPerSecond: readsPerSecond ?? Number.POSITIVE_INFINITY,
     writeBurst: burst("write-burst", writesPerSecond),
@@ -90,7 +86,7 @@ function quota(value: unknown, where: string): QuotaRule {
 }
 
 function mapping(value: unknown, where: string, keys: readonly string[]): Record<string, unknown> {
-  if (typeof value !== "object" || value === null || Array.isArray(value)) {
+  if (!isMapping(value)) {
     throw new ConfigError(`${where} does not hold settings (key: value)`);
   }
   for (const key of Object.keys(value)) {
@@ -100,7 +96,7 @@ function mapping(value: unknown, where: string, keys: readonly string[]): Record
       hint: near === undefined ? `It may hold: ${keys.join(", ")}.` : `Did you mean ${near}?`,
     });
   }
-  return value as Record<string, unknown>;
+  return value;
 }
 
 function list(value: unknown, where: string): readonly unknown[] {
@@ -117,15 +113,12 @@ function text(value: unknown, where: string): string {
 
 function positive(value: unknown, where: string): number | undefined {
   if (value === undefined || value === null) return undefined;
-  if (typeof value === "number" && value > 0) return value;
+  const number = typeof value === "string" ? yamlNumber(value) : value;
+  if (typeof number === "number" && number > 0) return number;
   throw new ConfigError(`${where} must be a number above 0`);
 }
 
 /** Keys are bytes, which the rules hold as latin1 text. */
 function latin1(name: string): string {
   return Buffer.from(name, "utf8").toString("latin1");
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -39,7 +39,10 @@ export const memberFlags = {
     0,
     "Longest time between flushes to the database; 0s is 100ms.",
   ),
-  "backend-batch-limit": inert(number(0, "Changes between flushes to the database; 0 is 10000.")),
+  "backend-batch-limit": number(
+    0,
+    "Changes between flushes to the database; 0 is 10000, the most.",
+  ),
   "max-txn-ops": number(128, "Operations that one transaction may hold.", 1),
   "max-request-bytes": number(1_572_864, "Largest request a client may send, in bytes.", 1),
   "max-concurrent-streams": number(

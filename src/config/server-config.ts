@@ -1,7 +1,13 @@
 // The settings of one member, typed and checked: what the rest of the server reads. Built from the
 // values of the flags; nothing outside this folder knows how a setting was spelled.
 
-import { environmentName, type FlagTexts, parseArguments, parseEnvironment } from "./arguments.ts";
+import {
+  environmentName,
+  type FlagTexts,
+  type GivenTexts,
+  parseArguments,
+  parseEnvironment,
+} from "./arguments.ts";
 import {
   type AuthTokenSettings,
   defaultBcryptCost,
@@ -17,6 +23,8 @@ import { type LimitSettings, limitsFrom } from "./limit-settings.ts";
 import { isWildcard, type ListenUrl, nativeUrlsBeside } from "./listen-url.ts";
 import { localAddressFrom } from "./local-address.ts";
 import { type LogSettings, logSettingsFrom } from "./log-settings.ts";
+import { meantValue } from "./meant-value.ts";
+import { underTodaysNames } from "./older-flags.ts";
 import { type SettingFacts, settingFacts } from "./setting-facts.ts";
 import { type TracingSettings, tracingFrom } from "./tracing-settings.ts";
 import { type UpkeepSettings, upkeepFrom } from "./upkeep-settings.ts";
@@ -169,12 +177,14 @@ export async function parseServerConfig(
 ): Promise<ParsedConfig | "help" | "version"> {
   const given = parseArguments(argv);
   if (given.asksFor !== undefined) return given.asksFor;
-  const path = given.configFile || (environment.ETCD_CONFIG_FILE ?? "");
+  const path =
+    given.configFile ||
+    meantValue("config-file", environment.ETCD_CONFIG_FILE ?? "", "ETCD_CONFIG_FILE");
   const warnings = [...given.warnings];
-  let texts: FlagTexts;
+  let texts: GivenTexts;
   if (path !== "") {
     const { readConfigFile } = await import("./config-file.ts");
-    const file = await readConfigFile(path);
+    const file = readConfigFile(path);
     texts = file.texts;
     warnings.push(...file.warnings);
     if (given.texts.size > 0) {
@@ -187,12 +197,13 @@ export async function parseServerConfig(
     refuseShadowed(program, around.shadowed, warnings);
     texts = new Map([...around.texts, ...given.texts]);
   }
-  const built = buildServerConfig(program, texts, { fromFile: path !== "" });
+  const current = underTodaysNames(texts, warnings);
+  const built = buildServerConfig(program, current, { fromFile: path !== "" });
   return { ...built, warnings: [...warnings, ...built.warnings] };
 }
 
 /** etcd refuses a variable that a flag overrides; Portal lets the flag win and says so. */
-function refuseShadowed(program: Program, shadowed: readonly FlagName[], warnings: string[]): void {
+function refuseShadowed(program: Program, shadowed: readonly string[], warnings: string[]): void {
   const first = shadowed[0];
   if (first === undefined) return;
   const names = shadowed.map(environmentName);

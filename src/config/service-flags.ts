@@ -2,7 +2,7 @@
 // etcd's defaults, and the few that are Portal's own.
 
 import { featureGates } from "./feature-gates.ts";
-import { boolean, choice, duration, inert, list, nativeUrls, number, text, urls } from "./flag.ts";
+import { boolean, choice, duration, list, nativeUrls, number, text, urls } from "./flag.ts";
 import { tlsVersion } from "./tls-version.ts";
 
 export const securityFlags = {
@@ -51,7 +51,7 @@ export const authFlags = {
 
 export const observationFlags = {
   "enable-pprof": boolean(false, "Serve profiles under /debug/pprof."),
-  metrics: inert(choice(["basic", "extensive"], "Detail of the metrics.")),
+  metrics: choice(["basic", "extensive"], "Detail of the metrics."),
   "listen-metrics-urls": urls("", "Further addresses for /metrics and the health pages."),
   logger: choice(["zap"], "Kind of log; zap is the one."),
   "log-outputs": list("default", "default, stderr, stdout, or files to append to."),
@@ -60,12 +60,10 @@ export const observationFlags = {
     "Least severe lines to log.",
   ),
   "log-format": choice(["json", "console"], "Form of the log lines."),
-  "enable-log-rotation": inert(boolean(false, "Rotate the log file.")),
-  "log-rotation-config-json": inert(
-    text(
-      '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}',
-      "How the log file is rotated.",
-    ),
+  "enable-log-rotation": boolean(false, "Rotate the log file."),
+  "log-rotation-config-json": text(
+    '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}',
+    "How the log file is rotated.",
   ),
   "warning-unary-request-duration": duration(300, "Log a warning for calls that take longer."),
   "warning-apply-duration": duration(100, "Log a warning when applying takes longer."),

@@ -21,8 +21,7 @@ export function settingFacts(texts: FlagTexts): SettingFacts {
   for (const name of flagNames) {
     const { kind, defaultText } = flags[name];
     const text = enforced[name] ?? withoutSecrets(name, texts.get(name) ?? defaultText);
-    if (kind === "number") facts[name] = Number(text);
-    else if (kind === "boolean") facts[name] = flags[name].parse(text);
+    if (kind === "number" || kind === "boolean") facts[name] = flags[name].parse(text);
     else if (kind === "list" || kind === "urls") facts[name] = text === "" ? [] : text.split(",");
     else facts[name] = text;
   }

@@ -107,7 +107,9 @@ export function resolveGlobalOptions(
     const flag = given[camelCase(name)];
     if (typeof flag === "string") return flag;
     const variable = name.toUpperCase().replaceAll("-", "_");
-    return nonEmpty(env[`PORTAL_${variable}`]) ?? nonEmpty(env[`ETCDCTL_${variable}`]);
+    // An environment file from Windows leaves a carriage return on each value.
+    const read = (prefix: string) => nonEmpty(env[prefix + variable]?.replace(/\r$/, ""));
+    return read("PORTAL_") ?? read("ETCDCTL_");
   };
   const flag = (name: string) => given[camelCase(name)] === true || isTrue(name, text(name));
   const list = given.endpoints as string[] | undefined;

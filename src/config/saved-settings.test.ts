@@ -1,0 +1,102 @@
+// Settings as people and their tools write them: YAML 1.1, other encodings, environment files, older names.
+
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import { LimitsFile } from "./limits-file.ts";
+import { type ParsedConfig, parseServerConfig } from "./server-config.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "portal-settings-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+function saved(contents: string | Buffer): string {
+  writeFileSync(join(folder, "file.yml"), contents);
+  return join(folder, "file.yml");
+}
+
+const parse = (argv: string[], environment = {}) =>
+  parseServerConfig("etcd", argv, environment) as Promise<ParsedConfig>;
+const fromFile = (contents: string | Buffer) => parse(["--config-file", saved(contents)]);
+
+test.each<[string, object]>([
+  ["pre-vote: no\nenable-pprof: On", { preVote: false, enablePprof: true }],
+  ["max-request-bytes: 2_097_152\nmax-wals: 010", { maxRequestBytes: 2 << 20, maxWals: 8 }],
+  ["quota-backend-bytes: 8.589934592e+09", { quotaBackendBytes: 2 ** 33 }],
+  ["grpc-keepalive-timeout: 3_000_000_000", { keepaliveTimeoutMs: 3000 }],
+  ["name: no\ndata-dir: 2024-01-02", { name: "no", dataDir: "2024-01-02" }],
+  ["%YAML 1.1\n---\nname: 007", { name: "007" }],
+  ["Data-Dir: >\n  /x\nLOG-LEVEL: WARN", { dataDir: "/x", log: { level: "warn" } }],
+  ["initial-cluster-state: ''\nwal-dir: ~", { initialClusterState: "new", walDir: undefined }],
+  ["cors: http://a, http://b", { corsOrigins: ["http://a", "http://b"] }],
+  ["client-transport-security:\n\u00a0\u00a0auto-tls:\u00a0yes", { tls: { autoTls: true } }],
+  ['{\n\t"name": "json",\n\t"pre-vote": false\n}', { name: "json", preVote: false }],
+  ["# nothing yet\n", { name: "default" }],
+  [
+    "client-transport-security: &tls {cert-file: a, key-file: b}\npeer-transport-security:\n  <<: *tls\n  key-file: c",
+    { peerTls: { certFile: "a", keyFile: "c" } },
+  ],
+])("%j", async (text, expected) => {
+  expect((await fromFile(text)).config).toMatchObject(expected);
+});
+
+test("the last of equal keys and the first of several documents count, and that is told", async () => {
+  const { config, warnings } = await fromFile("---\nname: a\nname: b\n---\nname: c\n---\n");
+  expect(config.name).toBe("b");
+  expect(warnings.join("\n")).toMatch(/name stands more than once.*\n.* has 2 documents/);
+});
+
+test("a file names the same folder in every encoding, or is refused", async () => {
+  const text = "# für alle\r\ndata-dir: données\r\n";
+  expect((await fromFile(Buffer.from(`\uFEFF${text}`, "utf16le"))).config.dataDir).toBe("données");
+  await expect(fromFile(Buffer.from(text, "latin1"))).rejects.toThrow("line 2 is not UTF-8");
+  expect((await fromFile(Buffer.from("# für\nname: a", "latin1"))).config.name).toBe("a");
+  await expect(fromFile("data-dir: {{ folder }}")).rejects.toThrow("not a section");
+});
+
+test("what environment files leave on a value is taken off, unless the data lies there", async () => {
+  const dataDir = async (value: string) =>
+    (await parse([], { "\uFEFFETCD_DATA_DIR": value, ETCD_WAL_DIR: "\r" })).config.dataDir;
+  const path = join(folder, "data");
+  for (const value of [`${path}\r`, `${path} `, `"${path}"\r`])
+    expect(await dataDir(value)).toBe(path);
+  await expect(dataDir("donn\uFFFDes")).rejects.toThrow("ETCD_DATA_DIR is not UTF-8");
+  mkdirSync(`${path}\r`);
+  expect(await dataDir(`${path}\r`)).toBe(`${path}\r`);
+});
+
+test("a limits file loses no rule", async () => {
+  const text =
+    "\uFEFFQuotas:\r\n- &a {prefix: é, keys: 1_000}\r\n- {<<: *a, prefix: no}\r\n---\r\nquotas: [{keys: 5}]";
+  expect((await LimitsFile.load(saved(Buffer.from(text, "utf16le")))).rules.quotas).toEqual([
+    { prefix: "\xc3\xa9", keys: 1000 },
+    { prefix: "no", keys: 1000 },
+    { prefix: "", keys: 5 },
+  ]);
+  await expect(LimitsFile.load(saved("rates: []\nrates: []"))).rejects.toThrow("stands twice");
+});
+
+test("older flags work and name their successors, wherever they are given", async () => {
+  const [check, interval] = [
+    "experimental-initial-corrupt-check",
+    "experimental-watch-progress-notify-interval",
+  ];
+  for (const { config, warnings } of [
+    await parse([`--${check}`, `--${interval}`, "5s", "--enable-v2=false", "--proxy=off"]),
+    await fromFile(`${check}: yes\n${interval}: 5000000000`),
+    await parse(["--feature-gates=AllBeta=true"], {
+      ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK: "true",
+      ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL: "5s",
+    }),
+  ]) {
+    expect(config.upkeep.initialCorruptCheck).toBe(true);
+    expect(config.watchProgressNotifyIntervalMs).toBe(5000);
+    expect(warnings[0]).toContain("use --feature-gates=InitialCorruptCheck=true");
+  }
+  const both = await parse(["--feature-gates=InitialCorruptCheck=false", `--${check}`]);
+  expect(both.config.upkeep.initialCorruptCheck).toBe(false);
+  await expect(parse(["--ca-file=a"])).rejects.toHaveProperty(
+    "hint",
+    expect.stringContaining("--trusted-ca-file"),
+  );
+});

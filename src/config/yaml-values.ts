@@ -1,0 +1,16 @@
+// What the text of a YAML value means where a number or a truth is wanted, in YAML 1.1, which etcd reads.
+
+/** 1_000, 0x10, 0b11, 1.5e6, .inf; NaN for anything else. */
+export function yamlNumber(text: string): number {
+  if (/^\+?\.inf$/i.test(text)) return Number.POSITIVE_INFINITY;
+  return /^[-+]?\.?\d/.test(text) ? Number(text.replaceAll("_", "")) : Number.NaN;
+}
+
+export function yamlBoolean(text: string): boolean | undefined {
+  if (/^(y|yes|on|true)$/i.test(text)) return true;
+  return /^(n|no|off|false)$/i.test(text) ? false : undefined;
+}
+
+export function isMapping(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
