@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 
 /** What an agent starts as processes of their own. */
-export type OwnProgram = "agent/guard-process" | "worker/run-threads";
+export type OwnProgram = "agent/guard-process" | "worker/run-threads" | "worker/run-cluster";
 /** The first modules of threads. */
 export type OwnThread = "scheduler/worker/thread-entry" | "storage/sorted/merge/merge-thread";
 

@@ -87,7 +87,8 @@ export const nodeModuleOwners = [
   [/^node:child_process$/, ["io", "cli", "scheduler", ""], "processes belong to src/io"],
   [/^node:inspector(\/|$)/, ["io"], "profiles are taken in src/io"],
   [/^node:(vm|sea)$/, ["launch"], "code is loaded in src/launch"],
-  [/^node:(cluster|repl|trace_events|wasi)(\/|$)/, [], "Portal does not need it"],
+  [/^node:cluster$/, ["scheduler"], "only the processes of workers share ports"],
+  [/^node:(repl|trace_events|wasi)(\/|$)/, [], "Portal does not need it"],
 ];
 
 /** npm packages and the folders that may import them. A package that is not here may not be imported. */

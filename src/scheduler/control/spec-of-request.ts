@@ -30,7 +30,10 @@ function withThreads(run: WorkerSpec["run"], threadCount: number | undefined): W
   );
 }
 
-function checkSense({ name, kind, schedule, dependsOn }: WorkerSpec): void {
+function checkSense({ name, kind, run, schedule, dependsOn }: WorkerSpec): void {
+  if ("cluster" in run && run.cluster && run.command.length < 2) {
+    throw wrong("run.cluster", "is for a command like [node, server.js]");
+  }
   if (dependsOn.includes(name)) throw wrong("dependsOn", "a worker can not wait for itself");
   if (!schedule) return;
   if (kind === "service") {

@@ -2,8 +2,10 @@
 // the program begins only when the file is written.
 
 import type { ControlGroup, ControlGroups } from "../../io/control-groups.ts";
+import { installation } from "../../io/installation.ts";
 import type { CommandOptions, Processes } from "../../io/processes.ts";
 import { restartPolicy, type WorkerSpec } from "../model/worker-spec.ts";
+import type { ProcessRules } from "../worker/process-set.ts";
 import type { ThreadRules } from "../worker/thread-set.ts";
 import { ProcessGroup, type ProcessGroupDependencies } from "./process-group.ts";
 import type { RunFiles } from "./run-files.ts";
@@ -116,10 +118,18 @@ function stopRules({ stop }: WorkerSpec) {
 
 function commandOf(spec: WorkerSpec, threadRunner: readonly string[]): string[] {
   const { run, kind, restart } = spec;
-  if ("command" in run) return run.command;
   if ("shell" in run) return ["/bin/sh", "-c", run.shell];
   const always = kind === "job" ? "on-failure" : "always";
   const policy = restartPolicy(spec) === "always" ? always : restartPolicy(spec);
+  if ("command" in run) {
+    if (!run.cluster) return run.command;
+    const shared: ProcessRules = { ...run.cluster, policy, restart };
+    return [
+      ...installation.commandOf("worker/run-cluster"),
+      JSON.stringify(shared),
+      ...run.command,
+    ];
+  }
   const rules: ThreadRules = { threadCount: run.threadCount, policy, restart };
   return [...threadRunner, run.module, JSON.stringify(rules), ...run.arguments];
 }

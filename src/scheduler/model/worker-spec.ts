@@ -24,7 +24,16 @@ const keyText = z.string().min(1).max(1024);
 
 /** What is executed: a program with its arguments, a line for the shell, or a Node module as threads of one process. */
 export const runSchema = z.union([
-  z.strictObject({ command: z.array(scalar(131_072)).min(1).max(1024) }),
+  z.strictObject({
+    command: z.array(scalar(131_072)).min(1).max(1024),
+    /** For `node ...`: each instance is so many processes that share their ports, and find their number in `numberAs`. */
+    cluster: z
+      .strictObject({
+        processes: z.number().int().min(1).max(1024),
+        numberAs: variable.default("NODE_APP_INSTANCE"),
+      })
+      .optional(),
+  }),
   z.strictObject({ shell: z.string().min(1).max(131_072) }),
   z.strictObject({
     /** Resolved against the worker's directory. */

@@ -1,0 +1,95 @@
+// Several processes of one Node program, which share the ports that they listen on. One that ends is started again alone
+// while others serve; when none is left, or it ends too often, the instance ends, and the agent's rules apply.
+
+import type { Worker } from "node:cluster";
+import { constants } from "node:os";
+import type { Clock } from "../../io/clock.ts";
+import { RestartPolicy } from "../instance/restart-policy.ts";
+import type { restartPolicy, WorkerSpec } from "../model/worker-spec.ts";
+
+export interface ProcessRules {
+  readonly processes: number;
+  /** The variable that tells each which one it is. */
+  readonly numberAs: string;
+  readonly policy: ReturnType<typeof restartPolicy>;
+  readonly restart: WorkerSpec["restart"];
+}
+
+export interface ProcessSetDependencies {
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly fork: (variables: Readonly<Record<string, string>>) => Worker;
+  /** All have called `process.send("ready")`. */
+  readonly onReady: () => void;
+  readonly report: (line: string) => void;
+  readonly exit: (code: number) => void;
+}
+
+export class ProcessSet {
+  readonly #rules: ProcessRules;
+  readonly #dependencies: ProcessSetDependencies;
+  readonly #living = new Set<Worker>();
+  readonly #ready = new Set<number>();
+  #isStopping = false;
+  /** How many wait for their next start: with one of them the instance has not succeeded. */
+  #waiting = 0;
+  /** Of the first one that failed for good. */
+  #exitCode = 0;
+
+  constructor(rules: ProcessRules, dependencies: ProcessSetDependencies) {
+    this.#rules = rules;
+    this.#dependencies = dependencies;
+    for (let index = 0; index < rules.processes; index++) {
+      this.#start(index, new RestartPolicy(rules.restart, dependencies.random));
+    }
+  }
+
+  /** Hands the signal on to all, and starts none again. */
+  stop(signal: NodeJS.Signals): void {
+    this.#isStopping = true;
+    for (const child of this.#living) child.process.kill(signal);
+  }
+
+  #start(index: number, restarts: RestartPolicy): void {
+    if (this.#isStopping) return;
+    const { clock, fork, onReady, report } = this.#dependencies;
+    const startedMs = clock.now();
+    const child = fork({ [this.#rules.numberAs]: String(index) });
+    const onEnd = (code: number) => {
+      if (this.#living.delete(child)) this.#noteEnd(index, code, restarts, startedMs);
+    };
+    this.#living.add(child);
+    child.on("message", (message) => {
+      if (message === "ready" && this.#ready.add(index).size === this.#rules.processes) onReady();
+    });
+    child.on("exit", (code: number | null, signal: NodeJS.Signals) =>
+      onEnd(code ?? 128 + constants.signals[signal]),
+    );
+    child.on("error", (error) => {
+      // Others are of messages to one that has just ended.
+      if (child.process.pid !== undefined) return;
+      report(`process ${index} can not be started: ${error.message}`);
+      onEnd(127);
+    });
+  }
+
+  #noteEnd(index: number, code: number, restarts: RestartPolicy, startedMs: number): void {
+    const { clock, report, exit } = this.#dependencies;
+    const { policy } = this.#rules;
+    const isWanted = policy === "always" || (policy === "on-failure" && code !== 0);
+    if (this.#living.size === 0 || this.#isStopping || !isWanted) {
+      this.#exitCode ||= code;
+      if (this.#living.size === 0) exit(this.#exitCode || Math.min(this.#waiting, 1));
+      return;
+    }
+    const delayMs = restarts.next(clock.now(), clock.now() - startedMs);
+    const next = delayMs === undefined ? "too often" : "and is started again";
+    report(`process ${index} has ended with exit code ${code}, ${next}`);
+    if (delayMs === undefined) return exit(code || 1);
+    this.#waiting++;
+    clock.setTimer(delayMs, () => {
+      this.#waiting--;
+      this.#start(index, restarts);
+    });
+  }
+}
