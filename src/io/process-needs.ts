@@ -44,7 +44,7 @@ export function findProgram(options: {
   throw missing(`there is no program "${name}" in the PATH (${path})`);
 }
 
-function isProgram(path: string): boolean {
+export function isProgram(path: string): boolean {
   try {
     accessSync(path, constants.X_OK);
     return statSync(path).isFile();

@@ -1,10 +1,19 @@
-// portal worker create, apply, list, show, why, logs, scale, restart, stop, start, roll-back, history, jobs, schema, delete
+// portal worker and its commands: their words, flags and help. What they do is in ../worker/.
 
 import { type Command, Option } from "commander";
-import { parseDurationMs } from "../duration.ts";
 import { badArguments } from "../exit-code.ts";
-import { addSpecFlags, type SpecFlags } from "../worker/spec-flags.ts";
-import type { LogFlags, WaitFlags } from "../worker/worker-actions.ts";
+import type { ExecFlags } from "../worker/exec-action.ts";
+import type { ImportFlags } from "../worker/import-action.ts";
+import type { SetFlags } from "../worker/set-action.ts";
+import {
+  addSpecFlags,
+  duration,
+  list as names,
+  pairs,
+  type SpecFlags,
+} from "../worker/spec-flags.ts";
+import type { WaitFlags } from "../worker/tell-change.ts";
+import type { LogFlags } from "../worker/worker-actions.ts";
 import { type AddAction, addingActions, type Cli, commandGroup } from "./command-run.ts";
 
 type Add = AddAction<typeof import("../worker/worker-actions.ts")>;
@@ -21,8 +30,11 @@ export function workerCommand(cli: Cli, program: Command): Command {
   });
   const add = addingActions(cli, group, () => import("../worker/worker-actions.ts"));
   makingCommands(add);
+  importCommand(cli, group);
   readingCommands(add);
+  setCommand(cli, group);
   changingCommands(add);
+  execCommand(cli, group);
   return group;
 }
 
@@ -49,7 +61,7 @@ function makingCommands(add: Add): void {
         usage: "apply <file>",
         summary: "Create or change workers as a JSON or YAML file says; - is standard input",
         details:
-          "The file has one worker, a list of them, or several YAML documents, with the fields of POST /manage/create.",
+          "The file has one worker, a list of them, or several YAML documents, with the fields of POST /manage/create. Files of other supervisors are taken as by `portal worker import --replace`.",
         examples: [
           "portal worker apply web.yaml",
           "portal worker show web -w json | jq .spec > web.json",
@@ -59,6 +71,83 @@ function makingCommands(add: Add): void {
       ({ apply }) => apply,
     ),
   );
+}
+
+function importCommand(cli: Cli, group: Command): void {
+  const add = addingActions(cli, group, () => import("../worker/import-action.ts"));
+  const command = add<ImportFlags>(
+    {
+      usage: "import <file>...",
+      summary: "Make workers of the files of pm2, supervisord, systemd, Compose, or a Procfile",
+      details:
+        "Prints what it made, and every setting that it could not take. A pm2 file in JavaScript is run, also with --dry-run.",
+      examples: [
+        "portal worker import ecosystem.config.js --profile production",
+        "portal worker import Procfile --prefix shop-",
+        "portal worker import /etc/supervisor/supervisord.conf --dry-run > workers.yaml",
+      ],
+    },
+    ({ importFiles }) => importFiles,
+  );
+  const formats = ["pm2", "procfile", "supervisord", "systemd", "compose"];
+  withWait(
+    command
+      .option("--dry-run", "make nothing, and print a file for `portal worker apply`")
+      .option("--only <names>", "these programs alone", names)
+      .option("--prefix <text>", "in front of every name")
+      .option("--replace", "change workers of the same names")
+      .option("-l, --label <name=value>", "only on agents with this label", pairs("label"))
+      .option("--profile <name>", "pm2's --env, Compose's --profile")
+      .option("--on-host", "Compose: run the commands without their containers")
+      .addOption(new Option("--format <name>", "where the file does not tell").choices(formats)),
+  );
+}
+
+function setCommand(cli: Cli, group: Command): void {
+  const add = addingActions(cli, group, () => import("../worker/set-action.ts"));
+  const command = add<SetFlags>(
+    {
+      usage: "set <name> [KEY=VALUE...] [-- <command> [arguments...]]",
+      summary: "Change variables, command, count or limits, and leave the rest",
+      details:
+        "A KEY is a variable, unless it names a field of the specification, as count and stop.timeoutMs do.",
+      examples: [
+        "portal worker set demo LOG_LEVEL=debug --unset OLD",
+        "portal worker set demo --count 4 --memory-max 512MiB",
+        "portal worker set demo restart.maxDelayMs=10s",
+        "portal worker set demo -- node server.js --fast",
+      ],
+    },
+    ({ set }) => set,
+  ).option("--unset <keys>", "take variables away, or give fields their defaults", names);
+  // What is not named stays as it is.
+  for (const option of addSpecFlags(command).options) {
+    option.description = option.description.replace(/ \(default: .*\)$/, "");
+  }
+  withWait(command);
+}
+
+function execCommand(cli: Cli, group: Command): void {
+  const add = addingActions(cli, group, () => import("../worker/exec-action.ts"));
+  add<ExecFlags>(
+    {
+      usage: "exec <name>[/<instance>] [-- <command> [arguments...]]",
+      summary: "Try a command with a worker's variables, secrets, folder and user",
+      details: "On this machine; without a command, a shell. Ends with the command's exit code.",
+      examples: [
+        "portal worker exec demo -- npm run migrate",
+        "portal worker exec demo --remote -- node --version",
+      ],
+    },
+    ({ exec }) => exec,
+  )
+    .option("--shell", "the command is one line for the shell")
+    .option("--remote", "on an agent with the worker's labels; no input, and output at the end")
+    .option(
+      "--wait-timeout <duration>",
+      "with --remote: end it after so long (default: 10m)",
+      duration("wait-timeout"),
+    );
 }
 
 function readingCommands(add: Add): void {
@@ -194,18 +283,10 @@ function withWait(command: Command): Command {
   return command
     .option("--wait", "wait until it is as it should be (default: on a terminal)")
     .option("--no-wait", "leave it to the scheduler")
-    .addOption(
-      new Option(
-        "--wait-timeout <duration>",
-        "give up waiting after so long (default: 1m)",
-      ).argParser((text) => {
-        const ms = parseDurationMs(text);
-        if (ms !== undefined) return ms;
-        throw badArguments(
-          `--wait-timeout: "${text}" is not a duration`,
-          "write it like 30s or 5m",
-        );
-      }),
+    .option(
+      "--wait-timeout <duration>",
+      "give up waiting after so long (default: 1m)",
+      duration("wait-timeout"),
     );
 }
 

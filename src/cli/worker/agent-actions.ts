@@ -7,7 +7,8 @@ import { readPicture } from "../../scheduler/view/read-picture.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { agentTable, instanceTable } from "./describe.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
-import { isJson, printJson, screenOf } from "./worker-actions.ts";
+import { isJson, printJson } from "./tell-change.ts";
+import { screenOf } from "./worker-actions.ts";
 
 export interface DrainFlags {
   readonly off?: boolean;

@@ -122,7 +122,7 @@ export function eventLines(events: readonly EventView[], { colors }: Screen): st
     .join("");
 }
 
-export function commandOf({ spec: { run } }: WorkerView): string {
+export function commandOf({ spec: { run } }: Pick<WorkerView, "spec">): string {
   if ("shell" in run) return run.shell;
   if ("command" in run) return run.command.map(quoted).join(" ");
   const threads = run.threadCount === 1 ? "" : ` (${run.threadCount} threads)`;

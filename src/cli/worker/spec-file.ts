@@ -1,33 +1,108 @@
-// The files of `portal worker apply`: JSON, or YAML with one document or several.
+// The files of `portal worker apply` and `import`: Portal's own, which are JSON, or YAML with one document or several,
+// and those of other supervisors.
 
-import { readFile } from "node:fs/promises";
-import { parseAllDocuments } from "yaml";
+import { resolve } from "node:path";
+import { type Document, isPair, parseAllDocuments, visit } from "yaml";
+import { EncodingError, parseSavedText } from "../../base/saved-text.ts";
 import { type CliIo, readAll } from "../cli-io.ts";
 import { badArguments } from "../exit-code.ts";
+import { ImportError, type Imported, type Source, type Variables } from "./import/draft.ts";
+import { parseEnvFile, plainDialect } from "./import/env-file.ts";
+import { FILE_BYTES_MAX, readBytes } from "./import/files.ts";
+import { type Format, formatOf, importers } from "./import/formats.ts";
+import { parseData } from "./import/parse-data.ts";
+import { templateOf } from "./import/systemd-unit.ts";
 
-const bytesMax = 4 * 1024 * 1024;
+export interface ForeignFile extends Imported {
+  readonly file: string;
+  readonly format: Format;
+}
 
-/** One for each worker, unchecked. "-" is standard input. */
-export async function readSpecFile(file: string, stdin: CliIo["stdin"]): Promise<unknown[]> {
-  const bytes = file === "-" ? await readAll(stdin) : await load(file);
-  if (bytes.length > bytesMax) throw badArguments(`${file} is longer than 4 MiB`);
-  const documents = parseAllDocuments(Buffer.from(bytes).toString(), { uniqueKeys: true });
-  if (!Array.isArray(documents)) throw badArguments(`${file} is empty`);
-  const workers = documents.flatMap((document) => {
+export interface ImportOptions extends Pick<Source, "profile" | "isOnHost"> {
+  readonly format?: Format | undefined;
+}
+
+/** Of one of Portal's own, one value for each worker, unchecked. "-" is standard input. */
+export function readSpecFile(file: string, io: CliIo): Promise<unknown[] | ForeignFile> {
+  return read(file, io, (text) => importText(file, text, io, {}) ?? parseOwn(file, text));
+}
+
+export function readForeignFile(
+  file: string,
+  io: CliIo,
+  options: ImportOptions,
+): Promise<ForeignFile> {
+  return read(file, io, (text) => {
+    const imported = importText(file, text, io, options);
+    if (imported) return imported;
+    // Throws where the syntax is what hides it.
+    if (/\.(json|ya?ml)$/i.test(file)) parseData(text);
+    throw badArguments(
+      `cannot tell whose file ${file} is`,
+      `say it with --format (${Object.keys(importers).join(", ")}); Portal's own are for \`portal worker apply\``,
+    );
+  });
+}
+
+/** For --env-file; a later file wins. */
+export async function readEnvFiles(files: readonly string[], io: CliIo): Promise<Variables> {
+  const variables = {};
+  for (const file of files) {
+    Object.assign(variables, await read(file, io, (text) => parseEnvFile(text, plainDialect)));
+  }
+  return variables;
+}
+
+async function read<Content>(file: string, io: CliIo, parse: (text: string) => Content) {
+  try {
+    const bytes =
+      file === "-" ? await readAll(io.stdin) : (readBytes(file) ?? readBytes(templateOf(file)));
+    if (!bytes) throw badArguments(`cannot read ${file}: there is no such file`);
+    if (bytes.length > FILE_BYTES_MAX) throw badArguments(`${file} is longer than 4 MiB`);
+    return parseSavedText(bytes, file, parse);
+  } catch (error) {
+    if (error instanceof EncodingError) throw badArguments(error.message);
+    if (!(error instanceof ImportError)) throw error;
+    throw badArguments(error.message.includes(file) ? error.message : `${file}: ${error.message}`);
+  }
+}
+
+function importText(file: string, text: string, { env }: CliIo, options: ImportOptions) {
+  const source = { ...options, path: resolve(file), text, env };
+  const format = options.format ?? formatOf(source);
+  if (format) return { file, format, ...importers[format](source) };
+  if (!/^job\s+"[^"\n]+"\s*\{/m.test(text)) return undefined;
+  throw badArguments(
+    `${file} is a Nomad job, which Portal does not read`,
+    "docs/coming-from.md shows one beside the same as a worker",
+  );
+}
+
+function parseOwn(file: string, text: string): unknown[] {
+  const workers = parseAllDocuments(text, { uniqueKeys: true, merge: true }).flatMap((document) => {
     const [error] = document.errors;
     if (error) throw badArguments(`${file} is neither JSON nor YAML: ${error.message}`);
-    const value: unknown = document.toJS({ maxAliasCount: 100 });
-    if (value === null) return [];
-    return Array.isArray(value) ? value : [value];
+    keepSpelling(document);
+    return (document.toJS({ maxAliasCount: 100 }) as unknown) ?? [];
   });
   if (workers.length === 0) throw badArguments(`${file} has no worker in it`);
   return workers;
 }
 
-async function load(file: string): Promise<Uint8Array> {
-  try {
-    return await readFile(file);
-  } catch (error) {
-    throw badArguments(`cannot read ${file}: ${(error as Error).message}`);
-  }
+/** Where a text is meant, 1.10, 0755 and True reach the program as they were written. */
+function keepSpelling(document: Document): void {
+  const isOfTexts = (node: unknown) =>
+    isPair(node) && /^(environment|command|arguments|labels)$/.test(String(node.key));
+  visit(document, {
+    Scalar(_, node, above) {
+      if (
+        node.value !== null &&
+        node.type === "PLAIN" &&
+        node.source !== "<<" &&
+        above.some(isOfTexts)
+      ) {
+        node.value = node.source;
+      }
+    },
+  });
 }

@@ -1,4 +1,4 @@
-// The flags of `portal worker create`, and what they say as a specification. All that has no flag can be written into a
+// The flags of `portal worker create` and `set`, and what they say as a specification. All that has no flag can be written into a
 // file for `portal worker apply`.
 
 import { resolve } from "node:path";
@@ -22,10 +22,12 @@ export interface SpecFlags {
   readonly cwd?: string;
   readonly runAs?: string;
   readonly env?: Pairs;
+  readonly envFile?: readonly string[];
   readonly secret?: Pairs;
   readonly config?: Pairs;
   readonly label?: Pairs;
   readonly cpu?: number;
+  readonly cpuMax?: number;
   readonly memory?: number;
   readonly memoryMax?: number;
   readonly apart?: boolean;
@@ -65,10 +67,16 @@ export function addSpecFlags(command: Command): Command {
   add("--cwd <folder>", "where it runs (default: here, when the cluster is on this machine)");
   add("--run-as <user>", "as which user; agents that run as root can do that");
   add("-e, --env <name=value>", "a variable; without =value as it is here", pairs("env"));
+  add(
+    "--env-file <file>",
+    "variables from lines of NAME=value, read now",
+    (file, before?: string[]) => [...(before ?? []), file],
+  );
   add("--secret <name=key>", "a variable with the value of a key, shown nowhere", pairs("secret"));
   add("--config <name=key>", "the same, and the worker is told of changes", pairs("config"));
   add("-l, --label <name=value>", "only on agents with this label", pairs("label"));
   add("--cpu <cores>", "set aside for each instance, e.g. 0.5", number("cpu"));
+  add("--cpu-max <cores>", "slowed down when it uses more", number("cpu-max"));
   add("--memory <size>", "set aside for each instance, e.g. 256MiB", size("memory"));
   add("--memory-max <size>", "restarted when it uses more", size("memory-max"));
   add("--apart", "never two of it on one machine");
@@ -97,27 +105,35 @@ export function requestOfFlags(
   env: Readonly<Record<string, string | undefined>>,
   isLocal: boolean,
 ): CreateRequest {
+  const here = isLocal && { cwd: "." };
+  return { name, run: runOf(words, flags), ...settingsOfFlags(name, { ...here, ...flags }, env) };
+}
+
+/** Only the fields that the flags speak of. */
+export function settingsOfFlags(
+  name: string,
+  flags: SpecFlags,
+  env: Readonly<Record<string, string | undefined>>,
+): object {
   const { readyHttp, readyTcp, readyMessage, liveHttp, schedule, apart } = flags;
   const ready = readyHttp
     ? { http: readyHttp }
     : readyTcp
       ? { tcp: readyTcp }
       : readyMessage && { message: "ready" as const };
-  const directory = flags.cwd === undefined ? (isLocal ? "." : undefined) : flags.cwd;
   const request = {
-    name,
-    run: runOf(words, flags),
     kind: flags.job || schedule !== undefined ? "job" : undefined,
     count: flags.count,
     schedule:
       schedule && defined({ cron: schedule, timeZone: flags.timeZone, overlap: flags.overlap }),
-    directory: directory && resolve(directory),
+    directory: flags.cwd && resolve(flags.cwd),
     user: flags.runAs,
     environment: flags.env && withOwn(flags.env, env),
     secrets: flags.secret,
     configuration: flags.config,
     resources: defined({
       cpu: flags.cpu,
+      cpuMax: flags.cpuMax,
       memoryBytes: flags.memory,
       memoryBytesMax: flags.memoryMax,
     }),
@@ -132,10 +148,10 @@ export function requestOfFlags(
     stop: defined({ timeoutMs: flags.stopTimeout }),
     update: defined({ order: flags.update, maxParallel: flags.maxParallel }),
   };
-  return defined(request) as CreateRequest;
+  return defined(request) ?? {};
 }
 
-function runOf(words: readonly string[], flags: SpecFlags): CreateRequest["run"] {
+export function runOf(words: readonly string[], flags: SpecFlags): CreateRequest["run"] {
   const [first, ...rest] = words;
   if (first === undefined) {
     throw badArguments("what is to run?", "portal worker create demo -- node server.js");
@@ -168,7 +184,7 @@ function defined(
   return given.length === 0 ? undefined : Object.fromEntries(given);
 }
 
-function pairs(flag: string) {
+export function pairs(flag: string) {
   return (text: string, before: Pairs = {}): Pairs => {
     const at = text.indexOf("=");
     if (at < 0 && flag === "env" && text !== "") return { ...before, [text]: "\0" };
@@ -178,7 +194,7 @@ function pairs(flag: string) {
   };
 }
 
-function list(text: string, before: readonly string[] = []): readonly string[] {
+export function list(text: string, before: readonly string[] = []): readonly string[] {
   return [...before, ...text.split(",").filter((name) => name !== "")];
 }
 
@@ -204,7 +220,7 @@ function size(flag: string) {
   };
 }
 
-function duration(flag: string) {
+export function duration(flag: string) {
   return (text: string): number => {
     const ms = parseDurationMs(text);
     if (ms !== undefined) return Math.round(ms);

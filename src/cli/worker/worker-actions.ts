@@ -36,18 +36,11 @@ import {
   workerText,
 } from "./describe.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
-import { readSpecFile } from "./spec-file.ts";
 import { requestOfFlags, type SpecFlags } from "./spec-flags.ts";
-import { waitForWorker } from "./wait-for-worker.ts";
+import { isJson, printJson, tell, type WaitFlags } from "./tell-change.ts";
 
 /** As its agent takes it. */
 const LINES_MAX = 100_000;
-
-export interface WaitFlags {
-  /** Undefined: on a terminal. */
-  readonly wait?: boolean;
-  readonly waitTimeout?: number;
-}
 
 export interface LogFlags {
   readonly follow?: boolean;
@@ -67,6 +60,13 @@ export async function create(
   }
   const isLocal = run.globals.endpoints.every(isThisMachine);
   const request = requestOfFlags(name, command, flags, run.cli.io.env, isLocal);
+  if (flags.envFile) {
+    const { readEnvFiles } = await import("./spec-file.ts");
+    request.environment = {
+      ...(await readEnvFiles(flags.envFile, run.cli.io)),
+      ...request.environment,
+    };
+  }
   await withAuthor(run, async (author) => {
     const spec = specOfRequest(check(createRequestSchema, request, "The worker"));
     const changed = await createWorker(author, spec);
@@ -76,7 +76,12 @@ export async function create(
 
 export async function apply(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {
   const file = onlyName(words, "file", "portal worker apply web.yaml");
-  const requests = await readSpecFile(file, run.cli.io.stdin);
+  const { readSpecFile } = await import("./spec-file.ts");
+  const requests = await readSpecFile(file, run.cli.io);
+  if (!Array.isArray(requests)) {
+    const { takeOver } = await import("./import-action.ts");
+    return takeOver(run, [requests], { ...flags, replace: true });
+  }
   await withAuthor(run, async (author) => {
     // All are checked before the first one is changed.
     const specs = requests.map((request, index) => {
@@ -84,12 +89,15 @@ export async function apply(run: CommandRun, words: string[], flags: WaitFlags):
         requests.length === 1 ? "The worker" : `Worker ${index + 1} of ${requests.length}`;
       return specOfRequest(check(createRequestSchema, request, what));
     });
+    const made: [Changed, string][] = [];
     for (const spec of specs) {
       const exists = (await findWorker(author.store, spec.name)) !== undefined;
       const changed = exists ? await replaceWorker(author, spec) : await createWorker(author, spec);
       const done = exists ? "changed" : "created";
-      await tell(run, author, changed, flags, changed.isNew ? done : "there already, just so");
+      made.push([changed, changed.isNew ? done : "there already, just so"]);
     }
+    // Only now: the first may depend on the last.
+    for (const [changed, done] of made) await tell(run, author, changed, flags, done);
   });
 }
 
@@ -206,14 +214,6 @@ export function screenOf(run: CommandRun): Screen {
   return { colors: run.cli.colors(stdout), width: stdout.columns, now: Date.now() };
 }
 
-export function isJson(run: CommandRun): boolean {
-  return run.globals.writeOut === "json";
-}
-
-export function printJson(run: CommandRun, value: unknown): Promise<void> {
-  return run.cli.print(`${JSON.stringify(value)}\n`);
-}
-
 async function change(
   run: CommandRun,
   flags: WaitFlags,
@@ -224,24 +224,6 @@ async function change(
     const changed = await act(author);
     await tell(run, author, changed, flags, changed.isNew ? done : "so already");
   });
-}
-
-async function tell(
-  run: CommandRun,
-  { store }: Author,
-  { record }: Changed,
-  { wait, waitTimeout: timeoutMs = 60_000 }: WaitFlags,
-  done: string,
-): Promise<void> {
-  const { name } = record.spec;
-  const options = { name, generation: record.generation, timeoutMs };
-  if (isJson(run)) {
-    if (wait) await waitForWorker(() => undefined, store, options);
-    return printJson(run, workerView(await readPicture(store), name, Date.now()));
-  }
-  const say = (line: string) => void run.cli.print(`${spelled(run, line)}\n`);
-  say(`${name}: ${done}`);
-  if (wait ?? run.cli.io.stdout.isTTY) await waitForWorker(say, store, options);
 }
 
 function spelled(run: CommandRun, reason: string): string {

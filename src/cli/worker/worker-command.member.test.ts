@@ -73,3 +73,47 @@ test.each([
   expect(err).toContain(message);
   expect(exitCode).toBe(128);
 });
+
+const specOf = async (name: string) =>
+  JSON.parse((await run(`worker show ${name} -w json`)).out).spec;
+
+test("set changes what is named, and leaves the rest", async () => {
+  await run("worker create edit -e A=1 -e B=2 -e C=3 --cpu 1 --cwd /srv --ready-tcp a:1 -- ls");
+  const before = await specOf("edit");
+  await run(
+    "worker set edit A=007 count=3 stop.timeoutMs=1m --unset B --secret C=key --memory-max 1GiB --ready-message -- env D=4 -i",
+  );
+  expect(await specOf("edit")).toEqual({
+    ...before,
+    count: 3,
+    run: { command: ["env", "D=4", "-i"] },
+    environment: { A: "007" },
+    secrets: { C: "key" },
+    stop: { ...before.stop, timeoutMs: 60_000 },
+    resources: { ...before.resources, memoryBytesMax: 2 ** 30 },
+    checks: { ...before.checks, ready: { ...before.checks.ready, probe: { message: "ready" } } },
+  });
+  expect((await run("worker set edit A=007")).out).toBe("edit: so already\n");
+  expect((await run("worker set edit stop.nothing=1")).err).toContain("no such field");
+  expect((await run("worker set edit --unset Z")).err).toContain("edit has no Z");
+  await Promise.all([run("worker set edit X=1"), run("worker set edit --env-file -", "Y='a b'")]);
+  expect((await specOf("edit")).environment).toEqual({ A: "007", X: "1", Y: "a b" });
+});
+
+test("numbers in a file reach the program as they were written", async () => {
+  await run("worker apply -", "name: plain\nrun: {command: [chmod, 0755]}\nenvironment: {V: 1.10}");
+  expect(await specOf("plain")).toMatchObject({
+    run: { command: ["chmod", "0755"] },
+    environment: { V: "1.10" },
+  });
+});
+
+test("an import writes over no worker unasked, and its dry run is a file for apply", async () => {
+  const file = "[program:first]\ncommand=a\npriority=1\n[program:second]\ncommand=b";
+  await run("worker create second -- ls");
+  expect((await run("worker import -", file)).err).toContain("nothing was imported");
+  expect((await run("worker show first")).exitCode).toBe(1);
+  expect((await run("worker apply -", file)).out).toMatch(/^first: created\n.*second: changed/s);
+  const { out } = await run("worker apply -", (await run("worker import - --dry-run", file)).out);
+  expect(out).toBe("first: there already, just so\nsecond: there already, just so\n");
+});

@@ -30,16 +30,8 @@ export async function resolveEnvironment(
   store: Pick<Store, "readKeys">,
 ): Promise<Record<string, string>> {
   const { order, fencingToken, agent, endpoints, channel } = options;
-  const { spec } = order;
-  const fromKeys = { ...spec.configuration, ...spec.secrets };
-  const values = await readKeys(Object.values(fromKeys), store);
-  const resolved: Record<string, string> = {};
-  for (const [variable, key] of Object.entries(fromKeys)) {
-    resolved[variable] = toText(variable, key, values.get(key));
-  }
   return {
-    ...spec.environment,
-    ...resolved,
+    ...(await resolveVariables(order.spec, store)),
     PORTAL_WORKER: order.worker,
     PORTAL_SLOT: order.slot,
     PORTAL_GENERATION: String(order.generation),
@@ -48,6 +40,20 @@ export async function resolveEnvironment(
     PORTAL_ENDPOINTS: endpoints,
     PORTAL_CHANNEL: channel,
   };
+}
+
+/** Those that the specification names. Rejects likewise. */
+export async function resolveVariables(
+  spec: OrderRecord["spec"],
+  store: Pick<Store, "readKeys">,
+): Promise<Record<string, string>> {
+  const fromKeys = { ...spec.configuration, ...spec.secrets };
+  const values = await readKeys(Object.values(fromKeys), store);
+  const resolved: Record<string, string> = {};
+  for (const [variable, key] of Object.entries(fromKeys)) {
+    resolved[variable] = toText(variable, key, values.get(key));
+  }
+  return { ...spec.environment, ...resolved };
 }
 
 /** Why `value` can not be a variable's, or undefined. */

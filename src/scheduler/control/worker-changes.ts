@@ -55,7 +55,11 @@ interface Next {
 const attemptsMax = 8;
 
 /** Creating the same again changes nothing; another one of that name is refused with "exists". */
-export async function createWorker(author: Author, spec: WorkerSpec): Promise<Changed> {
+export async function createWorker(
+  author: Author,
+  spec: WorkerSpec,
+  stopped = false,
+): Promise<Changed> {
   const { name } = spec;
   const key = keys.worker(name);
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
@@ -66,7 +70,7 @@ export async function createWorker(author: Author, spec: WorkerSpec): Promise<Ch
         "exists",
         `There is a worker "${name}" already, and it is another one`,
         {
-          hint: `choose another name, change it with \`portal worker apply\` or PUT /manage/workers/${name}, or delete it first`,
+          hint: `choose another name, change it with \`portal worker set\`, \`portal worker apply\` or PUT /manage/workers/${name}, or delete it first`,
         },
       );
     }
@@ -75,7 +79,7 @@ export async function createWorker(author: Author, spec: WorkerSpec): Promise<Ch
     const record: WorkerRecord = {
       spec,
       generation,
-      stopped: false,
+      stopped,
       changedAt: at,
       changedBy: author.by,
     };
@@ -97,6 +101,15 @@ export function replaceWorker(
   expectedRevision?: number,
 ): Promise<Changed> {
   return change(author, spec.name, expectedRevision, () => ({ spec, reason: "changed" }));
+}
+
+/** `edit` is asked again when somebody else has changed the worker meanwhile. */
+export function editWorker(
+  author: Author,
+  name: string,
+  edit: (spec: WorkerSpec) => WorkerSpec,
+): Promise<Changed> {
+  return change(author, name, undefined, ({ spec }) => ({ spec: edit(spec) }));
 }
 
 export function scaleWorker(

@@ -52,7 +52,7 @@ export function createInstances(
     });
 }
 
-function inherit(
+export function inherit(
   environment: InstancesOptions["environment"],
   isOtherUser: boolean,
 ): Record<string, string> {

@@ -1,0 +1,159 @@
+// `portal worker exec`: tries a command with a worker's variables, secrets, folder and user. Here it has the terminal;
+// with --remote it is a job that an agent runs once, and that is forgotten afterwards.
+
+import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { constants } from "node:os";
+import { StatusError } from "../../base/status.ts";
+import { findProgram, findUser, requireFolder } from "../../io/process-needs.ts";
+import { EnvironmentError, resolveVariables } from "../../scheduler/agent/environment.ts";
+import {
+  type Author,
+  createWorker,
+  deleteWorker,
+  findWorker,
+  noSuchWorker,
+} from "../../scheduler/control/worker-changes.ts";
+import { findLogs, readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
+import { inherit } from "../../scheduler/instance/create-instances.ts";
+import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
+import { readPicture } from "../../scheduler/view/read-picture.ts";
+import { workerView } from "../../scheduler/view/worker-view.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { withAuthor } from "./scheduler-run.ts";
+import { waitForWorker } from "./wait-for-worker.ts";
+
+export interface ExecFlags {
+  readonly remote?: boolean;
+  readonly shell?: boolean;
+  readonly waitTimeout?: number;
+}
+
+export async function exec(
+  run: CommandRun,
+  [target, ...words]: string[],
+  flags: ExecFlags,
+): Promise<void> {
+  const [, name, slot = "0"] = /^([^/]+)(?:\/(\d+))?$/.exec(target ?? "") ?? [];
+  const { env, stdin } = run.cli.io;
+  if (name === undefined || (words.length === 0 && (flags.remote || !stdin.isTTY))) {
+    throw badArguments("exec needs a worker and a command", "portal worker exec demo -- env");
+  }
+  const given = flags.shell ? ["/bin/sh", "-c", words.join(" ")] : words;
+  const command = words.length > 0 ? given : [env.SHELL ?? "/bin/sh"];
+  const exitCode = await withAuthor(run, async (author) => {
+    const found = await findWorker(author.store, name);
+    if (!found) throw noSuchWorker(name);
+    const { spec, generation } = found.record;
+    const own = { PORTAL_WORKER: name, PORTAL_SLOT: slot, PORTAL_GENERATION: String(generation) };
+    if (flags.remote) {
+      const asWorker = ["env", ...Object.entries(own).map((pair) => pair.join("=")), ...command];
+      return runAsJob(run, author, jobOf(spec, asWorker), flags.waitTimeout ?? 600_000);
+    }
+    const variables = await resolveVariables(spec, author.store).catch((error) => {
+      throw error instanceof EnvironmentError
+        ? new CommandError(ExitCode.error, error.message)
+        : error;
+    });
+    const endpoints = { PORTAL_ENDPOINTS: run.globals.endpoints.join(",") };
+    return runHere(run, spec, command, { ...variables, ...own, ...endpoints });
+  });
+  if (exitCode !== 0) throw new CommandError(exitCode, "");
+}
+
+async function runHere(
+  run: CommandRun,
+  spec: WorkerSpec,
+  command: readonly string[],
+  variables: Readonly<Record<string, string>>,
+): Promise<number> {
+  const { user, directory } = spec;
+  try {
+    const { environment: ofUser, ...ids } = user === undefined ? {} : await findUser(user);
+    const environment = {
+      ...inherit(run.cli.io.env, ofUser !== undefined),
+      ...ofUser,
+      ...variables,
+    };
+    if (directory !== undefined) requireFolder(directory);
+    findProgram({ command, environment, directory });
+    const [file = "", ...args] = command;
+    const child = spawn(file, args, { stdio: "inherit", cwd: directory, env: environment, ...ids });
+    // Ctrl-C reaches the command by itself, which may well go on after it, as a shell does.
+    const pass = (signal: NodeJS.Signals) => signal === "SIGTERM" && child.kill(signal);
+    process.on("SIGINT", pass).on("SIGTERM", pass);
+    const [code, signal] = await once(child, "exit").finally(() =>
+      process.off("SIGINT", pass).off("SIGTERM", pass),
+    );
+    return code ?? exitCodeOf(signal);
+  } catch (error) {
+    const { message } = error as Error;
+    const hint = "this is tried on this machine, and with --remote on an agent";
+    throw new CommandError(
+      127,
+      error instanceof StatusError ? message : `Cannot start: ${message}`,
+      hint,
+    );
+  }
+}
+
+/** It has the worker's limits, and sets nothing aside: it must find a place where the worker fills the machines. */
+function jobOf(spec: WorkerSpec, command: readonly string[]): WorkerSpec {
+  const { environment, secrets, configuration, directory, user } = spec;
+  return workerSpecSchema.parse({
+    name: `${spec.name.slice(0, 50)}-exec-${randomUUID().slice(0, 6)}`,
+    kind: "job",
+    run: { command },
+    ...{ environment, secrets, configuration, directory, user },
+    resources: { ...spec.resources, cpu: 0, memoryBytes: 0 },
+    placement: { labels: spec.placement.labels },
+    restart: { policy: "never" },
+    // What it prints may be a secret.
+    logs: { localOnly: true },
+  });
+}
+
+async function runAsJob(
+  run: CommandRun,
+  author: Author,
+  job: WorkerSpec,
+  timeoutMs: number,
+): Promise<number> {
+  const { store } = author;
+  const { name } = job;
+  if ((await readPicture(store)).agents.size === 0) {
+    throw new CommandError(
+      ExitCode.error,
+      "there is no agent to run it",
+      "`portal agent` starts one",
+    );
+  }
+  const { generation } = (await createWorker(author, job)).record;
+  try {
+    const say = (line: string) =>
+      line.startsWith(" ") && run.cli.io.stderr.isTTY && run.cli.note(line);
+    const failure = await waitForWorker(say, store, { name, generation, timeoutMs }).catch(
+      (error: Error) => error,
+    );
+    const picture = await readPicture(store);
+    const [last] = workerView(picture, name, Date.now())?.runs ?? [];
+    if (last?.startedAt !== undefined) {
+      const options = { follow: false, lines: 100_000, signal: AbortSignal.timeout(timeoutMs) };
+      for await (const piece of readWorkerLogs(store, findLogs(picture, name), options))
+        await run.cli.print(piece);
+    }
+    if (last?.exitCode !== undefined) return last.exitCode;
+    if (last?.signal !== undefined) return exitCodeOf(last.signal);
+    if (failure) throw new CommandError(ExitCode.error, failure.message);
+    throw new CommandError(ExitCode.interrupted, "interrupted: the command is being ended");
+  } finally {
+    await deleteWorker(author, name);
+  }
+}
+
+/** As a shell tells it. */
+function exitCodeOf(signal: string): number {
+  return 128 + (constants.signals[signal as NodeJS.Signals] ?? 0);
+}

@@ -1,0 +1,263 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: the formats have variables of that form.
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { afterAll, describe, expect, test } from "vitest";
+import { nextRunAt } from "../../scheduler/view/next-run.ts";
+import { runCommandLine } from "../cli.ts";
+import { testIo } from "../test-io.ts";
+import { parseCalendar } from "./import/systemd-unit.ts";
+
+const root = mkdtempSync(join(tmpdir(), "portal-import-"));
+afterAll(() => rmSync(root, { recursive: true }));
+
+/** Imports the first of the files; null is one that is not there. Their folder is called HERE in what comes back. */
+async function imported(files: Record<string, string | Buffer | null>, ...flags: string[]) {
+  const folder = mkdtempSync(join(root, "app"));
+  for (const [name, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, name)), { recursive: true });
+    if (content !== null) writeFileSync(join(folder, name), content);
+  }
+  const { io, out, err } = testIo({ env: { GIVEN: "given" } });
+  const file = join(folder, Object.keys(files)[0]!);
+  const exitCode = await runCommandLine(
+    ["worker", "import", file, "--dry-run", "-w", "json", ...flags],
+    io,
+  );
+  const { workers = [], notes } = JSON.parse(out().replaceAll(folder, "HERE") || "{}");
+  return {
+    exitCode,
+    err: err(),
+    workers,
+    notes,
+    spec: workers[0]?.spec,
+    said: String(workers[0]?.notes),
+  };
+}
+
+describe("pm2", () => {
+  const app = (fields: object, ...flags: string[]) =>
+    imported({ "pm2.json": JSON.stringify({ apps: [{ script: "a.js", ...fields }] }) }, ...flags);
+
+  test.each([
+    [
+      "e.config.js",
+      "module.exports = { apps: [{ script: 'a.js', cwd: __dirname, env: { PORT: 80 } }] }",
+    ],
+    ["e.config.mjs", "export default { apps: [{ script: 'a.js', env: { PORT: 80 } }] }"],
+    [
+      "process.json",
+      "// ours\n{\n\tapps:[{ /* it's one */ script:'a.js', \"env\": {PORT:80}, }]\n}",
+    ],
+    ["process.yml", "- script: a.js\n  env:\n    PORT: 80"],
+  ])("%s", async (name, text) => {
+    expect((await imported({ [name]: text })).spec).toMatchObject({
+      name: "a",
+      run: { command: ["node", "a.js"] },
+      directory: "HERE",
+      environment: { PORT: "80" },
+      stop: { signal: "SIGINT", timeoutMs: 1600 },
+    });
+  });
+
+  test.each([
+    [
+      { args: `-a "b c" --d="e f"`, node_args: ["-x"] },
+      ["node", "-x", "a.js", "-a", "b c", '--d="e f"'],
+    ],
+    [{ script: "npm", args: "run start" }, ["npm", "run", "start"]],
+    [{ script: "npm start" }, ["bash", "-c", "npm start"]],
+    [{ script: "a.py" }, ["python3", "a.py"]],
+    [{ script: "./a", interpreter: "none" }, ["HERE/a"]],
+  ])("the command of %j", async (fields, command) => {
+    expect((await app(fields)).spec.run).toEqual({ command });
+  });
+
+  test("instances share their ports, unless they are forks", async () => {
+    expect((await app({ instances: 3 })).spec).toMatchObject({
+      count: 1,
+      run: { cluster: { processes: 3 } },
+    });
+    expect((await app({ instances: 3, exec_mode: "fork" })).spec.count).toBe(3);
+  });
+
+  test("a profile lies over env, and what is not taken is named", async () => {
+    const fields = { env: { A: 1, B: 1 }, env_live: { B: 2 }, watch: true, novel: 1 };
+    const { spec, said } = await app(fields, "--profile", "live");
+    expect(spec.environment).toMatchObject({ A: "1", B: "2" });
+    expect(said).toMatch(/not taken: watch.*not taken: novel/);
+    expect((await app(fields, "--profile", "life")).err).toContain("no app has env_life");
+  });
+
+  test("what only the clock starts is a job", async () => {
+    const { spec } = await app({ cron_restart: "0 3 * * *", autorestart: false });
+    expect(spec).toMatchObject({ kind: "job", schedule: { cron: "0 3 * * *" } });
+  });
+});
+
+test("a Procfile has its .env, its ports, and its release first", async () => {
+  const { workers, notes } = await imported(
+    {
+      Procfile: "# ours\nweb: ./a -p $PORT\nrun: ./b\nrelease: ./c\nwhat",
+      ".env": 'PORT=3000\nexport A="x\\ny"',
+    },
+    "--prefix=shop-",
+  );
+  expect(workers).toMatchObject([
+    {
+      spec: {
+        name: "shop-web",
+        environment: { PORT: "3000", A: "x\ny" },
+        dependsOn: ["shop-release"],
+      },
+    },
+    { spec: { environment: { PORT: "3100" } } },
+    { spec: { kind: "job" } },
+  ]);
+  expect(String(notes)).toContain("line 5");
+});
+
+test("supervisord's includes, expressions, comments and continued lines", async () => {
+  const { spec, workers, said } = await imported({
+    "supervisord.conf":
+      "[supervisord]\nuser=app\nenvironment=A=1,B=1\n[include]\nfiles = conf.d/*.conf",
+    "conf.d/a.conf": `[program:a]
+Command = %(here)s/a "x;y z" 100%% ; a comment
+  %(ENV_GIVEN)s %(ENV_A)s
+environment=
+  B="2,3",
+  C='%(program_name)s'
+autostart: FALSE
+stopsignal=quit
+stopasgroup=true
+stdout_logfile_maxbytes=1MB
+stderr_logfile=%(ENV_UNSET)s/a.log`,
+  });
+  expect(spec).toMatchObject({
+    run: { command: ["HERE/conf.d/a", "x;y z", "100%", "given", "1"] },
+    user: "app",
+    environment: { A: "1", B: "2,3", C: "a" },
+    restart: { policy: "on-failure" },
+    stop: { signal: "SIGQUIT", wholeGroup: true },
+    logs: { maxBytes: 1_048_576, stderrApart: true },
+  });
+  expect(workers[0].isStopped).toBe(true);
+  expect(said).toContain("not taken: stderr_logfile");
+});
+
+describe("systemd", () => {
+  test("an instance of a template, with a drop-in and a file of variables", async () => {
+    const { spec, said } = await imported({
+      "a@80.service": null,
+      "a@.service":
+        '[Service]\nExecStart=/old\nEnvironment="TWO=b c" N=1\nEnvironmentFile=vars\nProtectHome=yes',
+      "a@.service.d/own.conf":
+        "[Service]\nExecStart=\nExecStart=-/a %i $TWO ${TWO} \\\n# a comment\n $$N x${N} '\\x41' > \\;\nTimeoutStopSec=1min 5s\nCPUQuota=50%",
+      vars: "; a comment\nN=2",
+    });
+    expect(spec).toMatchObject({
+      name: "a-80",
+      run: { command: ["/a", "80", "b", "c", "b c", "$N", "x2", "A", ">", ";"] },
+      restart: { policy: "never" },
+      stop: { timeoutMs: 65_000, wholeGroup: true },
+      resources: { cpuMax: 0.5 },
+    });
+    expect(said).toContain("ProtectHome (it runs WITHOUT");
+  });
+
+  test("a service with a timer does not run at once, even when the timer is not understood", async () => {
+    const service = { "a.service": "[Service]\nType=oneshot\nExecStart=/a ; /b" };
+    const { spec } = await imported({ ...service, "a.timer": "[Timer]\nOnCalendar=daily" });
+    expect(spec).toMatchObject({
+      run: { shell: "/a || exit; exec /b" },
+      schedule: { cron: "0 0 * * *" },
+    });
+    const { workers } = await imported({ ...service, "a.timer": "[Timer]\nOnBootSec=5" });
+    expect(workers[0].isStopped).toBe(true);
+  });
+
+  test.each([
+    ["weekly", "2030-01-07T00:00:00"],
+    ["quarterly", "2030-04-01T00:00:00"],
+    ["*:5/15", "2030-01-01T00:05:00"],
+    ["Thu..Friday *-*-* 06,18:30:09", "2030-01-03T06:30:09"],
+    ["Sat..Sun 3:00", "2030-01-05T03:00:00"],
+  ])("the calendar %s", (text, next) => {
+    const schedule = { ...parseCalendar(`${text} UTC`)!, overlap: "skip", makeUpMs: 0 } as const;
+    expect(nextRunAt(schedule, Date.parse("2030-01-01T00:00:01Z"))).toBe(Date.parse(`${next}Z`));
+  });
+});
+
+describe("Compose", () => {
+  const files = {
+    "compose.yaml": `name: shop
+x-all: &all { restart: unless-stopped }
+services:
+  web:
+    <<: *all
+    image: web:\${TAG:-\${GIVEN}}
+    command: serve "a b" $$HOME
+    ports: ["\${PORT}:80"]
+    volumes: [data:/data, ./site:/site:ro]
+    environment: [GIVEN, A=b=c]
+    deploy: { replicas: 2, mode: global }
+    depends_on: { setup: { condition: service_completed_successfully } }
+  setup: { image: web }`,
+    ".env": "PORT=8080 # outside",
+  };
+
+  test("a service stays in its container, with the volumes that it had", async () => {
+    const { spec, workers, said } = await imported(files);
+    expect(spec.run.shell).toContain(
+      "--publish=8080:80 --volume=shop_data:/data --volume=HERE/site:/site:ro --env=GIVEN --env=A -- web:given serve 'a b' '$HOME'",
+    );
+    expect(spec).toMatchObject({
+      count: 2,
+      environment: { GIVEN: "given", A: "b=c" },
+      restart: { policy: "always" },
+      dependsOn: ["setup"],
+    });
+    expect(workers[1].spec.kind).toBe("job");
+    expect(said).toContain("deploy.mode");
+  });
+
+  test("on the host only what names its command is taken", async () => {
+    const { spec, err, exitCode } = await imported(files, "--on-host");
+    expect(spec.run.command).toEqual(["serve", "a b", "$HOME"]);
+    expect([exitCode, err]).toEqual([1, expect.stringContaining("setup was not imported")]);
+  });
+});
+
+test.each([
+  ["PROCFILE", "# für uns\na: echo é\n"],
+  ["A.CONF", "; für uns\n[program:a]\ncommand=echo é\n"],
+  ["A.SERVICE", "# für uns\n[Service]\nExecStart=echo é\n"],
+  ["A.JS", "// für uns\nmodule.exports = { name: 'a', script: 'echo é' }\n"],
+  ["A.YML", "# für uns\nservices:\n  a:\n    command: echo é\n"],
+])("%s as other systems save it", async (name, text) => {
+  const read = (content: string, encoding: BufferEncoding) =>
+    imported({ [name]: Buffer.from(content, encoding) });
+  const { spec } = await read(text, "utf8");
+  expect(JSON.stringify(spec.run)).toContain("é");
+  expect((await read(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le")).spec).toEqual(spec);
+  expect((await read(text.replace("é", "e"), "latin1")).exitCode).toBe(0);
+  expect((await read(text, "latin1")).err).toContain("not UTF-8");
+});
+
+test.each([
+  ["a.txt", "hello", "cannot tell whose file"],
+  ["a.hcl", 'job "a" {\n}', "is a Nomad job"],
+  ["Procfile", "", "there is no program"],
+  ["a.js", "throw new Error('no')", "running it failed: Error: no"],
+  ["a.json", '{"apps": [{"script": "a.js"', "neither JSON nor YAML"],
+  ["a.json", '[{"script": "a.js"}, {"script": "a.py"}]', 'both be called "a"'],
+  ["a.conf", '[program:a]\ncommand=a "b', "is not closed"],
+  ["a.conf", "[program:a]\ncommand=%(ENV_NO)s", "set NO for the import"],
+  ["a.conf", "[program:a]\ncommand=a\nnumprocs=many", 'numprocs can not be "many"'],
+  ["a.service", "[Service]\nType=forking\nExecStart=/a", "goes into the background"],
+  ["a.yml", "services:\n  a:\n    image: ${NO:?say which}", "NO is needed: say which"],
+])("%s with %j is refused", async (name, text, message) => {
+  const { exitCode, err } = await imported({ [name]: text });
+  expect(err).toContain(message);
+  expect(exitCode).not.toBe(0);
+});

@@ -1,0 +1,144 @@
+// `portal worker import`: makes workers of other supervisors' files, and says what it made and what it could not take.
+
+import { isDeepStrictEqual } from "node:util";
+import { stringify } from "yaml";
+import {
+  type Author,
+  createWorker,
+  findWorker,
+  replaceWorker,
+} from "../../scheduler/control/worker-changes.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { spellQuotedCommands } from "../tool-name.ts";
+import { commandOf } from "./describe.ts";
+import {
+  type CheckedWorkers,
+  type Choice,
+  checkedWorkers,
+  type ImportedWorker,
+} from "./import/checked-workers.ts";
+import type { Format } from "./import/formats.ts";
+import { withAuthor } from "./scheduler-run.ts";
+import { type ForeignFile, readForeignFile } from "./spec-file.ts";
+import { isJson, printJson, type WaitFlags, waitIfAsked } from "./tell-change.ts";
+
+export interface ImportFlags extends Choice, WaitFlags {
+  readonly format?: Format;
+  readonly profile?: string;
+  readonly onHost?: boolean;
+  readonly dryRun?: boolean;
+  readonly replace?: boolean;
+}
+
+export async function importFiles(
+  run: CommandRun,
+  words: string[],
+  flags: ImportFlags,
+): Promise<void> {
+  if (words.length === 0) throw badArguments("file is missing", "portal worker import Procfile");
+  const options = { format: flags.format, profile: flags.profile, isOnHost: flags.onHost };
+  const files: ForeignFile[] = [];
+  for (const file of words) files.push(await readForeignFile(file, run.cli.io, options));
+  await takeOver(run, files, flags);
+}
+
+/** Fails after it has made the others when a program could not be taken at all. */
+export async function takeOver(
+  run: CommandRun,
+  files: readonly ForeignFile[],
+  flags: ImportFlags,
+): Promise<void> {
+  const drafts = files.flatMap((file) => file.drafts);
+  const notes = files.flatMap(({ file, notes: own }) => own.map((note) => `${file}: ${note}`));
+  if (drafts.length === 0) {
+    const names = files.map(({ file }) => file).join(", ");
+    throw badArguments([`there is no program in ${names}`, ...notes].join("\n  "));
+  }
+  const checked = checkedWorkers(drafts, flags);
+  const { workers, refused } = checked;
+  if (flags.dryRun || workers.length === 0) await report(run, checked, notes);
+  else {
+    await withAuthor(run, async (author) => {
+      const made = await make(author, workers, flags.replace === true);
+      await report(
+        run,
+        checked,
+        notes,
+        made.map(({ outcome }) => outcome),
+      );
+      // Only now, since the first may depend on the last; and not for what may depend on one that is missing.
+      if (refused.length > 0) return;
+      for (const { record } of made) await waitIfAsked(run, author, record, flags);
+    });
+  }
+  if (refused.length > 0) {
+    const lines = refused.map(({ name, reason }) => `${name} was not imported: ${reason}`);
+    throw new CommandError(ExitCode.error, lines.join("\n  "));
+  }
+}
+
+async function make(author: Author, workers: readonly ImportedWorker[], mayReplace: boolean) {
+  const others = new Set<string>();
+  for (const { spec } of workers) {
+    const found = await findWorker(author.store, spec.name);
+    if (found && !isDeepStrictEqual(found.record.spec, spec)) others.add(spec.name);
+  }
+  if (others.size > 0 && !mayReplace) {
+    throw new CommandError(
+      ExitCode.error,
+      `nothing was imported: other workers are called ${[...others].join(", ")} already`,
+      "--replace changes those; --prefix gives the new ones other names",
+    );
+  }
+  const made = [];
+  for (const { spec, isStopped } of workers) {
+    const exists = others.has(spec.name);
+    const { record, isNew } = await (exists
+      ? replaceWorker(author, spec)
+      : createWorker(author, spec, isStopped));
+    const created = isStopped
+      ? `created, and waits for \`portal worker start ${spec.name}\``
+      : "created";
+    made.push({ record, outcome: exists ? "changed" : isNew ? created : "there already, just so" });
+  }
+  return made;
+}
+
+/** Without `outcomes` nothing was made, and the text is a file for `portal worker apply`. */
+function report(
+  run: CommandRun,
+  { workers, refused }: CheckedWorkers,
+  notes: readonly string[],
+  outcomes?: readonly string[],
+): Promise<void> {
+  if (isJson(run)) {
+    const views = workers.map(({ written: _, ...worker }, at) => ({
+      ...worker,
+      outcome: outcomes?.[at],
+    }));
+    return printJson(run, { workers: views, refused, notes });
+  }
+  if (!outcomes) return run.cli.print(asComments(notes) + workers.map(asYaml).join("---\n"));
+  const lines = workers.flatMap(({ spec, notes: own }, at) => [
+    `${spec.name}: ${outcomes[at]}`,
+    `  runs ${spec.count === 1 ? "" : `${spec.count} times: `}${commandOf({ spec })}`,
+    ...(spec.directory ? [`  in ${spec.directory}`] : []),
+    ...(spec.schedule
+      ? [`  by the schedule ${spec.schedule.cron} (${spec.schedule.timeZone})`]
+      : []),
+    ...own.map((note) => `  ${note}`),
+  ]);
+  return run.cli.print(spellQuotedCommands(`${[...lines, ...notes].join("\n")}\n`, run.cli.name));
+}
+
+function asYaml({ written, notes, isStopped }: ImportedWorker): string {
+  const comments = asComments(
+    isStopped ? [...notes, "is not to start by itself, so count is 0"] : notes,
+  );
+  return comments + stringify(isStopped ? { ...written, count: 0 } : written, { lineWidth: 0 });
+}
+
+function asComments(notes: readonly string[]): string {
+  return notes.map((note) => `${note.replace(/^/gm, "# ")}\n`).join("");
+}

@@ -1,0 +1,98 @@
+// From what the importers made of some files to workers that are checked, have names of their own, and wait only for
+// each other.
+
+import { check } from "../../../scheduler/control/check.ts";
+import { ControlError } from "../../../scheduler/control/control-error.ts";
+import { specOfRequest } from "../../../scheduler/control/spec-of-request.ts";
+import type { WorkerSpec } from "../../../scheduler/model/worker-spec.ts";
+import { createRequestSchema } from "../../../scheduler/transfer/api.ts";
+import { badArguments } from "../../exit-code.ts";
+import { type Draft, isFields, type Variables, workerName } from "./draft.ts";
+
+export interface Choice {
+  readonly only?: readonly string[];
+  readonly prefix?: string;
+  readonly label?: Variables;
+}
+
+export interface ImportedWorker {
+  readonly spec: WorkerSpec;
+  /** The same without defaults, as a person would write it. */
+  readonly written: object;
+  readonly isStopped: boolean;
+  readonly notes: readonly string[];
+}
+
+export interface CheckedWorkers {
+  readonly workers: ImportedWorker[];
+  readonly refused: { readonly name: string; readonly reason: string }[];
+}
+
+const LIKE_A_SECRET = /(^|_)(PASS(WORD|WD)?|SECRET|TOKEN|KEY)$/i;
+
+export function checkedWorkers(all: readonly Draft[], choice: Choice): CheckedWorkers {
+  const drafts = chosen(all, choice.only?.map(workerName));
+  const names = new Set<string>();
+  for (const { name } of drafts) {
+    if (names.has(name))
+      throw badArguments(`two programs would both be called "${name}"`, "rename one");
+    names.add(name);
+  }
+  const result: CheckedWorkers = { workers: [], refused: [] };
+  for (const draft of drafts) {
+    const { name, refusal } = draft;
+    try {
+      if (refusal === undefined) result.workers.push(checked(draft, names, choice));
+      else result.refused.push({ name, reason: refusal });
+    } catch (error) {
+      if (!(error instanceof ControlError)) throw error;
+      result.refused.push({ name, reason: error.message });
+    }
+  }
+  return result;
+}
+
+function chosen(drafts: readonly Draft[], only: readonly string[] | undefined): readonly Draft[] {
+  const names = drafts.map(({ name }) => name);
+  const unknown = only?.find((name) => !names.includes(name));
+  if (unknown)
+    throw badArguments(`--only: there is no "${unknown}"`, `there are ${names.join(", ")}`);
+  return drafts.filter(({ name }) => only?.includes(name) ?? true);
+}
+
+function checked(
+  draft: Draft,
+  names: ReadonlySet<string>,
+  { prefix = "", label }: Choice,
+): ImportedWorker {
+  const needed = draft.spec?.dependsOn ?? [];
+  const absent = needed.filter((name) => !names.has(name));
+  if (absent.length > 0) draft.leave(`waiting for ${absent.join(", ")}`, "not imported with it");
+  const written = withoutEmpty({
+    name: prefix + draft.name,
+    ...draft.spec,
+    dependsOn: needed.filter((name) => names.has(name)).map((name) => prefix + name),
+    placement: { labels: label },
+  });
+  const spec = specOfRequest(check(createRequestSchema, written, "as a worker it"));
+  const secrets = Object.keys(spec.environment).filter((name) => LIKE_A_SECRET.test(name));
+  if (secrets.length > 0) {
+    draft.notes.push(
+      `all who may see workers see ${secrets.join(", ")}: docs/coming-from.md says how to keep secrets`,
+    );
+  }
+  return { spec, written, isStopped: draft.isStopped, notes: [...new Set(draft.notes)] };
+}
+
+/** Every switch that an importer sets is off by default. */
+function withoutEmpty(fields: object): object {
+  const isEmpty = (value: unknown) =>
+    value === undefined ||
+    value === false ||
+    (value instanceof Object && Object.keys(value).length === 0);
+  const entries = Object.entries(fields).map(([key, it]) => [
+    key,
+    isFields(it) ? withoutEmpty(it) : it,
+  ]);
+  return Object.fromEntries(entries.filter(([, value]) => !isEmpty(value)));
+}

@@ -1,0 +1,134 @@
+// The `docker run` that stands for a Compose service. Images and volumes have the names that Compose gave them, so that
+// a service finds its data again.
+
+import { homedir } from "node:os";
+import { resolve } from "node:path";
+import { type Draft, type Fields, ImportError, isFields, listOf, type Variables } from "./draft.ts";
+import { joinCommand, splitCommand } from "./shell-words.ts";
+
+export interface Project {
+  readonly name: string;
+  readonly folder: string;
+  /** The whole file. */
+  readonly top: Fields;
+}
+
+/** For a shell in the instance's environment. */
+export const CONTAINER = '"portal-$PORTAL_WORKER-$PORTAL_SLOT"';
+
+/** Settings that are a flag of `docker run`, once for each of their values. */
+const flags: Variables = {
+  ...{ user: "user", working_dir: "workdir", hostname: "hostname", platform: "platform" },
+  ...{ cap_add: "cap-add", cap_drop: "cap-drop", security_opt: "security-opt", dns: "dns" },
+  ...{ privileged: "privileged", read_only: "read-only", init: "init", devices: "device" },
+  ...{ tmpfs: "tmpfs", shm_size: "shm-size", extra_hosts: "add-host", sysctls: "sysctl" },
+  ...{ labels: "label", mem_limit: "memory", cpus: "cpus", pids_limit: "pids-limit" },
+  ...{ "deploy.resources.limits.memory": "memory", "deploy.resources.limits.cpus": "cpus" },
+};
+
+/** They would mislead the docker command itself. */
+const READ_BY_DOCKER = /^(PATH|HOME|DOCKER_.*|LD_.*)$/;
+
+export function containerOf(draft: Draft, service: string, project: Project, variables: Variables) {
+  const image = draft.text("image") ?? `${project.name}-${service.toLowerCase()}`;
+  const mode = draft.text("network_mode");
+  if (mode?.startsWith("service:")) throw new ImportError("it lives in another service's network");
+  const network = mode ?? `portal-${project.name}`;
+  const aliases = mode ? [] : [service, ...listOf(draft.text("container_name"))];
+  const hasEntrypoint = draft.take("entrypoint") !== undefined;
+  const [entrypoint = "", ...leading] = wordsOf(draft.take("entrypoint"));
+  const pairs = Object.entries(variables);
+  const words = [
+    `--network=${network}`,
+    ...aliases.map((alias) => `--network-alias=${alias}`),
+    ...Object.entries(flags).flatMap(([key, flag]) =>
+      itemsOf(draft.take(key)).map((item) => `--${flag}=${item}`),
+    ),
+    ...listOf(draft.take("ports")).map((port) => `--publish=${portOf(port)}`),
+    ...mountsOf(draft, project),
+    // By name alone, so that values stand in no list of processes.
+    ...pairs.map(([name, it]) => `--env=${READ_BY_DOCKER.test(name) ? `${name}=${it}` : name}`),
+    ...(hasEntrypoint ? [`--entrypoint=${entrypoint}`] : []),
+    ...["--", image, ...leading, ...wordsOf(draft.take("command"))],
+  ];
+  const steps = [
+    ...buildOf(draft, image, project),
+    ...(mode ? [] : [`docker network create ${network} >/dev/null 2>&1`]),
+    // A container outlives a docker command that was killed.
+    `docker rm --force ${CONTAINER} >/dev/null 2>&1`,
+    `exec docker run --rm --name ${CONTAINER} ${joinCommand(words)}`,
+  ];
+  const environment = Object.fromEntries(pairs.filter(([name]) => !READ_BY_DOCKER.test(name)));
+  return { run: { shell: steps.join("; ") }, environment };
+}
+
+export function wordsOf(command: unknown): string[] {
+  return typeof command === "string" ? splitCommand(command) : listOf(command).map(String);
+}
+
+/** Compose takes a list of NAME=value and a map alike. */
+export function itemsOf(value: unknown): string[] {
+  if (!isFields(value)) return listOf(value).map(String);
+  return Object.entries(value).map(([name, it]) => (it === null ? name : `${name}=${it}`));
+}
+
+function buildOf(draft: Draft, image: string, { folder }: Project): string[] {
+  const build = draft.take("build");
+  if (build === undefined) return [];
+  const given: Fields = isFields(build) ? build : { context: build };
+  const { context = ".", dockerfile, target, args, ...others } = given;
+  for (const key of Object.keys(others)) draft.leave(`build.${key}`, "it is built without");
+  const isRemote = /^(\w+:\/\/|git@)/.test(String(context));
+  const from = isRemote ? String(context) : resolve(folder, String(context));
+  const words = [
+    ...listOf(dockerfile).map((file) => `--file=${isRemote ? file : resolve(from, String(file))}`),
+    ...listOf(target).map((stage) => `--target=${stage}`),
+    ...itemsOf(args).map((pair) => `--build-arg=${pair}`),
+  ];
+  return [`${joinCommand(["docker", "build", `--tag=${image}`, ...words, from])} || exit`];
+}
+
+function portOf(port: unknown): string {
+  if (!isFields(port)) return String(port);
+  const { host_ip: ip, published = "", target, protocol = "tcp" } = port;
+  const host = String(ip).includes(":") ? `[${ip}]` : ip;
+  return `${ip ? `${host}:` : ""}${ip || published ? `${published}:` : ""}${target}/${protocol}`;
+}
+
+function mountsOf(draft: Draft, project: Project): string[] {
+  const volumes = listOf(draft.take("volumes")).map((volume) => {
+    if (isFields(volume) && volume.type === "tmpfs") return `--tmpfs=${volume.target}`;
+    const [source = "", ...rest] = isFields(volume)
+      ? [volume.source, volume.target, volume.read_only && "ro"].filter(Boolean).map(String)
+      : String(volume).split(":");
+    if (rest.length === 0) draft.notes.push(`the nameless volume ${source} is EMPTY at each start`);
+    const isPath = /^[./~]/.test(source) || (isFields(volume) && volume.type === "bind");
+    const from = isPath ? pathOf(source, project) : volumeName(source, project, draft);
+    return `--volume=${[from, ...rest].join(":")}`;
+  });
+  const files = Object.entries({ secrets: "/run/secrets", configs: "/" }).flatMap(([kind, under]) =>
+    listOf(draft.take(kind)).map((item) => {
+      const { source, target = source }: Fields = isFields(item) ? item : { source: item };
+      const { file } = declared(project, kind, String(source));
+      if (typeof file !== "string") throw new ImportError(`${kind}: ${source} is not a file`);
+      return `--volume=${pathOf(file, project)}:${resolve(under, String(target))}:ro`;
+    }),
+  );
+  return [...volumes, ...files];
+}
+
+function volumeName(key: string, project: Project, draft: Draft): string {
+  const { name, external, driver_opts: options } = declared(project, "volumes", key);
+  if (options) draft.leave(`driver_opts of ${key}`, "the volume has to be there already");
+  const own = name ?? (isFields(external) ? external.name : undefined);
+  return String(own ?? (external ? key : `${project.name}_${key}`));
+}
+
+function declared({ top }: Project, kind: string, name: string): Fields {
+  const all = top[kind];
+  return isFields(all) && isFields(all[name]) ? all[name] : {};
+}
+
+function pathOf(path: string, { folder }: Project): string {
+  return resolve(folder, path.replace(/^~/, homedir));
+}

@@ -1,0 +1,82 @@
+// Variables in Compose files and their env files: `$NAME`, the forms with braces, which may be nested, and `$$`.
+
+import { ImportError, isFields, type Source, type Variables } from "./draft.ts";
+import { parseEnvFile, withoutEscapes } from "./env-file.ts";
+import { FILE_BYTES_MAX, readText } from "./files.ts";
+
+const DEPTH_MAX = 32;
+
+export class ComposeVariables {
+  /** Those that were used and have no value. */
+  readonly missing = new Set<string>();
+  readonly #values: Map<string, string | undefined>;
+
+  /** What the environment has goes before what `envFile` says. */
+  constructor(env: Source["env"], envFile: string) {
+    this.#values = new Map(Object.entries(env));
+    for (const [name, value] of Object.entries(this.readFile(envFile) ?? {})) {
+      this.#values.set(name, this.get(name) ?? value);
+    }
+  }
+
+  get(name: string): string | undefined {
+    return this.#values.get(name);
+  }
+
+  readFile(path: string): Variables | undefined {
+    const text = readText(path);
+    if (text === undefined) return undefined;
+    return parseEnvFile(text, {
+      bare: (value, before) => this.#fill(value.replace(/ #.*/, "").trimEnd(), before),
+      quoted: (value, before) =>
+        this.#fill(withoutEscapes(value).replaceAll("\\$", "$$$$"), before),
+    });
+  }
+
+  /** In all values, and in no key. */
+  fillIn(value: unknown): unknown {
+    if (typeof value === "string") return this.#fill(value);
+    if (Array.isArray(value)) return value.map((item) => this.fillIn(item));
+    if (!isFields(value)) return value;
+    return Object.fromEntries(Object.entries(value).map(([key, it]) => [key, this.fillIn(it)]));
+  }
+
+  #fill(text: string, before?: Variables): string {
+    const start = /\$(?:\$|([A-Za-z_]\w*)|\{)/g;
+    let filled = "";
+    let from = 0;
+    for (let found = start.exec(text); found; found = start.exec(text)) {
+      let inner = found[1];
+      if (found[0] === "${") {
+        inner = text.slice(start.lastIndex, closingBrace(text, start.lastIndex));
+        start.lastIndex += inner.length + 1;
+      }
+      filled +=
+        text.slice(from, found.index) + (inner === undefined ? "$" : this.#one(inner, before));
+      if (filled.length > FILE_BYTES_MAX) throw new ImportError("a value grows beyond 4 MiB");
+      from = start.lastIndex;
+    }
+    return filled + text.slice(from);
+  }
+
+  #one(inner: string, before?: Variables): string {
+    const [, name, colon, sign, rest = ""] = /^(\w+)(?:(:?)([-+?])(.*))?$/s.exec(inner) ?? [];
+    if (name === undefined) throw new ImportError(`Compose has no form like \${${inner}}`);
+    const value = this.get(name) ?? before?.[name];
+    const isSet = value !== undefined && !(colon && value === "");
+    if (sign === "+") return isSet ? this.#fill(rest, before) : "";
+    if (isSet) return value;
+    if (sign === "-") return this.#fill(rest, before);
+    if (sign === "?") throw new ImportError(`the variable ${name} is needed${rest && `: ${rest}`}`);
+    this.missing.add(name);
+    return "";
+  }
+}
+
+function closingBrace(text: string, from: number): number {
+  for (let at = from, depth = 1; at < text.length && depth < DEPTH_MAX; at++) {
+    if (text[at] === "{") depth++;
+    else if (text[at] === "}" && --depth === 0) return at;
+  }
+  throw new ImportError("the brace of a variable is not closed");
+}

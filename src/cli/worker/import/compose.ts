@@ -1,0 +1,174 @@
+// The services of a Compose file as workers. A command that was written for a container stays in one, unless the
+// importer asks otherwise: on the machine its paths would mean other files.
+
+import { existsSync } from "node:fs";
+import { basename, dirname, join, resolve } from "node:path";
+import { parseDuration } from "../../../base/durations.ts";
+import { CONTAINER, containerOf, itemsOf, type Project, wordsOf } from "./compose-container.ts";
+import { ComposeVariables } from "./compose-variables.ts";
+import {
+  Draft,
+  type Fields,
+  ImportError,
+  type Imported,
+  isFields,
+  keptByAgent,
+  type Leftovers,
+  listOf,
+  parseBytes,
+  type Source,
+  type Variables,
+  workerName,
+} from "./draft.ts";
+import { parseData } from "./parse-data.ts";
+import { joinCommand } from "./shell-words.ts";
+
+const MERGE_FIRST = "import what `docker compose config` prints";
+
+const leftovers: Leftovers = [
+  [/^(x-|expose$)/, null],
+  [/^logging$/, keptByAgent],
+  [/^(networks|links)$/, "all services of the file share one network"],
+  [/^(ports|volumes)$/, "it has those of the machine"],
+];
+
+export function importCompose(source: Source): Imported {
+  const folder = dirname(source.path);
+  const variables = new ComposeVariables(source.env, join(folder, ".env"));
+  const top = variables.fillIn(parseData(source.text));
+  if (!isFields(top) || !isFields(top.services)) throw new ImportError("it has no services");
+  const name = String(variables.get("COMPOSE_PROJECT_NAME") ?? top.name ?? basename(folder));
+  const project = {
+    name: name
+      .toLowerCase()
+      .replace(/[^\w-]/g, "")
+      .replace(/^[_-]+/, ""),
+    folder,
+    top,
+  };
+  const jobs = new Set(Object.values(top.services).flatMap(awaitedToEnd));
+  let hasContainers = false;
+  const drafts = Object.entries(top.services).map(([service, settings]) =>
+    new Draft(service, flattened(settings)).fill(leftovers, (draft) => {
+      if (draft.take("extends")) throw new ImportError(`it extends another: ${MERGE_FIRST}`);
+      const environment = environmentOf(draft, folder, variables);
+      const profiles = listOf(draft.take("profiles"));
+      draft.isStopped = profiles.length > 0 && !profiles.includes(source.profile);
+      const isContained = draft.take("image", "build") !== undefined && !source.isOnHost;
+      hasContainers ||= isContained;
+      return {
+        kind: jobs.has(service) ? "job" : undefined,
+        ...(isContained
+          ? containerOf(draft, service, project, environment)
+          : onHost(draft, project, environment)),
+        ...lifeOf(draft),
+        checks: checksOf(draft, isContained),
+      };
+    }),
+  );
+  const notes = [...variables.missing].map((it) => `the variable ${it} is not set, so it is empty`);
+  const override = source.path.replace(/(\.\w+)?$/, ".override$1");
+  if (existsSync(override)) notes.push(`not taken: ${basename(override)} (${MERGE_FIRST})`);
+  if (top.include) notes.push(`not taken: include (${MERGE_FIRST})`);
+  if (hasContainers) {
+    notes.push(
+      "containers find each other and their volumes on one machine only: --label keeps them there",
+    );
+  }
+  return { drafts, notes };
+}
+
+function onHost(draft: Draft, { folder }: Project, environment: Variables) {
+  const command = [...wordsOf(draft.take("entrypoint")), ...wordsOf(draft.take("command"))];
+  if (command.length === 0 || command[0]?.startsWith("-")) {
+    throw new ImportError("the file does not say which program it runs");
+  }
+  const build = draft.take("build");
+  const context = String((isFields(build) ? build.context : build) ?? ".");
+  // Beside an image, working_dir is a folder of that image.
+  const own = draft.take("image", "build") === undefined ? draft.text("working_dir") : undefined;
+  const limits = "deploy.resources.limits";
+  return {
+    run: { command },
+    environment,
+    directory: resolve(folder, own ?? context),
+    user: draft.text("user")?.split(":")[0],
+    resources: {
+      cpuMax: draft.number(`${limits}.cpus`) ?? draft.number("cpus"),
+      memoryBytesMax:
+        draft.parsed(`${limits}.memory`, parseBytes) ?? draft.parsed("mem_limit", parseBytes),
+    },
+  };
+}
+
+function lifeOf(draft: Draft) {
+  const needed = draft.take("depends_on");
+  const [when, tries] = (draft.text("deploy.restart_policy.condition", "restart") ?? "no").split(
+    ":",
+  );
+  const policy = /^(no|none|false)$/.test(when ?? "")
+    ? "never"
+    : when === "on-failure"
+      ? when
+      : "always";
+  const attempts = draft.number("deploy.restart_policy.max_attempts") ?? Number(tries ?? 1_000_000);
+  return {
+    count: draft.number("deploy.replicas") ?? draft.number("scale"),
+    dependsOn: (isFields(needed) ? Object.keys(needed) : itemsOf(needed)).map(workerName),
+    restart: { policy, attempts: policy === "never" ? undefined : attempts } as const,
+    stop: {
+      signal: draft.signal("stop_signal"),
+      timeoutMs: draft.duration("stop_grace_period", parseDuration),
+    },
+  };
+}
+
+/** Compose restarts nothing that is unhealthy: it lets others wait for it, as Portal's `ready` does. */
+function checksOf(draft: Draft, isContained: boolean) {
+  const test = draft.take("healthcheck.test");
+  const [kind, ...rest] = typeof test === "string" ? ["CMD-SHELL", test] : itemsOf(test);
+  if (draft.boolean("healthcheck.disable") || kind === undefined || kind === "NONE") return {};
+  const words = kind === "CMD" ? rest : ["/bin/sh", "-c", rest.join(" ")];
+  const inside = ["/bin/sh", "-c", `exec docker exec ${CONTAINER} ${joinCommand(words)}`];
+  // Failures before the first success cost nothing here.
+  draft.take("healthcheck.start_period", "healthcheck.start_interval");
+  const ready = {
+    probe: { command: isContained ? inside : words },
+    intervalMs: draft.duration("healthcheck.interval", parseDuration) ?? 30_000,
+    timeoutMs: draft.duration("healthcheck.timeout", parseDuration) ?? 30_000,
+    failures: draft.number("healthcheck.retries"),
+  };
+  return { ready };
+}
+
+function environmentOf(draft: Draft, folder: string, variables: ComposeVariables): Variables {
+  const all: Record<string, string | undefined> = {};
+  for (const file of listOf(draft.take("env_file"))) {
+    const { path, required }: Fields = isFields(file) ? file : { path: file };
+    const read = variables.readFile(resolve(folder, String(path)));
+    if (!read && required !== false) throw new ImportError(`its env_file ${path} is not there`);
+    Object.assign(all, read);
+  }
+  for (const item of itemsOf(draft.take("environment"))) {
+    const [name = "", value] = item.split(/=(.*)/s);
+    all[name] = value ?? variables.get(name);
+  }
+  return draft.variables(all);
+}
+
+function awaitedToEnd(service: unknown): string[] {
+  if (!isFields(service) || !isFields(service.depends_on)) return [];
+  return Object.entries(service.depends_on)
+    .filter(([, how]) => isFields(how) && how.condition === "service_completed_successfully")
+    .map(([name]) => name);
+}
+
+/** What `deploy` and `healthcheck` hold becomes settings of their own, so that each is taken or named. */
+function flattened(settings: unknown, above = ""): Fields {
+  const entries = Object.entries(isFields(settings) ? settings : {}).flatMap(([key, value]) =>
+    isFields(value) && /^(deploy|healthcheck)\b/.test(above + key)
+      ? Object.entries(flattened(value, `${above}${key}.`))
+      : [[above + key, value]],
+  );
+  return Object.fromEntries(entries);
+}

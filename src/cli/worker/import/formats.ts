@@ -1,0 +1,42 @@
+// Whose file it is: told by what is in it, and by its name where that does not tell.
+
+import { basename } from "node:path";
+import { importCompose } from "./compose.ts";
+import { isFields, listOf, type Source } from "./draft.ts";
+import { parseData } from "./parse-data.ts";
+import { importPm2 } from "./pm2.ts";
+import { SCRIPT_FILE } from "./pm2-file.ts";
+import { importProcfile } from "./procfile.ts";
+import { importSupervisord } from "./supervisord.ts";
+import { importSystemd } from "./systemd.ts";
+
+export const importers = {
+  pm2: importPm2,
+  procfile: importProcfile,
+  supervisord: importSupervisord,
+  systemd: importSystemd,
+  compose: importCompose,
+} as const;
+
+export type Format = keyof typeof importers;
+
+/** Undefined for all else, Portal's own files among it. */
+export function formatOf({ path, text }: Pick<Source, "path" | "text">): Format | undefined {
+  const first = firstItem(text);
+  if (isFields(first.run)) return undefined;
+  if (SCRIPT_FILE.test(path)) return "pm2";
+  if (/^procfile\b|\.procfile$/i.test(basename(path))) return "procfile";
+  if (isFields(first.services)) return "compose";
+  if (first.apps || first.pm2 || first.script) return "pm2";
+  if (/^[ \t]*\[(Service|Timer)\]/im.test(text)) return "systemd";
+  if (/^[ \t]*\[(program:.+|supervisord|include)\]/im.test(text)) return "supervisord";
+  return undefined;
+}
+
+function firstItem(text: string) {
+  try {
+    return listOf(parseData(text)).find(isFields) ?? {};
+  } catch {
+    return {};
+  }
+}

@@ -1,0 +1,211 @@
+// The apps of a pm2 ecosystem file as workers, with pm2's defaults where they differ from Portal's.
+
+import { existsSync } from "node:fs";
+import { availableParallelism, homedir } from "node:os";
+import { basename, dirname, extname, join, parse, resolve } from "node:path";
+import { parseDuration } from "../../../base/durations.ts";
+import { isProgram } from "../../../io/process-needs.ts";
+import {
+  Draft,
+  type Fields,
+  ImportError,
+  type Imported,
+  isFields,
+  keptByAgent,
+  type Leftovers,
+  listOf,
+  parseBytes,
+  quickFailures,
+  type Source,
+  type Variables,
+} from "./draft.ts";
+import { beginningOf } from "./files.ts";
+import { readPm2File } from "./pm2-file.ts";
+import { runAfter } from "./shell-words.ts";
+
+const interpreters: Variables = {
+  ...{ ".js": "node", ".cjs": "node", ".mjs": "node", ".ts": "bun", ".tsx": "bun" },
+  ...{ ".sh": "bash", ".py": "python", ".rb": "ruby", ".php": "php", ".pl": "perl" },
+};
+
+/** What the primary of a cluster takes of its instance's memory. */
+const PRIMARY_BYTES = 64 * 1024 * 1024;
+
+const leftovers: Leftovers = [
+  [/^(ignore_watch|watch_|merge_logs|combine_logs|vizion|pmx|automation|windowsHide|force)/, null],
+  [/^env_/, "--profile NAME takes env_NAME"],
+  [/^(time|log_date_format|log_type)$/, "lines are kept as they were written"],
+  [/^(out|err|log|disable_logs)/, keptByAgent],
+  [/^watch$/, "no files are watched: `portal worker restart` after a change"],
+  [/^shutdown_with_message$/, "it gets SIGINT"],
+];
+
+export function importPm2(source: Source): Imported {
+  const content = readPm2File(source);
+  const top = isFields(content) ? content : {};
+  const apps = listOf(top.apps ?? top.pm2 ?? content).map(fieldsOf);
+  const { profile } = source;
+  const deployed = profile === undefined ? undefined : fieldsOf(top.deploy)[profile];
+  if (profile !== undefined && !deployed && !apps.some((app) => `env_${profile}` in app)) {
+    throw new ImportError(`no app has env_${profile}`);
+  }
+  const drafts = apps.map((app) => {
+    const name = String(app.name ?? parse(String(app.script ?? app.exec ?? "app")).name);
+    const suffix = app.append_env_to_name && profile ? `-${profile}` : "";
+    return new Draft(name + suffix, app).fill(leftovers, (draft) => {
+      draft.take("name", "append_env_to_name");
+      const port = draft.take("port");
+      const environment = draft.variables({
+        ...fieldsOf(draft.take("env")),
+        ...(port !== undefined && { PORT: port }),
+        ...fieldsOf(fieldsOf(deployed).env),
+        ...fieldsOf(profile && draft.take(`env_${profile}`)),
+      });
+      return specOf(draft, environment, source);
+    });
+  });
+  return { drafts, notes: top.deploy ? ["not taken: deploy (Portal copies no code)"] : [] };
+}
+
+function specOf(draft: Draft, environment: Record<string, string>, source: Source) {
+  const directory = resolve(dirname(source.path), withHome(draft.text("cwd") ?? "."));
+  const command = commandOf(draft, directory, source.env.PATH ?? "");
+  if (command[0]?.includes("python")) environment.PYTHONUNBUFFERED = "1";
+  draft.isStopped = draft.boolean("autostart") === false;
+  const life = lifeOf(draft);
+  const processes = processesOf(draft, command, environment, life.kind === "job");
+  const cluster = "cluster" in processes.run ? processes.run.cluster : undefined;
+  const bytes = draft.parsed("max_memory_restart", parseBytes);
+  const together = cluster?.processes ?? 1;
+  if (bytes && together > 1) draft.notes.push("max_memory_restart counts for them together");
+  return {
+    ...processes,
+    ...life,
+    directory,
+    user: draft.text("uid", "user"),
+    resources: {
+      memoryBytesMax: bytes ? bytes * together + (cluster ? PRIMARY_BYTES : 0) : undefined,
+    },
+    logs: { stderrApart: draft.has("error_file", "error", "err", "err_file", "err_log") },
+    stop: {
+      signal: "SIGINT" as const,
+      timeoutMs: draft.duration("kill_timeout", parseMs) ?? 1_600,
+      // The primary of a cluster hands the signal on.
+      wholeGroup: draft.boolean("treekill") !== false && !cluster,
+    },
+  };
+}
+
+function commandOf(draft: Draft, directory: string, searchPath: string): string[] {
+  const script = withHome(draft.text("script", "exec", "cmd", "command") ?? "");
+  if (script === "") throw new ImportError("it has no script");
+  if (script === "serve") throw new ImportError('"serve" is a file server that is part of pm2');
+  const path = resolve(directory, script);
+  if (script.includes(" ") && !existsSync(path)) return ["bash", "-c", script];
+  const args = wordsOf(draft.take("args"));
+  const flags = wordsOf(draft.take("node_args", "interpreter_args", "interpreterArgs"));
+  const find = (name: string) =>
+    searchPath
+      .split(":")
+      .map((at) => join(at, name))
+      .find(isProgram);
+  const isFile = existsSync(path) || /[/.]/.test(script);
+  let interpreter = draft.text("interpreter", "exec_interpreter");
+  if (interpreter?.startsWith("node@")) {
+    draft.leave(interpreter, "it is run by the node of the agent's PATH");
+    interpreter = "node";
+  }
+  if (interpreter === undefined) {
+    interpreter = interpreters[extname(script)] ?? (isFile && isForNode(path) ? "node" : "none");
+    if (interpreter === "python" && !find("python")) interpreter = "python3";
+    if (interpreter === "bun" && !find("bun")) interpreter = "node";
+  }
+  if (interpreter !== "none") {
+    return [interpreter, ...flags, isFile ? script : (find(script) ?? script), ...args];
+  }
+  if (flags.length > 0) draft.leave("node_args", `${script} is run without an interpreter`);
+  return [isFile ? path : script, ...args];
+}
+
+/** How many there are, and whether they share their ports. */
+function processesOf(draft: Draft, command: string[], environment: Variables, isJob: boolean) {
+  const instances = instancesOf(draft);
+  const mode = draft.text("exec_mode") ?? "cluster";
+  const numberAs = draft.text("instance_var") ?? "NODE_APP_INSTANCE";
+  const counted = draft.text("increment_var");
+  if (![numberAs, counted ?? "_"].every((name) => /^[A-Za-z_]\w*$/.test(name))) {
+    throw new ImportError("instance_var and increment_var must be names of variables");
+  }
+  const isNode = /^node(js)?$/.test(basename(command[0] ?? "")) && !isJob;
+  const sharesPorts = isNode && instances > 1 && mode.startsWith("cluster") && !counted;
+  // Only a parent that is Node itself gives a program its `process.send`.
+  const saysReady = isNode && (sharesPorts || instances === 1) && draft.boolean("wait_ready");
+  if (sharesPorts)
+    draft.notes.push(`one instance of ${instances} processes that share their ports`);
+  if (saysReady) draft.notes.push('is ready only when it has called process.send("ready")');
+  if (sharesPorts || saysReady) {
+    const checks = saysReady ? { ready: { probe: { message: "ready" as const } } } : {};
+    return { run: { command, cluster: { processes: instances, numberAs } }, environment, checks };
+  }
+  if (instances === 1 && !counted) {
+    return { run: { command }, environment: { ...environment, [numberAs]: "0" } };
+  }
+  const steps = [`export ${numberAs}=$PORTAL_SLOT`];
+  if (counted) steps.push(`export ${counted}=$((${counted} + PORTAL_SLOT))`);
+  return { run: runAfter(steps, command), environment, count: instances };
+}
+
+function instancesOf(draft: Draft): number {
+  const given = draft.text("instances")?.toLowerCase() === "max" ? 0 : draft.number("instances");
+  if (given === undefined || given > 0) return given ?? 1;
+  draft.notes.push("instances are counted by the cores of this machine");
+  return Math.max(1, availableParallelism() + given);
+}
+
+/** When it is started again. */
+function lifeOf(draft: Draft) {
+  const cron = draft.text("cron_restart", "cron")?.replace(/^0$/, "");
+  const restarts = draft.boolean("autorestart") !== false;
+  if (cron && !restarts) {
+    const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
+    const schedule = { cron, timeZone, overlap: "replace" } as const;
+    return { kind: "job", schedule, restart: { policy: "never" } } as const;
+  }
+  if (cron) draft.leave("cron_restart", "a job with --schedule can run `portal worker restart`");
+  if (!restarts) return { restart: { policy: "never" } } as const;
+  const codes = listOf(draft.take("stop_exit_codes")).map(Number);
+  if (codes.some((code) => code !== 0)) draft.leave("stop_exit_codes", "only 0 is a good end");
+  const growingMs = draft.duration("exp_backoff_restart_delay", parseMs);
+  const fixedMs = draft.duration("restart_delay", parseMs) || 100;
+  const upMs = draft.duration("min_uptime", parseMs) ?? 1_000;
+  const restart = {
+    policy: codes.includes(0) ? ("on-failure" as const) : undefined,
+    minDelayMs: growingMs || fixedMs,
+    ...quickFailures(draft.number("max_restarts") ?? 16, upMs, growingMs ? 15_000 : fixedMs),
+  };
+  return { restart };
+}
+
+/** pm2 takes the quotes off whole words alone: those of --name="a b" reach the program. */
+function wordsOf(value: unknown): string[] {
+  if (typeof value !== "string") return listOf(value).map(String);
+  const words = value.matchAll(/(["'])(.*?)\1|[\w.-]+=(["']).*?\3|\S+/g);
+  return [...words].map(([word, , inner]) => inner ?? word);
+}
+
+/** A file whose name does not tell, as Express's bin/www. */
+function isForNode(path: string): boolean {
+  return existsSync(path) && (!isProgram(path) || /^#!.*\bnode\b/.test(beginningOf(path)));
+}
+
+function parseMs(text: string): number | undefined {
+  return /^\d+$/.test(text) ? Number(text) : parseDuration(text);
+}
+
+function withHome(path: string): string {
+  return path.replace(/^~(?=\/|$)/, homedir);
+}
+
+function fieldsOf(value: unknown): Fields {
+  return isFields(value) ? value : {};
+}

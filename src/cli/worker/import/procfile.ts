@@ -1,0 +1,54 @@
+// A Procfile, as foreman runs it: a shell line for each process type, the variables of `.env`, and a PORT that is 100
+// higher from type to type and one higher from instance to instance. Heroku's `release` runs once, before the others.
+
+import { statSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { Draft, ImportError, type Imported, type Source, type Variables } from "./draft.ts";
+import { parseEnvFile, plainDialect } from "./env-file.ts";
+import { readText } from "./files.ts";
+
+export function importProcfile({ path, text, env }: Source): Imported {
+  const directory = dirname(path);
+  const notes: string[] = [];
+  const types = new Map<string, string>();
+  for (const [index, line] of text.split("\n").entries()) {
+    const [, name, command] = /^([\w-]+):\s*(\S.*)$/.exec(line.trim()) ?? [];
+    if (name && command) types.set(name, command);
+    else if (!/^\s*(#|$)/.test(line))
+      notes.push(`not taken: line ${index + 1} (not NAME: COMMAND)`);
+  }
+  const variables = variablesIn(join(directory, ".env"));
+  const firstPort = Number(variables.PORT || env.PORT || 5000);
+  if (!Number.isInteger(firstPort)) throw new ImportError("the variable PORT is not a number");
+  if (readText(join(directory, ".foreman")) !== undefined) {
+    notes.push("not taken: .foreman (`portal worker scale` says how many there are of each)");
+  }
+  const drafts = [...types].map(([name, command], index) =>
+    new Draft(name, {}).fill([], (draft) => {
+      const port = firstPort + 100 * index;
+      if (name === "web")
+        draft.notes.push(`PORT is ${port}, and one more for each further instance`);
+      return {
+        run: { shell: `PORT=$((PORT + PORTAL_SLOT)); ${inPlaceOfShell(command)}` },
+        directory,
+        environment: draft.variables({ ...variables, PORT: port }),
+        stop: { wholeGroup: true },
+        ...(name === "release"
+          ? { kind: "job", restart: { policy: "never" } }
+          : { dependsOn: types.has("release") ? ["release"] : [] }),
+      };
+    }),
+  );
+  return { drafts, notes };
+}
+
+function variablesIn(path: string): Variables {
+  // Python's virtual environments are often called so.
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) return {};
+  return parseEnvFile(readText(path) ?? "", plainDialect);
+}
+
+/** A single program becomes the main process. */
+function inPlaceOfShell(command: string): string {
+  return /[;&|(`]|^(\w+=|(exec|exit|eval|\.|:)(\s|$))/.test(command) ? command : `exec ${command}`;
+}

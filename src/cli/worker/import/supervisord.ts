@@ -1,0 +1,214 @@
+// The [program:x] sections of a supervisord.conf, and of the files that it includes, as workers.
+
+import { hostname } from "node:os";
+import { dirname, resolve } from "node:path";
+import {
+  Draft,
+  ImportError,
+  type Imported,
+  keptByAgent,
+  type Leftovers,
+  parseBoolean,
+  parseBytes,
+  quickFailures,
+  type Source,
+  type Variables,
+} from "./draft.ts";
+import { matchFiles, readText } from "./files.ts";
+import { quote, runAfter, splitCommand } from "./shell-words.ts";
+
+interface Section {
+  /** The folder of its file. */
+  readonly here: string;
+  readonly settings: Record<string, string>;
+}
+
+/** What `%(name)s` may stand for. */
+type Names = Readonly<Record<string, string | undefined>>;
+
+const leftovers: Leftovers = [
+  [/^(process_name|killasgroup|serverurl)$/, null],
+  [/^std(out|err)_/, keptByAgent],
+  [/^priority$/, "`portal worker set --depends-on` gives an order"],
+];
+
+/** Stands around the width of a `%(process_num)d` that only the instance can fill in. No command can hold it. */
+const MARK = "\0";
+
+export function importSupervisord({ path, text, env }: Source): Imported {
+  const notes: string[] = [];
+  const sections = new Map<string, Section>();
+  readSections(path, text, sections);
+  const common = { ...asNames(env), here: dirname(path), host_node_name: hostname() };
+  const patterns = expand(sections.get("include")?.settings.files ?? "", common).match(/\S+/g);
+  for (const pattern of patterns ?? []) {
+    const files = matchFiles(resolve(common.here, pattern));
+    const texts = files.map(readText);
+    if (!texts.some(Boolean)) notes.push(`[include] finds nothing at ${pattern}`);
+    for (const [index, file] of files.entries()) readSections(file, texts[index] ?? "", sections);
+  }
+  const { environment = "", user, umask, directory } = sections.get("supervisord")?.settings ?? {};
+  const shared = pairsOf(expand(environment, common));
+  const drafts: Draft[] = [];
+  for (const [title, { here, settings }] of sections) {
+    const [kind = "", name = ""] = title.split(":").map((part) => part.trim());
+    if (kind === "eventlistener" || kind === "fcgi-program") {
+      notes.push(`not taken: [${title}] (it needs supervisord at its other end)`);
+    }
+    if (kind.toLowerCase() !== "program") continue;
+    const group = groupOf(name, sections);
+    const names = { ...common, ...asNames(shared), here, program_name: name, group_name: group };
+    const inherited = { user, umask, directory, ...sections.get("DEFAULT")?.settings };
+    const all = Object.entries({ ...inherited, ...settings }).map(([key, value]) => [
+      key,
+      /^(command|environment|directory)$/.test(key) ? value : value && expandKnown(value, names),
+    ]);
+    const draft = new Draft(name, Object.fromEntries(all));
+    drafts.push(draft.fill(leftovers, () => specOf(draft, names, shared, common.here)));
+  }
+  return { drafts, notes };
+}
+
+function specOf(draft: Draft, given: Names, shared: Variables, folder: string) {
+  const count = draft.number("numprocs") ?? 1;
+  const first = draft.number("numprocs_start") ?? 0;
+  const before = { ...given, numprocs: String(count), process_num: MARK };
+  const own = pairsOf(expand(draft.text("environment") ?? "", before));
+  const names = { ...before, ...asNames(own) };
+  const command = splitCommand(expand(draft.text("command") ?? "", names));
+  if (command.length === 0) throw new ImportError("it has no command");
+  const directory = resolve(folder, expand(draft.text("directory") ?? ".", names));
+  const variables = Object.entries(draft.variables({ ...shared, ...own }));
+  const steps = variables
+    .filter(([, value]) => isNumbered(value))
+    .map(([name, value]) => `export ${name}=${quoteNumbered(value)}`);
+  if (isNumbered(directory)) steps.push(`cd ${quoteNumbered(directory)} || exit`);
+  if (steps.length > 0 || command.some(isNumbered)) {
+    steps.unshift(`process_num=$((PORTAL_SLOT + ${first}))`);
+  }
+  const umask = draft.text("umask");
+  if (umask) steps.push(`umask ${quote(umask)}`);
+  draft.isStopped = draft.boolean("autostart") === false;
+  const backups = draft.number("stdout_logfile_backups");
+  const logBytes = draft.parsed("stdout_logfile_maxbytes", parseBytes);
+  return {
+    run: runAfter(steps, command, quoteNumbered),
+    count,
+    directory: isNumbered(directory) ? undefined : directory,
+    user: draft.text("user"),
+    environment: Object.fromEntries(variables.filter(([, value]) => !isNumbered(value))),
+    restart: restartOf(draft),
+    stop: {
+      signal: draft.signal("stopsignal"),
+      timeoutMs: draft.duration("stopwaitsecs", parseSeconds),
+      wholeGroup: draft.boolean("stopasgroup") ?? false,
+    },
+    logs: {
+      stderrApart: !draft.boolean("redirect_stderr") && draft.has("stderr_logfile"),
+      maxBytes: logBytes ? Math.max(logBytes, 4096) : undefined,
+      files: backups && Math.min(backups, 100),
+    },
+  };
+}
+
+function restartOf(draft: Draft) {
+  const policy = draft.parsed("autorestart", (text) => {
+    if (text.toLowerCase() === "unexpected") return "on-failure" as const;
+    const always = parseBoolean(text);
+    return always === undefined ? undefined : always ? ("always" as const) : ("never" as const);
+  });
+  if ((draft.text("exitcodes") ?? "0") !== "0") draft.leave("exitcodes", "only 0 is a good end");
+  const upMs = draft.duration("startsecs", parseSeconds) ?? 1_000;
+  const retries = Math.max(1, draft.number("startretries") ?? 3);
+  // With startsecs=0 no start counts as failed.
+  const attempts = upMs === 0 ? 1_000_000 : retries;
+  return { policy: policy ?? "on-failure", ...quickFailures(attempts, upMs, 1_000) };
+}
+
+/** As Python's configparser: keys in any case, `=` or `:`, deeper lines go on, a comment needs a blank before it. */
+function readSections(path: string, text: string, into: Map<string, Section>): void {
+  let settings: Section["settings"] | undefined;
+  let last: { readonly key: string; readonly depth: number } | undefined;
+  for (const [index, raw] of text.split("\n").entries()) {
+    const line = raw.replace(/(^|\s)[;#].*/, "").trim();
+    if (line === "") continue;
+    const depth = raw.search(/\S/);
+    const title = /^\[(.+)\]/.exec(line)?.[1];
+    const at = line.search(/[=:]/);
+    if (settings && last && depth > last.depth) {
+      settings[last.key] += `\n${line}`;
+    } else if (title) {
+      settings = into.get(title)?.settings ?? {};
+      into.set(title, { here: dirname(path), settings });
+      last = undefined;
+    } else if (settings && at > 0) {
+      last = { key: line.slice(0, at).trim().toLowerCase(), depth };
+      settings[last.key] = line.slice(at + 1).trim();
+    } else {
+      throw new ImportError(`line ${index + 1} of ${path} is no [section] and no key=value in one`);
+    }
+  }
+}
+
+const EXPRESSION = /%%|%\(([^()]*)\)(\d{0,2})[sdi]/g;
+
+function expand(text: string, names: Names): string {
+  for (const [all, name] of text.matchAll(EXPRESSION)) {
+    if (name !== undefined && typeof names[name] !== "string") {
+      const hint = name.startsWith("ENV_") ? `: set ${name.slice(4)} for the import` : "";
+      throw new ImportError(`${all} has no value${hint}`);
+    }
+  }
+  return expandKnown(text, names);
+}
+
+/** Leaves what has no value, which is no fault in a setting that is not taken. */
+function expandKnown(text: string, names: Names): string {
+  return text.replace(EXPRESSION, (all, name: string | undefined, width: string) => {
+    if (name === undefined) return "%";
+    const value = names[name];
+    if (value === MARK) return MARK + width + MARK;
+    if (typeof value !== "string") return all;
+    return value.padStart(Number(width), width.startsWith("0") ? "0" : " ");
+  });
+}
+
+/** KEY="value",OTHER=value */
+function pairsOf(text: string): Variables {
+  const pair = /[\s,\\]*([^\s=,\\]+)\s*=[ \t]*(?:"([^"]*)"|'([^']*)'|([^\s,"']*))/gy;
+  if (/[^\s,;]/.test(text.replace(pair, ""))) {
+    throw new ImportError('environment is not like KEY="value",OTHER="value"');
+  }
+  const pairs = [...text.matchAll(pair)];
+  return Object.fromEntries(pairs.map(([, name, ...forms]) => [name, forms.join("")]));
+}
+
+function groupOf(program: string, sections: ReadonlyMap<string, Section>): string {
+  for (const [title, { settings }] of sections) {
+    const isIn = settings.programs?.split(/[\s,]+/).includes(program);
+    if (isIn && title.startsWith("group:")) return title.slice("group:".length);
+  }
+  return program;
+}
+
+function isNumbered(text: string): boolean {
+  return text.includes(MARK);
+}
+
+function quoteNumbered(word: string): string {
+  if (!isNumbered(word)) return quote(word);
+  const number = (width: string) =>
+    width ? `"$(printf %${width}d $process_num)"` : '"$process_num"';
+  return word
+    .split(MARK)
+    .map((piece, index) => (index % 2 ? number(piece) : piece && quote(piece)))
+    .join("");
+}
+
+function asNames(variables: Names): Names {
+  return Object.fromEntries(Object.entries(variables).map(([name, it]) => [`ENV_${name}`, it]));
+}
+
+function parseSeconds(text: string): number | undefined {
+  return /^\d+$/.test(text) ? Number(text) * 1_000 : undefined;
+}

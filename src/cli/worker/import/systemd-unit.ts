@@ -1,0 +1,132 @@
+// The syntax of systemd's unit files: settings with their drop-ins, specifiers, words, time spans and calendars.
+// systemd.syntax(7), systemd.unit(5) and systemd.time(7) define it.
+
+import { homedir, hostname, userInfo } from "node:os";
+import { basename } from "node:path";
+import { ImportError, type Variables } from "./draft.ts";
+import { matchFiles, readText } from "./files.ts";
+import { splitCommand } from "./shell-words.ts";
+
+/** Settings that add up; of all others the last one counts. */
+const LIST = /^(Exec|Environment|OnCalendar$|(After|Requires|Wants|BindsTo)$)/;
+
+/** "web@8080.service" is written in "web@.service". */
+export function templateOf(path: string): string {
+  return path.replace(/@[^@/]+(\.\w+)$/, "@$1");
+}
+
+/** The settings of all sections, whose names do not clash. */
+export function readUnit(path: string, text: string): Record<string, string | string[]> {
+  const folders = [templateOf(path), path].map((unit) => `${unit}.d/*.conf`);
+  const dropIns = new Map(folders.flatMap(matchFiles).map((file) => [basename(file), file]));
+  const all = [text, ...[...dropIns].sort().map(([, file]) => readText(file))].join("\n\n");
+  const lines = all.replace(/^[ \t]*[#;].*\n?/gm, "").replace(/(?<!\\)\\[ \t]*\n/g, " ");
+  const settings: Record<string, string | string[]> = {};
+  for (const [, key = "", given = ""] of lines.matchAll(/^[ \t]*([A-Za-z][\w-]*)[ \t]*=(.*)/gm)) {
+    const value = given.trim();
+    const before = settings[key];
+    if (value === "") delete settings[key];
+    else if (Array.isArray(before)) before.push(value);
+    else settings[key] = LIST.test(key) ? [value] : value;
+  }
+  return settings;
+}
+
+/** Fills in `%i` and the like, as the system's manager does; the user is the one who imports. */
+export function withSpecifiers(text: string, path: string): string {
+  const full = basename(path);
+  const name = full.replace(/\.\w+$/, "");
+  const [prefix = "", instance = ""] = name.split("@");
+  const known: Variables = {
+    ...{ "%": "%", n: full, N: name, p: prefix, i: instance, h: homedir(), H: hostname() },
+    ...{ I: unescaped(instance.replaceAll("-", "/")), U: String(process.getuid?.()), T: "/tmp" },
+    ...{ t: "/run", S: "/var/lib", C: "/var/cache", L: "/var/log", E: "/etc", V: "/var/tmp" },
+  };
+  return text.replace(/%([%A-Za-z])/g, (all, letter: string) => {
+    const value = letter === "u" ? userInfo().username : known[letter];
+    if (value === undefined) throw new ImportError(`the specifier ${all} has no value here`);
+    return value;
+  });
+}
+
+export function unitWords(line: string): string[] {
+  return splitCommand(line, unescaped);
+}
+
+/** The commands of one Exec line, between which a lone semicolon stands. */
+export function unitCommands(line: string): string[][] {
+  const pieces = /"(?:[^"\\]|\\.)*"|'[^']*'|\\.|\s;(?=\s|$)/g;
+  const lines = line.replace(pieces, (piece) => (piece.trim() === ";" ? "\n" : piece)).split("\n");
+  return lines.map(unitWords).filter((words) => words.length > 0);
+}
+
+const letters: Variables = {
+  a: "\x07",
+  b: "\b",
+  f: "\f",
+  n: "\n",
+  r: "\r",
+  s: " ",
+  t: "\t",
+  v: "\v",
+};
+
+function unescaped(text: string): string {
+  const escapes = /((?:\\x[\da-fA-F]{2})+)|\\(?:u([\da-fA-F]{4})|([0-7]{3})|([abfnrstv\\"'; ]))/g;
+  return text.replace(escapes, (_, bytes?: string, unit?: string, octal?: string, letter = "") => {
+    if (bytes) return Buffer.from(bytes.replaceAll("\\x", ""), "hex").toString();
+    if (unit) return String.fromCharCode(Number.parseInt(unit, 16));
+    return octal ? String.fromCharCode(Number.parseInt(octal, 8)) : (letters[letter] ?? letter);
+  });
+}
+
+const unitsMs: readonly (readonly [RegExp, number])[] = [
+  [/^[uµ]s(ec)?$/, 0.001],
+  [/^ms(ec)?$/, 1],
+  [/^(s|sec|seconds?|)$/, 1_000],
+  [/^(m|min|minutes?)$/, 60_000],
+  [/^(h|hr|hours?)$/, 3_600_000],
+  [/^(d|days?)$/, 86_400_000],
+  [/^(w|weeks?)$/, 604_800_000],
+];
+
+/** "1min 30s", "90", "infinity" */
+export function parseSpanMs(text: string): number | undefined {
+  if (text === "infinity") return Number.POSITIVE_INFINITY;
+  let total = 0;
+  const rest = text.replace(/(\d+(?:\.\d+)?)\s*([a-zµ]*)\s*/gy, (_, amount, unit) => {
+    total += Number(amount) * (unitsMs.find(([like]) => like.test(unit))?.[1] ?? Number.NaN);
+    return "";
+  });
+  return rest === "" && !Number.isNaN(total) ? total : undefined;
+}
+
+const shorthands = new Map(
+  Object.entries({
+    ...{ minutely: "*:*", hourly: "*:0", daily: "0:0", weekly: "Mon", monthly: "*-1" },
+    ...{ quarterly: "1,4,7,10-1", semiannually: "1,7-1", yearly: "1-1", annually: "1-1" },
+  }),
+);
+
+/** An OnCalendar as a schedule; undefined for what cron can not say. */
+export function parseCalendar(text: string): { cron: string; timeZone: string } | undefined {
+  let { timeZone } = Intl.DateTimeFormat().resolvedOptions();
+  let [days, date, time] = ["*", ["*", "*"], ["0", "0"]];
+  for (const word of text.split(/\s+/).map((it) => shorthands.get(it.toLowerCase()) ?? it)) {
+    if (/^(UTC$|[A-Za-z]+\/)/.test(word)) timeZone = word;
+    else if (/^[a-z,.]+$/i.test(word)) days = word.replace(/([a-z]{3})[a-z]*/gi, "$1");
+    else if (/^[\d*,./]+(:[\d*,./]+){1,2}$/.test(word)) time = word.split(":");
+    else if (/^(\*-)?[\d*,./]+-[\d*,./]+$/.test(word)) date = word.split("-").slice(-2);
+    else return undefined;
+  }
+  // Where both are given systemd wants both, and cron either.
+  if (days !== "*" && date[1] !== "*") return undefined;
+  const lasts = [59, 59, 23, 31, 12];
+  const fields = [time[2] ?? "0", time[1], time[0], date[1], date[0], days].map((field = "", at) =>
+    field
+      .replace(/\b0(?=\d)/g, "")
+      .replace(/(^|,)(\d+)\//g, `$1$2-${lasts[at]}/`)
+      .replaceAll("..", "-"),
+  );
+  return { cron: fields.join(" ").replace(/^0 /, ""), timeZone };
+}

@@ -1,0 +1,240 @@
+// A systemd service as a worker, by systemd.service(5), systemd.exec(5) and systemd.kill(5), with their defaults. A timer
+// of the same name beside it is its schedule.
+
+import { totalmem } from "node:os";
+import { basename, dirname, resolve } from "node:path";
+import {
+  Draft,
+  ImportError,
+  type Imported,
+  keptByAgent,
+  type Leftovers,
+  listOf,
+  parseBytes,
+  type Source,
+  type Variables,
+  workerName,
+} from "./draft.ts";
+import { type EnvDialect, parseEnvFile } from "./env-file.ts";
+import { matchFiles, readText } from "./files.ts";
+import { joinCommand, quote, runAfter, splitCommand } from "./shell-words.ts";
+import {
+  parseCalendar,
+  parseSpanMs,
+  readUnit,
+  templateOf,
+  unitCommands,
+  unitWords,
+  withSpecifiers,
+} from "./systemd-unit.ts";
+
+const leftovers: Leftovers = [
+  [/^(Description|Documentation|WantedBy|RequiredBy|Alias|Also|PIDFile|RemainAfterExit)$/, null],
+  [/^(Standard(Output|Error)|Syslog)/, keptByAgent],
+  [/^(Supplementary)?Groups?$/, "it has the first group of its user"],
+  [/^(Runtime|State|Cache|Logs|Configuration)Directory/, "make the folder yourself"],
+  [/^ExecStop$/, "it is ended by its signal"],
+  [/^(Condition|Assert)/, "it runs whether that holds or not"],
+  [
+    /^(Protect|Private|Restrict|SystemCall|NoNew|Capability|Read(Only|Write)|Inaccessible|MemoryDeny|Lock|Device|IPAddress)/,
+    "it runs WITHOUT this protection",
+  ],
+];
+
+const dialect: EnvDialect = {
+  bare: (text) => text.replace(/\\(.)/g, "$1"),
+  quoted: (text) => text.replace(/\\(["\\`$])/g, "$1"),
+  joinsLines: true,
+};
+
+export function importSystemd({ path, text }: Source): Imported {
+  if (/\.timer$/i.test(path)) throw new ImportError("name the service: its timer is read with it");
+  const name = basename(path).replace(/\.service$/i, "");
+  if (name.endsWith("@")) {
+    throw new ImportError(`it is a template: name an instance, as in ${name}one.service`);
+  }
+  const draft = new Draft(name, readUnit(path, text));
+  return { drafts: [draft.fill(leftovers, () => specOf(draft, path))], notes: [] };
+}
+
+function specOf(draft: Draft, path: string) {
+  const type = draft.text("Type") ?? "simple";
+  if (type === "forking") {
+    throw new ImportError(
+      "Type=forking goes into the background: give ExecStart the flag that keeps it in the foreground, and Type=simple",
+    );
+  }
+  if (draft.take("RootDirectory", "RootImage")) {
+    throw new ImportError("its paths are meant for another root directory");
+  }
+  if (/^(notify|dbus)/.test(type)) draft.leave(`Type=${type}`, "it is ready after a second");
+  const environment = environmentOf(draft, path);
+  const schedule = scheduleOf(draft, path);
+  const directory = withSpecifiers(draft.text("WorkingDirectory") ?? "/", path);
+  // Whose home it is, and whether a folder with "-" is there, shows only where it runs.
+  const isLate = /^[-~]/.test(directory);
+  const enter = /^-?~$/.test(directory) ? "cd" : `cd ${quote(directory.slice(1))}`;
+  const bothMs = draft.duration("TimeoutSec", parseLimitMs);
+  return {
+    kind: type === "oneshot" || schedule ? ("job" as const) : undefined,
+    run: runOf(draft, path, environment, isLate ? [enter] : []),
+    schedule,
+    directory: isLate ? "/" : directory,
+    user: userOf(draft, path),
+    environment,
+    dependsOn: unitsBefore(draft),
+    resources: resourcesOf(draft),
+    restart: restartOf(draft),
+    stop: {
+      signal: draft.signal("KillSignal"),
+      timeoutMs: draft.duration("TimeoutStopSec", parseLimitMs) ?? bothMs ?? 90_000,
+      wholeGroup: signalsAll(draft),
+    },
+  };
+}
+
+function runOf(draft: Draft, path: string, environment: Variables, steps: string[]) {
+  const commands = (setting: string) =>
+    linesOf(draft, setting)
+      .flatMap(unitCommands)
+      .map((words) => {
+        const [first = "", ...rest] = words.map((word) => withSpecifiers(word, path));
+        const prefix = /^[-@:+!]*/.exec(first)?.[0] ?? "";
+        if (/[@+!]/.test(prefix))
+          draft.leave(`"${prefix}" of ${setting}`, "run as any other command");
+        const given = rest.slice(prefix.includes("@") ? 1 : 0);
+        const args = prefix.includes(":")
+          ? given
+          : given.flatMap((it) => substituted(it, environment, draft));
+        return { words: [first.slice(prefix.length), ...args], mayFail: prefix.includes("-") };
+      });
+  const starts = commands("ExecStart");
+  const main = starts.pop();
+  if (!main) throw new ImportError("it has no ExecStart (the case of the letters counts)");
+  const umask = draft.text("UMask");
+  if (umask) steps.push(`umask ${quote(umask)}`);
+  const files = draft.text("LimitNOFILE")?.split(":")[0];
+  if (files) steps.push(`ulimit -n ${files === "infinity" ? '"$(ulimit -Hn)"' : quote(files)}`);
+  for (const { words } of commands("ExecCondition")) steps.push(`${joinCommand(words)} || exit 0`);
+  for (const { words, mayFail } of [...commands("ExecStartPre"), ...starts]) {
+    steps.push(`${joinCommand(words)}${mayFail ? "" : " || exit"}`);
+  }
+  const nice = draft.number("Nice");
+  return runAfter(steps, nice ? ["nice", "-n", String(nice), ...main.words] : main.words);
+}
+
+/** `$NAME` as a word of its own is any number of words; with braces it is a part of one. */
+function substituted(word: string, environment: Variables, draft: Draft): string[] {
+  const lookUp = (name: string) => {
+    if (Object.hasOwn(environment, name)) return environment[name] ?? "";
+    draft.notes.push(`$${name} is not set in the unit, so it is empty in the command`);
+    return "";
+  };
+  if (/^\$\w+$/.test(word)) return splitCommand(lookUp(word.slice(1)));
+  return [word.replace(/\$\$|\$\{(\w+)\}/g, (_, name?: string) => (name ? lookUp(name) : "$"))];
+}
+
+function environmentOf(draft: Draft, path: string): Variables {
+  const variables: Record<string, string> = {};
+  for (const word of linesOf(draft, "Environment").flatMap(unitWords)) {
+    const at = word.indexOf("=");
+    if (at > 0) variables[word.slice(0, at)] = withSpecifiers(word.slice(at + 1), path);
+    else draft.leave("a word of Environment", "it is not NAME=value");
+  }
+  for (const line of linesOf(draft, "EnvironmentFile")) {
+    const pattern = resolve(dirname(path), withSpecifiers(line.replace(/^-/, ""), path));
+    const texts = matchFiles(pattern).flatMap((file) => readText(file) ?? []);
+    if (texts.length > 0) draft.notes.push(`${pattern} was read now, and is not at each start`);
+    else if (!line.startsWith("-"))
+      throw new ImportError(`its EnvironmentFile ${pattern} is not there`);
+    for (const text of texts) Object.assign(variables, parseEnvFile(text, dialect));
+  }
+  return draft.variables(variables);
+}
+
+function scheduleOf(draft: Draft, service: string) {
+  const path = service.replace(/(\.service)?$/i, ".timer");
+  const text = readText(path) ?? readText(templateOf(path));
+  if (text === undefined) return undefined;
+  const { OnCalendar, ...others } = readUnit(path, text);
+  const [calendar, ...more] = listOf(OnCalendar).map(String);
+  const schedule = calendar && more.length === 0 ? parseCalendar(calendar) : undefined;
+  if (!schedule) {
+    draft.isStopped = true;
+    draft.leave(
+      basename(path),
+      "cron can not say it: `portal worker set --schedule` gives it times",
+    );
+    return undefined;
+  }
+  const left = Object.keys(others).filter((key) => /^(On|Randomized|Persistent|Unit)/.test(key));
+  if (left.length > 0) draft.leave(left.join(", "), "of a timer only OnCalendar is read");
+  return schedule;
+}
+
+function userOf(draft: Draft, path: string): string | undefined {
+  const user = draft.text("User");
+  if (!draft.boolean("DynamicUser")) return user && withSpecifiers(user, path);
+  draft.leave("DynamicUser", "it runs as nobody");
+  return "nobody";
+}
+
+/** Only After says that a unit waits for another. */
+function unitsBefore(draft: Draft): string[] {
+  const services = (setting: string) =>
+    linesOf(draft, setting)
+      .flatMap(unitWords)
+      .filter((unit) => !unit.endsWith(".target"));
+  const after = services("After");
+  const others = ["Requires", "Wants", "BindsTo"]
+    .flatMap(services)
+    .filter((it) => !after.includes(it));
+  if (others.length > 0) draft.leave(others.join(", "), "no other units are started for it");
+  return after.map((unit) => workerName(unit.replace(/\.service$/, "")));
+}
+
+function resourcesOf(draft: Draft) {
+  const share = (text: string) =>
+    /^\d+(\.\d+)?%$/.test(text) ? Number.parseFloat(text) / 100 : undefined;
+  const bytes = (text: string) => {
+    const part = text === "infinity" ? 0 : share(text);
+    return part === undefined ? parseBytes(text) : Math.round(part * totalmem());
+  };
+  return {
+    cpuMax: draft.parsed("CPUQuota", share),
+    memoryBytesMax:
+      draft.parsed("MemoryMax", bytes) || draft.parsed("MemoryLimit", bytes) || undefined,
+  };
+}
+
+function restartOf(draft: Draft) {
+  const when = draft.text("Restart") ?? "no";
+  if (when === "no") return { policy: "never" } as const;
+  const policy = when === "always" || when === "on-success" ? "always" : "on-failure";
+  if (policy !== when) draft.leave(`Restart=${when}`, `it is ${policy} here`);
+  const minDelayMs = draft.duration("RestartSec", parseSpanMs) ?? 100;
+  const windowMs =
+    draft.duration("StartLimitIntervalSec", parseSpanMs) ??
+    draft.duration("StartLimitInterval", parseSpanMs) ??
+    10_000;
+  // A burst of 0 turns the limit off.
+  const attempts = (draft.number("StartLimitBurst") ?? 5) || 1_000_000;
+  const maxDelayMs = draft.duration("RestartMaxDelaySec", parseSpanMs) ?? minDelayMs;
+  return { policy, attempts, windowMs, minDelayMs, maxDelayMs } as const;
+}
+
+function signalsAll(draft: Draft): boolean {
+  const mode = draft.text("KillMode") ?? "control-group";
+  if (/^(process|none)$/.test(mode)) draft.leave(`KillMode=${mode}`, "its children end with it");
+  return mode === "control-group";
+}
+
+/** A time limit of 0 is none. */
+function parseLimitMs(text: string): number | undefined {
+  const ms = parseSpanMs(text);
+  return ms === 0 ? Number.POSITIVE_INFINITY : ms;
+}
+
+function linesOf(draft: Draft, setting: string): string[] {
+  return listOf(draft.take(setting)).map(String);
+}

@@ -1,0 +1,138 @@
+// `portal worker set`: changes what is named of a worker and leaves the rest, also when another changes it meanwhile.
+
+import { parse } from "yaml";
+import { check } from "../../scheduler/control/check.ts";
+import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
+import { editWorker } from "../../scheduler/control/worker-changes.ts";
+import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
+import { createRequestSchema } from "../../scheduler/transfer/api.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { parseDurationMs } from "../duration.ts";
+import { badArguments } from "../exit-code.ts";
+import { parseSize } from "../size.ts";
+import { type Fields, isFields } from "./import/draft.ts";
+import { withAuthor } from "./scheduler-run.ts";
+import { readEnvFiles } from "./spec-file.ts";
+import { runOf, type SpecFlags, settingsOfFlags } from "./spec-flags.ts";
+import { tell, type WaitFlags } from "./tell-change.ts";
+
+export interface SetFlags extends SpecFlags, WaitFlags {
+  readonly unset?: readonly string[];
+}
+
+/** A field of the specification and its new value; undefined takes it away. */
+type Edit = readonly [path: readonly string[], value: unknown];
+
+/** A variable has its value from one of these. */
+const variableFields = ["environment", "secrets", "configuration"] as const;
+const example = "portal worker set demo LOG_LEVEL=debug --count 3 -- node server.js";
+
+export async function set(run: CommandRun, words: string[], flags: SetFlags): Promise<void> {
+  const { argv, io } = run.cli;
+  const command = argv.includes("--") ? argv.slice(argv.indexOf("--") + 1) : [];
+  const [name, ...pairs] = words.slice(0, words.length - command.length);
+  if (name === undefined) throw badArguments("worker is missing", example);
+  const { apart, unset = [], ...others } = flags;
+  const edits = [
+    ...editsOf({ environment: await readEnvFiles(flags.envFile ?? [], io) }),
+    ...editsOf(settingsOfFlags(name, others, io.env)),
+    ...editsOf({ schedule: { timeZone: flags.timeZone, overlap: flags.overlap } }),
+    ...pairs.map(editOfPair),
+  ];
+  const hasRun = command.length > 0 || flags.shell || flags.module;
+  if (!hasRun && !apart && !flags.threads && edits.length + unset.length === 0) {
+    throw badArguments("what is to change?", example);
+  }
+  await withAuthor(run, async (author) => {
+    let fields: string[] = [];
+    const changed = await editWorker(author, name, (spec) => {
+      const apartFrom = [...new Set([...spec.placement.apartFrom, name])];
+      const all: Edit[] = [
+        ...unset.map((key) => removal(key, spec)),
+        ...(hasRun ? [[["run"], nextRun(spec, command, flags)] as const] : []),
+        ...editsOf({ threadCount: flags.threads, placement: apart && { apartFrom } }),
+        ...edits,
+      ];
+      fields = [...new Set(all.map(([path]) => path.join(".")))];
+      const request = all.flatMap(withOneSource).reduce<Fields>(edited, spec);
+      return specOfRequest(check(createRequestSchema, request, "The worker"), name);
+    });
+    await tell(
+      run,
+      author,
+      changed,
+      flags,
+      changed.isNew ? `changed ${fields.join(", ")}` : "so already",
+    );
+  });
+}
+
+/** Threads and shared ports stay with a command of the same kind. */
+function nextRun({ run }: WorkerSpec, command: readonly string[], flags: SpecFlags) {
+  const next = runOf(command, flags);
+  if ("module" in run && "module" in next) return { ...next, threadCount: run.threadCount };
+  const isSameProgram = "command" in run && "command" in next && run.command[0] === command[0];
+  return isSameProgram ? { ...run, ...next } : next;
+}
+
+function editOfPair(pair: string): Edit {
+  const [key = "", text] = pair.split(/=(.*)/s);
+  if (!key || text === undefined) {
+    throw badArguments(
+      `"${pair}" is not KEY=VALUE`,
+      `a new command stands behind "--": ${example}`,
+    );
+  }
+  if (/^(command|cpu|memory|cwd|instances)$/.test(key)) {
+    const hint = `\`portal worker set --help\` lists the flags; a variable of that name is -e ${pair}`;
+    throw badArguments(`a worker has no field "${key}"`, hint);
+  }
+  const path = pathOf(key);
+  const isText =
+    /^((environment|secrets|configuration|placement\.labels)\.|(run\.shell|schedule\.cron|directory|user)$)/;
+  if (isText.test(path.join("."))) return [path, text];
+  if (key.endsWith("Ms") && /[a-z]$/.test(text)) return [path, parseDurationMs(text) ?? text];
+  if (/Bytes(Max)?$/.test(key)) return [path, parseSize(text) ?? text];
+  try {
+    return [path, parse(text)];
+  } catch {
+    return [path, text];
+  }
+}
+
+function pathOf(key: string): string[] {
+  const label = /^placement\.labels\.(.+)/.exec(key)?.[1];
+  if (label) return ["placement", "labels", label];
+  const isField = key.includes(".") || Object.hasOwn(workerSpecSchema.shape, key);
+  return isField ? key.split(".") : ["environment", key];
+}
+
+function removal(key: string, spec: WorkerSpec): Edit {
+  const holder = variableFields.find((field) => Object.hasOwn(spec[field], key));
+  const path = holder ? [holder, key] : pathOf(key);
+  const found = path.reduce<unknown>((at, step) => (isFields(at) ? at[step] : undefined), spec);
+  if (found === undefined) throw badArguments(`--unset: ${spec.name} has no ${key}`);
+  return [path, undefined];
+}
+
+/** A probe is of one kind, so it is replaced whole. */
+function editsOf(fields: object, above: readonly string[] = []): Edit[] {
+  return Object.entries(fields).flatMap(([key, value]): Edit[] => {
+    if (isFields(value) && key !== "probe") return editsOf(value, [...above, key]);
+    return value === undefined ? [] : [[[...above, key], value]];
+  });
+}
+
+/** A variable that becomes a secret does not stay behind in the open, and a secret does not hide a new value. */
+function withOneSource(edit: Edit): Edit[] {
+  const [[field, variable]] = edit;
+  if (variable === undefined || !variableFields.some((it) => it === field)) return [edit];
+  const others = variableFields.filter((it) => it !== field);
+  return [...others.map((other): Edit => [[other, variable], undefined]), edit];
+}
+
+function edited(fields: Fields, [[key = "", ...rest], value]: Edit): Fields {
+  const { [key]: before, ...others } = fields;
+  const next = rest.length === 0 ? value : edited(isFields(before) ? before : {}, [rest, value]);
+  return next === undefined ? others : { ...fields, [key]: next };
+}
