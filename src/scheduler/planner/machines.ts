@@ -85,12 +85,12 @@ export class Machine {
     return true;
   }
 
-  /** From 0 to 1: how much of the scarcer thing is set aside. */
-  get load(): number {
+  /** From 0 to 1: how much of the scarcer thing is set aside when `need` is there as well. */
+  loadWith(need: Pick<Need, "cpu" | "memoryBytes">): number {
     const { cpus, memoryBytes } = this.agent;
     return Math.max(
-      cpus > 0 ? this.cpu / cpus : 0,
-      memoryBytes > 0 ? this.memoryBytes / memoryBytes : 0,
+      cpus > 0 ? (this.cpu + need.cpu) / cpus : 0,
+      memoryBytes > 0 ? (this.memoryBytes + need.memoryBytes) / memoryBytes : 0,
     );
   }
 }
@@ -98,7 +98,7 @@ export class Machine {
 export class Machines {
   readonly #machines = new Map<string, Machine>();
 
-  constructor(agents: ReadonlyMap<string, AgentPicture>, drains: ReadonlySet<string>) {
+  constructor(agents: ReadonlyMap<string, AgentPicture>, drains: ReadonlyMap<string, unknown>) {
     for (const agent of agents.values()) {
       this.#machines.set(agent.name, new Machine(agent, drains.has(agent.name)));
     }
@@ -158,15 +158,24 @@ export class Machines {
   }
 }
 
-function isBetter(a: Machine, b: Machine, { worker, strategy }: Wish): boolean {
-  if (strategy === "pack") {
-    if (a.load !== b.load) return a.load > b.load;
-    return a.instances > b.instances;
+const nothing = { cpu: 0, memoryBytes: 0 } as const;
+/** Full machines still differ in how many run there. */
+const freeShareMin = 0.05;
+
+function isBetter(a: Machine, b: Machine, wish: Wish): boolean {
+  if (wish.strategy === "pack") {
+    return (a.loadWith(nothing) - b.loadWith(nothing) || a.instances - b.instances) > 0;
   }
-  const ofWorker = (a.workers.get(worker) ?? 0) - (b.workers.get(worker) ?? 0);
-  if (ofWorker !== 0) return ofWorker < 0;
-  if (a.load !== b.load) return a.load < b.load;
-  return a.instances < b.instances;
+  const ofWorker = (a.workers.get(wish.worker) ?? 0) - (b.workers.get(wish.worker) ?? 0);
+  return (ofWorker || crowding(a, wish) - crowding(b, wish)) < 0;
+}
+
+/**
+ * Instances for each share of the machine that is free. Most workers set nothing aside: by the load alone all of them
+ * would go to one machine, since none of them changes it.
+ */
+function crowding(machine: Machine, need: Need): number {
+  return (machine.instances + 1) / Math.max(1 - machine.loadWith(need), freeShareMin);
 }
 
 function describeNeed({ cpu, memoryBytes }: Need): string {
