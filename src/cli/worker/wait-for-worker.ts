@@ -1,9 +1,9 @@
 // After a change: shows how the instances get on until all are as they should be, and says why when they do not.
 
 import { LiveView } from "../../client/live-view.ts";
-import type { Store } from "../../scheduler/store/store.ts";
+import { Picture, picturePrefixes } from "../../scheduler/planner/picture.ts";
+import type { KeyChange, Store } from "../../scheduler/store/store.ts";
 import type { InstanceView, WorkerView } from "../../scheduler/transfer/api.ts";
-import { pictureOf, picturePrefixes } from "../../scheduler/view/picture.ts";
 import { readWhy } from "../../scheduler/view/why-view.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
@@ -32,14 +32,18 @@ export async function waitForWorker(say: Say, store: Store, options: WaitOptions
   let movedMs = startedMs;
   let hasToldWhy = false;
   let wake = () => {};
-  const view = new LiveView({ prefixes: picturePrefixes, onChange: () => wake() }, { store });
+  const picture = new Picture();
+  const onChange = (changes: readonly KeyChange[]) => {
+    picture.apply(changes, Date.now());
+    wake();
+  };
+  const view = new LiveView({ prefixes: picturePrefixes, onChange }, { store });
   using interruption = onInterrupt();
   interruption.signal.addEventListener("abort", () => wake(), { once: true });
   try {
     await view.ready;
     for (;;) {
-      const entries = picturePrefixes.flatMap((prefix) => [...view.under(prefix).values()]);
-      const worker = workerView(pictureOf(entries), name, Date.now());
+      const worker = workerView(picture, name, Date.now());
       if (!worker) return;
       if (shown.size === 0) noteEarlier(worker, options.generation, shown);
       if (showMoves(say, worker, shown)) movedMs = performance.now();

@@ -2,9 +2,9 @@
 // each line; one after the other, or, when they are followed, as they come.
 
 import { instanceId } from "../model/names.ts";
+import { agentOf, type Picture } from "../planner/picture.ts";
 import type { Store } from "../store/store.ts";
 import { bySlot } from "../view/instance-view.ts";
-import type { Picture } from "../view/picture.ts";
 import { ControlError } from "./control-error.ts";
 import { type LogOptions, type LogPlace, readLog } from "./read-log.ts";
 import { noSuchWorker } from "./worker-changes.ts";
@@ -15,11 +15,11 @@ const lineMax = 64 * 1024;
 /** Where the logs are. `slot`: of this instance alone. Throws a ControlError when there are none. */
 export function findLogs(picture: Picture, worker: string, slot?: string): LogPlace[] {
   const places = new Map<string, LogPlace>();
-  for (const result of picture.results.get(worker) ?? []) {
+  for (const result of picture.workers.get(worker)?.results.values() ?? []) {
     places.set(result.slot, { agent: result.agent, worker, slot: result.slot });
   }
-  for (const [key, { agent }] of picture.slots.get(worker) ?? []) {
-    if (agent !== undefined) places.set(key, { agent, worker, slot: key });
+  for (const [key, placed] of picture.workers.get(worker)?.slots ?? []) {
+    places.set(key, { agent: agentOf(placed), worker, slot: key });
   }
   const found =
     slot === undefined ? [...places.values()] : [places.get(slot)].filter((one) => !!one);

@@ -12,13 +12,13 @@ import {
 import type { Condition } from "../store/store.ts";
 import type { Planning } from "./planning.ts";
 import { wantedCount } from "./services.ts";
-import { describe, isHealthy, isReady, type Staff } from "./staff.ts";
+import { describe, isHealthy, isReady, lastWordsIn, type Staff } from "./staff.ts";
 
 /** Restarts without ever having been ready, after which a generation that can be taken back counts as failed. */
 const crashesMax = 3;
 const historyMax = 20;
 
-type Outcome = Pick<DeploymentRecord, "state" | "message">;
+type Outcome = Pick<DeploymentRecord, "state" | "message" | "lastWords">;
 
 /** To be called when it is known who has a place and who has none. */
 export function reviewDeployment(planning: Planning, staff: Staff): void {
@@ -26,7 +26,12 @@ export function reviewDeployment(planning: Planning, staff: Staff): void {
   const deployment = worker.deployment?.value;
   if (deployment?.generation !== record.generation) return begin(planning, staff);
   const { state } = deployment;
-  if (record.stopped || state === "succeeded" || state === "rolled-back") return;
+  if (state === "succeeded" || state === "rolled-back") return;
+  const halted = whyHalted(staff);
+  if (state === "rolling" && halted !== deployment.halted) {
+    return write(planning, staff, { ...deployment, halted, healthy: 0 });
+  }
+  if (halted !== undefined) return;
   const { healthyMs } = spec.update;
   const healthy = fresh.filter((placed) => isHealthy(planning, placed, healthyMs)).length;
   const isComplete = healthy > 0 && healthy === fresh.length && stale.length + staff.underWay === 0;
@@ -38,12 +43,18 @@ export function reviewDeployment(planning: Planning, staff: Staff): void {
       ...{ healthy, goodGeneration: record.generation },
       state: isTakenBack ? "rolled-back" : "succeeded",
       message: isTakenBack ? deployment.message : message,
+      lastWords: isTakenBack ? deployment.lastWords : undefined,
     });
   }
-  if (state !== "rolling" || wantedCount(staff) === 0) return;
+  if (state !== "rolling") return;
   const problem = staff.failure ?? crashing(staff) ?? late(planning, staff, healthy);
   if (problem !== undefined) return fail(planning, staff, problem);
   if (healthy > deployment.healthy) write(planning, staff, { ...deployment, healthy });
+}
+
+function whyHalted(staff: Staff): DeploymentRecord["halted"] {
+  if (wantedCount(staff) === 0) return "stopped";
+  return staff.isWaiting ? "waiting" : undefined;
 }
 
 function begin(planning: Planning, staff: Staff): void {
@@ -71,7 +82,7 @@ function crashing({ fresh, record, worker }: Staff): string | undefined {
 /** Counted from when its last progress was seen. */
 function late(planning: Planning, staff: Staff, healthy: number): string | undefined {
   const { deployment } = staff.worker;
-  if (!deployment || staff.isWaiting) return undefined;
+  if (!deployment) return undefined;
   const { deadlineMs } = staff.spec.update;
   const endsMs = deployment.seenMs + deadlineMs;
   if (endsMs > planning.now.ms) {
@@ -87,8 +98,9 @@ function late(planning: Planning, staff: Staff, healthy: number): string | undef
 
 function fail(planning: Planning, staff: Staff, problem: string): void {
   const { worker, record, spec } = staff;
-  const deployment = worker.deployment?.value;
-  if (!deployment) return;
+  if (!worker.deployment) return;
+  const lastWords = lastWordsIn(worker, record.generation);
+  const deployment = { ...worker.deployment.value, lastWords };
   const good = goodGenerationOf(staff);
   if (!spec.update.rollBack || good === undefined) {
     return write(planning, staff, { ...deployment, state: "failed", message: problem });
@@ -104,6 +116,7 @@ function fail(planning: Planning, staff: Staff, problem: string): void {
   }
   rollBack(planning, staff, revision, {
     state: "failed",
+    lastWords,
     message: `generation ${record.generation} has failed: ${problem}`,
   });
 }
@@ -130,6 +143,7 @@ function rollBack(planning: Planning, staff: Staff, good: RevisionRecord, why: O
   const deployment: DeploymentRecord = {
     ...{ generation, state: "rolling", startedAt: at, progressAt: at, healthy: 0 },
     ...{ goodGeneration: good.generation, takesBack: record.generation, message: why.message },
+    lastWords: why.lastWords,
     history: historyAfter({ ...kept.value, ...why }, at),
   };
   const name = worker.name;

@@ -14,7 +14,7 @@ const LOOK_AGAIN_MS = 2_000;
 export function mayBeRefused(planning: Planning, agent: string): boolean {
   const { picture, now } = planning;
   const access = picture.accesses.get(agent)?.value;
-  if (access === undefined || picture.writtenOff.has(agent)) return false;
+  if (access === undefined || picture.drains.get(agent)?.isGone) return false;
   if (access.user !== "") {
     // Who came as the same user was refused, and is back.
     return [...picture.agents.keys()].some(

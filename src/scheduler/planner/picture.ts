@@ -1,23 +1,27 @@
-// What the planner knows: the scheduler's keys by worker and by agent, kept up to date change by change. Of orders
-// and states it keeps only what decisions need. Times are those of this process's clock, taken when something was
-// seen: so no clock of another machine decides anything.
+// The scheduler's keys by worker and by agent, kept up to date change by change: what plans and views are made of. Of
+// orders, which are many and large, it keeps only what decisions need. Times are those of this process's clock, taken
+// when something was seen: so no clock of another machine decides anything.
 
 import type { z } from "zod";
 import { keys, prefixes } from "../model/keys.ts";
 import { isName } from "../model/names.ts";
 import {
   type AccessRecord,
+  type AgentRecord,
   accessRecordSchema,
   agentRecordSchema,
   claimRecordSchema,
   type DeploymentRecord,
+  type DrainRecord,
   deploymentRecordSchema,
   drainRecordSchema,
+  type ResultRecord,
   type RevisionRecord,
   resultRecordSchema,
   revisionRecordSchema,
   type ScheduleRecord,
   type SetbackRecord,
+  type StateRecord,
   scheduleRecordSchema,
   setbackRecordSchema,
   stateRecordSchema,
@@ -30,7 +34,7 @@ import type { Entry, KeyChange } from "../store/store.ts";
 import { type OrderFacts, orderFactsSchema } from "./order-facts.ts";
 
 /** What a picture needs of the store, for a LiveView. */
-export const planPrefixes = [
+export const picturePrefixes = [
   prefixes.workers,
   prefixes.deployments,
   prefixes.agents,
@@ -52,11 +56,6 @@ export interface Kept<Value> {
   readonly seenMs: number;
 }
 
-export type StateFacts = Pick<
-  z.output<typeof stateRecordSchema>,
-  "generation" | "phase" | "ready" | "pid" | "readySince" | "restarts" | "message"
->;
-
 /** A slot that somebody has, or of which something is left. */
 export interface Placed {
   readonly worker: string;
@@ -65,16 +64,13 @@ export interface Placed {
   order?: (Kept<OrderFacts> & { readonly agent: string }) | undefined;
   /** What lies in the order's place and is none. */
   brokenOrder?: Entry | undefined;
-  state?: (StateFacts & { readonly agent: string }) | undefined;
+  state?: (StateRecord & { readonly agent: string }) | undefined;
   /** Since when it has been seen ready without a break. */
   readySeenMs?: number | undefined;
 }
 
-export interface Result {
+export interface Result extends ResultRecord {
   readonly key: string;
-  readonly slot: string;
-  readonly generation: number;
-  readonly succeeded: boolean;
   readonly createRevision: number;
 }
 
@@ -84,6 +80,8 @@ export interface WorkerPicture {
   record?: Kept<WorkerRecord> | undefined;
   /** There is a record, but of a shape that this version does not know, or too large: hands off. */
   isUnreadable: boolean;
+  /** The record as people see it: also one that the planner keeps its hands off. */
+  written?: Kept<WorkerRecord> | undefined;
   deployment?: Kept<DeploymentRecord> | undefined;
   schedule?: Kept<ScheduleRecord> | undefined;
   readonly slots: Map<string, Placed>;
@@ -98,6 +96,8 @@ export interface AgentPicture {
   readonly labels: Readonly<Record<string, string>>;
   readonly cpus: number;
   readonly memoryBytes: number;
+  /** Undefined: it can not be read. */
+  readonly record: AgentRecord | undefined;
 }
 
 export class Picture {
@@ -107,9 +107,7 @@ export class Picture {
   /** Also of agents whose record is gone. */
   readonly accesses = new Map<string, Kept<AccessRecord>>();
   /** Agents that are to have no work. */
-  readonly drains = new Set<string>();
-  /** Of those the ones that were drained because they are gone for good. */
-  readonly writtenOff = new Set<string>();
+  readonly drains = new Map<string, DrainRecord>();
   /** By key: what a plan has asked for, `undefined` when there is no such key. */
   readonly #revisions = new Map<string, RevisionRecord | undefined>();
 
@@ -171,6 +169,21 @@ export class Picture {
   }
 }
 
+/** Of what was just read, for who does not follow the changes. */
+export function pictureOf(entries: readonly Entry[], nowMs = Date.now()): Picture {
+  const picture = new Picture();
+  picture.apply(
+    entries.map((entry) => ({ type: "put", entry })),
+    nowMs,
+  );
+  return picture;
+}
+
+/** Who has the slot. */
+export function agentOf({ claim, order, state }: Placed): string {
+  return claim?.value.agent ?? order?.agent ?? state?.agent ?? "";
+}
+
 /** How many names follow the prefix, where it is not one. */
 const partsOf: ReadonlyMap<string, number> = new Map([
   [prefixes.claims, 2],
@@ -197,6 +210,7 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
       picture.forgetRevisions(name);
       const kept = keptOf(workerRecordSchema, entry, nowMs);
       const record = kept && isOf(name, kept) ? kept : undefined;
+      picture.worker(name).written = kept;
       picture.worker(name).isUnreadable = entry !== undefined && record === undefined;
       return keep(picture, name, "record", record);
     },
@@ -225,10 +239,8 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     prefixes.drains,
     (picture, entry, { names: [name = ""] }) => {
       const drain = entry && parseRecord(drainRecordSchema, entry);
-      if (drain) picture.drains.add(name);
+      if (drain) picture.drains.set(name, drain);
       else picture.drains.delete(name);
-      if (drain?.isGone) picture.writtenOff.add(name);
-      else picture.writtenOff.delete(name);
       return true;
     },
   ],
@@ -259,9 +271,7 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
       const worker = picture.worker(name);
       const record = entry && parseRecord(resultRecordSchema, entry);
       if (entry && record) {
-        const { slot, generation, succeeded } = record;
-        const { createRevision } = entry;
-        worker.results.set(key, { key, slot, generation, succeeded, createRevision });
+        worker.results.set(key, { ...record, key, createRevision: entry.createRevision });
       } else {
         worker.results.delete(key);
       }
@@ -291,10 +301,11 @@ function applyAgent(picture: Picture, entry: Entry | undefined, { names }: Place
   const before = picture.agents.get(name);
   if (!entry) return picture.agents.delete(name);
   // One that can not be read is there all the same, and has what it has; it only gets nothing more.
-  const { labels, cpus, memoryBytes } = parseRecord(agentRecordSchema, entry) ?? unreadableAgent;
+  const record = parseRecord(agentRecordSchema, entry);
+  const { labels, cpus, memoryBytes } = record ?? unreadableAgent;
   const agent = { name, createRevision: entry.createRevision, labels, cpus, memoryBytes };
-  picture.agents.set(name, agent);
-  return JSON.stringify(before) !== JSON.stringify(agent);
+  picture.agents.set(name, { ...agent, record });
+  return JSON.stringify({ ...before, record: undefined }) !== JSON.stringify(agent);
 }
 
 function applyState(picture: Picture, entry: Entry | undefined, { names, nowMs }: Place): boolean {
@@ -310,8 +321,8 @@ function applyState(picture: Picture, entry: Entry | undefined, { names, nowMs }
       matters = true;
       return;
     }
-    const { generation, phase, ready, pid, readySince, restarts, message } = record;
-    const state = { agent, generation, phase, ready, pid, readySince, restarts, message };
+    const { generation, phase, ready, pid, readySince } = record;
+    const state = { ...record, agent };
     const isSame =
       before?.agent === agent &&
       before.generation === generation &&

@@ -2,12 +2,11 @@
 // the same plan; whoever carries it out half, or twice, does no harm, and plans again.
 
 import { instanceId } from "../model/names.ts";
-import type { Entry } from "../store/store.ts";
 import { reviewDeployment } from "./deployments.ts";
 import { reviewJob } from "./jobs.ts";
 import { clearLeftovers } from "./leftovers.ts";
 import { reviewAccesses } from "./lost-agents.ts";
-import { Picture, type WorkerPicture } from "./picture.ts";
+import type { Picture, WorkerPicture } from "./picture.ts";
 import { type Action, type Now, Planning } from "./planning.ts";
 import { reviewSchedule } from "./schedules.ts";
 import { replaceStale, reviewService } from "./services.ts";
@@ -69,26 +68,6 @@ function review(planning: Planning, staff: Staff): Vacancy[] {
   const { schedule, kind } = staff.spec;
   if (schedule) return reviewSchedule(planning, staff, schedule);
   return kind === "job" ? reviewJob(planning, staff) : reviewService(planning, staff);
-}
-
-/** The same from what was just read of `planPrefixes`, for who keeps no picture. */
-export function explainEntries(entries: readonly Entry[], name: string, wallMs: number): string[] {
-  const picture = pictureOfEntries(entries, wallMs);
-  return explain(picture, name, { ms: wallMs, wallMs });
-}
-
-/** Of all workers, by name: what stands in the way of what is wanted. For who keeps no picture. */
-export function reasonsOfEntries(entries: readonly Entry[], wallMs: number): Plan["reasons"] {
-  return plan(pictureOfEntries(entries, wallMs), { ms: wallMs, wallMs }).reasons;
-}
-
-function pictureOfEntries(entries: readonly Entry[], wallMs: number): Picture {
-  const picture = new Picture();
-  picture.apply(
-    entries.map((entry) => ({ type: "put", entry })),
-    wallMs,
-  );
-  return picture;
 }
 
 const linesMax = 20;

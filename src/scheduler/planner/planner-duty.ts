@@ -9,10 +9,10 @@ import { EventKeeper } from "../events/event-keeper.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { plannerElection } from "../model/keys.ts";
 import { adviceFor, isRefusal, Reminder } from "../store/refusal.ts";
-import type { Store, StoreLeadership } from "../store/store.ts";
+import type { Mandate, Store } from "../store/store.ts";
 import { carryOut } from "./carry-out.ts";
 import { OpenStore } from "./open-store.ts";
-import { Picture, planPrefixes } from "./picture.ts";
+import { Picture, picturePrefixes } from "./picture.ts";
 import { type Plan, plan } from "./plan.ts";
 
 export interface PlannerDutyOptions {
@@ -88,9 +88,9 @@ export class PlannerDuty {
     let delayMs: number = again.minMs;
     while (!signal.aborted) {
       try {
-        const leadership = await this.#store.campaign(plannerElection, this.#options.name, signal);
+        const mandate = await this.#store.campaign(plannerElection, this.#options.name, signal);
         delayMs = again.minMs;
-        await this.#lead(leadership);
+        await this.#lead(mandate);
       } catch (error) {
         if (signal.aborted) return;
         this.#tellFailure(error, delayMs);
@@ -112,16 +112,16 @@ export class PlannerDuty {
     );
   }
 
-  async #lead(leadership: StoreLeadership): Promise<void> {
+  async #lead(mandate: Mandate): Promise<void> {
     this.#log.info("this process plans from now on");
-    const { lost } = leadership;
+    const { lost } = mandate;
     const ring = () => this.#ring();
     lost.addEventListener("abort", ring, { once: true });
     const picture = new Picture();
     const clock = this.#clock;
     const view = new LiveView(
       {
-        prefixes: planPrefixes,
+        prefixes: picturePrefixes,
         onChange: (changes) => {
           if (picture.apply(changes, clock.now())) this.#ring();
         },
@@ -132,20 +132,20 @@ export class PlannerDuty {
     this.#isLeading = true;
     try {
       await this.#readyOrLost(view, lost);
-      await this.#planUntilOver({ leadership, picture, view });
+      await this.#planUntilOver({ mandate, picture, view });
     } finally {
       this.#isLeading = false;
       events.close();
       lost.removeEventListener("abort", ring);
       this.#log.info("this process does not plan any more");
-      await Promise.all([view.close(), this.#resign(leadership)]);
+      await Promise.all([view.close(), this.#resign(mandate)]);
     }
   }
 
   async #planUntilOver(reign: Reign): Promise<void> {
-    const { leadership, picture, view } = reign;
-    const isOver = () => this.#abort.signal.aborted || leadership.lost.aborted;
-    const events = new EventWriter(eventName(leadership), {
+    const { mandate, picture, view } = reign;
+    const isOver = () => this.#abort.signal.aborted || mandate.lost.aborted;
+    const events = new EventWriter(eventName(mandate), {
       store: this.#store,
       clock: this.#clock,
       log: this.#log,
@@ -181,14 +181,14 @@ export class PlannerDuty {
 
   /** False when we lead no more. */
   async #carryOut(next: Plan, reign: Reign, events: EventWriter): Promise<boolean> {
-    const { leadership, picture, view } = reign;
+    const { mandate, picture, view } = reign;
     const { needs, actions } = next;
     if (needs.length > 0) {
       picture.learn(needs, (await this.#store.read(needs)).entries);
       this.#isRung = true;
     }
     if (actions.length === 0) return true;
-    const { done, revision, refused } = await carryOut(this.#store, leadership.isOurs, actions);
+    const { done, revision, refused } = await carryOut(this.#store, mandate.isOurs, actions);
     for (const { event } of done) if (event) this.#log.info(event.message);
     await Promise.all([
       events.write(done.flatMap(({ event }) => (event ? [event] : []))),
@@ -197,13 +197,13 @@ export class PlannerDuty {
     ]);
     if (refused === 0) return true;
     this.#isRung = true;
-    if (!(await this.#isStillOurs(leadership))) return false;
+    if (!(await this.#isStillOurs(mandate))) return false;
     // Somebody else's change is on its way here.
     await this.#rest(again.minMs);
     return true;
   }
 
-  async #isStillOurs({ isOurs }: StoreLeadership): Promise<boolean> {
+  async #isStillOurs({ isOurs }: Mandate): Promise<boolean> {
     if (!("createRevision" in isOurs)) return true;
     const { entries } = await this.#store.read([isOurs.key]);
     return entries.some(
@@ -232,9 +232,9 @@ export class PlannerDuty {
     while (!isReady && !lost.aborted && !this.#abort.signal.aborted) await this.#rest(idleMaxMs);
   }
 
-  async #resign(leadership: StoreLeadership): Promise<void> {
+  async #resign(mandate: Mandate): Promise<void> {
     try {
-      await leadership.resign();
+      await mandate.resign();
     } catch (error) {
       this.#log.warn("cannot step down: the next one follows when the lease ends", { error });
     }
@@ -262,11 +262,11 @@ export class PlannerDuty {
 }
 
 interface Reign {
-  readonly leadership: StoreLeadership;
+  readonly mandate: Mandate;
   readonly picture: Picture;
   readonly view: LiveView;
 }
 
-function eventName({ isOurs }: StoreLeadership): string {
+function eventName({ isOurs }: Mandate): string {
   return "createRevision" in isOurs ? isOurs.createRevision.toString(36) : "planner";
 }

@@ -130,6 +130,7 @@ function endFailed(planning: Planning, staff: Staff): void {
         agent: state.agent,
         at: Math.floor(planning.now.wallMs),
         message: state.message.slice(0, 500),
+        lastLines: state.lastLines,
       };
       if (state.generation === record.generation) staff.failure ??= describe(placed);
       const put = { put: keys.setback(worker.name, slot), value: JSON.stringify(next) };

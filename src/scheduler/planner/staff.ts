@@ -2,7 +2,7 @@
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import type { WorkerRecord } from "../model/records.ts";
+import type { LastWords, WorkerRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { Condition } from "../store/store.ts";
 import { mayBeRefused } from "./lost-agents.ts";
@@ -74,6 +74,19 @@ export function describe({ worker, slot, state }: Placed): string {
   const where = state ? ` on agent ${state.agent}` : "";
   const what = state?.message || state?.phase || "nothing is reported of it yet";
   return `${instanceId(worker, slot)}${where}: ${what}`;
+}
+
+/** Of an instance of this generation that has failed of late, or was given up and has no successor that is ready. */
+export function lastWordsIn(worker: WorkerPicture, generation: number): LastWords | undefined {
+  for (const { slot, state } of worker.slots.values()) {
+    if (state?.generation !== generation || !state.lastLines) continue;
+    return { instance: instanceId(worker.name, slot), lines: state.lastLines };
+  }
+  for (const [slot, { value }] of worker.setbacks) {
+    if (value.generation !== generation || worker.slots.get(slot)?.state?.ready) continue;
+    if (value.lastLines) return { instance: instanceId(worker.name, slot), lines: value.lastLines };
+  }
+  return undefined;
 }
 
 /** Ready for as long as an update asks for. When it only has to last a bit longer, the plan looks again then. */

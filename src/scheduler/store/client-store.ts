@@ -17,9 +17,9 @@ import type {
   Commit,
   Condition,
   KeyChange,
+  Mandate,
   Snapshot,
   Store,
-  StoreLeadership,
   StoreLease,
 } from "./store.ts";
 import { checkCommit } from "./store.ts";
@@ -95,7 +95,7 @@ export class ClientStore implements Store {
     }
   }
 
-  async campaign(name: string, value: string, signal: AbortSignal): Promise<StoreLeadership> {
+  async campaign(name: string, value: string, signal: AbortSignal): Promise<Mandate> {
     const leadership = await this.#client
       .election(name)
       .campaign(value, { signal, ttlSeconds: this.#electionTtlSeconds });

@@ -13,9 +13,9 @@ import {
   type Condition,
   checkCommit,
   type KeyChange,
+  type Mandate,
   type Snapshot,
   type Store,
-  type StoreLeadership,
   type StoreLease,
 } from "./store.ts";
 
@@ -116,7 +116,7 @@ export class MemoryClient implements Store {
     return ttlMs === undefined ? undefined : this.#hold(id, ttlMs, askedAtMs);
   }
 
-  async campaign(name: string, value: string, signal: AbortSignal): Promise<StoreLeadership> {
+  async campaign(name: string, value: string, signal: AbortSignal): Promise<Mandate> {
     const lease = await this.grantLease(this.#options.electionTtlMs ?? 10_000);
     const key = `${name}/${lease.id.toString(16)}`;
     // Not by AbortSignal.any: while somebody listens to such a signal, Node keeps all that hangs on it, and nobody ends

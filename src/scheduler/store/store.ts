@@ -37,8 +37,8 @@ export interface StoreLease {
   revoke(): Promise<void>;
 }
 
-/** Held by who plans. */
-export interface StoreLeadership {
+/** The right to plan, as long as it lasts. */
+export interface Mandate {
   /** Conditions for every transaction that only the leader may make. */
   readonly isOurs: Condition;
   readonly lost: AbortSignal;
@@ -57,7 +57,7 @@ export interface Store extends KeySource {
   /** Whether who is no user may read: so it is while the store has none. */
   letsInAnybody(): Promise<boolean>;
   /** Waits until elected. Rejects when `signal` aborts. */
-  campaign(name: string, value: string, signal: AbortSignal): Promise<StoreLeadership>;
+  campaign(name: string, value: string, signal: AbortSignal): Promise<Mandate>;
 }
 
 /** etcd takes 128 of each. */

@@ -1,16 +1,15 @@
 // One live view of the store for all who watch with the same permissions: each change is put into words once, and sent
 // to all of them. Nothing is kept for those that read slowly but what their connection holds.
 
-import { Status } from "../../base/status.ts";
-import { PortalError } from "../../client/index.ts";
 import { LiveView } from "../../client/live-view.ts";
 import type { Clock, Timer } from "../../io/clock.ts";
 import { prefixes } from "../model/keys.ts";
+import { Picture, picturePrefixes } from "../planner/picture.ts";
+import { isRefusal } from "../store/refusal.ts";
 import type { KeyChange, Store } from "../store/store.ts";
 import { agentViews } from "../view/agent-view.ts";
 import { eventView } from "../view/history-view.ts";
-import { type Picture, pictureOf, picturePrefixes } from "../view/picture.ts";
-import { workerView, workerViews } from "../view/worker-view.ts";
+import { workerViews } from "../view/worker-view.ts";
 import type { EventView, WatchEvents } from "./api.ts";
 
 export interface FeedReader {
@@ -61,6 +60,7 @@ class WatchFeed {
   readonly readers = new Set<FeedReader>();
   readonly #clock: Clock;
   readonly #view: LiveView;
+  readonly #picture = new Picture();
   readonly #workers = new Set<string>();
   readonly #agents = new Set<string>();
   /** An agent came or went: many may be waiting for that. */
@@ -101,12 +101,8 @@ class WatchFeed {
     await this.#view.close();
   }
 
-  #picture(): Picture {
-    return pictureOf(picturePrefixes.flatMap((prefix) => [...this.#view.under(prefix).values()]));
-  }
-
   #snapshot(): string {
-    const picture = this.#picture();
+    const picture = this.#picture;
     const events = [...this.#view.under(prefixes.events).values()];
     return message("snapshot", {
       workers: workerViews(picture, this.#clock.wallNow()),
@@ -119,6 +115,7 @@ class WatchFeed {
   }
 
   #note(changes: readonly KeyChange[]): void {
+    this.#picture.apply(changes, this.#clock.wallNow());
     if (!this.#isReady) return;
     for (const { type, entry } of changes) {
       const [kind, first = "", second = ""] = entry.key.slice(prefixes.all.length).split("/");
@@ -142,12 +139,14 @@ class WatchFeed {
   #flush(): void {
     this.#flushTimer = undefined;
     const startedAt = this.#clock.now();
-    const picture = this.#picture();
+    const picture = this.#picture;
     if (this.#concernsAll) for (const name of picture.workers.keys()) this.#workers.add(name);
     this.#concernsAll = false;
     const texts = this.#events.map((event) => message("event", event));
+    const changed = workerViews(picture, this.#clock.wallNow(), this.#workers);
+    const workers = new Map(changed.map((view) => [view.name, view]));
     for (const name of this.#workers) {
-      const view = workerView(picture, name, this.#clock.wallNow());
+      const view = workers.get(name);
       texts.push(view ? message("worker", view) : message("worker-gone", { name }));
     }
     const agents = new Map(agentViews(picture).map((view) => [view.name, view]));
@@ -195,12 +194,4 @@ class WatchFeed {
 
 function message<Name extends keyof WatchEvents>(name: Name, data: WatchEvents[Name]): string {
   return `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`;
-}
-
-function isRefusal(failure: unknown): boolean {
-  if (!(failure instanceof PortalError)) return false;
-  const { code, reason } = failure;
-  return (
-    code === Status.UNAUTHENTICATED || code === Status.PERMISSION_DENIED || reason === "userEmpty"
-  );
 }

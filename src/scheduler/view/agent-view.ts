@@ -1,8 +1,8 @@
 // One machine as people see it: what it has and uses, what it runs, and whether it takes more.
 
+import { agentOf, type Picture } from "../planner/picture.ts";
 import type { AgentView } from "../transfer/api.ts";
-import { bySlot, instanceView } from "./instance-view.ts";
-import type { Picture } from "./picture.ts";
+import { adviceForLost, bySlot, instanceView } from "./instance-view.ts";
 
 /** All that report, and those that are lost while they still have instances; by name. */
 export function agentViews(picture: Picture): AgentView[] {
@@ -11,26 +11,33 @@ export function agentViews(picture: Picture): AgentView[] {
     Pick<AgentView, "instances" | "reservedCpu" | "reservedMemoryBytes">
   >();
   for (const name of picture.agents.keys()) parts.set(name, nothing());
-  for (const [worker, slots] of picture.slots) {
-    for (const [slot, placed] of slots) {
-      if (placed.agent === undefined) continue;
-      const part = parts.get(placed.agent) ?? nothing();
-      parts.set(placed.agent, part);
-      part.instances.push(instanceView(picture, worker, slot, placed));
-      part.reservedCpu += placed.order?.spec.resources.cpu ?? 0;
-      part.reservedMemoryBytes += placed.order?.spec.resources.memoryBytes ?? 0;
+  for (const { slots } of picture.workers.values()) {
+    for (const placed of slots.values()) {
+      const part = parts.get(agentOf(placed)) ?? nothing();
+      parts.set(agentOf(placed), part);
+      part.instances.push(instanceView(picture, placed));
+      part.reservedCpu += placed.order?.value.spec.resources.cpu ?? 0;
+      part.reservedMemoryBytes += placed.order?.value.spec.resources.memoryBytes ?? 0;
     }
   }
   return [...parts]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, part]) => {
-      const record = picture.agents.get(name);
+      const record = picture.agents.get(name)?.record;
+      const advice = record ? undefined : adviceForLost(picture, name);
       const drain = picture.drains.get(name);
       const { instances } = part;
       instances.sort((a, b) => (a.worker < b.worker ? -1 : a.worker > b.worker ? 1 : bySlot(a, b)));
       const drained = instances.length > 0 ? "draining" : "drained";
       const state = !record ? "lost" : drain ? drained : "ready";
-      return { ...record, name, state, ...(drain && { drain }), ...part };
+      return {
+        ...record,
+        name,
+        state,
+        ...(drain && { drain }),
+        ...(advice && { advice }),
+        ...part,
+      };
     });
 }
 

@@ -1,52 +1,45 @@
 // One instance as people see it: what its agent reports, or why there is no report.
 
 import { instanceId } from "../model/names.ts";
+import { agentOf, type Picture, type Placed } from "../planner/picture.ts";
 import type { InstanceView } from "../transfer/api.ts";
-import type { Picture, PlacedSlot } from "./picture.ts";
 
-export function instanceView(
-  picture: Picture,
-  worker: string,
-  slot: string,
-  placed: PlacedSlot,
-): InstanceView {
-  const { agent, order, state } = placed;
-  const base = { id: instanceId(worker, slot), worker, slot };
-  const where = agent === undefined ? {} : { agent };
-  const isLost = agent !== undefined && !picture.agents.has(agent);
-  if (state && !isLost) {
-    const { worker: _, slot: __, ...reported } = state;
-    return { ...base, ...where, ...reported };
-  }
+export function instanceView(picture: Picture, placed: Placed): InstanceView {
+  const { worker, slot, order, state } = placed;
+  const agent = agentOf(placed);
+  const base = { id: instanceId(worker, slot), worker, slot, agent };
+  const isLost = !picture.agents.has(agent);
+  // Of an agent that has it no more, a state may stay for a moment.
+  if (state?.agent === agent && !isLost) return { ...base, ...state, worker, slot };
+  const advice = isLost ? adviceForLost(picture, agent) : undefined;
   return {
     ...base,
-    ...where,
-    ...(order && { generation: order.generation }),
+    ...(order && { generation: order.value.generation }),
     phase: isLost ? "lost" : "placed",
     ready: false,
     restarts: 0,
     cpuUsed: 0,
     memoryBytes: 0,
     message: isLost
-      ? `nothing is heard of agent "${agent}"; it moves when that one must have stopped it${unlessRefused(picture, agent)}`
+      ? `nothing is heard of agent "${agent}"; it moves when that one must have stopped it${advice ? `. ${advice}` : ""}`
       : `agent "${agent}" has not reported it yet`,
   };
 }
 
 /** An agent that the store refuses may live, and so may what it runs. Only the agent knows: here is what to look at. */
-function unlessRefused({ accesses, agents }: Picture, agent: string): string {
-  const user = accesses.get(agent)?.user;
+export function adviceForLost({ accesses, agents }: Picture, agent: string): string | undefined {
+  const user = accesses.get(agent)?.value.user;
   if (user === "") {
-    return ". If the store has users by now it refuses that agent, and this runs on: start the agent again with --user";
+    return "If the store has users by now it refuses that agent, and its workers run on: start the agent again with --user";
   }
   // Where others are heard that came as the same, it is not that.
   if (
     user === undefined ||
-    [...agents.keys()].some((other) => accesses.get(other)?.user === user)
+    [...agents.keys()].some((other) => accesses.get(other)?.value.user === user)
   ) {
-    return "";
+    return undefined;
   }
-  return `. If that agent lives, the store may refuse it (${user}): see what it says`;
+  return `If that agent lives, the store may refuse it (${user}): see what it says`;
 }
 
 /** One that nobody has yet. */

@@ -1,7 +1,7 @@
 // The whole picture, as of one revision.
 
+import { type Picture, pictureOf, picturePrefixes } from "../planner/picture.ts";
 import type { Store } from "../store/store.ts";
-import { type Picture, pictureOf, picturePrefixes } from "./picture.ts";
 
 export async function readPicture(store: Store): Promise<Picture> {
   return pictureOf((await store.read(picturePrefixes)).entries);

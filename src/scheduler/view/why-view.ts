@@ -1,12 +1,11 @@
 // Why a worker is not as it should be: what the planner and the agents say about it, and what happened last.
 
 import { prefixes } from "../model/keys.ts";
-import { planPrefixes } from "../planner/picture.ts";
-import { explainEntries } from "../planner/plan.ts";
+import { pictureOf, picturePrefixes } from "../planner/picture.ts";
+import { explain } from "../planner/plan.ts";
 import type { Store } from "../store/store.ts";
 import type { EventView, WhyView, WorkerView } from "../transfer/api.ts";
 import { eventView } from "./history-view.ts";
-import { pictureOf } from "./picture.ts";
 import { workerView } from "./worker-view.ts";
 
 const eventsShown = 20;
@@ -17,8 +16,8 @@ export async function readWhy(
   name: string,
   now: number,
 ): Promise<WhyView | undefined> {
-  const { entries } = await store.read([...planPrefixes, prefixes.events]);
-  const picture = pictureOf(entries);
+  const { entries } = await store.read([...picturePrefixes, prefixes.events]);
+  const picture = pictureOf(entries, now);
   const view = workerView(picture, name, now);
   if (!view) return undefined;
   const events = entries
@@ -26,9 +25,17 @@ export async function readWhy(
     .map(eventView)
     .filter((event): event is EventView => event?.worker === name);
   // Without any agent there is one thing to do, and no need to go into each instance.
-  const explained = picture.agents.size === 0 ? view.problems : explainEntries(entries, name, now);
+  const explained =
+    picture.agents.size === 0 ? view.problems : explain(picture, name, { ms: now, wallMs: now });
   const reasons = explained.length > 0 ? explained : reasonsOf(view);
-  return { name, status: view.status, reasons, events: events.slice(-eventsShown).reverse() };
+  const { status, lastWords } = view;
+  return {
+    name,
+    status,
+    reasons,
+    ...(lastWords && { lastWords }),
+    events: events.slice(-eventsShown).reverse(),
+  };
 }
 
 export function reasonsOf(view: WorkerView): string[] {
@@ -39,6 +46,9 @@ export function reasonsOf(view: WorkerView): string[] {
     .filter((text) => !problems.some((problem) => problem.endsWith(text.slice(text.indexOf(":")))));
   const reasons = [...problems, ...waiting];
   if (reasons.length > 0) return reasons;
+  const last = view.runs?.find(({ endedAt }) => endedAt !== undefined);
+  if (status === "scheduled" && last?.state === "failed")
+    return [`Its last run has failed: ${last.message}.`];
   if (status === "running") return [`All is well: ${ready} of ${wanted} instances are ready.`];
   return [`It is ${status}, and nothing is wrong.`];
 }

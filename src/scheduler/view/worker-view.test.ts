@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { keys } from "../model/keys.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
+import { pictureOf } from "../planner/picture.ts";
 import type { Entry } from "../store/store.ts";
-import { pictureOf } from "./picture.ts";
 import { workerView } from "./worker-view.ts";
 
 const now = 1_800_000_000_000;

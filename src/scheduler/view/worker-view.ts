@@ -1,34 +1,66 @@
 // One worker as people see it: how many instances should be there, which are, and what is wrong, in words.
 
 import { instanceId } from "../model/names.ts";
-import type { WorkerRecord } from "../model/records.ts";
+import {
+  type DeploymentRecord,
+  type LastWords,
+  orderRecordSchema,
+  type WorkerRecord,
+} from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import type { InstanceView, WorkerStatus, WorkerView } from "../transfer/api.ts";
+import type { Picture, WorkerPicture } from "../planner/picture.ts";
+import { type Plan, plan } from "../planner/plan.ts";
+import { lastWordsIn } from "../planner/staff.ts";
+import { parseRecord } from "../store/record.ts";
+import type { DeploymentView, InstanceView, WorkerStatus, WorkerView } from "../transfer/api.ts";
 import { bySlot, instanceView, waitingInstance } from "./instance-view.ts";
 import { nextRunAt } from "./next-run.ts";
-import type { Picture } from "./picture.ts";
+import { runViews } from "./run-view.ts";
 
 /** So many that have no place yet are listed one by one; `wanted` counts them all. */
 const waitingShown = 100;
+const runsShown = 20;
 
 /** Undefined when there is no such worker, nor anything left of one. */
 export function workerView(picture: Picture, name: string, now: number): WorkerView | undefined {
-  const found = picture.workers.get(name);
-  const slots = [...(picture.slots.get(name) ?? [])];
-  const instances = slots.map(([slot, placed]) => instanceView(picture, name, slot, placed));
-  if (!found) {
-    const order = slots.map(([, placed]) => placed.order).find((one) => one !== undefined);
-    if (!order) return undefined;
-    return deletedView(order.spec, order.generation, instances.sort(bySlot));
-  }
-  const { record, revision } = found;
+  return workerViews(picture, now, [name])[0];
+}
+
+/** Those there are, by name, with those that are just ending after their deletion. */
+export function workerViews(
+  picture: Picture,
+  now: number,
+  names: Iterable<string> = picture.workers.keys(),
+): WorkerView[] {
+  // One plan serves all, and none is needed while nothing waits.
+  let planned: Plan | undefined;
+  return [...names].sort().flatMap((name) => {
+    const reasons = () => {
+      planned ??= plan(picture, { ms: now, wallMs: now });
+      return planned.reasons.get(name) ?? [];
+    };
+    const worker = picture.workers.get(name);
+    return (worker && viewOf(picture, worker, now, reasons)) ?? [];
+  });
+}
+
+function viewOf(
+  picture: Picture,
+  worker: WorkerPicture,
+  now: number,
+  reasons: () => readonly string[],
+): WorkerView | undefined {
+  const { name, written, slots } = worker;
+  const instances = Array.from(slots.values(), (placed) => instanceView(picture, placed));
+  if (!written) return deletedView(worker, instances.sort(bySlot));
+  const record = written.value;
   const { spec, generation, stopped, changedAt, changedBy } = record;
-  const deployment = picture.deployments.get(name);
-  const wanted = wantedSlots(picture, record);
-  const missing = wanted.filter((slot) => !picture.slots.get(name)?.has(slot));
+  const deployment = worker.deployment && deploymentView(worker.deployment.value, record);
+  const wanted = wantedSlots(worker, record);
+  const missing = wanted.filter((slot) => !slots.has(slot));
   const stuck = new Set<string>();
   for (const slot of missing.slice(0, waitingShown)) {
-    const { message, isStuck } = whyWaiting(picture, name, slot, now);
+    const { message, isStuck } = whyWaiting(picture, name, slot, reasons);
     const instance = waitingInstance(name, slot, message);
     if (isStuck) stuck.add(instance.id);
     instances.push(instance);
@@ -38,7 +70,7 @@ export function workerView(picture: Picture, name: string, now: number): WorkerV
     name,
     spec,
     generation,
-    revision,
+    revision: written.entry.modRevision,
     stopped,
     changedAt,
     changedBy,
@@ -49,10 +81,40 @@ export function workerView(picture: Picture, name: string, now: number): WorkerV
     instances,
     problems: problemsOf(picture, record, instances, stuck),
     ...(spec.schedule && !stopped && { nextRunAt: dueAt(spec.schedule, now) }),
+    ...((spec.kind === "job" || spec.schedule) && {
+      runs: runViews(instances, worker.results.values()).slice(0, runsShown),
+    }),
   };
-  const status = statusOf(picture, view);
+  const status = statusOf(worker, view);
+  const lastWords =
+    lastWordsIn(worker, generation) ?? deployment?.lastWords ?? lastWordsOfRuns(view);
   // Why a change was taken back is worth knowing, but what runs is as it should be.
-  return { ...view, status, problems: [...view.problems, ...rollBackNote(view)] };
+  return {
+    ...view,
+    status,
+    problems: [...view.problems, ...rollBackNote(view)],
+    ...(lastWords && { lastWords }),
+  };
+}
+
+/** The record has no such state, since planners of earlier versions could not read it. */
+function deploymentView(
+  deployment: DeploymentRecord,
+  { stopped, spec }: WorkerRecord,
+): DeploymentView {
+  const isOver = deployment.state === "rolling" && (stopped || spec.count === 0);
+  return isOver ? { ...deployment, state: "stopped" } : deployment;
+}
+
+/** Of the run that ended last, which may have had several instances. */
+function lastWordsOfRuns({
+  name,
+  generation,
+  runs = [],
+}: Omit<WorkerView, "status">): LastWords | undefined {
+  const ended = runs.filter((run) => run.endedAt !== undefined && run.generation === generation);
+  const failed = ended.find(({ dueAt, lastLines }) => lastLines && dueAt === ended[0]?.dueAt);
+  return failed?.lastLines && { instance: instanceId(name, failed.slot), lines: failed.lastLines };
 }
 
 /** Undefined also for a schedule that makes no sense: other programs write records too. Who asks why is told. */
@@ -64,20 +126,11 @@ function dueAt(schedule: NonNullable<WorkerSpec["schedule"]>, now: number): numb
   }
 }
 
-/** Those there are, by name, with those that are just ending after their deletion. */
-export function workerViews(picture: Picture, now: number): WorkerView[] {
-  const names = new Set([...picture.workers.keys(), ...picture.slots.keys()]);
-  return [...names]
-    .sort()
-    .map((name) => workerView(picture, name, now))
-    .filter((view) => view !== undefined);
-}
-
 /** Slots of a job that have ended are wanted no more. Those of a schedule come and go. */
-function wantedSlots(picture: Picture, { spec, stopped, generation }: WorkerRecord): string[] {
+function wantedSlots(worker: WorkerPicture, { spec, stopped, generation }: WorkerRecord): string[] {
   if (stopped || spec.schedule) return [];
   const ended = new Set(
-    (picture.results.get(spec.name) ?? [])
+    [...worker.results.values()]
       .filter((result) => result.generation === generation)
       .map(({ slot }) => slot),
   );
@@ -86,20 +139,18 @@ function wantedSlots(picture: Picture, { spec, stopped, generation }: WorkerReco
   );
 }
 
-function statusOf(picture: Picture, view: Omit<WorkerView, "status">): WorkerStatus {
+function statusOf(worker: WorkerPicture, view: Omit<WorkerView, "status">): WorkerStatus {
   const { spec, generation, wanted, instances, problems } = view;
   const isOff = view.stopped || spec.count === 0;
   const placed = instances.filter(({ phase }) => phase !== "waiting").length;
   if (isOff) return placed > 0 ? "stopping" : "stopped";
   if (spec.schedule && placed === 0) return "scheduled";
-  const results = (picture.results.get(spec.name) ?? []).filter(
-    (result) => result.generation === generation,
-  );
+  const results = [...worker.results.values()].filter((result) => result.generation === generation);
   if (spec.kind === "job" && !spec.schedule && wanted === 0) {
     return results.every(({ succeeded }) => succeeded) ? "done" : "failed";
   }
   if (instances.length > 0 && instances.every(({ phase }) => phase === "failed")) return "failed";
-  const sameAs = picture.workers.get(spec.name)?.record.sameAs;
+  const sameAs = worker.written?.value.sameAs;
   const isCurrent = (instance: InstanceView) =>
     instance.generation === generation || instance.generation === sameAs;
   const current = instances.filter(isCurrent);
@@ -115,10 +166,10 @@ function whyWaiting(
   picture: Picture,
   name: string,
   slot: string,
-  now: number,
+  askPlan: () => readonly string[],
 ): { readonly message: string; readonly isStuck: boolean } {
   if (picture.agents.size === 0) return { message: "there is no agent", isStuck: false };
-  const reasons = picture.reasons(name, now);
+  const reasons = askPlan();
   // Of several that wait for the same, the planner names one.
   const own =
     reasons.find((reason) => reason.startsWith(`${instanceId(name, slot)} `)) ??
@@ -135,7 +186,7 @@ function problemsOf(
   stuck: ReadonlySet<string>,
 ): string[] {
   const problems: string[] = [];
-  const deployment = picture.deployments.get(spec.name);
+  const deployment = picture.workers.get(spec.name)?.deployment?.value;
   if (deployment?.state === "failed" && deployment.generation === generation) {
     problems.push(withReason(`Generation ${generation} failed`, deployment.message));
   }
@@ -176,10 +227,13 @@ function someOf(ids: readonly string[]): string {
 }
 
 function deletedView(
-  spec: WorkerSpec,
-  generation: number,
+  { slots }: WorkerPicture,
   instances: readonly InstanceView[],
-): WorkerView {
+): WorkerView | undefined {
+  const entry = [...slots.values()].find(({ order }) => order)?.order?.entry;
+  const order = entry && parseRecord(orderRecordSchema, entry);
+  if (!order) return undefined;
+  const { spec, generation } = order;
   return {
     name: spec.name,
     spec,

@@ -13,7 +13,7 @@ import {
 import { type WorkerSpecInput, workerSpecSchema } from "../../model/worker-spec.ts";
 import { MemoryStore } from "../../store/memory-store.ts";
 import { recordOf } from "../../store/record.ts";
-import { Picture, planPrefixes } from "../picture.ts";
+import { Picture, picturePrefixes } from "../picture.ts";
 import { type Action, explain, type Plan, plan } from "../plan.ts";
 
 export type TestSpec = Omit<WorkerSpecInput, "run"> & Partial<Pick<WorkerSpecInput, "run">>;
@@ -174,6 +174,7 @@ export class PlanWorld {
         ...{ worker, slot, generation, ready: isReady, restarts },
         phase: phase as StateRecord["phase"],
         ...{ message: isReady ? "" : `it is ${fate}`, cpuUsed: 0, memoryBytes: 0 },
+        ...(["failed", "backoff"].includes(phase) && { lastLines: [`words of ${generation}`] }),
       };
       if (JSON.stringify(this.json(stateKey)) === JSON.stringify(state)) continue;
       this.put(stateKey, state);
@@ -186,7 +187,7 @@ export class PlanWorld {
     const events = this.store.eventsAfter(this.#seen, prefixes.all);
     this.#seen = this.store.revision;
     const ours = events.filter(({ entry }) =>
-      planPrefixes.some((one) => entry.key.startsWith(one)),
+      picturePrefixes.some((one) => entry.key.startsWith(one)),
     );
     this.picture.apply(ours, this.nowMs);
   }

@@ -1,0 +1,64 @@
+import { expect, test } from "vitest";
+import type { WorkerRecord } from "../model/records.ts";
+import { workerView } from "../view/worker-view.ts";
+import { type Fate, PlanWorld, type TestSpec } from "./testing/plan-world.ts";
+
+const hourMs = 3_600_000;
+
+function open(fate: Fate, spec: Partial<TestSpec> = {}) {
+  const world = new PlanWorld();
+  world.agent("a");
+  world.fates.set("web", fate);
+  world.worker({ name: "web", ...spec });
+  const after = (ms: number) => {
+    world.settle();
+    world.pass(ms);
+    world.settle();
+    return workerView(world.picture, "web", world.nowMs);
+  };
+  after(0);
+  return { world, after };
+}
+
+test.each<[string, (record: WorkerRecord) => WorkerRecord]>([
+  ["stopped", (record) => ({ ...record, stopped: true })],
+  ["scaled to 0", (record) => ({ ...record, spec: { ...record.spec, count: 0 } })],
+])("the deployment of what is %s is over, and has its whole time when it goes on", (_, halt) => {
+  const { world, after } = open("starting");
+  const before = world.record("web") as WorkerRecord;
+  world.change("web", halt);
+  expect(after(hourMs)?.deployment?.state).toBe("stopped");
+  world.change("web", () => before);
+  expect(after(1_000)?.deployment?.state).toBe("rolling");
+  expect(after(hourMs)?.deployment?.state).toBe("failed");
+});
+
+test("waiting for another worker does not use up the deadline", () => {
+  const { world, after } = open("starting", { dependsOn: ["database"] });
+  after(hourMs);
+  world.worker({ name: "database" });
+  expect(after(1_000)).toMatchObject({
+    deployment: { state: "rolling" },
+    instances: [{ agent: "a" }],
+  });
+});
+
+test("last words outlast the instance that was given up, until its successor is well", () => {
+  const { world, after } = open("failed");
+  expect(world.placed).toEqual([]);
+  expect(after(0)?.lastWords).toEqual({ instance: "web/0", lines: ["words of 1"] });
+  world.fates.clear();
+  after(60_000);
+  expect(after(60_000)?.lastWords).toBeUndefined();
+});
+
+test("last words outlast a roll-back", () => {
+  const { world, after } = open("ready");
+  after(10_000);
+  world.fates.set("web/2", "restarting");
+  world.worker({ name: "web", priority: 1 });
+  expect(after(10_000)).toMatchObject({
+    deployment: { state: "rolled-back" },
+    lastWords: { lines: ["words of 2"] },
+  });
+});
