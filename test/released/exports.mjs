@@ -9,14 +9,18 @@ import { API, SymbolFlags } from "typescript/unstable/sync";
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const { name: packageName, exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 
+/** What programs can import, each with the file of its types. */
+export const entries = Object.entries(exports)
+  .filter(([, { types }]) => types !== undefined)
+  .map(([entry, { types }]) => ({
+    name: entry.replace(".", packageName),
+    types: join(root, types),
+  }));
+
 /** "export portal-kv Client.put", "type portal-kv ClientOptions.auth". */
 export async function exportLines() {
-  const entries = Object.entries(exports).filter(([, { types }]) => types !== undefined);
   const modules = await Promise.all(
-    entries.map(async ([entry, { types }]) => {
-      const name = entry.replace(".", packageName);
-      return { name, types: join(root, types), values: await import(name) };
-    }),
+    entries.map(async (entry) => ({ ...entry, values: await import(entry.name) })),
   );
   return withProject(
     modules.map(({ types }) => types),
@@ -49,7 +53,8 @@ function membersOf(symbol, checker) {
   return [...new Set(members)];
 }
 
-function withProject(files, use) {
+/** Calls `use` with what the compiler knows of these files. */
+export function withProject(files, use) {
   const folder = mkdtempSync(join(tmpdir(), "portal-surface-"));
   const config = join(folder, "tsconfig.json");
   const typeRoots = [join(root, "node_modules/@types")];

@@ -1,0 +1,95 @@
+// The rules that the public types of all entries follow (STYLE.md, "Entries"), checked on the built declarations.
+// Prints one line for each fault:
+//
+//   node test/released/public-types.mjs
+import { SyntaxKind } from "typescript/unstable/ast";
+import { SymbolFlags } from "typescript/unstable/sync";
+import { entries, withProject } from "./exports.mjs";
+
+/** Its names and shapes are those of another package. */
+const isImitation = ({ name }) => name.includes("/grpc-js");
+const isOurs = ({ path }) => path.includes("/dist/src/");
+const isWritten = (declaration) => isOurs(declaration) && !declaration.path.includes("/generated/");
+
+const own = entries.filter((entry) => !isImitation(entry));
+const faults = withProject(
+  own.map(({ types }) => types),
+  faultsOf,
+);
+for (const fault of faults) console.log(fault);
+
+function faultsOf({ program, checker }) {
+  const resolve = (symbol) =>
+    symbol.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol;
+  const offered = new Map();
+  for (const { name, types } of own) {
+    const module = checker.getSymbolAtLocation(program.getSourceFile(types));
+    for (const symbol of checker.getExportsOfModule(module).map(resolve)) {
+      if (!offered.has(symbol.id)) offered.set(symbol.id, { entry: name, symbol });
+      if (!(symbol.flags & SymbolFlags.Module)) continue;
+      for (const inner of checker.getExportsOfModule(symbol))
+        offered.set(inner.id, { entry: name, symbol: inner });
+    }
+  }
+  const found = new Set();
+  // A type that is missing joins the others, so that what it names is told in the same run.
+  for (const { entry, symbol } of offered.values()) {
+    for (const node of nodesOf(symbol)) {
+      const fault = faultOfMember(node);
+      if (fault) found.add(`${entry} ${symbol.name}.${node.name.text}: ${fault}`);
+      const name = typeNameIn(node);
+      if (name === undefined) continue;
+      const named = checker.getSymbolAtLocation(name);
+      const used = named && resolve(named);
+      if (!used?.declarations.length)
+        found.add(`${entry} ${symbol.name}: names ${name.text}, which is not declared`);
+      else if (
+        !offered.has(used.id) &&
+        !(used.flags & SymbolFlags.TypeParameter) &&
+        used.declarations.some(isOurs)
+      ) {
+        offered.set(used.id, { entry, symbol: used });
+        const file = used.declarations[0].path.replace(/.*\/dist\/|\.d(?=\.ts$)/g, "");
+        found.add(`${entry} ${symbol.name}: names ${used.name} of ${file}, which no entry exports`);
+      }
+    }
+  }
+  return found;
+}
+
+/** All of a declaration but for its deprecated parts, which have to stay as they were released. */
+function nodesOf(symbol) {
+  const nodes = [];
+  const visit = (node) => {
+    if (/@deprecated +\w/.test(commentOf(node))) return;
+    nodes.push(node);
+    node.forEachChild(visit);
+  };
+  for (const declaration of symbol.declarations.filter(isWritten)) visit(declaration.resolve());
+  return nodes;
+}
+
+function commentOf(node) {
+  return /^\s*\/\*\*.*?\*\//s.exec(node.getSourceFile().text.slice(node.pos, node.end))?.[0] ?? "";
+}
+
+function typeNameIn(node) {
+  if (node.kind === SyntaxKind.TypeReference) return node.typeName;
+  if (node.kind === SyntaxKind.ExpressionWithTypeArguments) return node.expression;
+  return node.kind === SyntaxKind.ImportType ? node.qualifier : undefined;
+}
+
+function faultOfMember(node) {
+  const name = node.name?.text;
+  if (name === undefined) return undefined;
+  if (commentOf(node).includes("@deprecated")) return "say what has taken its place";
+  if (node.kind === SyntaxKind.PropertySignature && node.postfixToken && name.endsWith("Seconds")) {
+    return "durations are given in milliseconds";
+  }
+  if (node.kind !== SyntaxKind.MethodDeclaration) return undefined;
+  // A method that is told of something, unlike one that takes a listener.
+  const takesListener = node.parameters.some(({ type }) => type?.kind === SyntaxKind.FunctionType);
+  if (/^(on|note)[A-Z]/.test(name) && !takesListener)
+    return "only Portal calls this; mark it @internal";
+  return undefined;
+}
