@@ -8,6 +8,7 @@ import type { Disk } from "../../io/disk.ts";
 import type { Transport } from "../../peer/types.ts";
 import type { Message, Snapshot } from "../../raft/message.ts";
 import type { HardState } from "../../raft/types.ts";
+import { refusalOf, WalFailedError, WalRefusedError } from "../../wal/errors.ts";
 import type { Log } from "../loop/log.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 import { encodeConfState } from "../members/conf-state.ts";
@@ -117,7 +118,7 @@ export class SnapshotExchange {
     try {
       await files.install(path, { index, term, confState }, async () => {
         await failpoints.raftBeforeSaveSnap?.reach();
-        void log.append([], hardState, false);
+        await log.append([], hardState, false);
         await log.saveSnapshot({ index, term, confState: encodeConfState(confState) });
         await failpoints.raftAfterSaveSnap?.reach();
         await failpoints.raftBeforeApplySnap?.reach();
@@ -126,6 +127,10 @@ export class SnapshotExchange {
       await failpoints.applyAfterOpenSnapshot?.reach();
       await failpoints.raftAfterApplySnap?.reach();
       metrics.snapshotsInstalled.value += 1;
+    } catch (error) {
+      if (error instanceof WalRefusedError || error instanceof WalFailedError) throw error;
+      // Space or a descriptor is waited for as when the log lacks it: an installation can be done again from any step.
+      throw refusalOf(path, (error as Error).cause ?? error) ?? error;
     } finally {
       metrics.snapshotsBeingInstalled -= 1;
     }
@@ -134,7 +139,7 @@ export class SnapshotExchange {
     }
     this.#received.delete(index);
     for (const resolve of this.#installWaiters.splice(0)) resolve();
-    await disk.remove(path);
+    await disk.remove(path).catch(() => {}); // the next start tries again
     await failpoints.raftAfterWALRelease?.reach();
   }
 
