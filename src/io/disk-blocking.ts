@@ -10,7 +10,10 @@ const aheadBytes = 64 * 1024;
 
 export const blockingDisk: Pick<Disk, "open"> = {
   async open(path, mode) {
-    assert(mode === "read" || mode === "create-exclusive", "files are read or made anew here");
+    assert(
+      mode === "read" || mode === "create-exclusive-durable",
+      "files are read or made anew here",
+    );
     const descriptor = fs.openSync(path, mode === "read" ? "r" : "wx+", 0o600);
     return {
       read: async (buffer, position) => readNow(descriptor, buffer, buffer.length, position),
@@ -18,6 +21,7 @@ export const blockingDisk: Pick<Disk, "open"> = {
       async write(source, start, end, position) {
         for (let at = start; at < end; )
           at += fs.writeSync(descriptor, source, at, end - at, position + at - start);
+        fs.fdatasyncSync(descriptor);
       },
       datasync: async () => fs.fdatasyncSync(descriptor),
       truncate: async (sizeBytes) => fs.ftruncateSync(descriptor, sizeBytes),

@@ -30,3 +30,12 @@ export function writeError(cause: unknown, path: string): StatusError {
     : [Status.INTERNAL, message];
   return new StatusError(code, `Cannot write the database ${path}: ${text}`, { cause });
 }
+
+/** For work that has no caller. Whoever owns the database hears of damage through `Backend.onDamage`. */
+export function unlessDamaged(work: () => void): void {
+  try {
+    work();
+  } catch (error) {
+    if (!(error instanceof DatabaseDamagedError)) throw error;
+  }
+}

@@ -1,8 +1,11 @@
 // Writes the batch of one commit as one file, with a segment for each table that it touches. There is no table in
-// memory and no log of its own: the store has gathered the batch, and the member's log has it.
+// memory and no log of its own: the store has gathered the batch, and the member's log has it. It works in slices.
 
 import { compareRanges, emptyBytes } from "../../base/bytes.ts";
+import { type Steps, sortInSteps } from "../../base/steps.ts";
+import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
+import { Pace } from "../../io/pace.ts";
 import type { TableName, WriteBatch, WriteOperation } from "../backend.ts";
 import { FileWriter } from "./format/file-writer.ts";
 import { SegmentWriter } from "./format/segment-writer.ts";
@@ -14,14 +17,22 @@ import type { Edit, VersionSet } from "./version-set.ts";
 const rowOverheadBytes = 7;
 /** So many bytes make a number that is exact. */
 const rankBytes = 6;
+/** A fraction of a millisecond each. */
+const rowsPerStep = 512;
+const looksPerStep = 4096;
 
 export class BatchWriter {
   readonly #blockBytes: number;
   readonly #versions: VersionSet;
   readonly #file: FileWriter;
+  readonly #clock: Clock;
   #segments: SegmentWriter;
 
-  constructor(blockBytes: number, { versions, disk }: { versions: VersionSet; disk: Disk }) {
+  constructor(
+    blockBytes: number,
+    { versions, disk, clock }: { versions: VersionSet; disk: Disk; clock: Clock },
+  ) {
+    this.#clock = clock;
     this.#blockBytes = blockBytes;
     this.#versions = versions;
     this.#file = new FileWriter(versions.folder, disk);
@@ -36,14 +47,16 @@ export class BatchWriter {
       TableName,
       { facts: Omit<Segment, "fileBytes">; garbageBytes: number }
     >();
-    file.begin(`${number}-0`);
+    const pace = new Pace(this.#clock);
+    file.begin(`${number}-0`, batch.bytes);
     try {
-      for (const [table, given] of byTable(batch.operations)) {
-        const operations = inKeyOrder(given);
+      for (const [table, given] of await pace.run(byTable(batch.operations))) {
+        const operations = await pace.run(inKeyOrder(given));
         for (let at = 0; at < operations.length; at = this.#addSome(operations, at)) {
           if (file.isFull) await file.drain();
+          else if (at > 0) await pace.rest();
         }
-        const garbageBytes = garbageOf(operations, this.#versions.current[table]);
+        const garbageBytes = await pace.run(garbageOf(operations, this.#versions.current[table]));
         written.set(table, { facts: this.#segments.finish(), garbageBytes });
       }
       this.#versions.files.add(file.name, file.offset, await file.finish());
@@ -64,10 +77,11 @@ export class BatchWriter {
       });
   }
 
-  /** Until the file's buffer is full; returns where to go on. */
+  /** One step, or until the file's buffer is full; returns where to go on. */
   #addSome(operations: readonly WriteOperation[], from: number): number {
     let at = from;
-    while (at < operations.length && !this.#file.isFull) {
+    const end = Math.min(operations.length, from + rowsPerStep);
+    while (at < end && !this.#file.isFull) {
       const { key, value } = operations[at++] as WriteOperation;
       const source = value ?? emptyBytes;
       const isTombstone = value === undefined;
@@ -84,36 +98,54 @@ export class BatchWriter {
   }
 }
 
-function byTable(operations: readonly WriteOperation[]): Map<TableName, WriteOperation[]> {
+function* visitInSteps<Item>(
+  items: readonly Item[],
+  visit: (item: Item, at: number) => void,
+): Steps {
+  for (let at = 0; at < items.length; at++) {
+    visit(items[at] as Item, at);
+    if ((at + 1) % looksPerStep === 0) yield;
+  }
+}
+
+function* byTable(operations: readonly WriteOperation[]): Steps<Map<TableName, WriteOperation[]>> {
   const tables = new Map<TableName, WriteOperation[]>();
-  for (const operation of operations) {
+  yield* visitInSteps(operations, (operation) => {
     const list = tables.get(operation.table);
     if (list) list.push(operation);
     else tables.set(operation.table, [operation]);
-  }
+  });
   return tables;
 }
 
 /** Of each key the last. Most comparisons are decided by a number: the bytes after what all keys begin with. */
-function inKeyOrder(operations: readonly WriteOperation[]): readonly WriteOperation[] {
+function* inKeyOrder(operations: readonly WriteOperation[]): Steps<readonly WriteOperation[]> {
   const keyAt = (at: number) => (operations[at] as WriteOperation).key;
-  if (operations.every(({ key }, at) => at === 0 || compareKeys(keyAt(at - 1), key) < 0))
-    return operations;
   const first = keyAt(0);
   let common = first.length;
-  for (const { key } of operations) {
+  let isInOrder = true;
+  yield* visitInSteps(operations, ({ key }, at) => {
+    isInOrder &&= at === 0 || compareKeys(keyAt(at - 1), key) < 0;
     while (compareRanges(first, 0, common, key, 0, Math.min(common, key.length)) !== 0) common--;
-  }
+  });
+  if (isInOrder) return operations;
   const ranks = new Float64Array(operations.length);
-  for (let at = 0; at < ranks.length; at++) ranks[at] = rankOf(keyAt(at), common);
+  const places: number[] = [];
+  yield* visitInSteps(operations, ({ key }, at) => {
+    ranks[at] = rankOf(key, common);
+    places.push(at);
+  });
   const compare = (a: number, b: number): number => {
     if (ranks[a] === ranks[b]) return compareKeys(keyAt(a), keyAt(b));
     return (ranks[a] as number) < (ranks[b] as number) ? -1 : 1;
   };
-  const order = operations.map((_, at) => at).sort(compare);
-  return order
-    .filter((index, at) => at === order.length - 1 || compare(index, order[at + 1] as number) !== 0)
-    .map((index) => operations[index] as WriteOperation);
+  const order = yield* sortInSteps(places, compare);
+  const sorted: WriteOperation[] = [];
+  yield* visitInSteps(order, (place, at) => {
+    const isLast = at === order.length - 1 || compare(place, order[at + 1] as number) !== 0;
+    if (isLast) sorted.push(operations[place] as WriteOperation);
+  });
+  return sorted;
 }
 
 function rankOf(key: Uint8Array, from: number): number {
@@ -124,13 +156,13 @@ function rankOf(key: Uint8Array, from: number): number {
 }
 
 /** Looking each old row up would cost more than the commit: the batch tells, or a deleted one is taken for average. */
-function garbageOf(operations: readonly WriteOperation[], runs: readonly Run[]): number {
+function* garbageOf(operations: readonly WriteOperation[], runs: readonly Run[]): Steps<number> {
   const averageBytes = sumOf(runs, "bytes") / Math.max(1, sumOf(runs, "rows"));
   let bytes = 0;
-  for (const { key, value, replacedBytes } of operations) {
+  yield* visitInSteps(operations, ({ key, value, replacedBytes }) => {
     const keyBytes = Math.min(averageBytes, key.length + rowOverheadBytes);
     if (replacedBytes !== undefined) bytes += keyBytes + replacedBytes;
     if (value === undefined) bytes += keyBytes + (replacedBytes === undefined ? averageBytes : 0);
-  }
+  });
   return Math.ceil(bytes);
 }

@@ -8,6 +8,7 @@ import { failpoints } from "../../base/failpoint.ts";
 import { Status } from "../../base/status.ts";
 import { MemoryDisk, systemError } from "../../io/disk-memory.ts";
 import { installation } from "../../io/installation.ts";
+import { Pace } from "../../io/pace.ts";
 import { type Backend, WriteBatch } from "../backend.ts";
 import { tinyTuning } from "../testing/tiny-tuning.ts";
 import { sumOf } from "./format/version.ts";
@@ -232,4 +233,39 @@ test("the budget of merges shrinks while they slow the log down, not to nothing,
     1 / 32,
     1,
   ]);
+});
+
+test("a large flush of history is not written again, unless its file has much else", async () => {
+  const { backend } = await inMemory({ segmentBytes: 1_000_000 });
+  for (const [at, otherBytes] of [10, 50_000].entries()) {
+    const batch = new WriteBatch();
+    batch.put("history", key(at), Buffer.alloc(200_000, at));
+    batch.put("meta", key(0), Buffer.alloc(otherBytes));
+    await backend.commit(batch);
+  }
+  await backend.defragment();
+  expect(backend.versions.files.names).toContain("1-0");
+  expect(backend.versions.files.names).not.toContain("2-0");
+  expect(countRows(backend)).toBe(2);
+});
+
+test("a merge gives up before the disk is full", async () => {
+  const { backend, databases } = await inMemory();
+  await write(backend, 0, 2000, 2048);
+  let freeBytes = 3_000_000;
+  vi.spyOn(databases, "freeBytes").mockImplementation(async () => (freeBytes -= 900_000));
+  await expect(backend.defragment()).rejects.toThrow("merging would fill the disk");
+  expect(countRows(backend)).toBe(2000);
+});
+
+test("others have turns while a large batch in no order is written", async () => {
+  const { backend } = await inMemory();
+  const batch = new WriteBatch();
+  for (let at = 0; at < 100_000; at++) batch.delete("history", key((at * 7919) % 50_000));
+  const rest = vi.spyOn(Pace.prototype, "rest");
+  onTestFinished(() => rest.mockRestore());
+  await backend.commit(batch, () => {
+    expect(sumOf(backend.versions.current.history, "rows")).toBe(50_000);
+  });
+  expect(rest.mock.calls.length).toBeGreaterThan(300);
 });

@@ -2,13 +2,13 @@
 // files it has. A file of format 1 (LMDB's) is read into sorted files when it is opened, and stays as it is until the
 // first commit puts a manifest in its place: a crash or a refusal before that leaves it to the version that wrote it.
 
-import { statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { type Disk, systemDisk } from "../../io/disk.ts";
 import { diskWithoutSync } from "../../io/disk-without-sync.ts";
+import { freeBytesIn } from "../../io/no-space.ts";
 import { readAt, withFile } from "../../io/with-file.ts";
 import type { DatabaseFiles, OpenDatabaseOptions } from "../database-files.ts";
 import { copyLmdb } from "../lmdb/copy-lmdb.ts";
@@ -58,6 +58,7 @@ export class SortedDatabases implements DatabaseFiles {
       clock: this.#clock,
       logger: this.#logger,
       worker: this.#disk === systemDisk ? new MergeWorker() : undefined,
+      freeBytes: (folder) => this.freeBytes(folder),
       onClosed: async () => {
         if (this.#open.get(versions.path) === backend) this.#open.delete(versions.path);
         if (!isStored && !versions.isWritten) await this.#removeTables(path, versions.id);
@@ -117,9 +118,7 @@ export class SortedDatabases implements DatabaseFiles {
   }
 
   async freeBytes(folder: string): Promise<number> {
-    if (this.#disk !== systemDisk) return Number.POSITIVE_INFINITY;
-    const { bavail, bsize } = await statfs(folder);
-    return bavail * bsize;
+    return this.#disk === systemDisk ? freeBytesIn(folder) : Number.POSITIVE_INFINITY;
   }
 
   /** A file without a byte is what LMDB left of a first start that was killed. */

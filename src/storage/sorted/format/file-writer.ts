@@ -6,10 +6,11 @@ import { copyRange, emptyBytes } from "../../../base/bytes.ts";
 import type { Disk, DiskFile } from "../../../io/disk.ts";
 import { sealBlock, seedOf } from "./block.ts";
 
-/** A usual flush is one write. */
-const fullBytes = 4 * 1024 * 1024;
-/** The log's own syncs may have to wait for all that is written and not synced: that is kept small. */
-const unsyncedBytesMax = 8 * 1024 * 1024;
+/** Each write is durable by itself. The log's writes wait behind it at the disk, so it is short. */
+const writeBytesMin = 1024 * 1024;
+const writeBytesMax = 8 * writeBytesMin;
+/** Each costs a turn of the event loop, in which more than a short write may come in. */
+const writesWanted = 8;
 
 export class FileWriter {
   name = "";
@@ -20,7 +21,7 @@ export class FileWriter {
   #buffer: Buffer = emptyBytes;
   #buffered = 0;
   #written = 0;
-  #synced = 0;
+  #fullBytes = writeBytesMin;
 
   constructor(folder: string, disk: Pick<Disk, "open">) {
     this.#folder = folder;
@@ -28,12 +29,15 @@ export class FileWriter {
   }
 
   /** The file is made when its first bytes are written. */
-  begin(name: string): void {
+  begin(name: string, expectedBytes = 0): void {
     this.name = name;
     this.#seed = seedOf(name);
     this.#buffered = 0;
     this.#written = 0;
-    this.#synced = 0;
+    this.#fullBytes = Math.min(
+      writeBytesMax,
+      Math.max(writeBytesMin, expectedBytes / writesWanted),
+    );
   }
 
   /** Where the next block goes. */
@@ -42,14 +46,14 @@ export class FileWriter {
   }
 
   get isFull(): boolean {
-    return this.#buffered >= fullBytes;
+    return this.#buffered >= this.#fullBytes;
   }
 
   /** Seals block[0, length), and takes a copy. */
   addBlock(block: Buffer, length: number): void {
     const end = this.#buffered + length;
     if (end > this.#buffer.length) {
-      const larger = Buffer.allocUnsafe(end + Math.min(3 * end, fullBytes / 2));
+      const larger = Buffer.allocUnsafe(end + Math.min(3 * end, writeBytesMin));
       this.#buffer.copy(larger, 0, 0, this.#buffered);
       this.#buffer = larger;
     }
@@ -58,12 +62,12 @@ export class FileWriter {
   }
 
   async drain(): Promise<void> {
-    await this.#write(this.offset - this.#synced >= unsyncedBytesMax);
+    await this.#write();
   }
 
   /** Resolves to the file, still open and now the caller's, when all its bytes are durable. Its name is not yet. */
   async finish(): Promise<DiskFile> {
-    const file = await this.#write(true);
+    const file = await this.#write();
     this.#file = undefined;
     return file;
   }
@@ -74,15 +78,11 @@ export class FileWriter {
     this.#file = undefined;
   }
 
-  async #write(syncs: boolean): Promise<DiskFile> {
-    this.#file ??= await this.#disk.open(join(this.#folder, this.name), "create-exclusive");
+  async #write(): Promise<DiskFile> {
+    this.#file ??= await this.#disk.open(join(this.#folder, this.name), "create-exclusive-durable");
     await this.#file.write(this.#buffer, 0, this.#buffered, this.#written);
     this.#written += this.#buffered;
     this.#buffered = 0;
-    if (syncs) {
-      await this.#file.datasync();
-      this.#synced = this.#written;
-    }
     return this.#file;
   }
 }

@@ -1,6 +1,6 @@
 // Merges runs of a table into one, in new files. It knows nothing of the database but a folder, and so runs on any
 // thread. A large segment that no other run reaches into is kept as it is: history, which grows at its end, is
-// written a few times however large it gets.
+// written a few times however large it gets, and is often compacted before the second.
 
 import type { Disk } from "../../../io/disk.ts";
 import { FileWriter } from "../format/file-writer.ts";
@@ -30,9 +30,14 @@ export interface MergeDependencies {
   readonly disk: Pick<Disk, "open">;
   /** Called after less than a millisecond of work on `bytes`; rejects to end the job. */
   rest(bytes: number): Promise<void>;
+  freeBytes(folder: string): number | Promise<number>;
 }
 
-const segmentsWanted = 128;
+const segmentsWanted = 48;
+/** A file stays for one of its segments when the others take no more of it than this. */
+const deadShareMax = 1 / 32;
+/** Enough for the log's next segment and some flushes. */
+const spareBytesMax = 128 * 1024 * 1024;
 const sliceBytes = 128 * 1024;
 const guideCacheBytes = 1024 * 1024;
 /** What a row costs beside its bytes, in bytes that take as long. */
@@ -59,12 +64,15 @@ export class Merge {
   readonly #files: OpenFiles;
   readonly #file: FileWriter;
   readonly #writer: SegmentWriter;
+  readonly #freeBytes: MergeDependencies["freeBytes"];
+  #spareBytes: number | undefined;
   #filesWritten = 0;
 
-  constructor(job: MergeJob, { disk, rest }: MergeDependencies) {
+  constructor(job: MergeJob, { disk, rest, freeBytes }: MergeDependencies) {
     const { folder, tuning } = job;
     this.#job = job;
     this.#rest = rest;
+    this.#freeBytes = freeBytes;
     this.#files = new OpenFiles({ folder, guideCacheBytes, rowCacheBytes: 0 }, disk);
     this.#file = new FileWriter(folder, disk);
     this.#writer = new SegmentWriter(this.#file, tuning.blockBytes);
@@ -88,6 +96,7 @@ export class Merge {
         continue;
       }
       await this.#rest(this.#copySlice(rows, input.isOldest));
+      if (this.#file.isFull) await this.#requireRoom();
       if (this.#isFileDone) await this.#endFile(output);
       else if (this.#file.isFull) await this.#file.drain();
     }
@@ -100,18 +109,22 @@ export class Merge {
     await this.#files.close();
   }
 
-  #mayKeep(
-    { isAtSegmentEdge, segment, age }: RunCursor,
-    rows: MergedRows,
-    input: MergeInput,
-  ): boolean {
-    if (!isAtSegmentEdge || input.runs[age]?.isFresh) return false;
+  /** It gives up before writes of clients find the disk full. The little room of a disk that is nearly so, it may use to make more. */
+  async #requireRoom(): Promise<void> {
+    const freeBytes = await this.#freeBytes(this.#job.folder);
+    this.#spareBytes ??= Math.min(spareBytesMax, freeBytes / 4);
+    if (freeBytes >= this.#spareBytes) return;
+    throw Object.assign(new Error("merging would fill the disk"), { code: "ENOSPC" });
+  }
+
+  #mayKeep({ isAtSegmentEdge, segment }: RunCursor, rows: MergedRows, input: MergeInput): boolean {
+    if (!isAtSegmentEdge || segment.bytes < segment.fileBytes * (1 - deadShareMax)) return false;
     if (input.isOldest && segment.tombstones > 0) return false;
     const { segmentBytes, segmentRows } = this.#job.tuning;
     // The more there is, the larger its files have to be to stay few.
     const wantedBytes = Math.min(segmentBytes / 3, sumOf(input.runs, "bytes") / segmentsWanted);
     const isLarge =
-      segment.bytes >= Math.max(segmentBytes / 8, wantedBytes) || 3 * segment.rows >= segmentRows;
+      segment.bytes >= Math.max(segmentBytes / 32, wantedBytes) || 3 * segment.rows >= segmentRows;
     return isLarge && rows.isSegmentAlone();
   }
 

@@ -4,6 +4,7 @@ import { getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
 import { systemClock } from "../../../io/clock.ts";
 import { blockingDisk } from "../../../io/disk-blocking.ts";
+import { freeBytesIn } from "../../../io/no-space.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import { Throttle } from "./merge-budget.ts";
 import { type MergeJob, mergeRuns } from "./merge-runs.ts";
@@ -31,7 +32,7 @@ async function run(job: MergeJob): Promise<Outcome> {
   running.set(job.number, abort);
   try {
     const rest = (bytes: number) => throttle.rest(bytes, abort.signal);
-    return { outputs: await mergeRuns(job, { disk: blockingDisk, rest }) };
+    return { outputs: await mergeRuns(job, { disk: blockingDisk, rest, freeBytes: freeBytesIn }) };
   } catch (error) {
     if (error instanceof DatabaseDamagedError)
       return { damage: [error.file, error.offsetBytes, error.what] };

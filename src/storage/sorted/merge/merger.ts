@@ -21,10 +21,10 @@ import {
   type TableMerge,
   withMerged,
 } from "./merge-plan.ts";
-import { type MergeJob, mergeRuns } from "./merge-runs.ts";
+import { type MergeDependencies, type MergeJob, mergeRuns } from "./merge-runs.ts";
 import type { MergeWorker } from "./merge-worker.ts";
 
-export interface MergerDependencies {
+export interface MergerDependencies extends Pick<MergeDependencies, "freeBytes"> {
   readonly versions: VersionSet;
   readonly disk: Disk;
   readonly clock: Clock;
@@ -192,7 +192,7 @@ export class Merger {
   }
 
   #merge(job: MergeJob, signal: AbortSignal): Promise<Segment[][]> {
-    const { worker, disk } = this.#dependencies;
+    const { worker, disk, freeBytes } = this.#dependencies;
     const isSmall =
       sumOf(
         job.inputs.flatMap(({ runs }) => runs),
@@ -200,7 +200,7 @@ export class Merger {
       ) <
       4 * this.#tuning.smallBytes;
     if (worker && (isSmall ? worker.isRunning : worker.isAvailable)) return worker.run(job, signal);
-    return mergeRuns(job, { disk, rest: (bytes) => this.#throttle.rest(bytes, signal) });
+    return mergeRuns(job, { disk, freeBytes, rest: (bytes) => this.#throttle.rest(bytes, signal) });
   }
 
   #onFailed(error: unknown): void {
