@@ -23,8 +23,10 @@ import type { RevisionBound } from "./versions-table.ts";
 /** Bounds of one step, well under a millisecond each. */
 const chunksPerStep = 16;
 export const dropsPerStepMax = 64;
-/** Versions that go with one commit: each costs a sync, so several steps share it. */
-const dropsPerCommit = 2048;
+const bytesPerStep = 256 * 1024;
+/** Many steps share a commit, whose syncs the log's writes have to wait for. Its chunks are held in memory. */
+const stepsPerCommit = 256;
+const chunksPerCommit = 1024;
 const hashesKept = 10;
 
 /** old: drops versions from before the last compaction; young: the rest and tombstones; all: both, without a hash. */
@@ -46,6 +48,7 @@ export class Compactor {
   readonly #queue: { revision: number; previous: number; isWhole: boolean }[] = [];
   #run: Run | undefined;
   #isCommitting = false;
+  #failure: Error | undefined;
   /** Hashes taken while compacting, by revision, the newest few. */
   hashes: KeyValueHash[] = [];
   finishedRevision: number;
@@ -79,6 +82,12 @@ export class Compactor {
     return true;
   }
 
+  takeFailure(): Error | undefined {
+    const failure = this.#failure;
+    this.#failure = undefined;
+    return failure;
+  }
+
   #next(): Run | undefined {
     const job = this.#queue[0];
     // What the compaction covers must all be in the backend, and that it is compacted: else a database that is opened
@@ -103,17 +112,19 @@ export class Compactor {
     const { revision, previous, hasher } = run;
     let last: Buffer | undefined;
     let chunks = 0;
+    let bytes = 0;
     walkChunks(this.#state.backend, run.cursor, revision, chunksPerStep, (chunk, key) => {
       chunks++;
+      bytes += chunk.source.length;
       last = Buffer.from(key);
       while (chunk.next() && chunk.main <= revision) {
         if (chunk.isTombstone && chunk.main === previous) continue;
         const { main, sub, isTombstone, keyValueStart, keyValueEnd } = chunk;
         hasher.add(main, sub, isTombstone, chunk.source as Buffer, keyValueStart, keyValueEnd);
       }
-      return undefined;
+      return bytes < bytesPerStep;
     });
-    if (chunks === chunksPerStep) {
+    if (chunks === chunksPerStep || bytes >= bytesPerStep) {
       run.cursor = afterKey(last as Buffer);
       return;
     }
@@ -139,7 +150,9 @@ export class Compactor {
     const { garbage, batch } = removal;
     if (!removal.isFound) {
       const cursor = this.#collect(run, garbage);
-      if (cursor && garbage.count < dropsPerCommit) run.cursor = cursor;
+      const hasRoom =
+        garbage.count < stepsPerCommit * this.#dropsPerStep && garbage.chunks < chunksPerCommit;
+      if (cursor && hasRoom) run.cursor = cursor;
       else run.removal = { ...removal, isFound: true, next: cursor };
     } else if (garbage.dropSome(this.#state, batch, this.#dropsPerStep)) {
       this.#commit(run, batch, removal.next);
@@ -173,8 +186,9 @@ export class Compactor {
         failpoints.compactAfterCommitBatch?.reachNow();
         if (endsRun) failpoints.compactAfterSetFinishedCompact?.reachNow();
       },
-      () => {
+      (error: Error) => {
         // Nothing was changed: the next step tries the same batch again.
+        this.#failure = error;
         this.#isCommitting = false;
       },
     );
@@ -189,9 +203,11 @@ export class Compactor {
     const view = new KeyValueView();
     const dropsMax = garbage.count + this.#dropsPerStep;
     let chunks = 0;
+    let bytes = 0;
     let next: Buffer | undefined;
     walkChunks(backend, start, revision, chunksPerStep, (chunk, key) => {
       chunks++;
+      bytes += chunk.source.length;
       while (chunk.next() && chunk.main <= revision) {
         if (chunk.main < previous) continue;
         const replaced = chunk.main > previous ? chunk.replaced() : undefined;
@@ -208,7 +224,8 @@ export class Compactor {
         if (drops) garbage.add(keyText, replaced as Location, chunk.main, chunk.sub);
         if (isDead) garbage.add(keyText, locationOf(chunk), chunk.main, chunk.sub + 1);
       }
-      if (chunks < chunksPerStep && garbage.count < dropsMax) return undefined;
+      if (chunks < chunksPerStep && bytes < bytesPerStep && garbage.count < dropsMax)
+        return undefined;
       next = afterKey(Buffer.from(key));
       return false;
     });
@@ -240,6 +257,10 @@ class Garbage {
   readonly #names = new Map<string, Map<string, RevisionBound>>();
   count = 0;
 
+  get chunks(): number {
+    return this.#chunks.size;
+  }
+
   /** Notes a version of `key` that goes; all its versions before (main, sub) are known to be gone then. */
   add(key: string, location: Location, main: number, sub: number): void {
     this.count++;
@@ -256,10 +277,11 @@ class Garbage {
   dropSome(state: StoreState, batch: WriteBatch, dropsPerStep: number): boolean {
     const { versions } = state.reader;
     let steps = 0;
+    let bytes = 0;
     for (const [id, { main, sub, drops }] of this.#chunks) {
-      if (steps++ === chunksPerStep) return false;
+      if (steps++ === chunksPerStep || bytes > bytesPerStep) return false;
       this.#chunks.delete(id);
-      rewriteChunk(state.backend, batch, main, sub, drops);
+      bytes += rewriteChunk(state.backend, batch, main, sub, drops);
     }
     for (const [key, { only, bound }] of this.#keys) {
       if (steps++ >= dropsPerStep) return false;
@@ -279,16 +301,17 @@ class Garbage {
   }
 }
 
+/** Returns the bytes that it has read. */
 function rewriteChunk(
   backend: Backend,
   batch: WriteBatch,
   main: number,
   sub: number,
   drops: Location[],
-): void {
+): number {
   const key = revisionKey(main, sub);
   const bytes = backend.get("history", key);
-  if (!bytes) return;
+  if (!bytes) return 0;
   drops.sort((a, b) => compareRevisions(a.main, a.sub, b.main, b.sub));
   const chunk = new ChunkReader().reset(bytes, 0, bytes.length, main, sub);
   let kept = 0;
@@ -300,9 +323,9 @@ function rewriteChunk(
     // What stays moves to the front, in place: it only ever moves down.
     kept += bytes.copy(bytes, kept, chunk.entryStart, chunk.keyValueEnd);
   }
-  if (kept === bytes.length) return;
   if (kept === 0) batch.delete("history", key, bytes.length);
-  else batch.put("history", key, bytes.subarray(0, kept), bytes.length);
+  else if (kept < bytes.length) batch.put("history", key, bytes.subarray(0, kept), bytes.length);
+  return bytes.length;
 }
 
 function isBefore(location: Location, main: number, sub: number): boolean {

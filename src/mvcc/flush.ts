@@ -4,6 +4,7 @@
 // Invariant: the backend's visible state is that before the generation when this runs.
 
 import { latin1Bytes, writeUint64 } from "../base/bytes.ts";
+import type { Steps } from "../base/steps.ts";
 import { WriteBatch } from "../storage/backend.ts";
 import type { Change } from "./change.ts";
 import { encodeFolded, encodeMeta } from "./current-table.ts";
@@ -19,15 +20,21 @@ export const metaKeys = {
   finishedCompaction: latin1Bytes("finishedCompactRev"),
 } as const;
 
-export function flushBatch(state: StoreState, closed: ClosedGeneration): WriteBatch {
+const rowsPerStep = 256;
+
+export function* flushBatch(state: StoreState, closed: ClosedGeneration): Steps<WriteBatch> {
   const { generation, counts, index, revision } = closed;
   const batch = new WriteBatch();
   const arena = new RowArena();
+  let done = 0;
+  const isStepOver = () => ++done % rowsPerStep === 0;
   for (const { main, sub, slab, start, end } of generation.chunks()) {
     batch.put("history", revisionKey(main, sub), slab.subarray(start, end));
+    if (isStepOver()) yield;
   }
   const folded = new Map<string, Change[]>();
   for (const newest of generation.newest.values()) {
+    if (isStepOver()) yield;
     if (newest.keyText.length < foldedKeyBytes) {
       addKey(state, batch, arena, newest);
       continue;
@@ -37,11 +44,15 @@ export function flushBatch(state: StoreState, closed: ClosedGeneration): WriteBa
     if (changes) changes.push(newest);
     else folded.set(name, [newest]);
   }
-  for (const [name, changes] of folded) addFoldedRow(state, batch, arena, name, changes);
+  for (const [name, changes] of folded) {
+    addFoldedRow(state, batch, arena, name, changes);
+    if (isStepOver()) yield;
+  }
   for (const rows of [counts, generation.staged.values()]) {
     for (const { table, key, value } of rows) {
       if (value) batch.put(table, key, value);
       else batch.delete(table, key);
+      if (isStepOver()) yield;
     }
   }
   batch.put("meta", metaKeys.consistentIndex, uint64(index));

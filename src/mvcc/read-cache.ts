@@ -3,6 +3,8 @@
 
 /** What an entry takes beside its bytes, about. */
 const entryOverheadBytes = 160;
+/** Looking more up would keep everyone waiting: all is forgotten instead. */
+const droppedKeysMax = 30_000;
 
 export class ReadCache {
   readonly #generationBytesMax: number;
@@ -36,9 +38,14 @@ export class ReadCache {
   }
 
   /** Forgets keys that have changed. */
-  drop(keys: Iterable<string>): void {
+  drop(changed: ReadonlyMap<string, unknown>): void {
+    if (changed.size > droppedKeysMax) {
+      this.#young.clear();
+      this.#old.clear();
+      this.#youngBytes = 0;
+    }
     if (this.#young.size === 0 && this.#old.size === 0) return;
-    for (const key of keys) {
+    for (const key of changed.keys()) {
       this.#young.delete(key);
       this.#old.delete(key);
     }

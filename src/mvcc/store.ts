@@ -6,6 +6,7 @@
 import { assert } from "../base/assert.ts";
 import { latin1Bytes } from "../base/bytes.ts";
 import { failpoints } from "../base/failpoint.ts";
+import { finish, type Steps } from "../base/steps.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
 import type { Change, EventBatch } from "./change.ts";
 import { Compactor } from "./compaction.ts";
@@ -56,6 +57,8 @@ export class Store {
   onEvents: ((batch: EventBatch) => void) | undefined;
   /** Called when the store has gone over to another database, for whoever mirrors something of it. */
   onAdopted: ((backend: Backend) => void) | undefined;
+  /** How the steps of a flush are run. A member lets others have their turn between them. */
+  runSteps: <Result>(steps: Steps<Result>) => Result | Promise<Result> = finish;
 
   /** Costs the same whatever the number of keys. */
   static open(options: StoreOptions, { backend }: StoreDependencies): Store {
@@ -221,6 +224,11 @@ export class Store {
     return this.#compactor.step();
   }
 
+  /** Why the last piece of compaction could not be written, once. The next step tries it again. */
+  takeCompactionFailure(): Error | undefined {
+    return this.#compactor.takeFailure();
+  }
+
   /** The hash of all changes up to `revision` (0: the current one), as etcd's HashKV. Reads the whole history. */
   hashKv(revision: number): KeyValueHash | HashFailure {
     const walk = this.hashWalk(revision);
@@ -332,10 +340,10 @@ export class Store {
         state.dropOldest();
         state.flushedRevision = revision;
         this.#consistentIndex = index;
-        this.#cache.drop(generation.newest.keys());
+        this.#cache.drop(generation.newest);
       };
       failpoints.commitBeforePreCommitHook?.reachNow();
-      const batch = flushBatch(state, oldest);
+      const batch = await this.runSteps(flushBatch(state, oldest));
       failpoints.commitAfterPreCommitHook?.reachNow();
       await state.backend.commit(batch, onVisible);
     }

@@ -5,11 +5,11 @@ import type { AuthStore } from "../auth/auth-store.ts";
 import { failpoints } from "../base/failpoint.ts";
 import type { Logger } from "../base/log.ts";
 import type { Clock } from "../io/clock.ts";
+import { Pace } from "../io/pace.ts";
 import type { Lessor } from "../lease/lessor.ts";
-import { dropsPerStepMax } from "../mvcc/compaction.ts";
 import type { Store } from "../mvcc/store.ts";
 import type { WatchHub } from "../mvcc/watch-hub.ts";
-import { DatabaseDamagedError } from "../storage/errors.ts";
+import { unlessDamaged } from "../storage/errors.ts";
 import { WalRefusedError } from "../wal/errors.ts";
 import { AlarmRequest, LeaseCheckpointRequest, LeaseRevokeRequest } from "../wire/generated/rpc.ts";
 import { AlarmType } from "./apply/alarm-set.ts";
@@ -20,9 +20,9 @@ import type { MemberMetrics } from "./member-metrics.ts";
 import { encodeConfState } from "./members/conf-state.ts";
 import type { ReplicaOptions, ReplicaParts } from "./replica-options.ts";
 import { CommandField, type Replica } from "./replica-types.ts";
-import { CompactionNote } from "./upkeep/compaction-note.ts";
+import { CompactionPacer } from "./upkeep/compaction-pacer.ts";
 
-/** A flush is packed on the main thread: this many keys take it about 6 ms. */
+/** About 6 ms of work for the main thread. */
 const flushKeysMax = 4000;
 
 /** Leases that are ended in one tick. */
@@ -53,9 +53,8 @@ export class Housekeeping {
   #flushing: Promise<void> | undefined;
   #flushedMs = Number.NEGATIVE_INFINITY;
   #snapshotIndex = 0;
-  #compacting = false;
   #compactRevision: number;
-  readonly #compactionWaiters: (() => void)[] = [];
+  readonly #compaction: CompactionPacer;
   readonly #watchWork = () => unlessDamaged(() => this.#serveWatchers());
   #watchWorkQueued = false;
   #watchPauseEndMs = 0;
@@ -76,11 +75,13 @@ export class Housekeeping {
     this.#stateMachine = parts.stateMachine;
     this.#auth = parts.auth;
     this.#logger = parts.logger;
+    this.#compaction = new CompactionPacer(options, parts);
+    this.#store.runSteps = (steps) => new Pace(parts.clock).run(steps);
     this.#watchHub.onWork = () => this.#queueWatchWork();
   }
 
   start(): void {
-    this.#continueCompaction();
+    this.#compaction.begin();
   }
 
   /** Called after every batch of applied commands. */
@@ -89,7 +90,7 @@ export class Housekeeping {
     if (this.#isMuchToFlush() && !this.disk.hasFlushFailed) this.#flush();
     if (this.#store.compactRevision !== this.#compactRevision) {
       this.#compactRevision = this.#store.compactRevision;
-      this.#continueCompaction();
+      this.#compaction.begin();
       // It begins when the database knows of it, and until it has ended members' hashes of its revision differ.
       this.#flush();
     }
@@ -124,6 +125,7 @@ export class Housekeeping {
   /** Flushes what is left; nothing is done afterwards. */
   async stop(): Promise<void> {
     this.#stopped = true;
+    this.#compaction.stop();
     this.#watchHub.onWork = undefined;
     await this.#flushing;
     if (!this.#store.dirty) return;
@@ -198,39 +200,14 @@ export class Housekeeping {
 
   /** Resolves when the compactions asked for so far are done and flushed. */
   async whenCompacted(): Promise<void> {
-    if (this.#compacting) {
+    if (this.#compaction.isUnderWay) {
       // It begins when the database knows of it.
       this.#flush();
-      await new Promise<void>((resolve) => {
-        this.#compactionWaiters.push(resolve);
-      });
+      await this.#compaction.whenDone();
     }
     await this.#flushing;
     this.#flush();
     await this.#flushing;
-  }
-
-  #continueCompaction(): void {
-    if (this.#compacting) return;
-    this.#compacting = true;
-    const note = new CompactionNote(this.#store, this.#clock, this.#logger, this.#metrics);
-    // The pause is meant for a whole batch: each of its steps gets a share.
-    const { compactionSleepMs, compactionBatchLimit = dropsPerStepMax } = this.#options;
-    const pauseMs = compactionSleepMs * Math.min(1, dropsPerStepMax / compactionBatchLimit);
-    const step = () => {
-      const startedMs = this.#clock.now();
-      const hasMore = !this.#stopped && this.#store.compactionStep();
-      // The database may be closed by then.
-      if (!this.#stopped) note.afterStep();
-      this.#metrics.compactionPauseMs.observe(this.#clock.now() - startedMs);
-      if (!hasMore) {
-        this.#compacting = false;
-        for (const done of this.#compactionWaiters.splice(0)) done();
-        return;
-      }
-      this.#clock.setTimer(pauseMs, () => unlessDamaged(step), { unref: true });
-    };
-    setImmediate(() => unlessDamaged(step));
   }
 
   #endLeases(): void {
@@ -285,14 +262,5 @@ export class Housekeeping {
       const waitMs = this.#watchPauseEndMs - nowMs;
       this.#clock.setTimer(waitMs, this.#watchWork, { unref: true });
     }
-  }
-}
-
-/** For work that has no caller. The member hears of damage from the store, and ends. */
-function unlessDamaged(work: () => void): void {
-  try {
-    work();
-  } catch (error) {
-    if (!(error instanceof DatabaseDamagedError)) throw error;
   }
 }
