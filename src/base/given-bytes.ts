@@ -29,7 +29,7 @@ export function bytesOf(value: unknown, cannot: string): Uint8Array {
   const bytes = typeof value === "string" ? Buffer.from(value) : bytesIn(value);
   if (bytes !== undefined) return bytes;
   const text = `${cannot}: its value is ${typeName(value)}; give text, or bytes such as a Uint8Array`;
-  throw new StatusError(Status.INVALID_ARGUMENT, text);
+  throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
 /** For error texts: "a number", "null", "a Promise". */

@@ -105,6 +105,21 @@ describe("JSON", () => {
     expect(written(Object.assign(new Error("no"), { code: 5 }))).toBe('{"code":5}');
   });
 
+  it("refuses what would arrive as null, or without its content, and names the field", () => {
+    // biome-ignore lint/suspicious/noThenProperty: the query of a database library has one
+    const query = { table: "users", then() {} };
+
+    for (const total of [Number.NaN, [1 / 0], new Date("x"), query, { toJSON: async () => 1 }]) {
+      expect(() => json.encode({ total })).toThrow('(in "total")');
+    }
+    const proto = standardCodecs.of("application/protobuf");
+    expect(() => proto.encode(Promise.resolve({}), SetRequest)).toThrow("await it first");
+  });
+
+  it("reads past a byte-order mark", () => {
+    expect(json.decode(Buffer.from("\ufeff[1]"))).toEqual([1]);
+  });
+
   it("lets nobody change a prototype", () => {
     for (const key of ["__proto__", "\\u005f_proto__", "__pr\\u006fto__"]) {
       const bytes = Buffer.from(`{"a":[{"${key}":{"admin":true}}]}`);

@@ -1,5 +1,6 @@
 // Messages as protobuf, by the type that the contract names. The same bytes go by several content types.
 
+import { isThenable } from "../../base/given-json.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Codec, ProtoType } from "./codec.ts";
 
@@ -9,10 +10,11 @@ export function createProtoCodec(contentType: string): Codec {
 
     encode(value, type) {
       const known = typeOf(type, contentType);
+      refusePromises(value);
       try {
         return known.encode(known.fromPartial(value ?? {})).finish();
       } catch (error) {
-        throw invalid("Cannot write the value as protobuf", error);
+        throw invalid("Cannot write the value as protobuf", error, true);
       }
     },
 
@@ -27,6 +29,24 @@ export function createProtoCodec(contentType: string): Codec {
   };
 }
 
+/** Throws INVALID_ARGUMENT for a promise, which generated code would take for a message without fields. */
+export function refusePromises(message: unknown): void {
+  if (!holdsPromise(message, 0)) return;
+  throw invalid(
+    "Cannot write the value as protobuf",
+    "it is or holds a promise; await it first",
+    true,
+  );
+}
+
+/** Not deep: rows of a database hold much that is no part of the message, each other too. */
+function holdsPromise(value: unknown, depth: number): boolean {
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return false;
+  if (isThenable(value)) return true;
+  const isData = Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
+  return isData && depth < 3 && Object.values(value).some((one) => holdsPromise(one, depth + 1));
+}
+
 function typeOf(type: ProtoType | undefined, contentType: string): ProtoType {
   if (type !== undefined) return type;
   throw new StatusError(
@@ -35,7 +55,10 @@ function typeOf(type: ProtoType | undefined, contentType: string): ProtoType {
   );
 }
 
-function invalid(what: string, error: unknown): StatusError {
+function invalid(what: string, error: unknown, notExecuted = false): StatusError {
   const reason = error instanceof Error ? error.message : String(error);
-  return new StatusError(Status.INVALID_ARGUMENT, `${what}: ${reason}`, { cause: error });
+  return new StatusError(Status.INVALID_ARGUMENT, `${what}: ${reason}`, {
+    cause: error,
+    notExecuted,
+  });
 }
