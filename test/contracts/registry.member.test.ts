@@ -143,6 +143,21 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
     await expectIds([]);
   });
 
+  it.each(["the same", "another"])(
+    "keeps who has taken over an id through %s registry, when the one before leaves",
+    async (which) => {
+      const registry = which === "another" ? other : mine;
+      const old = record(name, "a");
+      const next = { ...old, nodes: [{ id: "a", address: "127.0.0.1:9001", metadata: {} }] };
+      await mine.register(old);
+      await expectIds(["a"], mine);
+      await registry.register(next);
+      await mine.deregister(old);
+      for (const one of [mine, other])
+        await expect.poll(() => one.getService(name)).toEqual([next]);
+    },
+  );
+
   it("takes names with any characters, and keeps apart those that begin alike", async () => {
     const odd = `${name}/über uns`;
     await mine.register(record(odd, "node/1 ü"));

@@ -68,7 +68,7 @@ export class CachedRegistry implements Registry {
 
   async deregister(service: ServiceRecord): Promise<void> {
     await this.#registry.deregister(service);
-    this.#services.get(service.name)?.apply({ type: "delete", service });
+    this.#services.get(service.name)?.remove(service);
   }
 
   async getService(name: string): Promise<readonly ServiceRecord[]> {

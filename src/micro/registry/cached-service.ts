@@ -9,7 +9,7 @@ import { ClosedError } from "../../client/errors.ts";
 import type { Clock } from "../../io/clock.ts";
 import { delay } from "../../io/delay.ts";
 import type { Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
-import type { NodeRecord } from "./service-record.ts";
+import { isStillListed, type NodeRecord } from "./service-record.ts";
 import { ServiceTable } from "./service-table.ts";
 
 export interface CachedServiceDependencies {
@@ -71,6 +71,15 @@ export class CachedService {
       this.#reading = undefined;
     });
     return this.#reading;
+  }
+
+  /** Ahead of the watch, for nodes that this process has deregistered. */
+  remove(service: ServiceRecord): void {
+    const nodes = service.nodes.filter((node) => {
+      const listed = this.#table.node(this.name, node.id);
+      return listed === undefined || isStillListed(listed, node);
+    });
+    this.apply({ type: "delete", service: { ...service, nodes } });
   }
 
   apply(event: RegistryEvent): void {

@@ -2,6 +2,7 @@
 // texts of a TXT record, which is all that registries read.
 
 import { createHash } from "node:crypto";
+import { parseAddress, splitScheme } from "../../base/address.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { DnsRecord } from "./mdns-socket.ts";
 import { decodeRecord, encodeRecord } from "./record-json.ts";
@@ -48,8 +49,9 @@ export function toDnsRecords({ record, sender, ttlSeconds }: Announced): readonl
     const piece = json.subarray(at, at + pieceBytes);
     texts.push(Buffer.concat([Buffer.from(`${at / pieceBytes}=`), piece]));
   }
-  const [, host, port] = /^(.*):(\d+)$/.exec(node.address) ?? [];
-  const place = { target: host || "localhost", port: Number(port) };
+  const address = parseAddress(splitScheme(node.address).rest);
+  const { host, port } = typeof address === "string" ? { host: "", port: 0 } : address;
+  const place = { target: host || "localhost", port };
   return [
     { name: serviceType, type: "PTR", ttl: ttlSeconds, data: name },
     { name, type: "SRV", ttl: ttlSeconds, data: place },

@@ -17,7 +17,7 @@ import {
 } from "./mdns-records.ts";
 import { type DnsRecord, type MdnsOptions, MdnsSocket } from "./mdns-socket.ts";
 import type { RegisterOptions, Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
-import { type NodeRecord, nodeRecords } from "./service-record.ts";
+import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts";
 import { ServiceTable } from "./service-table.ts";
 
 export interface MdnsRegistryOptions extends MdnsOptions {
@@ -88,7 +88,10 @@ export class MdnsRegistry implements Registry {
 
   /** Packets may be lost: those who miss the news use the nodes until their time is over. */
   async deregister(service: ServiceRecord): Promise<void> {
-    const keys = service.nodes.map(({ id }) => keyOf({ name: service.name, nodes: [{ id }] }));
+    const keys = service.nodes.flatMap((node) => {
+      const key = keyOf({ name: service.name, nodes: [node] });
+      return isStillListed(this.#own.get(key)?.record, node) ? [key] : [];
+    });
     await this.#leave(keys);
   }
 
@@ -166,7 +169,12 @@ export class MdnsRegistry implements Registry {
     const { nodesMax = 4_096 } = this.#options;
     for (const { record, sender, ttlSeconds } of fromDnsRecords(records)) {
       const key = keyOf(record);
-      if (sender === this.#sender || this.#own.has(key)) continue;
+      if (sender === this.#sender) continue;
+      if (this.#own.has(key)) {
+        // Another one of this id has left, and who heard that one last has none now.
+        if (ttlSeconds === 0) this.#asked([serviceType]);
+        continue;
+      }
       const known = this.#heard.get(key);
       if (ttlSeconds === 0) {
         // Another process may have taken the name over.

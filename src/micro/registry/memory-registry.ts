@@ -4,7 +4,7 @@
 import { ClosedError } from "../../client/errors.ts";
 import { type EventFeed, EventHub, type WatchOptions } from "./event-hub.ts";
 import type { Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
-import { type NodeRecord, nodeRecords } from "./service-record.ts";
+import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts";
 import { ServiceTable } from "./service-table.ts";
 
 /** What several memory registries share. */
@@ -44,9 +44,9 @@ export class MemoryRegistry implements Registry {
   }
 
   async deregister(service: ServiceRecord): Promise<void> {
-    for (const { id } of service.nodes) {
-      const record = this.#services.table.node(service.name, id);
-      if (record !== undefined) this.#remove(record);
+    for (const node of service.nodes) {
+      const record = this.#services.table.node(service.name, node.id);
+      if (isStillListed(record, node)) this.#remove(record);
     }
   }
 

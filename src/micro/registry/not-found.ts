@@ -14,7 +14,7 @@ export async function serviceNotFound(registry: Registry, service: string): Prom
     (error: Error) => `and it does not tell which it knows (${error.message})`,
   );
   const advice = "Start the service, or check its name and the registry's address";
-  return new StatusError(Status.NOT_FOUND, `${action}: ${knows}. ${advice}`);
+  return new StatusError(Status.NOT_FOUND, `${action}: ${knows}. ${advice}`, { notExecuted: true });
 }
 
 /** The service is there, but no node of it passes the filters. */
@@ -26,7 +26,9 @@ export function nodeNotFound(
   const action = `Cannot find a node of "${service}" that passes the filters`;
   const there = versions.map(({ version, nodes }) => `${nodes.length} of version ${version}`);
   const knows = `${nameOf(registry)} knows ${listed(there)}`;
-  return new StatusError(Status.NOT_FOUND, `${action}: ${knows}. Ask for less`);
+  return new StatusError(Status.NOT_FOUND, `${action}: ${knows}. Ask for less`, {
+    notExecuted: true,
+  });
 }
 
 /** "the portal registry at 127.0.0.1:2379". */

@@ -15,7 +15,7 @@ import { EventFeed, type WatchOptions } from "./event-hub.ts";
 import { nameOf } from "./not-found.ts";
 import { decodeRecord, encodeRecord } from "./record-json.ts";
 import type { RegisterOptions, Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
-import { type NodeRecord, nodeRecords } from "./service-record.ts";
+import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts";
 import { byVersion, changeOf } from "./service-table.ts";
 
 export interface PortalRegistryOptions {
@@ -56,7 +56,7 @@ export class PortalRegistry implements Registry {
   /** By their time to live in seconds: one, unless services ask for different ones. */
   readonly #leases = new Map<number, KeptKeys>();
   /** What is registered here, and on which lease. */
-  readonly #owned = new Map<string, KeptKeys>();
+  readonly #owned = new Map<string, { readonly record: NodeRecord; readonly keys: KeptKeys }>();
   readonly #feeds = new Map<EventFeed, LiveView>();
   readonly #starting = new Set<Promise<void>>();
   #isClosed = false;
@@ -84,11 +84,12 @@ export class PortalRegistry implements Registry {
   async deregister(service: ServiceRecord): Promise<void> {
     await this.#attempt(`deregister ${service.name}`, async () => {
       await Promise.all(
-        service.nodes.map(async ({ id }) => {
-          const key = this.#prefixOf(service.name) + inKey(id);
-          const owner = this.#owned.get(key);
+        service.nodes.map(async (node) => {
+          const key = this.#prefixOf(service.name) + inKey(node.id);
+          const owned = this.#owned.get(key);
+          if (!isStillListed(owned?.record, node)) return;
           this.#owned.delete(key);
-          await owner?.delete(key);
+          await owned.keys.delete(key);
         }),
       );
     });
@@ -156,8 +157,8 @@ export class PortalRegistry implements Registry {
 
   async #put(record: NodeRecord, keys: KeptKeys): Promise<void> {
     const key = this.#prefixOf(record.name) + inKey(record.nodes[0].id);
-    const before = this.#owned.get(key);
-    this.#owned.set(key, keys);
+    const before = this.#owned.get(key)?.keys;
+    this.#owned.set(key, { record, keys });
     await keys.put(key, encodeRecord(record));
     // By now the key hangs on the new lease: the old one only has to forget it.
     if (before !== undefined && before !== keys) await before.delete(key);

@@ -51,7 +51,7 @@ export interface Registry {
    * them. What a lost lease or a restarted registry forgets is listed again without the caller's doing.
    */
   register(service: ServiceRecord, options?: RegisterOptions): Promise<void>;
-  /** Resolves when nobody who asks from now on is given these nodes. */
+  /** Resolves when nobody who asks from now on is given these nodes. One of the same id at another address stays. */
   deregister(service: ServiceRecord): Promise<void>;
   /** One record for each version, none when nobody offers it. */
   getService(name: string): Promise<readonly ServiceRecord[]>;

@@ -45,3 +45,11 @@ function checkName(what: string, name: string): void {
 function refusal(why: string): StatusError {
   return new StatusError(Status.INVALID_ARGUMENT, `Cannot register the service: ${why}`);
 }
+
+/** Whether `leaving` means the node that is listed under its id, and not one whose place that has taken. */
+export function isStillListed(
+  listed: NodeRecord | undefined,
+  leaving: ServiceNode,
+): listed is NodeRecord {
+  return listed !== undefined && (!leaving.address || listed.nodes[0].address === leaving.address);
+}

@@ -8,6 +8,8 @@ import type { RegisterOptions, Registry, ServiceRecord } from "../registry/regis
 export interface RegistrationOptions extends RegisterOptions {
   /** Whether calls should come here: false, or a rejection, takes the server out of the registry. */
   readonly check?: () => boolean | Promise<boolean>;
+  /** Where it is given, another instance may have it too. */
+  readonly id?: string;
   /** Between two checks. Default 5,000. */
   readonly checkMs?: number;
 }
@@ -28,6 +30,7 @@ export class Registration {
   #records: readonly ServiceRecord[] = [];
   #isHealthy = false;
   #isStopped = true;
+  readonly #stopping = new AbortController();
   #timer: Timer | undefined;
   /** What the registry is being told by a check. */
   #telling: Promise<void> = Promise.resolve();
@@ -49,15 +52,35 @@ export class Registration {
     if (this.#isHealthy) await this.#register();
     else this.#log.warn("not registered yet: the check fails");
     this.#schedule();
+    if (this.#options.id !== undefined) for (const record of records) void this.#stayListed(record);
   }
 
   /** Resolves when the registry gives the services to nobody any more. */
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#stopping.abort();
     this.#timer?.cancel();
     // Not for the check itself, which may hang.
     await this.#telling;
     await this.#deregister();
+  }
+
+  /** Instances of one id share an entry, which the later one takes over. When that one leaves first, it is this one's again. */
+  async #stayListed({ name: service }: ServiceRecord): Promise<void> {
+    const warn = (error: unknown) =>
+      this.#log.warn("cannot look after the entry in the registry", { error });
+    const registerAgain = async () => {
+      if (this.#isHealthy && !this.#isStopped) await this.#register().catch(warn);
+    };
+    try {
+      for await (const event of this.#registry?.watch({ service, signal: this.#stopping.signal }) ??
+        []) {
+        const isOurs = event.service.nodes.some(({ id }) => id === this.#options.id);
+        if (isOurs && event.type === "delete") this.#telling = this.#telling.then(registerAgain);
+      }
+    } catch (error) {
+      warn(error);
+    }
   }
 
   #schedule(): void {
@@ -74,7 +97,7 @@ export class Registration {
     const isHealthy = await this.#check();
     if (isHealthy === this.#isHealthy || this.#isStopped) return;
     this.#onHealth(isHealthy);
-    this.#telling = this.#tell(isHealthy);
+    this.#telling = this.#telling.then(() => this.#tell(isHealthy));
     await this.#telling;
   }
 

@@ -1,0 +1,69 @@
+// Waiting for the services that a program depends on, so that programs can be started in any order.
+
+import { Backoff } from "../../base/backoff.ts";
+import { checkText } from "../../base/given-text.ts";
+import type { Logger } from "../../base/log.ts";
+import { Kind, OptionRules } from "../../base/option-rules.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import { type Clock, systemClock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
+import { CallTime } from "../call/call-time.ts";
+import type { Contract } from "../contract/contract.ts";
+import { isLasting } from "../events/portal/lasting.ts";
+import { nameOf } from "./not-found.ts";
+import type { Registry } from "./registry.ts";
+
+export interface WaitOptions {
+  /** Default 60,000. */
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Is told what is missing. */
+  readonly log?: Logger | undefined;
+  readonly clock?: Clock | undefined;
+}
+
+const rules = new OptionRules<WaitOptions>("waitForServices", {
+  timeoutMs: Kind.timeout,
+  signal: Kind.signal,
+  log: Kind.object,
+  clock: Kind.object,
+});
+
+/**
+ * Resolves when the registry lists an instance of each service; waits for the registry itself, too. Rejects with
+ * DEADLINE_EXCEEDED, naming what is missing, or with CANCELLED.
+ */
+export async function waitForServices(
+  registry: Registry,
+  services: readonly (string | Contract)[],
+  options: WaitOptions = {},
+): Promise<void> {
+  rules.check(options);
+  const { timeoutMs = 60_000, signal, log, clock = systemClock } = options;
+  const names = [services].flat().map((one) => (typeof one === "string" ? one : one?.name));
+  for (const name of names) checkText("The name of a service", name, 255);
+  using time = new CallTime({ what: "waitForServices", timeoutMs, signals: [signal] }, clock);
+  const backoff = new Backoff({ initialMs: 20, maxMs: 1_000, jitter: "half" });
+  let missing = names;
+  let cause: Error | undefined;
+  while (!time.signal.aborted) {
+    try {
+      const found = await time.limit(Promise.all(names.map((name) => registry.getService(name))));
+      missing = names.filter((_, i) => found[i]?.length === 0);
+      if (missing.length === 0) return;
+      cause = undefined;
+    } catch (error) {
+      if (time.signal.aborted) break;
+      if (isLasting(error)) throw error;
+      cause = error as Error;
+    }
+    if (backoff.failures % 20 === 0) log?.info("waiting for services", { missing, error: cause });
+    await delay(clock, backoff.nextDelayMs(), time.signal);
+  }
+  const what = `${missing.join(", ")} in ${nameOf(registry)}`;
+  if (signal?.aborted) throw new StatusError(Status.CANCELLED, `Waiting for ${what} was cancelled`);
+  const why =
+    cause?.message ?? "start what is missing, or check the names and the registry's address";
+  const text = `Cannot find ${what} within ${timeoutMs} ms: ${why}`;
+  throw new StatusError(Status.DEADLINE_EXCEEDED, text, { cause });
+}
