@@ -3,6 +3,7 @@
 import { randomUUID } from "node:crypto";
 import type { ConnectionOptions, TlsOptions } from "node:tls";
 import { Registry } from "prom-client";
+import { formatAddress, isWildcardHost } from "../base/address.ts";
 import { type Logger, silentLogger } from "../base/log.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/clock.ts";
@@ -91,8 +92,8 @@ export class GroupCache implements AsyncDisposable {
     const server = new GrpcServer(limits, { network });
     const { tls, peers = [] } = options;
     const listener = await server.listen({ host, port, tls: tls?.server });
-    const hostText = host.includes(":") ? `[${host}]` : host;
-    const address = options.advertise ?? `${hostText}:${listener.port}`;
+
+    const address = options.advertise ?? formatAddress(host, listener.port);
     try {
       const cache = new GroupCache(address, server, options, dependencies);
       await cache.#join(peers).catch(async (error: unknown) => {
@@ -284,7 +285,7 @@ function parseListen({ listen = "127.0.0.1:0", advertise }: GroupCacheOptions): 
   const [endpoint] = parseTargets(listen);
   const { host = "", port = 0 } = endpoint ?? {};
   if (advertise !== undefined) parseTargets(advertise);
-  else if (host === "" || host === "0.0.0.0" || host === "::") {
+  else if (isWildcardHost(host)) {
     const text = `Cannot listen on ${listen}: the other peers need an address of this machine; set the option advertise`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }

@@ -1,5 +1,6 @@
 // What is wrapped around calls: one shape for clients, servers and subscribers.
 
+import { Status, StatusError, statusName } from "../../base/status.ts";
 import { type Call, repliesAreStreamed } from "./call.ts";
 
 /**
@@ -52,4 +53,10 @@ async function* tellEnd(messages: AsyncIterable<unknown>, onEnd: (error: unknown
   } finally {
     onEnd(failure);
   }
+}
+
+/** "OK", "NOT_FOUND" ... for what `untilEnded` tells. */
+export function codeNameOf(error: unknown): string {
+  if (error === undefined) return "OK";
+  return statusName(error instanceof StatusError ? error.code : Status.INTERNAL);
 }

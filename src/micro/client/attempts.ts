@@ -1,17 +1,18 @@
 // Where a call goes, and where next when that fails. A node that certainly has not acted on the call costs no retry: the next one is
 // asked at once. Everything else is tried again only when doing it twice does no harm, after a pause, and on another node if there is one.
 
-import { Backoff } from "../../base/backoff.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { Retries, type RetryRule } from "../../rpc/retry/retries.ts";
 import type { Call } from "../call/call.ts";
 import type { CallTime } from "../call/call-time.ts";
 import type { ServiceNode } from "../registry/registry.ts";
 import type { Selector } from "../selector/selector.ts";
+import { asBegun } from "../transport/calls/call-error.ts";
 import type { CircuitBreakers } from "./circuit-breakers.ts";
 import type { StreamOptions } from "./client.ts";
 import type { Connections, Route } from "./connections.ts";
+import type { DirectNodes } from "./direct-nodes.ts";
 
 export interface AttemptsOptions {
   /** After the first attempt; asking a node that refused to connect is not counted. Default 5. */
@@ -23,6 +24,7 @@ export interface AttemptsDependencies {
   readonly selector: Selector | undefined;
   /** Where the selector looks, for errors: "the portal registry at 127.0.0.1:2379". */
   readonly place: string;
+  readonly direct: DirectNodes;
   readonly connections: Connections;
   /** Undefined: none. */
   readonly breakers: CircuitBreakers | undefined;
@@ -37,6 +39,8 @@ const retryableCodes: ReadonlySet<StatusCode> = new Set([
   Status.ABORTED,
 ]);
 
+const backoff = { initialMs: 100, maxMs: 10_000, jitter: "half" } as const;
+
 /** One attempt. Calls `ended` once, when it is over; when it rejects that has happened, or does then. */
 export type Attempt<Result> = (
   route: Route,
@@ -44,7 +48,8 @@ export type Attempt<Result> = (
 ) => Promise<{ readonly result: Result }>;
 
 export class Attempts {
-  readonly #retries: number;
+  readonly #rule: RetryRule;
+  readonly #direct: DirectNodes;
   readonly #selector: Selector | undefined;
   readonly #place: string;
   readonly #connections: Connections;
@@ -52,7 +57,8 @@ export class Attempts {
   readonly #clock: Clock;
 
   constructor(options: AttemptsOptions, dependencies: AttemptsDependencies) {
-    this.#retries = options.retries ?? 5;
+    this.#rule = { attemptsMax: 1 + (options.retries ?? 5), codes: retryableCodes, backoff };
+    this.#direct = dependencies.direct;
     this.#selector = dependencies.selector;
     this.#place = dependencies.place;
     this.#connections = dependencies.connections;
@@ -68,12 +74,12 @@ export class Attempts {
     attempt: Attempt<Result>,
     canRepeat: () => boolean = () => true,
   ): Promise<Result> {
-    const backoff = new Backoff({ initialMs: 100, maxMs: 10_000, jitter: "half" });
+    let retries: Retries | undefined;
     const pause = async (failure: StatusError) => {
-      if (backoff.failures >= this.#retries) throw failure;
       time.waitingFor = `another attempt after this failure: ${failure.message}`;
-      await delay(this.#clock, backoff.nextDelayMs(), call.signal);
+      const goesOn = await retries?.pause({ signal: call.signal });
       time.check();
+      if (!goesOn) throw failure;
     };
     const findNodes = () => {
       time.waitingFor = this.#place;
@@ -82,24 +88,33 @@ export class Attempts {
     let nodes = await findNodes();
     let failure: StatusError | undefined;
     let hasPaused = false;
+    let isBegun = false;
     for (;;) {
       const node = nodes();
       if (node === undefined) {
         if (failure === undefined) throw circuitsAreOpen(call);
         if (!hasPaused) await pause(failure);
         hasPaused = false;
-        nodes = await findNodes();
+        nodes = await findNodes().catch((error: unknown) => {
+          throw isBegun ? asBegun(error) : error;
+        });
         continue;
       }
       time.waitingFor = node.address;
       const outcome = await this.#try(call, node, attempt);
       if ("result" in outcome) return outcome.result;
       time.check();
-      failure = outcome.error;
-      const isHarmless = outcome.notExecuted || options.isIdempotent;
-      const isWorthIt = outcome.notExecuted || retryableCodes.has(failure.code);
-      if (!isHarmless || !isWorthIt || !canRepeat()) throw failure;
-      hasPaused = !outcome.notExecuted;
+      const { error, notExecuted } = outcome;
+      failure = isBegun ? asBegun(error) : error;
+      isBegun ||= !notExecuted;
+      const foundNobody = notExecuted || error.code === Status.UNIMPLEMENTED;
+      if (foundNobody) this.#direct.doubt(node.address);
+      retries ??= new Retries(this.#rule, { clock: this.#clock });
+      // Transports of programs may give any code to a call that they could not begin.
+      const code = notExecuted ? Status.UNAVAILABLE : error.code;
+      if (!retries.allows({ code, notExecuted }, options.isIdempotent) || !canRepeat())
+        throw failure;
+      hasPaused = !notExecuted;
       if (hasPaused) await pause(failure);
     }
   }
@@ -120,10 +135,13 @@ export class Attempts {
 
   async #select(call: Call, options: StreamOptions): Promise<() => ServiceNode> {
     const { address, filters, key } = options;
-    if (address !== undefined) return () => ({ id: address, address, metadata: {} });
+    if (address !== undefined) {
+      const node = await this.#direct.at(address, call.service, call.timeLeftMs());
+      return () => node;
+    }
     if (this.#selector === undefined) {
       const text = `Cannot find ${call.service}: the client has neither a registry nor an address`;
-      throw new StatusError(Status.FAILED_PRECONDITION, text);
+      throw new StatusError(Status.FAILED_PRECONDITION, text, { notExecuted: true });
     }
     return this.#selector.select(call.service, {
       ...(filters && { filters }),
@@ -164,7 +182,7 @@ export class Attempts {
 }
 
 function circuitOf(call: Call, node: ServiceNode): string {
-  return `${node.id} ${call.service}/${call.endpoint}`;
+  return `${node.id} ${node.address} ${call.service}/${call.endpoint}`;
 }
 
 function circuitsAreOpen(call: Call): StatusError {

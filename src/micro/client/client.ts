@@ -14,7 +14,7 @@ export interface StreamOptions {
   /** In total, whatever is tried in it; never more than the call has left that this one is part of. */
   readonly timeoutMs?: number;
   readonly headers?: Headers;
-  /** "host:port" of the one instance to ask. It is reached by the first of the client's `transports`, HTTP if none were given. */
+  /** "host:port" of the one instance to ask. It is reached as the registry says, or else by the first of the client's `transports`. */
   readonly address?: string;
   /** With a selector by hash: calls with the same key go to the same node. */
   readonly key?: string;

@@ -73,7 +73,9 @@ export class Connections {
     if (found !== undefined) return found;
     const names = this.#transports.map(({ name }) => name).join(", ");
     const text = `${node.id} is reached by the transport "${wanted}", this client has: ${names}`;
-    throw new StatusError(Status.FAILED_PRECONDITION, `${text}. Give it to the client as well`);
+    throw new StatusError(Status.FAILED_PRECONDITION, `${text}. Give it to the client as well`, {
+      notExecuted: true,
+    });
   }
 
   #closeIdle(): void {

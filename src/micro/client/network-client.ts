@@ -21,6 +21,7 @@ import { type Attempt, Attempts } from "./attempts.ts";
 import { type BreakerOptions, CircuitBreakers } from "./circuit-breakers.ts";
 import type { CallOptions, Client, PublishOptions, StreamOptions } from "./client.ts";
 import { Connections } from "./connections.ts";
+import { DirectNodes } from "./direct-nodes.ts";
 import { OutgoingCalls, type OutgoingOptions } from "./outgoing-calls.ts";
 import { ReplyCache } from "./reply-cache.ts";
 import { StreamAttempt } from "./stream-attempt.ts";
@@ -66,6 +67,11 @@ export class NetworkClient implements Client {
     this.#attempts = new Attempts(options, {
       selector: this.#selector,
       place: options.registry === undefined ? "the selector" : nameOf(options.registry),
+      direct: new DirectNodes(
+        options.registry,
+        transports.map(({ name }) => name),
+        clock,
+      ),
       connections: this.#connections,
       breakers: breaker === false ? undefined : new CircuitBreakers(breaker, clock),
       clock,

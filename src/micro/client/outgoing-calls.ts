@@ -2,15 +2,16 @@
 // being handled, middleware, the check of its reply, and a fallback.
 
 import { inOwnContext } from "../../base/call-context.ts";
-import { typeName } from "../../base/given-bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { type Call, currentCall, requestsAreStreamed } from "../call/call.ts";
 import { CallTime } from "../call/call-time.ts";
 import { iterateHere, mapEach, untilAborted } from "../call/message-streams.ts";
 import { type Middleware, runThrough } from "../call/middleware.ts";
-import { checkMessage } from "../contract/check-message.ts";
+import { jsonCodec } from "../codec/json-codec.ts";
+import { checkReceived } from "../contract/check-received.ts";
 import type { Endpoint } from "../contract/contract.ts";
+import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 import type { CallOptions, StreamOptions } from "./client.ts";
 
@@ -57,7 +58,9 @@ export class OutgoingCalls {
     } catch (error) {
       const { fallback, signal } = options;
       const canFallBack = error instanceof StatusError && signal?.aborted !== true;
-      if (fallback === undefined || !canFallBack) throw error;
+      if (fallback === undefined || !canFallBack) {
+        throw currentCall() === undefined ? error : await markRefused(endpoint, call, error);
+      }
       return fallback(error);
     }
   }
@@ -84,7 +87,7 @@ export class OutgoingCalls {
       const value = handled?.[name];
       if (value !== undefined) headers[name] = value;
     }
-    for (const [name, value] of entriesOf(given)) headers[name.toLowerCase()] = value;
+    for (const [name, value] of headerEntries(given)) headers[name.toLowerCase()] = value;
     return headers;
   }
 
@@ -120,16 +123,22 @@ export class OutgoingCalls {
   #check(endpoint: Endpoint, reply: unknown): Promise<unknown> {
     const schema = this.#checksReplies ? endpoint.response : undefined;
     const what = `The reply of ${endpoint.service}/${endpoint.name} breaks the contract`;
-    return checkMessage(schema, reply, Status.INTERNAL, what);
+    return checkReceived(schema, reply, Status.INTERNAL, what);
   }
 }
 
-/** Programs without types also give a Map, or the Headers of fetch, whose entries are no properties. */
-function entriesOf(given: Headers): Iterable<[string, string]> {
-  if (typeof given !== "object" || given === null || given instanceof Promise) {
-    const text = `Cannot use ${typeName(given)} as headers: give an object with texts`;
-    throw new StatusError(Status.INVALID_ARGUMENT, text);
-  }
-  if (!(Symbol.iterator in given)) return Object.entries(given);
-  return given as unknown as Iterable<[string, string]>;
+/** A request that breaks the contract has reached no handler. The wire does not say so, but the contract here does. */
+async function markRefused(endpoint: Endpoint, call: Call, error: unknown): Promise<unknown> {
+  const isRefusal = error instanceof StatusError && error.code === Status.INVALID_ARGUMENT;
+  if (!isRefusal || error.notExecuted || endpoint.kind !== "unary" || !endpoint.request)
+    return error;
+  const { code, message } = error;
+  const check = async () => {
+    const request = jsonCodec.decode(jsonCodec.encode(call.request));
+    await checkReceived(endpoint.request, request, code, "");
+  };
+  return check().then(
+    () => error,
+    () => new StatusError(code, message, { cause: error, notExecuted: true }),
+  );
 }

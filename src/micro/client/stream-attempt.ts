@@ -1,5 +1,6 @@
 // A streaming call at one node after another, until the first reply: then it belongs to that node.
 
+import { asBegun } from "../transport/calls/call-error.ts";
 import type { CallHead, Connection, Socket } from "../transport/transport.ts";
 import { RepeatableMessages } from "./repeatable-messages.ts";
 
@@ -35,7 +36,7 @@ export class StreamAttempt {
       first = await replies.next();
     } catch (error) {
       sending.isOver = true;
-      throw this.#requests.failure ?? error;
+      throw asBegun(this.#requests.failure) ?? error;
     }
     this.#requests.stopKeeping();
     return { result: this.#rest(first, replies, socket, sending, ended) };
@@ -67,7 +68,7 @@ export class StreamAttempt {
       hasAll = true;
       ended();
     } catch (error) {
-      const cause = this.#requests.failure ?? error;
+      const cause = asBegun(this.#requests.failure) ?? error;
       ended(cause);
       throw cause;
     } finally {

@@ -1,10 +1,9 @@
 // What came in: how many calls and messages, how they ended, and the last of them one by one.
 
-import { Status, StatusError, statusName } from "../../base/status.ts";
 import { parseTraceParent } from "../../base/trace-parent.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { Call } from "../call/call.ts";
-import { type Middleware, untilEnded } from "../call/middleware.ts";
+import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
 import type { DebugSpan } from "./debug-contract.ts";
 import { Recent } from "./recent.ts";
 
@@ -34,7 +33,7 @@ export class CallRecord {
       this.requests++;
       if (error !== undefined) this.errors++;
       const durationMs = Math.round((this.#clock.now() - startedMs) * 1_000) / 1_000;
-      this.spans.push({ ...whatOf(call), startedAt, durationMs, code: codeOf(error) });
+      this.spans.push({ ...whatOf(call), startedAt, durationMs, code: codeNameOf(error) });
     });
   };
 }
@@ -48,9 +47,4 @@ function whatOf(call: Call) {
     ...(account && { account: account.id }),
     ...(parent && { traceId: parent.traceId, parentId: parent.spanId }),
   };
-}
-
-function codeOf(error: unknown): string {
-  if (error === undefined) return "OK";
-  return statusName(error instanceof StatusError ? error.code : Status.INTERNAL);
 }

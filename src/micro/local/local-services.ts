@@ -31,7 +31,7 @@ export class LocalServices {
     if (table === undefined) {
       const names = [...this.#tables.keys()].sort().join(", ") || "none";
       const text = `The service ${service} is not served in this process. Those that are: ${names}`;
-      throw new StatusError(Status.NOT_FOUND, text);
+      throw new StatusError(Status.NOT_FOUND, text, { notExecuted: true });
     }
     const served = table.find(service, endpoint);
     if (served !== undefined) return { table, served };

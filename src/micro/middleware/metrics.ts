@@ -1,8 +1,7 @@
 // Prometheus metrics of calls, at whichever end: how many, how long, how they ended, and how many are under way.
 
 import { Gauge, Histogram, type Registry, register } from "prom-client";
-import { Status, StatusError, statusName } from "../../base/status.ts";
-import { type Middleware, untilEnded } from "../call/middleware.ts";
+import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
 
 export interface MetricsOptions {
   /** Default: prom-client's own. */
@@ -45,12 +44,7 @@ export function metrics(options: MetricsOptions = {}): Middleware {
     const stop = seconds.startTimer(name);
     return untilEnded(call, next, (error) => {
       running.dec(name);
-      stop({ code: codeOf(error) });
+      stop({ code: codeNameOf(error) });
     });
   };
-}
-
-function codeOf(error: unknown): string {
-  if (error === undefined) return "OK";
-  return statusName(error instanceof StatusError ? error.code : Status.INTERNAL);
 }

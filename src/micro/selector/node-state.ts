@@ -1,13 +1,14 @@
 // What was marked of one node, and whether it is left alone: a node that does not answer gets no calls for a while, then
 // one call tries it. If that goes well all is forgotten, else the node rests twice as long.
 
+import { backoffDelayMs } from "../../base/backoff.ts";
 import { hashText } from "../../base/hash-text.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
 import type { ServiceNode } from "../registry/registry.ts";
 import type { Mark } from "./selector.ts";
 import type { Candidate } from "./strategies.ts";
 
-const rest = { minMs: 1_000, maxMs: 30_000 } as const;
+const rest = { initialMs: 1_000, maxMs: 30_000 } as const;
 /** Whoever tries a node may never say how that went; then somebody else tries. */
 const trialMs = 5_000;
 const failuresMax = 5;
@@ -93,7 +94,7 @@ export class NodeState implements Candidate {
     if (this.isResting(nowMs) && !this.#isTried) return;
     this.#isTried = false;
     this.latencyMs = undefined; // Whoever comes back may be another process.
-    this.#restsUntilMs = nowMs + Math.min(rest.maxMs, rest.minMs * 2 ** this.#rests);
+    this.#restsUntilMs = nowMs + backoffDelayMs(rest, this.#rests);
     this.#rests++;
   }
 

@@ -6,11 +6,13 @@ import { repliesAreStreamed, requestsAreStreamed } from "../call/call.ts";
 import { mapEach } from "../call/message-streams.ts";
 import type { Codec } from "../codec/codec.ts";
 import type { Codecs } from "../codec/codecs.ts";
+import { checkHeaders } from "../transport/calls/call-head.ts";
 import type {
   CallContext,
   CallHandler,
   CallHead,
   EndpointKind,
+  Headers,
   Reply,
   Socket,
 } from "../transport/transport.ts";
@@ -40,7 +42,7 @@ export class CallReceiver implements CallHandler {
     const codec = this.#codecs.of(head.contentType);
     const request = codec.decode(body, requestType);
     const { reply, headers } = await this.#handlers.run(served, incoming(head, context), request);
-    return { headers, body: this.#encode(served, codec, reply) };
+    return { headers, body: this.#encode(served, codec, reply, headers) };
   }
 
   async open(head: CallHead, socket: Socket, context: CallContext): Promise<void> {
@@ -60,8 +62,9 @@ export class CallReceiver implements CallHandler {
     socket.end();
   }
 
-  #encode(served: Served, codec: Codec, reply: unknown): Uint8Array {
+  #encode(served: Served, codec: Codec, reply: unknown, headers?: Headers): Uint8Array {
     try {
+      if (headers !== undefined) checkHeaders(headers);
       return codec.encode(reply, served.endpoint.responseType);
     } catch (error) {
       throw this.#handlers.unsendable(served, error);

@@ -2,7 +2,7 @@
 // the bound on calls under way, the check against the contract, middleware, the handler, and what its exceptions mean.
 
 import type { Logger } from "../../base/log.ts";
-import { Status, StatusError } from "../../base/status.ts";
+import { Status, type StatusCode, StatusError, statusName } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { HandlerErrors } from "../../rpc/grpc/server/handler-errors.ts";
 import { type Call, repliesAreStreamed, requestsAreStreamed, runWithin } from "../call/call.ts";
@@ -10,7 +10,9 @@ import { abortReason } from "../call/call-time.ts";
 import { iterateHere, iterateWithin, mapEach, untilAborted } from "../call/message-streams.ts";
 import { type Middleware, runThrough, untilEnded } from "../call/middleware.ts";
 import { checkMessage } from "../contract/check-message.ts";
+import { checkReceived } from "../contract/check-received.ts";
 import type { Contract, Endpoint, EndpointTypes, TypesByEndpoint } from "../contract/contract.ts";
+import { asBegun } from "../transport/calls/call-error.ts";
 import type { Headers } from "../transport/transport.ts";
 import type { ServerOptions } from "./server.ts";
 
@@ -69,6 +71,13 @@ export function checkHandlers<Types extends TypesByEndpoint>(
     throw new TypeError(`The endpoint ${name}/${key} ${what}: give { ${key}: (request) => reply }`);
   }
 }
+
+/** Of calls that nobody began: what the service needs is not there, or the service has asked in a wrong way. */
+const missingCodes: ReadonlySet<StatusCode> = new Set([Status.NOT_FOUND, Status.UNAVAILABLE]);
+const mistakeCodes: ReadonlySet<StatusCode> = new Set([
+  Status.INVALID_ARGUMENT,
+  Status.FAILED_PRECONDITION,
+]);
 
 export class HandlerTable {
   readonly #services = new Map<string, Map<string, Served>>();
@@ -177,14 +186,19 @@ export class HandlerTable {
       // Nobody has said what it is.
       if (endpoint.request === undefined && endpoint.requestType === undefined) return undefined;
       const what = `The request to ${name} is not valid`;
-      return checkMessage(endpoint.request, message, Status.INVALID_ARGUMENT, what);
+      return checkReceived(endpoint.request, message, Status.INVALID_ARGUMENT, what);
     };
     const write = (message: unknown) => {
       // What a short function happens to return is not meant for callers.
       if (endpoint.response === undefined && endpoint.responseType === undefined) return undefined;
       if (!this.#checksReplies) return message;
       const what = `The reply of ${name} breaks the contract`;
-      return checkMessage(endpoint.response, message, Status.INTERNAL, what);
+      return checkMessage(endpoint.response, message, Status.INTERNAL, what).catch(
+        (error: unknown) => {
+          if (error instanceof StatusError) this.#tell(endpoint.service, endpoint.name, error);
+          throw error;
+        },
+      );
     };
     const request = requestsAreStreamed(endpoint.kind)
       ? mapEach(call.request as AsyncIterable<unknown>, read)
@@ -208,7 +222,15 @@ export class HandlerTable {
 
   /** What is not meant for callers is logged and stays here. */
   #toStatusError(call: Call, error: unknown): StatusError {
-    if (error instanceof StatusError) return error;
+    if (error instanceof StatusError && error.code !== Status.OK && statusName(error.code)) {
+      if (!error.notExecuted) return error;
+      // A step of the handler's own was refused. With its code, the caller would look for the fault in the request.
+      if (missingCodes.has(error.code)) {
+        this.#tell(call.service, call.endpoint, error);
+        return new StatusError(Status.UNAVAILABLE, error.message, { cause: error });
+      }
+      if (!mistakeCodes.has(error.code)) return asBegun(error);
+    }
     // What a handler waited for with the call's signal ends so when the caller gives up.
     const isAbort = error instanceof Error && error.name === "AbortError";
     if (isAbort && call.signal.aborted) return abortReason(call.signal);

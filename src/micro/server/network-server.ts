@@ -2,7 +2,6 @@
 // moment for clients to hear of it, no new calls, time for those under way, closed.
 
 import { randomBytes } from "node:crypto";
-import { networkInterfaces } from "node:os";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost, delay } from "../../io/delay.ts";
@@ -16,6 +15,7 @@ import type { Topic } from "../contract/topic.ts";
 import type { Debug } from "../debug/debug.ts";
 import { debugContract } from "../debug/debug-contract.ts";
 import type { Registry, ServiceRecord } from "../registry/registry.ts";
+import { advertised } from "../transport/calls/address.ts";
 import { standardTransports } from "../transport/standard-transports.ts";
 import type { ListenOptions, Transport, TransportListener } from "../transport/transport.ts";
 import { CallReceiver } from "./call-receiver.ts";
@@ -38,7 +38,7 @@ export interface NetworkServerOptions extends ServerOptions, RegistrationOptions
   /** What the registry tells: "host" or "host:port". Default: the address, with one that others reach where it is "0.0.0.0". */
   readonly advertise?: string;
   readonly listen?: ListenOptions;
-  /** Unique among all instances. Default: the service's name and some random characters. */
+  /** Of two instances with one id, the later one is listed. Default: the service's name and some random characters. */
   readonly id?: string;
   /** Default "latest". */
   readonly version?: string;
@@ -105,7 +105,9 @@ export class NetworkServer implements Server {
   }
 
   get address(): string {
-    return this.#listener === undefined ? "" : this.#advertised(this.#listener.address);
+    return this.#listener === undefined
+      ? ""
+      : advertised(this.#listener.address, this.#options.advertise);
   }
 
   get isHealthy(): boolean {
@@ -192,21 +194,4 @@ export class NetworkServer implements Server {
       ],
     };
   }
-
-  #advertised(bound: string): string {
-    const port = bound.slice(bound.lastIndexOf(":"));
-    const { advertise } = this.#options;
-    if (advertise !== undefined) {
-      return /:\d+$/.test(advertise) ? advertise : `${advertise}${port}`;
-    }
-    const isForAll = /^(0\.0\.0\.0|\[?::\]?):\d+$/.test(bound);
-    return isForAll ? `${addressForOthers()}${port}` : bound;
-  }
-}
-
-/** The first address of this machine that is not only its own; else the loopback. */
-function addressForOthers(): string {
-  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
-  const found = all.find(({ internal, family }) => !internal && family === "IPv4");
-  return found?.address ?? "127.0.0.1";
 }

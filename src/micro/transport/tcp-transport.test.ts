@@ -23,8 +23,8 @@ import {
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { Status } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
 import { systemNetwork } from "../../io/network.ts";
+import { fastClock } from "../../io/testing/fast-clock.ts";
 import { encodeHead, FrameKind, protocolName, windowBytes } from "./framed/frames.ts";
 import { TcpTransport } from "./tcp-transport.ts";
 import type { TransportListener } from "./transport.ts";
@@ -124,11 +124,7 @@ test("a server that is silent for long is asked, and given up when it does not a
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const { port } = server.address() as { port: number };
   // A minute takes a second.
-  const clock: Clock = {
-    now: () => systemClock.now() * 60,
-    wallNow: () => systemClock.wallNow(),
-    setTimer: (ms, callback, options) => systemClock.setTimer(ms / 60, callback, options),
-  };
+  const clock = fastClock(60);
   const options = { connectTimeoutMs: 600_000 };
   const connection = new TcpTransport(systemNetwork, clock).dial(`127.0.0.1:${port}`, options);
   closers.push(

@@ -1,6 +1,14 @@
 // Addresses of nodes, "host:port" or "unix:path", in the form that the network takes.
 
+import { networkInterfaces } from "node:os";
 import type { ConnectionOptions, TlsOptions } from "node:tls";
+import {
+  formatAddress,
+  hostOf,
+  isWildcardHost,
+  parseAddress,
+  splitScheme,
+} from "../../../base/address.ts";
 import type { NetworkAddress } from "../../../io/network.ts";
 import { type Endpoint, isHostName, parseTargets } from "../../../rpc/grpc/target.ts";
 import type { TransportTls } from "../transport.ts";
@@ -30,4 +38,23 @@ export function tlsFor(
 export function tlsForListener(tls: TransportTls | undefined): TlsOptions | undefined {
   if (tls?.ca === undefined) return tls;
   return { requestCert: true, rejectUnauthorized: true, ...tls };
+}
+
+/** What others are told of the address that a listener is bound to. `wanted` is "host" or "host:port". */
+export function advertised(bound: string, wanted: string | undefined): string {
+  const place = parseAddress(bound);
+  if (typeof place === "string") return wanted ?? bound;
+  if (wanted === undefined) {
+    return isWildcardHost(place.host) ? formatAddress(hostForOthers(), place.port) : bound;
+  }
+  const { scheme, rest } = splitScheme(wanted);
+  if (typeof parseAddress(rest) !== "string") return wanted;
+  return `${scheme && `${scheme}://`}${formatAddress(hostOf(rest), place.port)}`;
+}
+
+/** The first address of this machine that is not only its own; else the loopback. */
+function hostForOthers(): string {
+  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  const found = all.find(({ internal, family }) => !internal && family === "IPv4");
+  return found?.address ?? "127.0.0.1";
 }

@@ -7,16 +7,20 @@ import type { CallFailure } from "../transport.ts";
 
 /**
  * Always UNAVAILABLE. What the caller itself has ended, by a signal or by its time, is never one, since there is nothing
- * to try again. Only its class says so: a handler that throws one fails its own caller in the usual way.
+ * to try again.
  */
-export class NotExecutedError extends StatusError {
-  constructor(message: string, cause?: unknown) {
-    super(Status.UNAVAILABLE, message, { cause, notExecuted: true });
-  }
+export function notExecutedError(message: string, cause?: unknown): StatusError {
+  return new StatusError(Status.UNAVAILABLE, message, { cause, notExecuted: true });
 }
 
 export function wasNotExecuted(error: unknown): boolean {
-  return error instanceof NotExecutedError;
+  return error instanceof StatusError && error.notExecuted && error.code === Status.UNAVAILABLE;
+}
+
+/** The error as the end of a call that may have had an effect, whatever is known of the step that failed. */
+export function asBegun<Failure>(error: Failure): Failure | StatusError {
+  if (!(error instanceof StatusError && error.notExecuted)) return error;
+  return new StatusError(error.code, error.message, { cause: error });
 }
 
 /** What a handler's exception means to its caller. */

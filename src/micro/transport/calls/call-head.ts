@@ -1,6 +1,7 @@
 // What may stand in the head of a call and in the headers of a reply: only what every transport can carry, so that a
 // program which works on one works on all.
 
+import { typeName } from "../../../base/given-bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { CallHead, Headers } from "../transport.ts";
 
@@ -62,7 +63,7 @@ export function checkHeaders(headers: Headers): void {
   }
   if (bytes <= headersBytesMax) return;
   const text = `Cannot send ${bytes} bytes of headers: at most ${headersBytesMax} are allowed`;
-  throw new StatusError(Status.INVALID_ARGUMENT, text);
+  throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
 /** In a list of name, value, name, value ...; undefined when it is not there. */
@@ -76,5 +77,16 @@ function invalid(what: string, value: unknown, allowed: string): StatusError {
   return new StatusError(
     Status.INVALID_ARGUMENT,
     `Cannot use ${JSON.stringify(shown)} as ${what}: allowed are ${allowed}`,
+    { notExecuted: true },
   );
+}
+
+/** Programs without types also give a Map, or the Headers of fetch, whose entries are no properties. */
+export function headerEntries(given: Headers): Iterable<[string, string]> {
+  if (typeof given !== "object" || given === null || given instanceof Promise) {
+    const text = `Cannot use ${typeName(given)} as headers: give an object with texts`;
+    throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+  }
+  if (!(Symbol.iterator in given)) return Object.entries(given);
+  return given as unknown as Iterable<[string, string]>;
 }

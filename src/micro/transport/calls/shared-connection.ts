@@ -14,7 +14,7 @@ import type {
   Reply,
   Socket,
 } from "../transport.ts";
-import { NotExecutedError } from "./call-error.ts";
+import { notExecutedError } from "./call-error.ts";
 import { checkHead, connectTimeoutMsDefault, messageBytesMaxDefault } from "./call-head.ts";
 import { type CallTime, type OutgoingCall, StreamCall, UnaryCall } from "./outgoing-call.ts";
 
@@ -97,7 +97,7 @@ export class SharedConnection implements Connection {
     }
     if (this.#isClosed) {
       // Who has just picked this node, which others have just given up, tries the next one.
-      return call.fail(new NotExecutedError(`the connection to ${this.#address} is closed`));
+      return call.fail(notExecutedError(`the connection to ${this.#address} is closed`));
     }
     call.watch(signal);
     if (call.isOver) return;
@@ -108,7 +108,7 @@ export class SharedConnection implements Connection {
   #wait(call: OutgoingCall): void {
     if (this.#waiting.size >= waitingMax) {
       const text = `too many calls wait for a connection to ${this.#address}`;
-      return call.fail(new NotExecutedError(text));
+      return call.fail(notExecutedError(text));
     }
     this.#waiting.add(call);
     call.onGivenUp = () => this.#waiting.delete(call);
@@ -123,13 +123,13 @@ export class SharedConnection implements Connection {
       attempt.abort(new Error(`no answer within ${connectTimeoutMs} ms`)),
     );
     let session: Session | undefined;
-    let failure: NotExecutedError | undefined;
+    let failure: StatusError | undefined;
     try {
       session = await this.#open(attempt.signal);
       this.#keep(session);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      failure = new NotExecutedError(`Cannot connect to ${this.#address}: ${reason}`, error);
+      failure = notExecutedError(`Cannot connect to ${this.#address}: ${reason}`, error);
     }
     timer.cancel();
     this.#attempt = undefined;

@@ -7,7 +7,7 @@ import { Status, StatusError } from "../../../base/status.ts";
 import type { Timer } from "../../../io/clock.ts";
 import type { Connection } from "../../../io/network.ts";
 import { OutputHost } from "../../../io/output.ts";
-import { NotExecutedError, tooLongError } from "../calls/call-error.ts";
+import { notExecutedError, tooLongError } from "../calls/call-error.ts";
 import { IdleWaiters } from "../calls/idle-waiters.ts";
 import { type OutgoingCall, StreamCall, UnaryCall } from "../calls/outgoing-call.ts";
 import type { Session, SessionSettings } from "../calls/shared-connection.ts";
@@ -66,7 +66,7 @@ export class FramedSession implements Session, LinkOwner {
 
   begin(call: OutgoingCall): void {
     if (!this.isUsable) {
-      return call.fail(new NotExecutedError("the connection has just been closed by the server"));
+      return call.fail(notExecutedError("the connection has just been closed by the server"));
     }
     const id = this.#nextId();
     const count = ++this.#count;
@@ -117,7 +117,7 @@ export class FramedSession implements Session, LinkOwner {
         call.fail(decodeFailure(payload));
       } else if (kind === FrameKind.refusal) {
         this.#remove(id);
-        call.fail(new NotExecutedError(decodeFailure(payload).message));
+        call.fail(notExecutedError(decodeFailure(payload).message));
       } else if (kind === FrameKind.message) stream?.onMessage(payload);
       else if (kind === FrameKind.window) stream?.onWindow(payload);
       else if (kind === FrameKind.end && call instanceof StreamCall) {
@@ -164,7 +164,7 @@ export class FramedSession implements Session, LinkOwner {
     for (const [id, carried] of [...this.#calls]) {
       if (carried.count <= count) continue;
       this.#remove(id);
-      carried.call.fail(new NotExecutedError(reason));
+      carried.call.fail(notExecutedError(reason));
     }
   }
 

@@ -12,7 +12,7 @@ import type {
   CallOptions as GrpcCallOptions,
   MethodInfo,
 } from "../../../rpc/grpc/types.ts";
-import { NotExecutedError } from "../calls/call-error.ts";
+import { notExecutedError } from "../calls/call-error.ts";
 import { checkHead, connectTimeoutMsDefault, messageBytesMaxDefault } from "../calls/call-head.ts";
 import { IdleWaiters } from "../calls/idle-waiters.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";
@@ -117,10 +117,10 @@ export class GrpcConnection implements Connection {
   #channelFor(head: CallHead): Channel {
     checkHead(head);
     if (this.#isClosed) {
-      throw new NotExecutedError(`the connection to ${this.#address} is closed`);
+      throw notExecutedError(`the connection to ${this.#address} is closed`);
     }
     if (this.#channel instanceof Channel) return this.#channel;
-    throw new NotExecutedError(this.#channel.message, this.#channel);
+    throw notExecutedError(this.#channel.message, this.#channel);
   }
 
   #remove(call: ClientCallHandle): void {
@@ -160,6 +160,6 @@ function callOptions(head: CallHead, signal: AbortSignal | undefined): GrpcCallO
 
 function errorOf(error: RpcError): StatusError {
   const isUnsent = error.notExecuted && error.code !== Status.CANCELLED;
-  if (isUnsent) return new NotExecutedError(error.message, error);
+  if (isUnsent) return notExecutedError(error.message, error);
   return new StatusError(error.code, error.message, { cause: error });
 }

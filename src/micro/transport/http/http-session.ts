@@ -15,7 +15,7 @@ import {
   type Http2Stream,
   type StreamReceiver,
 } from "../../../rpc/http2/types.ts";
-import { NotExecutedError, tooLongError } from "../calls/call-error.ts";
+import { notExecutedError, tooLongError } from "../calls/call-error.ts";
 import { type OutgoingCall, StreamCall, UnaryCall } from "../calls/outgoing-call.ts";
 import type { Session, SessionSettings } from "../calls/shared-connection.ts";
 import { errorOfReply } from "./http-errors.ts";
@@ -169,7 +169,7 @@ class Exchange implements StreamReceiver {
   }
 
   #errorOfReset(errorCode: number, reason: string): StatusError {
-    if (errorCode === ErrorCode.REFUSED_STREAM) return new NotExecutedError(reason);
+    if (errorCode === ErrorCode.REFUSED_STREAM) return notExecutedError(reason);
     if (this.session.isClosing) {
       return new StatusError(Status.CANCELLED, "the connection was closed");
     }

@@ -1,0 +1,55 @@
+import { expect, onTestFinished, test, vi } from "vitest";
+import { z } from "zod";
+import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { defineService } from "../contract/contract.ts";
+import { Debug } from "../debug/debug.ts";
+import { debugContract } from "../debug/debug-contract.ts";
+import { MemoryRegistry } from "../registry/memory-registry.ts";
+import { Service, type ServiceOptions } from "../service/service.ts";
+import { standardTransports } from "../transport/standard-transports.ts";
+import { TcpTransport } from "../transport/tcp-transport.ts";
+import { createClient } from "./create-client.ts";
+
+ignoreStalls();
+
+const greeter = defineService("greeter", { hello: { response: z.string(), idempotent: true } });
+
+async function serve(options: ServiceOptions) {
+  const service = new Service(greeter, { hello: () => "hi" }, { propagateMs: 1, ...options });
+  await service.start();
+  onTestFinished(() => service.stop());
+  return service;
+}
+
+test.each(standardTransports())(
+  "an address is reached by $name where the registry says so",
+  async (transport) => {
+    const registry = new MemoryRegistry();
+    const { address } = await serve({ registry, transport, debug: new Debug() });
+    const asked = vi.spyOn(registry, "getService");
+    await using caller = createClient(greeter, { registry });
+    for (let i = 0; i < 3; i++) expect(await caller.hello(undefined, { address })).toBe("hi");
+    expect(asked).toHaveBeenCalledOnce();
+    await using inside = createClient(debugContract, { registry });
+    expect(await inside.stats(undefined, { address })).toMatchObject({ requests: 3 });
+  },
+);
+
+test("an address is reached when it has gone over to another transport", async () => {
+  const registry = new MemoryRegistry();
+  const first = await serve({ registry });
+  const { address } = first;
+  await using caller = createClient(greeter, { registry });
+  await caller.hello(undefined, { address });
+  await first.stop();
+  await serve({ registry, address, transport: new TcpTransport() });
+  expect(await caller.hello(undefined, { address })).toBe("hi");
+});
+
+test("an address is reached while the registry does not answer", async () => {
+  const registry = new MemoryRegistry();
+  vi.spyOn(registry, "getService").mockReturnValue(new Promise(() => {}));
+  const { address } = await serve({});
+  await using caller = createClient(greeter, { registry });
+  expect(await caller.hello(undefined, { address })).toBe("hi");
+});
