@@ -1,5 +1,6 @@
 // The entry `portal-kv/micro`: what services and their callers are built with.
 
+export { toJson } from "../base/given-json.ts";
 export { createLogger, type Logger, type LogOptions } from "../base/log.ts";
 export { Status, type StatusCode, StatusError } from "../base/status.ts";
 export type { AuthOptions } from "./auth/account-auth.ts";
@@ -53,12 +54,15 @@ export {
 export { defineTopic, type Topic } from "./contract/topic.ts";
 export { Debug, type DebugOptions } from "./debug/debug.ts";
 export { type DebugSpan, type DebugStats, debugContract } from "./debug/debug-contract.ts";
-export {
-  type ConsumedEvent,
-  type ConsumeOptions,
-  type EventStream,
-  Events,
-} from "./events/events.ts";
+export type {
+  ConsumedEvent,
+  ConsumeHandler,
+  ConsumeOptions,
+  EventStream,
+  EventsDependencies,
+  RunOptions,
+} from "./events/event-stream.ts";
+export { Events } from "./events/events.ts";
 export { MemoryTopics, type MemoryTopicsOptions } from "./events/memory-topics.ts";
 export { PortalTopics, type PortalTopicsOptions } from "./events/portal/portal-topics.ts";
 export type { StartAt, StoredMessage, Topics } from "./events/topics.ts";
@@ -80,6 +84,7 @@ export type {
   ServiceNode,
   ServiceRecord,
 } from "./registry/registry.ts";
+export { type WaitOptions, waitForServices } from "./registry/wait-for-services.ts";
 export { byEndpoint, byLabel, byVersion } from "./selector/filters.ts";
 export { NodeSelector, type NodeSelectorOptions } from "./selector/node-selector.ts";
 export type { Mark, SelectOptions, Selector } from "./selector/selector.ts";

@@ -6,12 +6,12 @@ import { patience } from "../../src/base/testing/patience.ts";
 import { Client } from "../../src/client/index.ts";
 import { systemClock } from "../../src/io/clock.ts";
 import { defineTopic } from "../../src/micro/contract/topic.ts";
-import {
-  type ConsumedEvent,
-  type ConsumeOptions,
-  type EventStream,
-  Events,
-} from "../../src/micro/events/events.ts";
+import type {
+  ConsumedEvent,
+  ConsumeOptions,
+  EventStream,
+} from "../../src/micro/events/event-stream.ts";
+import { Events } from "../../src/micro/events/events.ts";
 import { MemoryTopics } from "../../src/micro/events/memory-topics.ts";
 import { PortalTopics } from "../../src/micro/events/portal/portal-topics.ts";
 import type { Topics } from "../../src/micro/events/topics.ts";
@@ -115,6 +115,52 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     }
     return found;
   }
+
+  it("runs a handler: what it does is acknowledged, what fails comes again, and a stop waits for it", async () => {
+    const stream = await consume({ group: "g" });
+    const stop = new AbortController();
+    const seen: unknown[] = [];
+    const onError = vi.fn();
+    await events.publish(topic, "first");
+    await stream.run(
+      async ({ value, attempt, retry }) => {
+        if (attempt === 1) throw new Error("not yet");
+        if (attempt === 2) return retry();
+        stop.abort();
+        await events.publish(topic, "second");
+        seen.push(value);
+      },
+      { signal: stop.signal, onError, drainMs: Number.POSITIVE_INFINITY },
+    );
+    expect(seen).toEqual(["first"]);
+    expect(onError).toHaveBeenCalledOnce();
+    expect(await values(await consume({ group: "g" }), 1)).toEqual(["second"]);
+  });
+
+  it("gives to others of the group what handlers have not finished at a stop", async () => {
+    const stream = await consume({ group: "g" });
+    const listeners = process.listenerCount("SIGTERM");
+    const signals: AbortSignal[] = [];
+    const running = stream.run((_, { signal }) => new Promise(() => signals.push(signal)), {
+      handlersMax: 2,
+      drainMs: 10,
+    });
+    for (const n of [1, 2, 3]) await events.publish(topic, n);
+    await expect.poll(() => signals).toHaveLength(2);
+    await Promise.all([stream.close(), running]);
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, true]);
+    expect(process.listenerCount("SIGTERM")).toBe(listeners);
+    expect((await values(await consume({ group: "g" }), 3)).sort()).toEqual([1, 2, 3]);
+  });
+
+  it("goes on after an event that is gone with all that came later, whatever the publishers' clocks", async () => {
+    const after = await events.publish(topic, "gone");
+    wall.aheadMs = -dayMs;
+    await events.publish(topic, "later");
+    wall.aheadMs = 0;
+    await topics.remove(topic, [after]);
+    expect(await events.read(topic, { after })).toHaveLength(1);
+  });
 
   it("tells them from where one wants: the beginning, a time, an event, or now", async () => {
     const ids: string[] = [];

@@ -1,21 +1,25 @@
 // Who is told when a handler fails: the subscriber's `onError`, else the log, else whoever looks at the process.
 
+import { inspect } from "node:util";
 import { typeName } from "../../base/given-bytes.ts";
 import type { Logger } from "../../base/log.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { tell } from "../../base/tell.ts";
-import type { BrokerEvent, SubscribeOptions } from "./broker.ts";
+import type { BrokerEvent } from "./broker.ts";
 
-export function tellOfFailure(
+export function tellOfFailure<Event extends Pick<BrokerEvent, "topic" | "id" | "attempt">>(
   error: unknown,
-  event: BrokerEvent,
-  { onError }: SubscribeOptions,
+  event: Event,
+  { onError }: { readonly onError?: (error: unknown, event: Event) => void },
   log: Logger | undefined,
 ): void {
   const { topic, id, attempt } = event;
   if (onError) tell(onError, error, event);
   else if (log) log.error("a handler failed", { error, topic, id, attempt });
-  else process.emitWarning(`A handler of ${topic} has failed: ${error}`);
+  else
+    process.emitWarning(
+      `A handler of ${topic} has failed: ${error instanceof Error ? error : inspect(error)}`,
+    );
 }
 
 /** Throws INVALID_ARGUMENT for what is no function: no message could ever be handled. */

@@ -9,6 +9,7 @@ import { type Clock, systemClock } from "../../io/clock.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { checkMessage, checkName } from "../events/topics.ts";
 import type { Registry } from "../registry/registry.ts";
+import { advertised } from "../transport/calls/address.ts";
 import { HttpTransport } from "../transport/http-transport.ts";
 import type { Transport, TransportListener, TransportTls } from "../transport/transport.ts";
 import type { Broker, BrokerMessage, SubscribeOptions, Subscription } from "./broker.ts";
@@ -101,13 +102,11 @@ export class HttpBroker implements Broker {
     const { address } = await this.#listening;
     const id = randomBytes(8).toString("hex");
     const received = await this.#inbox.add({ id, topic }, handler, options);
-    const port = address.slice(address.lastIndexOf(":") + 1);
-    const host = this.#options.advertiseHost ?? address.slice(0, address.lastIndexOf(":"));
     const metadata = {
       transport: this.#transport.name,
       ...(options.queue !== undefined && { queue: encodeURIComponent(options.queue) }),
     };
-    const node = { id, address: `${host}:${port}`, metadata };
+    const node = { id, address: advertised(address, this.#options.advertiseHost), metadata };
     const record = { name: serviceOf(topic), version: "1", metadata: {}, endpoints: [] };
     const subscription = this.#subscription(topic, received, () =>
       this.#registry.deregister({ ...record, nodes: [node] }),

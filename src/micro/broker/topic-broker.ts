@@ -2,14 +2,11 @@
 // not acknowledged comes again, and what a slow subscriber has not read waits in the topic, not in memory of its own.
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { inOwnContext } from "../../base/call-context.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { mayBeIgnored } from "../../base/may-be-ignored.ts";
-import { hasReason } from "../../client/index.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
-import { detached } from "../call/call.ts";
 import { Consumer, type ConsumerOptions, type Delivery } from "../events/consumer.ts";
+import { DeliveryLoop } from "../events/delivery-loop.ts";
 import type { Topics } from "../events/topics.ts";
 import type {
   Broker,
@@ -28,8 +25,6 @@ export interface TopicBrokerDependencies {
 }
 
 export type EventHandler = (event: BrokerEvent) => void | Promise<void>;
-
-const retryMs = 1_000;
 
 /**
  * The subscription whose handler the running code belongs to. One for all of them: each makes every promise of the process slower, for
@@ -106,15 +101,9 @@ export class TopicBroker implements Broker {
 class TopicSubscription implements Subscription {
   readonly topic: string;
   readonly #consumer: Consumer;
-  readonly #handler: EventHandler;
-  readonly #options: SubscribeOptions;
-  readonly #clock: Clock;
   readonly #log: Logger;
-  readonly #givenLog: Logger | undefined;
   readonly #onClosed: () => void;
-  readonly #closed = new AbortController();
-  readonly #running = new Set<Promise<void>>();
-  readonly #pump: Promise<void>;
+  readonly #loop: DeliveryLoop;
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -125,14 +114,16 @@ class TopicSubscription implements Subscription {
   ) {
     this.topic = consumer.topic;
     this.#consumer = consumer;
-    this.#handler = handler;
-    this.#options = options;
-    this.#clock = dependencies.clock;
     this.#log = dependencies.log ?? silentLogger;
-    this.#givenLog = dependencies.log;
     this.#onClosed = dependencies.onClosed;
-    // The call that subscribes ends, and its time with it.
-    this.#pump = detached(() => this.#run());
+    const handle = async (delivery: Delivery) => {
+      await handling.run(this, handler, eventOf(delivery));
+      if (!options.manualAck) await delivery.ack();
+    };
+    const onError = (error: unknown, delivery: Delivery) =>
+      tellOfFailure(error, eventOf(delivery), options, dependencies.log);
+    const { handlersMax = 1 } = options;
+    this.#loop = new DeliveryLoop(consumer, { handlersMax, handle, onError }, dependencies);
   }
 
   /** From within a handler it resolves at once: that handler could not finish otherwise. */
@@ -144,54 +135,12 @@ class TopicSubscription implements Subscription {
   }
 
   async #close(): Promise<void> {
-    this.#consumer.stop();
-    this.#closed.abort();
-    await this.#pump;
-    await Promise.all(this.#running);
+    await this.#loop.stop();
     await this.#consumer.close();
     this.#onClosed();
   }
+}
 
-  async #run(): Promise<void> {
-    const { handlersMax = 1 } = this.#options;
-    for await (const delivery of this.#deliveries()) {
-      const handled = inOwnContext(this.#handle, this, delivery);
-      this.#running.add(handled);
-      void handled.then(() => this.#running.delete(handled));
-      if (this.#running.size >= handlersMax) await Promise.race(this.#running);
-    }
-  }
-
-  /** As the consumer gives them; goes on when it fails. */
-  async *#deliveries(): AsyncGenerator<Delivery, void> {
-    for (;;) {
-      try {
-        const delivery = await this.#consumer.next();
-        if (delivery === undefined) return;
-        yield delivery;
-      } catch (error) {
-        if (hasReason(error, "closed")) {
-          this.#log.error("the client is closed, and the subscription ends", { topic: this.topic });
-          return;
-        }
-        this.#log.warn("cannot read the next message, trying again", { error, topic: this.topic });
-        await delay(this.#clock, retryMs, this.#closed.signal);
-      }
-    }
-  }
-
-  async #handle(delivery: Delivery): Promise<void> {
-    const { topic, id, attempt, headers, body } = delivery;
-    const ack = async () => void (await delivery.ack());
-    const event: BrokerEvent = { topic, id, attempt, headers, body, ack };
-    try {
-      await handling.run(this, async () => this.#handler(event));
-      if (!this.#options.manualAck) await delivery.ack();
-    } catch (error) {
-      tellOfFailure(error, event, this.#options, this.#givenLog);
-      await delivery.retry(error).catch((failure: unknown) => {
-        this.#log.warn("cannot give a message back", { error: failure, topic, id });
-      });
-    }
-  }
+function eventOf({ topic, id, attempt, headers, body, ack }: Delivery): BrokerEvent {
+  return { topic, id, attempt, headers, body, ack: async () => void (await ack()) };
 }

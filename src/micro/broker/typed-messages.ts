@@ -2,7 +2,7 @@
 
 import { Status, StatusError } from "../../base/status.ts";
 import { standardCodecs } from "../codec/codecs.ts";
-import { checkMessage } from "../contract/check-message.ts";
+import { checkReceived } from "../contract/check-received.ts";
 import type { Topic } from "../contract/topic.ts";
 import type { Headers } from "../transport/transport.ts";
 import type { Broker, BrokerMessage } from "./broker.ts";
@@ -31,7 +31,7 @@ export async function publishTo<Value>(
 export function needBroker(broker: Broker | undefined, topic: string): Broker {
   if (broker !== undefined) return broker;
   const text = `Cannot publish or hear ${topic}: no broker was given in the options`;
-  throw new StatusError(Status.FAILED_PRECONDITION, text);
+  throw new StatusError(Status.FAILED_PRECONDITION, text, { notExecuted: true });
 }
 
 /** Rejects with INVALID_ARGUMENT when it can not be read, or is not what the topic's schema allows. */
@@ -43,5 +43,5 @@ export async function readMessage<Value>(
   const codec = standardCodecs.of(message.headers["content-type"] ?? defaultType);
   const value = codec.decode(message.body);
   const what = `A message of ${name} is not valid`;
-  return (await checkMessage(schema, value, Status.INVALID_ARGUMENT, what)) as Value;
+  return (await checkReceived(schema, value, Status.INVALID_ARGUMENT, what)) as Value;
 }

@@ -2,6 +2,7 @@
 // again, later each time, and after too many attempts it goes to the dead letters of its group. At most `pendingMax`
 // messages are given out and not acknowledged; beyond that `next` waits.
 
+import { backoffDelayMs } from "../../base/backoff.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { mayBeIgnored } from "../../base/may-be-ignored.ts";
 import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
@@ -38,14 +39,14 @@ export interface Delivery extends StoredMessage {
   reject(error: unknown): Promise<void>;
 }
 
-export class Consumer implements AsyncIterable<Delivery>, AsyncDisposable {
+export class Consumer implements AsyncDisposable {
   readonly topic: string;
   readonly #group: string | undefined;
   readonly #reader: TopicReader;
   readonly #topics: Topics;
   readonly #clock: Clock;
   readonly #log: Logger;
-  readonly #options: Required<ConsumerOptions>;
+  #options: Required<ConsumerOptions>;
   readonly #stop = new AbortController();
   readonly #pending = new Map<TakenMessage, Timer>();
   #wake: (() => void) | undefined;
@@ -78,17 +79,9 @@ export class Consumer implements AsyncIterable<Delivery>, AsyncDisposable {
     return next;
   }
 
-  /** Leaving the loop closes the consumer. */
-  async *[Symbol.asyncIterator](): AsyncGenerator<Delivery, void> {
-    try {
-      for (;;) {
-        const delivery = await this.next();
-        if (delivery === undefined) return;
-        yield delivery;
-      }
-    } finally {
-      await this.close();
-    }
+  /** What is given out from now on does not come again because it takes long. */
+  waitWithoutLimit(): void {
+    this.#options = { ...this.#options, ackWaitMs: Number.POSITIVE_INFINITY };
   }
 
   /** Gives out nothing more. What was given out can still be acknowledged, until `close`. */
@@ -215,7 +208,7 @@ export class Consumer implements AsyncIterable<Delivery>, AsyncDisposable {
 
   #delayMs(attempt: number): number {
     const { minMs, maxMs } = this.#options.retryDelay;
-    return Math.min(maxMs, minMs * 2 ** (attempt - 1));
+    return backoffDelayMs({ initialMs: minMs, maxMs }, attempt - 1);
   }
 
   #hold(taken: TakenMessage, ms: number, then: () => void): void {

@@ -4,6 +4,7 @@
 import { bytesOf, typeName } from "../../base/given-bytes.ts";
 import { checkText } from "../../base/given-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 
 export interface TopicMessage {
@@ -86,14 +87,15 @@ export function checkMessage(topic: string, message: TopicMessage): TopicMessage
   const { headers = {} } = message;
   const body = bytesOf(message.body, `Cannot publish to ${topic}`);
   let headerBytes = 0;
-  for (const [name, value] of Object.entries(headers)) {
+  for (const [name, value] of headerEntries(headers)) {
     if (typeof value !== "string") {
       const text = `Cannot publish to ${topic}: its header ${name} is ${typeName(value)}; give text`;
-      throw new StatusError(Status.INVALID_ARGUMENT, text);
+      throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
     }
     headerBytes += name.length + value.length;
   }
-  if (body.length <= bodyBytesMax && headerBytes <= headerBytesMax) return { headers, body };
+  if (body.length <= bodyBytesMax && headerBytes <= headerBytesMax)
+    return { headers: Object.fromEntries(headerEntries(headers)), body };
   const sizes = `${body.length} bytes and ${headerBytes} of headers, ${bodyBytesMax} and ${headerBytesMax} are allowed`;
   const text = `Cannot publish to ${topic}: the message has ${sizes}. Publish where its content is instead`;
   throw new StatusError(Status.RESOURCE_EXHAUSTED, text);

@@ -1,6 +1,7 @@
 import { Registry } from "prom-client";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
+import { Status, StatusError } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { HealthDefinition } from "../../wire/generated/health.ts";
 import { MemoryBroker } from "../broker/memory-broker.ts";
@@ -182,4 +183,58 @@ test("without a log, what handlers throw is a process warning", async () => {
     await client.close();
     await service.stop();
   }
+});
+
+const hello = (name: string) => name;
+const front = defineService("front", {});
+
+test("a service starts when those that it depends on are there, and the registry too", async () => {
+  const registry = new MemoryRegistry();
+  const asked = vi
+    .spyOn(registry, "getService")
+    .mockRejectedValueOnce(new StatusError(Status.UNAVAILABLE, "away"));
+  const beforeStart = vi.fn();
+  const service = new Service(
+    front,
+    {},
+    { registry, propagateMs: 1, dependsOn: [greeter], beforeStart },
+  );
+  const started = service.start();
+  await vi.waitFor(() => expect(asked.mock.calls.length).toBeGreaterThan(2), patience);
+  expect(beforeStart).not.toHaveBeenCalled();
+  const needed = new Service(greeter, { hello }, { registry, propagateMs: 1 });
+  await Promise.all([needed.start(), started]);
+  expect(await registry.listServices()).toEqual(["front", "greeter"]);
+  await Promise.all([service.stop(), needed.stop()]);
+});
+
+test("waiting for other services ends with its time, a signal or a stop, and has opened nothing", async () => {
+  const afterStop = vi.fn();
+  const waiting = () =>
+    new Service(
+      front,
+      {},
+      { registry: new MemoryRegistry(), dependsOn: ["stock", "mail"], afterStop },
+    );
+  await expect(waiting().init({ dependsOnTimeoutMs: 30 }).run()).rejects.toThrow(
+    "Cannot find stock, mail in the memory registry within 30 ms",
+  );
+  await waiting().run({ signal: AbortSignal.timeout(10) });
+  const service = waiting();
+  await Promise.all([expect(service.start()).rejects.toThrow("cancelled"), service.stop()]);
+  expect(afterStop).not.toHaveBeenCalled();
+});
+
+test("an instance is listed again when a later one of its id has left", async () => {
+  const registry = new MemoryRegistry();
+  const instance = () => new Service(greeter, { hello }, { registry, id: "web-1", propagateMs: 1 });
+  const [old, next] = [instance(), instance()];
+  await old.start();
+  await next.start();
+  await next.stop();
+  await expect
+    .poll(() => registry.getService("greeter"))
+    .toMatchObject([{ nodes: [{ address: old.address }] }]);
+  await old.stop();
+  expect(await registry.listServices()).toEqual([]);
 });

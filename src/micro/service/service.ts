@@ -1,9 +1,11 @@
 // A service as a program: what it offers, where it listens and is found, and the order in which it starts and stops.
 
 import { type Logger, silentLogger } from "../../base/log.ts";
+import { Status, StatusError } from "../../base/status.ts";
 import type { Call } from "../call/call.ts";
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
+import { waitForServices } from "../registry/wait-for-services.ts";
 import { checkHandlers, type Handlers } from "../server/handler-table.ts";
 import { NetworkServer, type NetworkServerOptions } from "../server/network-server.ts";
 import type { Server, SubscriberOptions } from "../server/server.ts";
@@ -13,6 +15,10 @@ import { untilSignal } from "./until-signal.ts";
 type Step = () => void | Promise<void>;
 
 export interface ServiceOptions extends NetworkServerOptions {
+  /** Services that have to be in the `registry` before this one starts. Two that name each other never start. */
+  readonly dependsOn?: readonly (string | Contract)[];
+  /** After so long without them the start fails. Default 60,000. */
+  readonly dependsOnTimeoutMs?: number;
   /** Opens what the handlers need; nobody finds the service yet. */
   readonly beforeStart?: Step;
   readonly afterStart?: Step;
@@ -39,6 +45,8 @@ export class Service<Types extends TypesByEndpoint> {
   #server: Server | undefined;
   #pages: StatusPages | undefined;
   #state: "new" | "started" | "stopped" = "new";
+  readonly #unwanted = new AbortController();
+  #isWaiting = false;
   #hasStarted = false;
   #stopping: Promise<void> | undefined;
 
@@ -92,6 +100,7 @@ export class Service<Types extends TypesByEndpoint> {
     this.#server = server ?? new NetworkServer(this.#options);
     try {
       for (const tell of this.#parts) tell(this.#server);
+      if (this.#options.dependsOn?.length) await this.#waitForOthers(this.#options.dependsOn);
       await beforeStart?.();
       if (pages !== undefined) this.#pages = await openStatusPages(pages, this.#server);
       await this.#server.start();
@@ -114,16 +123,18 @@ export class Service<Types extends TypesByEndpoint> {
     return this.#stopping;
   }
 
-  /** Starts, and stops at SIGTERM or SIGINT, or when `signal` aborts. A second signal ends the process at once. */
+  /** Starts, and stops at SIGTERM or SIGINT, when `signal` aborts, or with `stop`. A second signal ends the process at once. */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
-    const failed = new AbortController();
-    const signals = [failed.signal, ...(options.signal ? [options.signal] : [])];
+    const signals = [this.#unwanted.signal, ...(options.signal ? [options.signal] : [])];
     // Heard from now on: one that comes during the start counts after it.
     const ending = untilSignal(AbortSignal.any(signals));
+    void ending.then(() => this.#unwanted.abort());
     try {
       await this.start();
     } catch (error) {
-      failed.abort();
+      this.#unwanted.abort();
+      const wasEnded = error instanceof StatusError && error.code === Status.CANCELLED;
+      if (wasEnded && this.#isWaiting) return;
       throw error;
     }
     this.#log.info("stopping", { signal: await ending });
@@ -135,9 +146,20 @@ export class Service<Types extends TypesByEndpoint> {
     return (log ?? debug?.log ?? silentLogger).named("service");
   }
 
+  async #waitForOthers(services: readonly (string | Contract)[]): Promise<void> {
+    const { registry, dependsOnTimeoutMs: timeoutMs, clock } = this.#options;
+    this.#isWaiting = true;
+    if (registry === undefined)
+      throw new TypeError("A service with dependsOn needs a registry to find the others in");
+    const { signal } = this.#unwanted;
+    await waitForServices(registry, services, { timeoutMs, signal, clock, log: this.#log });
+    this.#isWaiting = false;
+  }
+
   async #stop(): Promise<void> {
     const { beforeStop, afterStop } = this.#options;
-    const wasBegun = this.#state === "started";
+    const wasBegun = this.#state === "started" && !this.#isWaiting;
+    this.#unwanted.abort();
     this.#state = "stopped";
     const steps: (Step | undefined)[] = [
       this.#hasStarted ? beforeStop : undefined,

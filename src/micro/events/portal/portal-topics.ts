@@ -21,7 +21,7 @@ import { GroupReader } from "./group-reader.ts";
 import { unlessClosed } from "./lasting.ts";
 import { LogReader, messageOf, readAfter } from "./log-reader.ts";
 import { Retention } from "./retention.ts";
-import { TopicKeys, timeOf } from "./topic-keys.ts";
+import { TopicKeys } from "./topic-keys.ts";
 
 export interface PortalTopicsOptions {
   /** Before all keys. Default "/micro/topics/". */
@@ -117,13 +117,11 @@ export class PortalTopics implements Topics {
     if (from === "new") return (await client.kv.count(keys.log)).revision;
     if (!(from instanceof Date)) {
       const found = await client.get(keys.message(from.after));
-      if (found) return found.createRevision;
-      // It is gone, and its publisher's clock was ahead: everything once more rather than too little.
-      if (timeOf(from.after) > this.#world.clock.wallNow()) return 0;
+      // The oldest go first, so all that is left came after one that is gone. The time in its id is only its publisher's.
+      return found?.createRevision ?? 0;
     }
-    const timeMs = from instanceof Date ? from.getTime() : timeOf(from.after);
     // The first character after the "/" that ends the prefix.
-    const range = { from: keys.since(timeMs), to: `${keys.log.slice(0, -1)}0` };
+    const range = { from: keys.since(from.getTime()), to: `${keys.log.slice(0, -1)}0` };
     const order = { sortBy: "createRevision", limit: 1, keysOnly: true } as const;
     const { kvs, revision } = await client.getAll(range, order);
     return kvs[0] ? kvs[0].createRevision - 1 : revision;
