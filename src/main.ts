@@ -4,6 +4,7 @@
 import type { ServerEnd, ServerIo, StartServer } from "./cli/server/server-command.ts";
 import { toolName } from "./cli/tool-name.ts";
 import type { Program } from "./config/server-config.ts";
+import { ignoresHangups, letGoOfClosedTerminals } from "./io/hangup.ts";
 import { installation } from "./io/installation.ts";
 import { nameProcess } from "./io/process-name.ts";
 import type { ServerInterceptor } from "./rpc/grpc/types.ts";
@@ -12,6 +13,10 @@ const [command, ...rest] = process.argv.slice(2);
 
 // Whoever started this process with a channel to it, as `npm start` does, takes it along when he ends.
 if (process.send) process.once("disconnect", () => process.kill(process.pid, "SIGTERM"));
+
+letGoOfClosedTerminals();
+const outlivesTerminal = ignoresHangups(process.env);
+if (outlivesTerminal) process.on("SIGHUP", () => {});
 
 void main();
 
@@ -77,7 +82,9 @@ function processIo(): ServerIo {
     stdout: process.stdout,
     stderr: process.stderr,
     tool: tool(),
-    onSignal: (signal, listener) => process.on(signal, listener),
+    onSignal: (signal, listener) => {
+      if (signal !== "SIGHUP" || !outlivesTerminal) process.on(signal, listener);
+    },
     uptimeMs: () => process.uptime() * 1000,
     tellReady: (facts) => process.send?.(facts, () => undefined),
   };

@@ -4,6 +4,7 @@
 //   npm run cluster [-- --members 5 --data-dir DIR --port 2379 --temp --plain] [-- FLAGS OF EVERY MEMBER]
 //
 // The data lies in ./portal-cluster and is there the next time; --temp throws it away.
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative, resolve } from "node:path";
@@ -11,6 +12,7 @@ import { parseArgs } from "node:util";
 import { ensureBuilt } from "./build.mjs";
 import { LocalCluster } from "./cluster/local-cluster.mjs";
 import { Screen, screenLines } from "./cluster/screen.mjs";
+import { onEnding } from "./ending.mjs";
 import { fail, requireNode, say } from "./support.mjs";
 
 const refreshMs = 500;
@@ -22,7 +24,6 @@ const paint = {
   yellow: style(33, 39),
   cyan: style(36, 39),
 };
-const startedBy = process.ppid;
 const startedMs = performance.now();
 
 requireNode();
@@ -43,9 +44,7 @@ async function run() {
   const ended = new Promise((resolve) => {
     end = resolve;
   });
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, end);
-  // npm itself does not pass on a signal, it just ends: then the cluster ends with it.
-  setInterval(() => process.ppid !== startedBy && end(), 500).unref();
+  await onEnding(end);
   try {
     await cluster.start();
   } catch (error) {

@@ -6,15 +6,16 @@
 //   --no-transfer             no dashboard and no REST calls
 //   --no-agent                this machine runs no workers
 //   --transfer-listen H:P     where the dashboard listens
+
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { constants } from "node:os";
 import { delimiter, join } from "node:path";
 import { ensureBuilt } from "./build.mjs";
+import { onEnding } from "./ending.mjs";
 import { fail, requireNode, root, say } from "./support.mjs";
 
-const startedBy = process.ppid;
 const main = join(root, "dist/src/main.js");
 /** As in bin/etcd, which says why. */
 const nodeOptions = ["--max-semi-space-size=32"];
@@ -77,15 +78,7 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
     if (isRunning(scheduler)) scheduler.kill(signal === "SIGINT" ? signal : "SIGTERM");
   }
 
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"]) {
-    process.on(signal, () => end(signal));
-  }
-  // npm itself does not pass on a signal, it just ends: then all of it ends.
-  const parentWatch = setInterval(() => {
-    if (process.ppid === startedBy) return;
-    clearInterval(parentWatch);
-    end("SIGTERM");
-  }, 500).unref();
+  await onEnding(end);
 }
 
 /** In a group of its own: Ctrl-C reaches this process alone, which ends the others in their order. */

@@ -5,6 +5,7 @@ import { createRequire } from "node:module";
 
 export const nodeTls = () => load<typeof import("node:tls")>("node:tls");
 export const nodeDns = () => load<typeof import("node:dns")>("node:dns");
+export const nodeTty = () => load<typeof import("node:tty")>("node:tty");
 export const nodeZlib = () => load<typeof import("node:zlib")>("node:zlib");
 
 function load<Module>(name: string): Module {

@@ -6,7 +6,7 @@ import { Tracer } from "../api/tracing/tracer.ts";
 import type { Logger } from "../base/log.ts";
 import { serverVersion } from "../base/versions.ts";
 import type { TracingSettings } from "../config/tracing-settings.ts";
-import { systemClock } from "../io/clock.ts";
+import { fineWallClock, systemClock } from "../io/clock.ts";
 import { delay } from "../io/delay.ts";
 import { Channel } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
@@ -38,6 +38,8 @@ export function memberTracing(
       send: (request) => collector.export(request, { timeoutMs: sendTimeoutMs }),
     },
   );
+  const nowMs = fineWallClock();
+  const nowNanos = () => BigInt(Math.round(nowMs() * 1000)) * 1000n;
   const tracer = new Tracer({ perMillion, add: (span) => exporter.add(span), nowNanos });
   log.named("api/tracing").info("distributed tracing enabled", {
     address,
@@ -52,9 +54,4 @@ export function memberTracing(
       await channel.close();
     },
   };
-}
-
-/** The time of day with the resolution of the monotonic clock. */
-function nowNanos(): bigint {
-  return BigInt(Math.round((performance.timeOrigin + performance.now()) * 1000)) * 1000n;
 }

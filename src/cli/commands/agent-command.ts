@@ -5,6 +5,8 @@ import { type Command, Option } from "commander";
 import { createLogger, type Logger } from "../../base/log.ts";
 import { StatusError } from "../../base/status.ts";
 import type { Client } from "../../client/client.ts";
+import { fineWallClock } from "../../io/clock.ts";
+import { ServiceNotices } from "../../io/service-notices.ts";
 import { wakefulClock } from "../../io/wakeful-clock.ts";
 import type { Agent } from "../../scheduler/agent/agent.ts";
 import { parseDurationMs } from "../duration.ts";
@@ -93,7 +95,7 @@ async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Pr
       level: run.globals.debug ? "debug" : "info",
       format: flags.logFormat,
       write: (line) => run.cli.io.stdout.write(line),
-      now: () => performance.timeOrigin + performance.now(),
+      now: fineWallClock(),
     },
     "scheduler/agent",
   );
@@ -105,6 +107,7 @@ async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Pr
     throw badArguments(`"${name}" can not be an agent's name`, `--name: ${rule}`);
   }
   using interruption = onInterrupt();
+  const notices = new ServiceNotices(run.cli.io.env, log);
   const clock = wakefulClock();
   const serve = async (client: Client): Promise<void> => {
     const [{ ClientStore }, { openAgent }, { accessOf }] = await Promise.all([
@@ -125,7 +128,9 @@ async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Pr
       },
       { store: new ClientStore(client), log, clock },
     ).catch(explainStart);
+    notices.ready();
     await Promise.race([aborted(interruption.signal), agent.ended]).catch(explainStart);
+    await notices.stopping();
     await end(agent, flags.stopWorkers ?? interruption.signal.reason === "SIGINT", log);
   };
   await run.withClient(serve, run.globals.endpoints, { clock });

@@ -4,6 +4,7 @@
 import type { Logger } from "../../base/log.ts";
 import { StatusError } from "../../base/status.ts";
 import { ConfigError } from "../../config/config-error.ts";
+import { ServiceNotices } from "../../io/service-notices.ts";
 import { lookUpClients, type SrvRecord } from "../../io/srv-lookup.ts";
 import { describeFlags, type FlagTable, type FlagValues, parseProxyFlags } from "./proxy-flags.ts";
 import type { ServerEnd, ServerIo } from "./server-command.ts";
@@ -32,6 +33,7 @@ export async function runProxyCommand<const Table extends FlagTable>(
     for (const signal of ["SIGINT", "SIGTERM"] as const) io.onSignal(signal, () => resolve(signal));
   });
   let proxy: RunningProxy;
+  let notices: ServiceNotices;
   try {
     const values = parseProxyFlags(command.flags, argv);
     if (values === "help") {
@@ -42,6 +44,7 @@ export async function runProxyCommand<const Table extends FlagTable>(
     const settings = { level, format: "json", outputs: ["default"], isExplicit: true } as const;
     const log = openServerLog(settings, io);
     log.named(`cli/${command.name}`).info("Running: ", { args: [command.name, ...argv] });
+    notices = new ServiceNotices(io.environment, log);
     proxy = await command.start(values, log.named(`proxy/${command.name}`));
   } catch (error) {
     const isExpected =
@@ -51,8 +54,9 @@ export async function runProxyCommand<const Table extends FlagTable>(
     io.stderr.write(`${error.message}${hint}\n`);
     return { exitCode: 1 };
   }
+  notices.ready();
   const signal = await ended;
-  await proxy.close();
+  await Promise.all([notices.stopping(), proxy.close()]);
   return { signal };
 }
 

@@ -12,6 +12,7 @@ import {
   type ServerConfig,
 } from "../../config/server-config.ts";
 import { loggableArguments } from "../../config/setting-facts.ts";
+import { ServiceNotices } from "../../io/service-notices.ts";
 import { MemberRemovedError } from "../../server/member-removed.ts";
 import type { RunningServer, StartOptions } from "../../server/start-server.ts";
 import { spellCommands } from "../tool-name.ts";
@@ -94,12 +95,17 @@ export async function runServer(
     stopWaiting();
   }
   announce(server, config, log, io);
+  const notices = new ServiceNotices(io.environment, log.named("cli/server"));
+  notices.ready();
   io.tellReady?.({ clientUrls: server.clientUrls, dataDir: config.dataDir });
   const ended = await Promise.race([
     stopped,
     server.failure.catch((error: unknown) => ({ failure: error })),
   ]);
-  if (typeof ended !== "object") return stop(server, ended, config, log, io);
+  if (typeof ended !== "object") {
+    const told = notices.stopping();
+    return stop(server, ended, config, log, io).finally(() => told);
+  }
   if (ended.failure instanceof MemberRemovedError) {
     await server.close().catch(() => undefined);
     return reportRemoval(ended.failure, config, log, io);

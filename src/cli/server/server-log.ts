@@ -4,6 +4,7 @@ import { openSync, writeSync } from "node:fs";
 import { createLogger, type Logger } from "../../base/log.ts";
 import { ConfigError } from "../../config/config-error.ts";
 import type { LogSettings } from "../../config/log-settings.ts";
+import { fineWallClock } from "../../io/clock.ts";
 import { RotatingFile } from "./rotating-file.ts";
 
 export interface LogStreams {
@@ -22,7 +23,7 @@ export function openServerLog(settings: LogSettings, streams: LogStreams): Logge
   const write = (line: string) => {
     for (const writer of writers) writer(line);
   };
-  const now = () => performance.timeOrigin + performance.now();
+  const now = fineWallClock();
   if (!settings.isExplicit) {
     return createLogger({ level: "warn", format: "console", write, now }, "portal");
   }

@@ -4,7 +4,8 @@
 import { hostname } from "node:os";
 import { createLogger, type Logger } from "../../base/log.ts";
 import type { Client } from "../../client/client.ts";
-import type { Clock } from "../../io/clock.ts";
+import { type Clock, fineWallClock } from "../../io/clock.ts";
+import { ServiceNotices } from "../../io/service-notices.ts";
 import { wakefulClock } from "../../io/wakeful-clock.ts";
 import { openAgent } from "../../scheduler/agent/open-agent.ts";
 import { PlannerDuty } from "../../scheduler/planner/planner-duty.ts";
@@ -38,11 +39,12 @@ export async function runTransfer(
       level: run.globals.debug ? "debug" : flags.quiet ? "warn" : "info",
       format: "short",
       write: (line) => run.cli.io.stdout.write(line),
-      now: () => performance.timeOrigin + performance.now(),
+      now: fineWallClock(),
     },
     "scheduler/transfer",
   );
   using interruption = onInterrupt();
+  const notices = new ServiceNotices(run.cli.io.env, log);
   const clock = wakefulClock();
   const serve = async (client: Client): Promise<void> => {
     const parts: Part[] = [];
@@ -60,7 +62,9 @@ export async function runTransfer(
       const agent = await startAgent(run, { client, clock, log }, flags.agentDir);
       if (agent) parts.unshift(agent);
     }
+    notices.ready();
     await aborted(interruption.signal);
+    await notices.stopping();
     // The agent's workers end first, while everything they may need is there.
     for (const part of parts) await part.end();
     log.info("ended");

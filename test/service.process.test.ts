@@ -1,0 +1,127 @@
+// A member as a service of its machine: under systemd, under nohup, with clients that vanish.
+
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { connect } from "node:net";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { text } from "node:stream/consumers";
+import { expect, onTestFinished, test } from "vitest";
+import { mainScript, portalScript, startPortal } from "./support/servers.mjs";
+
+const etcd = join(dirname(portalScript), "etcd");
+const isLinux = process.platform === "linux";
+const has = (program: string) => isLinux && spawnSync(program, ["--version"]).status === 0;
+
+/** Stands in for systemd: prints each notice behind the process id that the kernel gives for its sender. */
+const receiver = `
+import socket, struct, sys
+s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+s.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+s.bind(sys.argv[1].replace("@", "\\0"))
+print("bound", flush=True)
+while True:
+    text, more, _, _ = s.recvmsg(999, socket.CMSG_SPACE(12))
+    print(struct.unpack("3i", more[0][2])[0], text.decode(), flush=True)
+`;
+
+async function start(command: string[], env: Record<string, string> = {}) {
+  const server = await startPortal({ command, env });
+  onTestFinished(() => server.stop());
+  return server;
+}
+
+async function underSystemd(command: string[], prefix: string) {
+  const folder = mkdtempSync(join(tmpdir(), "notify-"));
+  const NOTIFY_SOCKET = prefix + join(folder, "s");
+  const systemd = spawn("python3", ["-c", receiver, NOTIFY_SOCKET]);
+  onTestFinished(() => {
+    systemd.kill();
+    rmSync(folder, { recursive: true });
+  });
+  let heard = "";
+  systemd.stdout.on("data", (chunk) => {
+    heard += chunk;
+  });
+  await expect.poll(() => heard).toContain("bound");
+  const { pid } = await start(command, { NOTIFY_SOCKET, WATCHDOG_USEC: "300000" });
+  await expect.poll(() => heard).toMatch(/READY=1.*WATCHDOG=1.*WATCHDOG=1/s);
+  process.kill(pid, "SIGTERM");
+  await expect.poll(() => heard).toContain("STOPPING=1");
+  return { pid, heard };
+}
+
+test.runIf(has("python3") && has("perl")).each([
+  ["a path", ""],
+  ["an abstract name", "@"],
+])(
+  "bin/etcd itself tells systemd at %s that it is ready, alive and stopping",
+  async (_, prefix) => {
+    const { pid, heard } = await underSystemd([etcd], prefix);
+    expect(heard).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
+  },
+);
+
+test.runIf(has("python3") && has("systemd-notify"))(
+  "without a launcher, systemd-notify does",
+  async () => {
+    const { heard } = await underSystemd([process.execPath, mainScript, "server"], "");
+    expect(heard.match(/READY=1/g)).toHaveLength(1);
+  },
+);
+
+test.each([
+  ["bin/etcd", [etcd]],
+  ["node", [process.execPath, mainScript, "etcd"]],
+])("started by nohup and %s, a member outlives a hangup", async (_, command) => {
+  const server = await start(["nohup", ...command]);
+  process.kill(server.pid, "SIGHUP");
+  expect((await fetch(`http://${server.endpoint}/health`)).status).toBe(200);
+  // It ends by the first signal that it heeds.
+  process.kill(server.pid, "SIGINT");
+  expect(await server.exited).toMatchObject({ signal: "SIGINT" });
+});
+
+test("without nohup a hangup stops it in order", async () => {
+  const server = await start([portalScript, "server"]);
+  process.kill(server.pid, "SIGHUP");
+  expect(await server.exited).toMatchObject({ status: 0 });
+});
+
+/** Runs a member at a terminal, closes that when it serves, and prints how the member ended. */
+const terminal = `
+import os, pty, sys
+pid, screen = pty.fork()
+if pid == 0: os.execv(sys.argv[1], sys.argv[1:])
+shown = b""
+while b"greeting" not in shown: shown += os.read(screen, 9999)
+os.close(screen)
+print(os.waitpid(pid, 0)[1])
+`;
+
+test.runIf(has("python3"))(
+  "a terminal that is closed stops it in order, without a crash",
+  async () => {
+    const folder = mkdtempSync(join(tmpdir(), "terminal-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const urls = ["client", "peer"].map((kind) => `--listen-${kind}-urls=http://127.0.0.1:0`);
+    const member = [process.execPath, mainScript, "server", `--data-dir=${folder}`, ...urls];
+    expect(await text(spawn("python3", ["-c", terminal, ...member]).stdout)).toBe("0\n");
+  },
+);
+
+test.runIf(isLinux)("the system asks after silent clients and peers within 30 s", async () => {
+  const server = await start([etcd]);
+  for (const port of [server.port, server.peerPort]) {
+    const socket = connect(port, "127.0.0.1").on("error", () => {});
+    await once(socket, "connect");
+    const hex = (number = 0) => number.toString(16).padStart(4, "0");
+    // Timer 2 is keepalive; it counts hundredths of a second.
+    const row = new RegExp(`:${hex(port)} \\w+:${hex(socket.localPort)} 01 \\S+ 02:(\\w+)`, "i");
+    const left = () =>
+      Number.parseInt(row.exec(readFileSync("/proc/net/tcp", "utf8"))?.[1] ?? "", 16);
+    await expect.poll(left).toBeLessThanOrEqual(3000);
+    socket.destroy();
+  }
+});
