@@ -5,7 +5,7 @@ import { campaign } from "./election.ts";
 import { handleAppend, handleHeartbeat, handleSnapshot } from "./follower.ts";
 import { type Message, MessageType } from "./message.ts";
 import type { RaftCore } from "./raft-core.ts";
-import { broadcastAppend } from "./replication.ts";
+import { appendEmptyEntry, broadcastAppend } from "./replication.ts";
 
 export function stepCandidate(core: RaftCore, message: Message): "dropped" | undefined {
   switch (message.type) {
@@ -44,6 +44,7 @@ function countVote(core: RaftCore, message: Message): void {
     campaign(core, "election");
   } else if (result === "won") {
     core.becomeLeader();
+    appendEmptyEntry(core);
     broadcastAppend(core);
   }
 }

@@ -17,9 +17,10 @@ import { propose } from "./leader.ts";
 import { isLocalMessage, isLocalThread, isResponse, makeMessage } from "./make-message.ts";
 import { type ConfState, type Message, MessageType } from "./message.ts";
 import type { RaftConfig } from "./raft-config.ts";
-import { RaftCore } from "./raft-core.ts";
+import type { RaftCore } from "./raft-core.ts";
 import type { RaftStatus, Ready, Role, SoftState } from "./ready.ts";
 import { applyMembershipChange } from "./reconfigure.ts";
+import { openCore, startCampaign, step, tick } from "./step.ts";
 import {
   storageAppend,
   storageAppendResponse,
@@ -44,7 +45,7 @@ export class RawNode {
 
   /** Takes up what the storage holds. */
   constructor(config: RaftConfig) {
-    this.#core = new RaftCore(config);
+    this.#core = openCore(config);
     this.#isAsync = config.asyncStorageWrites ?? false;
     this.#softState = { leader: this.#core.leader, role: this.#core.role };
     this.#hardState = this.#currentHardState();
@@ -137,11 +138,11 @@ export class RawNode {
 
   /** To be called at regular times; elections and heartbeats count them. */
   tick(): void {
-    this.#core.tick();
+    tick(this.#core);
   }
 
   campaign(): void {
-    this.#core.campaign();
+    startCampaign(this.#core);
   }
 
   /** Undefined: taken, or forwarded to the leader. Neither is a promise that they will be committed. */
@@ -149,7 +150,7 @@ export class RawNode {
     if (this.#core.role === "leader") return propose(this.#core, proposals);
     const message = makeMessage(MessageType.prop, 0n, this.#core.id);
     message.entries = proposals.map(({ type, data }) => ({ term: 0, index: 0, type, data }));
-    return this.#core.step(message);
+    return step(this.#core, message);
   }
 
   /** `type` and `data` are those of the entry. An empty entry takes its place when it can not be made now. */
@@ -175,7 +176,7 @@ export class RawNode {
       if (isLocalMessage(type)) return "local";
       if (isResponse(type) && this.#core.tracker.progress(from) === undefined) return "unknownPeer";
     }
-    return this.#core.step(message);
+    return step(this.#core, message);
   }
 
   /**
@@ -185,29 +186,29 @@ export class RawNode {
   readIndex(context: Uint8Array): void {
     const message = makeMessage(MessageType.readIndex, 0n);
     message.entries = [{ term: 0, index: 0, type: EntryType.normal, data: context }];
-    this.#core.step(message);
+    step(this.#core, message);
   }
 
   /** The leader is asked to hand over to `id`; given up after an election timeout. */
   transferLeader(id: bigint): void {
-    this.#core.step(makeMessage(MessageType.transferLeader, 0n, id));
+    step(this.#core, makeMessage(MessageType.transferLeader, 0n, id));
   }
 
   /** A follower whose leader is known to be gone may vote for another at once. */
   forgetLeader(): void {
-    this.#core.step(makeMessage(MessageType.forgetLeader, 0n));
+    step(this.#core, makeMessage(MessageType.forgetLeader, 0n));
   }
 
   /** What was last sent to `id` did not get there. */
   reportUnreachable(id: bigint): void {
-    this.#core.step(makeMessage(MessageType.unreachable, 0n, id));
+    step(this.#core, makeMessage(MessageType.unreachable, 0n, id));
   }
 
   /** A snapshot that was sent to `id` arrived, or did not. Every one must be reported. */
   reportSnapshot(id: bigint, ok: boolean): void {
     const message = makeMessage(MessageType.snapStatus, 0n, id);
     message.reject = !ok;
-    this.#core.step(message);
+    step(this.#core, message);
   }
 
   /** Sets after how many ticks without a leader the next election begins; for tests. */
@@ -284,7 +285,7 @@ export class RawNode {
     assert(!this.#isAsync, "with asynchronous storage writes, responses take the place of advance");
     const messages = this.#onAdvance;
     this.#onAdvance = [];
-    for (const message of messages) this.#core.step(message);
+    for (const message of messages) step(this.#core, message);
   }
 
   /**

@@ -7,7 +7,7 @@ import { makeMessage, noEntries } from "./make-message.ts";
 import { MessageType } from "./message.ts";
 import type { RaftCore } from "./raft-core.ts";
 import type { Progress } from "./tracker/progress.ts";
-import type { Proposal } from "./types.ts";
+import { EntryType, type Proposal } from "./types.ts";
 
 /**
  * Adds proposals to the leader's log; it acknowledges them to itself when they are on its disk. False
@@ -25,6 +25,12 @@ export function appendProposals(core: RaftCore, proposals: readonly Proposal[]):
   acknowledgement.index = core.log.appendProposals(core.term, proposals);
   core.send(acknowledgement);
   return true;
+}
+
+/** The first entry of a leader's term. */
+export function appendEmptyEntry(core: RaftCore): void {
+  const appended = appendProposals(core, [{ type: EntryType.normal, data: new Uint8Array(0) }]);
+  assert(appended, "an empty entry is never refused");
 }
 
 /** Commits what a quorum has, if its last entry is of this term. The caller tells the others. */
