@@ -1,6 +1,7 @@
 // The format of one chunk of history: consecutive changes, each with its revision, where the version it
 // replaced lies, and its encoded KeyValue. A chunk is named by the revision of its first change and keeps that name
 // when compaction takes changes out of it, so that a Location stays valid as long as its change exists.
+// Chunks and not a row for each revision: a put then costs a fraction of a row, and its value is stored once.
 //
 // A change: length of the KeyValue x 4 + tombstone x 2 + replaces, main - chunk's main, sub; when it replaces a version:
 // main - its main, its sub, its main - its chunk's main, its chunk's sub; all varints; then the KeyValue.
