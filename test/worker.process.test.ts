@@ -54,7 +54,12 @@ async function start(spec: Omit<WorkerSpecInput, "name">) {
   const complete = workerSpecSchema.parse({ name: "demo", directory: root, ...spec });
   const instance = createInstance(
     { ...order, spec: complete, folder: own, environment },
-    { changed: () => undefined, mayBegin: () => true, send: (message) => channel.send(message) },
+    {
+      left: new AbortController().signal,
+      changed: () => undefined,
+      mayBegin: () => true,
+      send: (message) => channel.send(message),
+    },
   );
   ends.push(async () => {
     await instance.stop(0);

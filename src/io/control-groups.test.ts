@@ -42,9 +42,8 @@ test("limits are set, and processes put in, in a group of their own below the ag
   expect(read("portal.service/portal-agent/cgroup.procs")).toBe(String(process.pid));
   expect(await group?.outOfMemoryKills()).toBe(0);
   makeGroup("portal.service/demo_0", "memory.events", "oom 2\noom_kill 1\n");
-  makeGroup("portal.service/demo_0", "cgroup.events", "populated 1\nfrozen 0\n");
   expect(await group?.outOfMemoryKills()).toBe(1);
-  expect(await group?.isPopulated()).toBe(true);
+  expect(await group?.pids()).toEqual([42]);
 });
 
 test("there are none where the machine has none, or does not hand down what is needed", async () => {
@@ -52,4 +51,12 @@ test("there are none where the machine has none, or does not hand down what is n
   expect(await systemControlGroups("/no/such", own).create("demo", limits)).toBeUndefined();
   makeGroup("portal.service", "cgroup.controllers", "pids\n");
   expect(await systemControlGroups(root, own).create("demo", limits)).toBeUndefined();
+});
+
+test("what has no limits gets a group only where they were handed to the agent", async () => {
+  expect(await systemControlGroups(root, own).create("demo", {})).toBeUndefined();
+  expect(read("portal.service/cgroup.subtree_control")).toBe("");
+  writeFileSync(own, "0::/portal.service/portal-agent\n");
+  const group = await systemControlGroups(root, own).create("demo", {});
+  expect(group?.path).toBe(join(root, "portal.service/demo"));
 });

@@ -18,7 +18,8 @@ export interface ControlGroup {
   add(pid: number): Promise<void>;
   /** All that are in it, at once. */
   kill(): void;
-  isPopulated(): Promise<boolean>;
+  /** Of those that are in it. */
+  pids(): Promise<number[]>;
   /** How often somebody in it was killed because of the limit of memory. */
   outOfMemoryKills(): Promise<number>;
   /** When nobody is left in it. */
@@ -26,7 +27,7 @@ export interface ControlGroup {
 }
 
 export interface ControlGroups {
-  /** Undefined where this process may not. */
+  /** Undefined where this process may not. One without limits is made only where control groups were handed to it. */
   create(name: string, limits: ControlGroupLimits): Promise<ControlGroup | undefined>;
   /** One that an earlier process has made. */
   open(path: string): ControlGroup;
@@ -40,12 +41,15 @@ export function systemControlGroups(root = ROOT, ownProcess = "/proc/self/cgroup
   let parent: Promise<string | undefined> | undefined;
   return {
     async create(name, limits) {
+      const isLimited = limits.memoryBytesMax !== undefined || limits.cpuMax !== undefined;
+      if (!isLimited && !(await isDelegated(ownProcess))) return undefined;
       parent ??= findParent(root, ownProcess).catch(() => undefined);
       const folder = await parent;
       if (folder === undefined) return undefined;
       const path = join(folder, name.replaceAll(/[^\w.-]/g, "_"));
       try {
         await mkdir(path, { recursive: true });
+        if (!isLimited) return new FolderControlGroup(path);
         const { memoryBytesMax, cpuMax } = limits;
         // All of them end when one has to: an instance without one of its processes is none.
         await write(path, "memory.oom.group", "1");
@@ -81,8 +85,9 @@ class FolderControlGroup implements ControlGroup {
     write(this.path, "cgroup.kill", "1").catch(() => undefined);
   }
 
-  async isPopulated(): Promise<boolean> {
-    return (await this.#count("cgroup.events", "populated")) > 0;
+  async pids(): Promise<number[]> {
+    const text = await readFile(join(this.path, "cgroup.procs"), "utf8").catch(() => "");
+    return text.split("\n").filter(Boolean).map(Number);
   }
 
   outOfMemoryKills(): Promise<number> {
@@ -97,6 +102,11 @@ class FolderControlGroup implements ControlGroup {
     const text = await readFile(join(this.path, file), "utf8").catch(() => "");
     return Number(new RegExp(`^${name} (\\d+)$`, "m").exec(text)?.[1] ?? 0);
   }
+}
+
+/** Root could make groups anywhere, also in a login's or in a service that systemd means to keep to itself. */
+async function isDelegated(ownProcess: string): Promise<boolean> {
+  return /^0::.*\/portal-agent$/m.test(await readFile(ownProcess, "utf8").catch(() => ""));
 }
 
 /**

@@ -1,17 +1,46 @@
 // How a process is started and held at its gate: a shell in a session of its own waits for a line on descriptor 3, and
 // then becomes the program. When this process dies before, the descriptor ends, and the shell with it.
 
-import { type ChildProcess, type SpawnOptions as NodeOptions, spawn } from "node:child_process";
+import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, constants, openSync } from "node:fs";
+import { closeSync, constants, fchownSync, openSync, writeSync } from "node:fs";
 import { constants as systemConstants } from "node:os";
 import type { Writable } from "node:stream";
 import { Status, StatusError } from "../base/status.ts";
 import { systemClock } from "./clock.ts";
 import { delay } from "./delay.ts";
 import { isNoSpace } from "./no-space.ts";
-import type { RunsAs } from "./process-needs.ts";
-import type { CommandOptions, ProcessEnd, SpawnOptions } from "./processes.ts";
+import { drawMark, MARK_VARIABLE, SET_MARK } from "./process-marks.ts";
+import { commandAs, type RunsAs } from "./process-user.ts";
+
+/** One of both, or none when it is not known: the process was not this one's child. */
+export interface ProcessEnd {
+  readonly exitCode?: number;
+  readonly signal?: string;
+}
+
+export interface CommandOptions {
+  /** A program, found by the PATH of `environment`, and its arguments. */
+  readonly command: readonly string[];
+  /** All that it gets. */
+  readonly environment: Readonly<Record<string, string>>;
+  /** Default: that of this process. */
+  readonly directory?: string | undefined;
+  /** A name or an id. Default: that of this process; others need root. */
+  readonly user?: string | undefined;
+}
+
+export interface SpawnOptions extends CommandOptions {
+  /** Its stdout and stderr are appended to this file. */
+  readonly outputPath: string;
+  /** Its stderr goes there instead. */
+  readonly errorPath?: string | undefined;
+  /**
+   * A file that gets the exit status, also when nobody is there any more to wait for it; `parseStatus` reads it. Costs
+   * a shell that stays beside the program.
+   */
+  readonly statusPath?: string | undefined;
+}
 
 export interface CommandResult extends ProcessEnd {
   readonly timedOut: boolean;
@@ -34,31 +63,40 @@ const exhausted = new Set(["EMFILE", "ENFILE", "EAGAIN", "ENOMEM", "EROFS"]);
 export async function spawnHeld(
   options: SpawnOptions,
   runsAs: RunsAs,
-): Promise<{ pid: number; release: () => void; ended: Promise<ProcessEnd> }> {
+): Promise<{
+  pid: number;
+  mark: string;
+  isWrapper: boolean;
+  release: () => void;
+  ended: Promise<ProcessEnd>;
+}> {
   const files: number[] = [];
   try {
     const { O_WRONLY, O_CREAT, O_APPEND, O_TRUNC } = constants;
-    const output = open(options.outputPath, O_WRONLY | O_CREAT | O_APPEND, files);
-    const stdio: (number | "ignore" | "pipe")[] = ["ignore", output, output, "pipe"];
+    const append = (path: string) =>
+      handOver(open(path, O_WRONLY | O_CREAT | O_APPEND, files), runsAs);
+    const output = append(options.outputPath);
+    const errors = options.errorPath === undefined ? output : append(options.errorPath);
+    if (runsAs.warning !== undefined) writeSync(errors, `portal: ${runsAs.warning}\n`);
+    const stdio: (number | "ignore" | "pipe")[] = ["ignore", output, errors, "pipe"];
     if (options.statusPath !== undefined) {
       stdio.push(open(options.statusPath, O_WRONLY | O_CREAT | O_TRUNC, files));
     }
-    const script = GATE + (options.statusPath === undefined ? BECOME : STAY);
-    const child = spawn("/bin/sh", ["-c", script, "sh", ...options.command], {
-      ...nodeOptions(options, runsAs),
-      stdio,
-    });
+    const isWrapper = options.statusPath !== undefined;
+    const mark = drawMark();
+    const script = SET_MARK + GATE + (isWrapper ? STAY : BECOME);
+    const command = ["/bin/sh", "-c", script, "sh", ...options.command];
+    const environment = { ...options.environment, [MARK_VARIABLE]: mark };
+    const child = start({ ...options, command, environment }, runsAs, stdio);
     const ended = endOf(child).then((end) =>
-      options.statusPath === undefined || end.exitCode === undefined
-        ? end
-        : endOfStatus(end.exitCode),
+      !isWrapper || end.exitCode === undefined ? end : endOfStatus(end.exitCode),
     );
     const pid = await pidOf(child);
     child.unref();
     const gate = child.stdio[3] as Writable & { unref?(): void };
     gate.on("error", () => undefined); // It was killed at the gate.
     gate.unref?.();
-    return { pid, release: () => void gate.end("go\n"), ended };
+    return { pid, mark, isWrapper, release: () => void gate.end("go\n"), ended };
   } catch (error) {
     throw toStartError(error);
   } finally {
@@ -70,11 +108,7 @@ export async function runCommand(
   options: CommandOptions & { readonly timeoutMs: number },
   runsAs: RunsAs,
 ): Promise<CommandResult> {
-  const [program = "", ...args] = options.command;
-  const child = spawn(program, args, {
-    ...nodeOptions(options, runsAs),
-    stdio: ["ignore", "pipe", "pipe"],
-  });
+  const child = start(options, runsAs, ["ignore", "pipe", "pipe"]);
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {
     stream?.on("data", (chunk: Buffer) => {
@@ -104,14 +138,21 @@ export async function runCommand(
   return { ...end, timedOut, output: output.slice(0, OUTPUT_MAX).trim() };
 }
 
-function nodeOptions(options: CommandOptions, runsAs: RunsAs): NodeOptions {
-  const { environment = {}, ...ids } = runsAs;
-  return {
-    ...ids,
-    detached: true, // setsid: a session and a group of its own
-    env: { ...environment, ...options.environment },
-    ...(options.directory !== undefined && { cwd: options.directory }),
-  };
+function start(options: CommandOptions, runsAs: RunsAs, stdio: StdioOptions): ChildProcess {
+  const { command, ...rest } = commandAs(runsAs, options.command, options.environment);
+  const [program = "", ...args] = command;
+  // Detached is setsid: a session and a group of its own.
+  return spawn(program, args, { ...rest, stdio, detached: true, cwd: options.directory });
+}
+
+/** Who writes to /dev/stdout by that name opens the file anew, and has to own it for that. */
+function handOver(file: number, { uid, gid }: RunsAs): number {
+  try {
+    if (uid !== undefined && gid !== undefined) fchownSync(file, uid, gid);
+  } catch {
+    // A file system without owners: the descriptor works all the same.
+  }
+  return file;
 }
 
 function open(path: string, flags: number, files: number[]): number {

@@ -4,11 +4,19 @@
 import { execFile } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { promisify } from "node:util";
+import { marksIn } from "./process-marks.ts";
 
 export interface ProcessRow {
   readonly pid: number;
   /** Of its process group: the pid of the one that founded it. */
   readonly group: number;
+  /** The same of its session; where `ps` does not tell, its group. */
+  readonly session: number;
+  readonly parent: number;
+  /** Of its program, cut short; empty without /proc. */
+  readonly name: string;
+  /** See process-marks.ts. */
+  readonly marks?: readonly string[];
   /** Opaque; with the pid it names one process of this boot. */
   readonly startTime: string;
   /** Of its own and of children that ended and were waited for. */
@@ -22,26 +30,71 @@ const isLinux = process.platform === "linux";
 const MS_PER_TICK = 10;
 /** So many files are read before others get a turn. */
 const FILES_PER_TURN = 100;
+const LISTINGS_MAX = 4;
 
-/** All processes that live. Ended ones that nobody has waited for (zombies) are left out. */
-export async function readProcessTable(): Promise<ProcessRow[]> {
-  if (!isLinux) return readByPs(["-ax"]);
+/** All processes that live, by what ties them to others. Ended ones that nobody has waited for (zombies) are left out. */
+export interface ProcessTable {
+  readonly byPid: ReadonlyMap<number, ProcessRow>;
+  readonly byParent: ReadonlyMap<number, readonly ProcessRow[]>;
+  readonly bySession: ReadonlyMap<number, readonly ProcessRow[]>;
+  /** Undefined where the system does not tell. */
+  readonly byMark: ReadonlyMap<string, readonly ProcessRow[]> | undefined;
+}
+
+export function tableOf(rows: readonly ProcessRow[], hasMarks = true): ProcessTable {
+  return {
+    byPid: new Map(rows.map((row) => [row.pid, row])),
+    byParent: index(rows, ({ parent }) => [parent]),
+    bySession: index(rows, ({ session }) => [session]),
+    byMark: hasMarks ? index(rows, ({ marks = [] }) => marks) : undefined,
+  };
+}
+
+/** Marks are inherited at birth, so those of processes in the table `before` are not read again. */
+export async function readProcessTable(before?: ProcessTable): Promise<ProcessTable> {
+  if (!isLinux) return tableOf(await readByPs(["-ax"]), false);
   const rows: ProcessRow[] = [];
   for await (const pid of eachPid()) {
     const row = readStat(pid);
-    if (row !== undefined) rows.push(row);
+    if (row === undefined) continue;
+    const known = before?.byPid.get(pid);
+    const marks = known?.startTime === row.startTime ? known.marks : undefined;
+    rows.push({ ...row, marks: marks ?? marksIn(readOf(pid, "environ"), readOf(pid, "limits")) });
   }
-  return rows;
+  return tableOf(rows);
 }
 
+/** Listed more than once: a daemon that forks and ends meanwhile would be missed, and its child with it. */
 async function* eachPid(): AsyncGenerator<number, void> {
-  let given = 0;
-  for (const name of readdirSync("/proc")) {
-    const pid = Number(name);
-    if (!(pid > 0)) continue;
-    yield pid;
-    if (++given % FILES_PER_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
+  const seen = new Set<number>();
+  for (let listing = 0; listing < LISTINGS_MAX; listing++) {
+    const pids = readdirSync("/proc")
+      .map(Number)
+      .filter((pid) => pid > 0 && !seen.has(pid));
+    if (pids.length === 0) return;
+    for (const pid of pids) {
+      yield pid;
+      if (seen.add(pid).size % FILES_PER_TURN === 0)
+        await new Promise((resolve) => setImmediate(resolve));
+    }
   }
+}
+
+function index<Key>(rows: readonly ProcessRow[], keysOf: (row: ProcessRow) => readonly Key[]) {
+  const found = new Map<Key, ProcessRow[]>();
+  for (const row of rows) {
+    for (const key of keysOf(row)) {
+      const others = found.get(key);
+      if (others) others.push(row);
+      else found.set(key, [row]);
+    }
+  }
+  return found;
+}
+
+/** Whether the pid has gone to nobody else, as far as that can be told without waiting. */
+export function isStillThere(pid: number, startTime: string): boolean {
+  return !isLinux || readStat(pid)?.startTime === startTime;
 }
 
 /** Undefined when there is no such process, or only a zombie. */
@@ -49,28 +102,8 @@ export async function readProcessRow(pid: number): Promise<ProcessRow | undefine
   return isLinux ? readStat(pid) : (await readByPs(["-p", String(pid)]))[0];
 }
 
-/**
- * Processes by the value of a variable in the environment that they were started with; those of other users only for
- * root. Nobody where there is no /proc.
- */
-export async function readMarks(variable: string): Promise<ReadonlyMap<string, readonly number[]>> {
-  const marks = new Map<string, number[]>();
-  if (!isLinux) return marks;
-  const start = `\0${variable}=`;
-  for await (const pid of eachPid()) {
-    const environment = `\0${readOf(pid, "environ") ?? ""}\0`;
-    const at = environment.indexOf(start);
-    if (at < 0) continue;
-    const value = environment.slice(at + start.length, environment.indexOf("\0", at + 1));
-    const pids = marks.get(value);
-    if (pids === undefined) marks.set(value, [pid]);
-    else pids.push(pid);
-  }
-  return marks;
-}
-
 /** Undefined for a process that has ended, and what others' processes keep to themselves. */
-function readOf(pid: number, file: "stat" | "environ"): string | undefined {
+function readOf(pid: number, file: "stat" | "environ" | "limits"): string | undefined {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");
   } catch (error) {
@@ -100,7 +133,10 @@ export function parseStat(pid: number, text: string, bytesPerPage: number): Proc
   const ticks = Number(fields[11]) + Number(fields[12]) + Number(fields[13]) + Number(fields[14]);
   return {
     pid,
+    name: text.slice(text.indexOf("(") + 1, text.lastIndexOf(")")),
+    parent: Number(fields[1]),
     group: Number(fields[2]),
+    session: Number(fields[3]),
     startTime: fields[19] as string,
     cpuMs: ticks * MS_PER_TICK,
     memoryBytes: Number(fields[21]) * bytesPerPage,
@@ -126,7 +162,7 @@ function readPageBytes(): number {
 }
 
 async function readByPs(selection: readonly string[]): Promise<ProcessRow[]> {
-  const columns = ["pid=", "pgid=", "state=", "time=", "rss=", "lstart="];
+  const columns = ["pid=", "ppid=", "pgid=", "state=", "time=", "rss=", "lstart="];
   const args = [...selection, ...columns.flatMap((column) => ["-o", column])];
   const options = { maxBuffer: 16 * 1024 * 1024, env: { PATH: process.env.PATH, LC_ALL: "C" } };
   try {
@@ -138,16 +174,17 @@ async function readByPs(selection: readonly string[]): Promise<ProcessRow[]> {
   }
 }
 
-/** Lines of "PID PGID STATE [[DD-]HH:]MM:SS[.CC] RSS START". */
+/** Lines of "PID PPID PGID STATE [[DD-]HH:]MM:SS[.CC] RSS START". */
 export function parsePs(text: string): ProcessRow[] {
   const rows: ProcessRow[] = [];
   for (const line of text.split("\n")) {
-    const match = /^\s*(\d+)\s+(\d+)\s+(\S+)\s+([\d:.-]+)\s+(\d+)\s+(\S.*?)\s*$/.exec(line);
-    if (match === null || match[3]?.startsWith("Z")) continue;
-    const [, pid, group, , time = "", kb, startTime = ""] = match;
+    const match = /^\s*(\d+)\s+(\d+)\s+(\d+)\s+(\S+)\s+([\d:.-]+)\s+(\d+)\s+(\S.*?)\s*$/.exec(line);
+    if (match === null || match[4]?.startsWith("Z")) continue;
+    const [, pid, parent, group, , time = "", kb, startTime = ""] = match;
     const cpuMs = parseCpuTime(time);
     const memoryBytes = Number(kb) * 1_024;
-    rows.push({ pid: Number(pid), group: Number(group), startTime, cpuMs, memoryBytes });
+    const ties = { parent: Number(parent), group: Number(group), session: Number(group) };
+    rows.push({ pid: Number(pid), name: "", ...ties, startTime, cpuMs, memoryBytes });
   }
   return rows;
 }

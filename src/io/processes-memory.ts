@@ -5,12 +5,13 @@ import { Status, StatusError } from "../base/status.ts";
 import type { Clock } from "./clock.ts";
 import type { Disk } from "./disk.ts";
 import type { CommandResult } from "./process-spawn.ts";
+import { type ProcessRow, type ProcessTable, tableOf } from "./process-table.ts";
 import type {
   CommandOptions,
-  GroupUsage,
   HeldProcess,
   ProcessEnd,
   Processes,
+  ProcessIdentity,
   SpawnOptions,
 } from "./processes.ts";
 import { writeTextFile } from "./text-file.ts";
@@ -36,6 +37,11 @@ export interface MemoryProcess {
   end(end: ProcessEnd): void;
 }
 
+/** Above all real ones: none is that of the process which runs the test. */
+const FIRST_PID = 5_000_000;
+/** A child has the pid of its founder, and a multiple of this. */
+const CHILD_PIDS = 10_000_000;
+
 export class MemoryProcesses implements Processes {
   /** What every program does when it begins. */
   program: (process: MemoryProcess) => void = () => undefined;
@@ -47,7 +53,7 @@ export class MemoryProcesses implements Processes {
   boot = 1;
   readonly #clock: Clock;
   readonly #disk: Disk;
-  #nextPid = 100;
+  #nextPid = FIRST_PID;
 
   constructor(dependencies: { readonly clock: Clock; readonly disk: Disk }) {
     this.#clock = dependencies.clock;
@@ -83,7 +89,14 @@ export class MemoryProcesses implements Processes {
       one.isReleased = true;
       this.program(one);
     };
-    return { pid: one.pid, startTime: one.startTime, release, ended };
+    return {
+      pid: one.pid,
+      startTime: one.startTime,
+      mark: markOf(one),
+      isWrapper: false,
+      release,
+      ended,
+    };
   }
 
   async run(options: CommandOptions & { readonly timeoutMs: number }): Promise<CommandResult> {
@@ -110,23 +123,14 @@ export class MemoryProcesses implements Processes {
     return true;
   }
 
-  async isGroupAlive(pid: number): Promise<boolean> {
-    return this.living.some((one) => one.pid === pid);
+  signal({ pid }: ProcessIdentity, signal: NodeJS.Signals): boolean {
+    // The children end with whoever of the group hears it.
+    this.signalGroup(pid % CHILD_PIDS, signal);
+    return true;
   }
 
-  async findMarked(): Promise<readonly number[]> {
-    return [];
-  }
-
-  signal(): void {}
-
-  async usage(): Promise<ReadonlyMap<number, GroupUsage>> {
-    return new Map(
-      this.living.map(({ pid, isAlive, children, cpuMs, memoryBytes }) => [
-        pid,
-        { processes: children + (isAlive ? 1 : 0), cpuMs, memoryBytes },
-      ]),
-    );
+  async table(): Promise<ProcessTable> {
+    return tableOf(this.living.flatMap(rowsOf));
   }
 
   #create(options: SpawnOptions, settle: (end: ProcessEnd) => void): MemoryProcess {
@@ -149,6 +153,20 @@ export class MemoryProcesses implements Processes {
     };
     return one;
   }
+}
+
+function markOf({ pid, startTime }: MemoryProcess): string {
+  return `${pid} at ${startTime}`;
+}
+
+function rowsOf(one: MemoryProcess): ProcessRow[] {
+  const { pid, startTime, isAlive, cpuMs, memoryBytes } = one;
+  const common = { name: "program", group: pid, session: pid, startTime, marks: [markOf(one)] };
+  const children = Array.from({ length: one.children }, (_, at) => ({
+    ...common,
+    ...{ pid: pid + (at + 1) * CHILD_PIDS, parent: isAlive ? pid : 1, cpuMs: 0, memoryBytes: 0 },
+  }));
+  return isAlive ? [{ ...common, pid, parent: 1, cpuMs, memoryBytes }, ...children] : children;
 }
 
 /** For `MemoryProcesses.fault`. */

@@ -1,12 +1,15 @@
 // Real processes of the machine: sleepers, shells and small Node programs, each ended by its test.
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, describe, expect, test, vi } from "vitest";
+import { afterAll, afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { measureStretch } from "../../test/support/stretch.ts";
 import { patience, patienceMs } from "../base/testing/patience.ts";
 import { parsePs, parseStat } from "./process-table.ts";
+import { commandAs, findUser } from "./process-user.ts";
 import { type HeldProcess, parseStatus, type SpawnOptions, systemProcesses } from "./processes.ts";
+import { groupMembers } from "./testing/group-members.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-processes-"));
 const processes = systemProcesses();
@@ -61,7 +64,7 @@ describe("a process", () => {
     const stopped = await spawn(["sleep", "60"], { statusPath });
     stopped.release();
     await vi.waitFor(async () => {
-      expect((await processes.usage()).get(stopped.pid)?.processes).toBe(2);
+      expect(await groupMembers(stopped.pid)).toHaveLength(2);
     }, patience);
     processes.signalGroup(stopped.pid, "SIGTERM");
     expect(await stopped.ended).toEqual({ signal: "SIGTERM" });
@@ -89,6 +92,42 @@ describe("a process", () => {
     await held.ended;
     expect(held.output()).toMatch(/^nobody\nnobody\n\d+\n$/);
   });
+
+  const canSetGroups = process.getuid?.() === 0 && existsSync("/usr/bin/setpriv");
+  test.runIf(canSetGroups)(
+    "has all groups of its user, and its variables only as that user",
+    async () => {
+      const id =
+        "#!/bin/sh\ncase $1 in -G) echo 4321 4400 4401;; -un) echo ann;; *) echo 4321;; esac\n";
+      writeFileSync(join(folder, "id"), id, { mode: 0o755 });
+      vi.stubEnv("PATH", `${folder}:${environment.PATH}`);
+      onTestFinished(() => void vi.unstubAllEnvs());
+      const more = {
+        user: "ann",
+        directory: "/",
+        environment: { ...environment, ODD: "a 'b'\n$c" },
+      };
+      const held = await spawn(
+        ["sh", "-c", 'echo $$; id -u; id -G; echo "$ODD" >>/dev/stderr'],
+        more,
+      );
+      held.release();
+      await held.ended;
+      expect(held.output()).toBe(`${held.pid}\n4321\n4321 4400 4401\na 'b'\n$c\n`);
+      const check = await processes.run({ ...more, command: ["id", "-G"], timeoutMs: patienceMs });
+      expect(check.output).toBe("4321 4400 4401");
+      const asRoot = commandAs(await findUser("ann"), ["true"], { LD_PRELOAD: "mine.so" });
+      expect([...Object.keys(asRoot.env), ...asRoot.command].join()).not.toMatch(/LD_PRELOAD|mine/);
+    },
+  );
+
+  test("gets no signal that is meant for an earlier one of its pid", async () => {
+    const held = await spawn(["true"]);
+    if (process.platform === "linux")
+      processes.signal({ pid: held.pid, startTime: "1" }, "SIGKILL");
+    held.release();
+    expect(await held.ended).toEqual({ exitCode: 0 });
+  });
 });
 
 describe("a group", () => {
@@ -96,22 +135,19 @@ describe("a group", () => {
     const held = await spawn(["sh", "-c", "trap '' TERM; sleep 60 & sleep 60 & exit 0"]);
     held.release();
     await held.ended;
-    expect(await processes.isGroupAlive(held.pid)).toBe(true);
-    expect((await processes.usage()).get(held.pid)?.processes).toBe(2);
+    expect(await groupMembers(held.pid)).not.toEqual([]);
+    expect(await groupMembers(held.pid)).toHaveLength(2);
     expect(processes.signalGroup(held.pid, "SIGTERM")).toBe(true);
-    expect(await processes.isGroupAlive(held.pid)).toBe(true);
+    expect(await groupMembers(held.pid)).not.toEqual([]);
     processes.signalGroup(held.pid, "SIGKILL");
-    await vi.waitFor(
-      async () => expect(await processes.isGroupAlive(held.pid)).toBe(false),
-      patience,
-    );
+    await vi.waitFor(async () => expect(await groupMembers(held.pid)).toEqual([]), patience);
   });
 
   test("tells what it uses", async () => {
     const held = await spawn(["sh", "-c", "while :; do :; done"]);
     held.release();
     await vi.waitFor(async () => {
-      const usage = (await processes.usage()).get(held.pid);
+      const [usage] = await groupMembers(held.pid);
       expect(usage?.cpuMs).toBeGreaterThan(50);
       expect(usage?.memoryBytes).toBeGreaterThan(100_000);
     }, patience);
@@ -133,7 +169,7 @@ describe("a command", () => {
     const result = await processes.run({ command, environment, timeoutMs: 500 * measureStretch() });
     expect(result).toMatchObject({ signal: "SIGKILL", timedOut: true });
     const group = Number(result.output);
-    await vi.waitFor(async () => expect(await processes.isGroupAlive(group)).toBe(false), patience);
+    await vi.waitFor(async () => expect(await groupMembers(group)).toEqual([]), patience);
   });
 });
 
@@ -141,20 +177,20 @@ test("the table of processes is read as Linux and ps write it", () => {
   const rest = "S 1 42 42 0 -1 4194304 1 0 0 0 5 6 7 8 20 0 1 0 98765 1000000 250 99";
   expect(parseStat(7, `7 (a) b) ${rest}`, 4_096)).toEqual({
     pid: 7,
-    group: 42,
+    ...{ name: "a) b", parent: 1, group: 42, session: 42 },
     startTime: "98765",
     cpuMs: 260,
     memoryBytes: 1_024_000,
   });
   expect(parseStat(7, `7 (gone) ${rest.replace("S", "Z")}`, 4_096)).toBeUndefined();
   const lines = [
-    "  501   501 Ss   1-02:03:04.50   2048 Mon Jan  5 10:20:30 2026",
-    "  502   501 Z        0:00.00      0 Mon Jan  5 10:20:31 2026",
+    "  501     1   501 Ss   1-02:03:04.50   2048 Mon Jan  5 10:20:30 2026",
+    "  502   501   501 Z        0:00.00      0 Mon Jan  5 10:20:31 2026",
   ];
   expect(parsePs(lines.join("\n"))).toEqual([
     {
       pid: 501,
-      group: 501,
+      ...{ name: "", parent: 1, group: 501, session: 501 },
       startTime: "Mon Jan  5 10:20:30 2026",
       cpuMs: 93_784_500,
       memoryBytes: 2_097_152,

@@ -5,18 +5,28 @@
 // written down where others find it. Who dies between them leaves nothing behind: the process ends by itself.
 
 import { Status, StatusError } from "../base/status.ts";
-import { findProgram, findUser, type RunsAs, requireFolder } from "./process-needs.ts";
-import { type CommandResult, endOfStatus, runCommand, spawnHeld } from "./process-spawn.ts";
+import { findProgram, requireFolder } from "./process-needs.ts";
 import {
-  type ProcessRow,
+  type CommandOptions,
+  type CommandResult,
+  endOfStatus,
+  type ProcessEnd,
+  runCommand,
+  type SpawnOptions,
+  spawnHeld,
+} from "./process-spawn.ts";
+import {
+  isStillThere,
+  type ProcessTable,
   readBootId,
-  readMarks,
   readProcessRow,
   readProcessTable,
 } from "./process-table.ts";
+import { findUser, type RunsAs } from "./process-user.ts";
 
 /** Of whatever went wrong on the way to a process: as `spawn` rejects. */
 export { toStartError } from "./process-spawn.ts";
+export type { CommandOptions, ProcessEnd, SpawnOptions };
 
 /** Names one process for as long as the machine runs. */
 export interface ProcessIdentity {
@@ -25,46 +35,15 @@ export interface ProcessIdentity {
   readonly startTime: string;
 }
 
-/** One of both, or none when it is not known: the process was not this one's child. */
-export interface ProcessEnd {
-  readonly exitCode?: number;
-  readonly signal?: string;
-}
-
-export interface CommandOptions {
-  /** A program, found by the PATH of `environment`, and its arguments. */
-  readonly command: readonly string[];
-  /** All that it gets. */
-  readonly environment: Readonly<Record<string, string>>;
-  /** Default: that of this process. */
-  readonly directory?: string | undefined;
-  /** A name or an id. Default: that of this process; others need root. */
-  readonly user?: string | undefined;
-}
-
-export interface SpawnOptions extends CommandOptions {
-  /** Its stdout and stderr are appended to this file. */
-  readonly outputPath: string;
-  /**
-   * A file that gets the exit status, also when nobody is there any more to wait for it; `parseStatus` reads it. Costs
-   * a shell that stays beside the program.
-   */
-  readonly statusPath?: string | undefined;
-}
-
 /** A process at its start. It does not keep this one alive. */
 export interface HeldProcess extends ProcessIdentity {
+  /** What all its descendants carry: see process-marks.ts. */
+  readonly mark: string;
+  /** It is the shell that writes the status, and the program is its child. */
+  readonly isWrapper: boolean;
   /** Lets the program begin. */
   release(): void;
   readonly ended: Promise<ProcessEnd>;
-}
-
-/** What all living processes of a group use together. */
-export interface GroupUsage {
-  readonly processes: number;
-  /** Since they started; grows as long as they live. */
-  readonly cpuMs: number;
-  readonly memoryBytes: number;
 }
 
 export interface Processes {
@@ -84,17 +63,10 @@ export interface Processes {
   startTimeOf(pid: number): Promise<string | undefined>;
   /** To everybody of the group that `pid` founded. False: there is nobody. */
   signalGroup(pid: number, signal: NodeJS.Signals): boolean;
-  /** Whether anybody of the group lives, be its founder gone or not. */
-  isGroupAlive(pid: number): Promise<boolean>;
-  /**
-   * Living processes that were started with this value of an environment variable. So those are found that have left
-   * their group. Nobody where the system does not tell (macOS).
-   */
-  findMarked(variable: string, value: string): Promise<readonly number[]>;
-  /** To one process; nothing happens when there is none. */
-  signal(pid: number, signal: NodeJS.Signals): void;
-  /** By the founders' pids. Callers at the same time share one look at the machine. */
-  usage(): Promise<ReadonlyMap<number, GroupUsage>>;
+  /** To this very process: nothing happens when it has ended. False: it is another user's, and takes none from us. */
+  signal(target: ProcessIdentity, signal: NodeJS.Signals): boolean;
+  /** Callers at the same time share one look at the machine. */
+  table(): Promise<ProcessTable>;
 }
 
 /** Of what a file at `statusPath` contains; undefined while the program runs, and when its shell was killed as well. */
@@ -109,8 +81,11 @@ export function systemProcesses(): Processes {
 
 class SystemProcesses implements Processes {
   #bootId: Promise<string> | undefined;
-  readonly #usage = new SharedLook(async () => byGroup(await readProcessTable()));
-  readonly #marks = new Map<string, SharedLook<ReadonlyMap<string, readonly number[]>>>();
+  #lastTable: ProcessTable | undefined;
+  readonly #table = new SharedLook(async () => {
+    this.#lastTable = await readProcessTable(this.#lastTable);
+    return this.#lastTable;
+  });
 
   bootId(): Promise<string> {
     this.#bootId ??= readBootId();
@@ -139,29 +114,16 @@ class SystemProcesses implements Processes {
   }
 
   signalGroup(pid: number, signal: NodeJS.Signals): boolean {
-    return sendToGroup(pid, signal);
+    // 0 and 1 would be this process's own group, and everybody.
+    return pid > 1 && send(-pid, signal) !== "nobody";
   }
 
-  async isGroupAlive(pid: number): Promise<boolean> {
-    // Zombies take signals too: only the table tells whether somebody lives.
-    return sendToGroup(pid, 0) && (await this.usage()).has(pid);
+  signal({ pid, startTime }: ProcessIdentity, signal: NodeJS.Signals): boolean {
+    return pid > 1 && (!isStillThere(pid, startTime) || send(pid, signal) !== "refused");
   }
 
-  usage(): Promise<ReadonlyMap<number, GroupUsage>> {
-    return this.#usage.take();
-  }
-
-  async findMarked(variable: string, value: string): Promise<readonly number[]> {
-    let look = this.#marks.get(variable);
-    if (look === undefined) {
-      look = new SharedLook(() => readMarks(variable));
-      this.#marks.set(variable, look);
-    }
-    return (await look.take()).get(value) ?? [];
-  }
-
-  signal(pid: number, signal: NodeJS.Signals): void {
-    if (pid > 1) send(pid, signal);
+  table(): Promise<ProcessTable> {
+    return this.#table.take();
   }
 
   async #check(options: CommandOptions): Promise<RunsAs> {
@@ -202,33 +164,14 @@ class SharedLook<Result> {
   }
 }
 
-function sendToGroup(pid: number, signal: NodeJS.Signals | 0): boolean {
-  // 0 and 1 would be this process's own group, and everybody.
-  return pid > 1 && send(-pid, signal);
-}
-
-/** False: there is nobody. */
-function send(pid: number, signal: NodeJS.Signals | 0): boolean {
+function send(pid: number, signal: NodeJS.Signals): "sent" | "nobody" | "refused" {
   try {
     process.kill(pid, signal);
-    return true;
+    return "sent";
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    if (code === "ESRCH") return false;
-    if (code === "EPERM") return true; // Somebody is there who belongs to another user.
+    if (code === "ESRCH") return "nobody";
+    if (code === "EPERM") return "refused";
     throw error;
   }
-}
-
-function byGroup(rows: readonly ProcessRow[]): ReadonlyMap<number, GroupUsage> {
-  const groups = new Map<number, GroupUsage>();
-  for (const { group, cpuMs, memoryBytes } of rows) {
-    const sum = groups.get(group) ?? { processes: 0, cpuMs: 0, memoryBytes: 0 };
-    groups.set(group, {
-      processes: sum.processes + 1,
-      cpuMs: sum.cpuMs + cpuMs,
-      memoryBytes: sum.memoryBytes + memoryBytes,
-    });
-  }
-  return groups;
 }

@@ -4,10 +4,13 @@ import type { Clock, Timer } from "../io/clock.ts";
 
 export class Bell {
   readonly #clock: Clock;
+  readonly #signal: AbortSignal | undefined;
   #hasRung = false;
   #wake: (() => void) | undefined;
 
-  constructor(clock: Clock) {
+  /** Nobody waits any more once `signal` has aborted. */
+  constructor(clock: Clock, signal?: AbortSignal) {
+    this.#signal = signal;
     this.#clock = clock;
   }
 
@@ -22,12 +25,14 @@ export class Bell {
       let timer: Timer | undefined;
       const wake = () => {
         timer?.cancel();
+        this.#signal?.removeEventListener("abort", wake);
         this.#wake = undefined;
         this.#hasRung = false;
         resolve();
       };
       this.#wake = wake;
-      if (this.#hasRung) wake();
+      this.#signal?.addEventListener("abort", wake);
+      if (this.#hasRung || this.#signal?.aborted) wake();
       else if (timeoutMs !== undefined) timer = this.#clock.setTimer(timeoutMs, wake);
     });
   }

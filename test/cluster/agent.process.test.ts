@@ -1,5 +1,6 @@
 // Agents, members and workers as real processes that are killed or stand still: workers outlive their agent for a while,
 // and are dead when the agent's lease ends, since others may have their work then.
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,7 +8,7 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { patience, patienceMs } from "../../src/base/testing/patience.ts";
 import { Client, compare, op } from "../../src/client/index.ts";
-import { systemProcesses } from "../../src/io/processes.ts";
+import { groupMembers } from "../../src/io/testing/group-members.ts";
 import { keys, prefixes } from "../../src/scheduler/model/keys.ts";
 import type { StateRecord } from "../../src/scheduler/model/records.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../../src/scheduler/model/worker-spec.ts";
@@ -15,7 +16,6 @@ import { portalScript, type Server, startPortal } from "../support/servers.mjs";
 import { measureStretch } from "../support/stretch.ts";
 
 const root = mkdtempSync(join(tmpdir(), "portal-agent-"));
-const processes = systemProcesses();
 const leaseTtlMs = 6_000 * measureStretch();
 const running = new Set<ChildProcess>();
 let server: Server;
@@ -172,7 +172,7 @@ async function pidOf(worker: string, slot: string): Promise<number> {
 
 /** Whether anybody of its group is there; zombies are not. */
 function isAlive(pid: number): Promise<boolean> {
-  return processes.isGroupAlive(pid);
+  return groupMembers(pid).then(({ length }) => length > 0);
 }
 
 function areAlive(pids: readonly number[]): Promise<boolean[]> {

@@ -138,7 +138,7 @@ async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Pr
 
 async function checkUser(workersAs: string | undefined, log: Logger): Promise<void> {
   if (workersAs !== undefined) {
-    const { findUser } = await import("../../io/process-needs.ts");
+    const { findUser } = await import("../../io/process-user.ts");
     await findUser(workersAs);
   } else if (process.getuid?.() === 0) {
     log.warn(

@@ -6,7 +6,8 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { constants } from "node:os";
 import { StatusError } from "../../base/status.ts";
-import { findProgram, findUser, requireFolder } from "../../io/process-needs.ts";
+import { findProgram, requireFolder } from "../../io/process-needs.ts";
+import { commandAs, findUser } from "../../io/process-user.ts";
 import { EnvironmentError, resolveVariables } from "../../scheduler/agent/environment.ts";
 import {
   type Author,
@@ -71,16 +72,13 @@ async function runHere(
 ): Promise<number> {
   const { user, directory } = spec;
   try {
-    const { environment: ofUser, ...ids } = user === undefined ? {} : await findUser(user);
-    const environment = {
-      ...inherit(run.cli.io.env, ofUser !== undefined),
-      ...ofUser,
-      ...variables,
-    };
+    const runsAs = user === undefined ? {} : await findUser(user);
+    const environment = { ...inherit(run.cli.io.env, runsAs.uid !== undefined), ...variables };
     if (directory !== undefined) requireFolder(directory);
     findProgram({ command, environment, directory });
-    const [file = "", ...args] = command;
-    const child = spawn(file, args, { stdio: "inherit", cwd: directory, env: environment, ...ids });
+    const { command: whole, ...asUser } = commandAs(runsAs, command, environment);
+    const [file = "", ...args] = whole;
+    const child = spawn(file, args, { stdio: "inherit", cwd: directory, ...asUser });
     // Ctrl-C reaches the command by itself, which may well go on after it, as a shell does.
     const pass = (signal: NodeJS.Signals) => signal === "SIGTERM" && child.kill(signal);
     process.on("SIGINT", pass).on("SIGTERM", pass);

@@ -275,9 +275,7 @@ export class Agent {
         this.#log.warn(`${why}: stopping workers before others take them over`);
         this.#assignments.hold(killAtMs, mustEnd);
       },
-      onKill: () => {
-        for (const assignment of this.#assignments.all) if (mustEnd(assignment)) assignment.kill();
-      },
+      onKill: () => this.#assignments.hold(clock.now(), mustEnd),
       onBack: () => {
         if (this.#ending !== undefined) return;
         this.#log.info("the cluster answers again");

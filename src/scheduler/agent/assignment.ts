@@ -77,7 +77,7 @@ export class Assignment {
   #unwatch: (() => void) | undefined;
   /** Why there is no instance. */
   #message = "";
-  #isLeft = false;
+  readonly #left = new AbortController();
   #isFinished = false;
   /** It was taken up, and nobody has been told yet. */
   #isFound = false;
@@ -85,7 +85,7 @@ export class Assignment {
   constructor(options: AssignmentOptions, dependencies: AssignmentDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
-    this.#bell = new Bell(dependencies.clock);
+    this.#bell = new Bell(dependencies.clock, this.#left.signal);
     this.#order = options.order;
     this.createRevision = options.createRevision;
     this.id = instanceId(options.order.worker, options.order.slot);
@@ -146,19 +146,16 @@ export class Assignment {
   /** Its order is not there any more. */
   drop(): void {
     this.#wanted = "gone";
-    this.#instance?.kill();
-    this.#bell.ring();
-  }
-
-  kill(): void {
-    this.#instance?.kill();
+    this.hold(this.#dependencies.clock.now());
   }
 
   /** Lets the processes run on without this agent. */
   leave(): void {
-    this.#isLeft = true;
-    this.#instance?.leave();
-    this.#bell.ring();
+    this.#left.abort();
+  }
+
+  get #isLeft(): boolean {
+    return this.#left.signal.aborted;
   }
 
   async sample(): Promise<void> {
@@ -218,7 +215,7 @@ export class Assignment {
     const instance = await this.#create(order, environment);
     this.#mayLive = true;
     const isAdopted = await instance.adopt();
-    if (this.#isLeft) return instance.leave();
+    if (this.#isLeft) return;
     this.#instance = instance;
     this.#generation = order.generation;
     this.#message = "";
@@ -269,6 +266,7 @@ export class Assignment {
     const instance = createInstance(
       { worker, slot, generation, spec, environment, restartsAsked, ...place },
       {
+        left: this.#left.signal,
         changed: () => {
           if (this.#instance === instance) this.#changed();
         },
@@ -317,10 +315,9 @@ export class Assignment {
       this.#generation = this.#order.generation;
       if (await instance.adopt()) this.#instance = instance;
     }
-    if (this.#isLeft) return instance.leave();
+    if (this.#isLeft) return;
     if (this.#instance !== undefined) {
       this.#isEnding = true;
-      if (this.#wanted === "gone") instance.kill();
       await instance.stop(this.#graceMs());
       this.#isEnding = false;
       if (this.#isLeft) return;
@@ -332,6 +329,7 @@ export class Assignment {
   }
 
   #graceMs(): number {
+    if (this.#wanted === "gone") return 0;
     const leftMs = Math.max(0, this.#killAtMs - this.#dependencies.clock.now());
     return Math.min(this.#order.spec.stop.timeoutMs, leftMs);
   }

@@ -9,9 +9,10 @@ import { systemDisk } from "../../io/disk.ts";
 import { systemProcesses } from "../../io/processes.ts";
 import { readTextFile } from "../../io/text-file.ts";
 import { machineNow } from "../../io/wakeful-clock.ts";
+import type { ProcessTree } from "../instance/process-tree.ts";
 import { DEADLINE_FILE, type Deadline, parseDeadline } from "./deadline.ts";
 import { GUARD_FILE, parseGuard } from "./guard-file.ts";
-import { findLiving, killRuns, readRuns, signalRun } from "./leftovers.ts";
+import { killAll, readRuns, treeOf } from "./leftovers.ts";
 
 /** How soon it notices that there is nothing to do any more. */
 const LOOK_MS = 2_000;
@@ -19,15 +20,15 @@ const LOOK_MS = 2_000;
 const LOOK_CLOSELY_MS = 250;
 
 const processes = systemProcesses();
-const machine = { disk: systemDisk, processes, clock: systemClock };
+const machine = { disk: systemDisk, processes };
 
 /** Resolves when it is not needed any more. */
 export async function guard(dataFolder: string): Promise<void> {
-  const asked: Asked = { forMs: undefined };
+  const trees: Trees = new Map();
   for (;;) {
     let waitMs: number | undefined;
     try {
-      waitMs = await look(dataFolder, asked);
+      waitMs = await look(dataFolder, trees);
     } catch {
       // No open file is to be had, a disk fails, half is written: whoever it guards may still live.
       waitMs = LOOK_CLOSELY_MS;
@@ -37,32 +38,47 @@ export async function guard(dataFolder: string): Promise<void> {
   }
 }
 
-/** The deadline for which those were asked to end whose agent is gone. */
-interface Asked {
-  forMs: number | undefined;
-}
+/** By founder. Kept while they are watched, since they know whom they have asked to end. */
+type Trees = Map<string, ProcessTree>;
 
 /** Does what is due. Returns when to look again; undefined when there is nothing to guard any more. */
-async function look(dataFolder: string, asked: Asked): Promise<number | undefined> {
+async function look(dataFolder: string, trees: Trees): Promise<number | undefined> {
   const deadline = await readDeadline(dataFolder);
   if (deadline === undefined || (await isReplaced(dataFolder))) return undefined;
   const { agent, stopAtMs, killAtMs } = deadline;
   const isAgentAlive = (await processes.startTimeOf(agent.pid)) === agent.startTime;
   const now = machineNow();
-  if (isAgentAlive && now < killAtMs) return Math.min(LOOK_MS, killAtMs - now);
-  const living = await findLiving(await readRuns(systemDisk, dataFolder), machine);
+  if (isAgentAlive && now < killAtMs) {
+    trees.clear();
+    return Math.min(LOOK_MS, killAtMs - now);
+  }
+  const living = await findLiving(dataFolder, trees);
   if (!isAgentAlive && living.length === 0) return undefined;
-  const mustEnd = living.filter(({ whenCutOff }) => whenCutOff === "stop");
+  const mustEnd = living.filter(({ whenCutOff }) => whenCutOff === "stop").map(({ tree }) => tree);
   if (now >= killAtMs) {
-    const isDone = await killRuns(mustEnd, machine);
+    const isDone = await killAll(mustEnd, systemClock);
     // Those that may run on need no guard.
     if (isDone && !isAgentAlive) return undefined;
-  } else if (now >= stopAtMs && !isAgentAlive && asked.forMs !== stopAtMs) {
-    asked.forMs = stopAtMs;
-    await Promise.all(mustEnd.map((run) => signalRun(run, "SIGTERM", machine)));
+  } else if (now >= stopAtMs) {
+    await Promise.all(mustEnd.map((tree) => tree.end(now, killAtMs)));
   }
   const nextMs = [stopAtMs, killAtMs].find((atMs) => atMs > now) ?? Number.POSITIVE_INFINITY;
   return Math.min(now < stopAtMs ? LOOK_MS : LOOK_CLOSELY_MS, nextMs - now);
+}
+
+async function findLiving(dataFolder: string, trees: Trees) {
+  const runs = (await readRuns(systemDisk, dataFolder)).map((run) => {
+    const founder = `${run.pid} ${run.startTime}`;
+    return {
+      founder,
+      whenCutOff: run.whenCutOff,
+      tree: trees.get(founder) ?? treeOf(run, machine),
+    };
+  });
+  trees.clear();
+  for (const { founder, tree } of runs) trees.set(founder, tree);
+  const living = await Promise.all(runs.map(({ tree }) => tree.find()));
+  return runs.filter((_, at) => living[at]?.length);
 }
 
 /** Undefined when there is nothing to watch: the agent has ended in order, or the machine was started again. */

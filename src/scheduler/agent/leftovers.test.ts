@@ -4,28 +4,14 @@ import { systemClock } from "../../io/clock.ts";
 import { MemoryDisk } from "../../io/disk-memory.ts";
 import { readTextFile, writeTextFile } from "../../io/text-file.ts";
 import { parseRunRecord } from "../instance/run-record.ts";
+import { TableMachine } from "../instance/testing/table-machine.ts";
 import { Leftovers } from "./leftovers.ts";
 
 const files = { first: "/data/instances/web/0/run.json", second: "/data/instances/web/1/run.json" };
 
 function open() {
   const disk = new MemoryDisk(1);
-  const living = new Set<number>();
-  /** By folder: who has left the group. */
-  const strays = new Map<string, number[]>();
-  const processes = {
-    bootId: async () => "boot",
-    startTimeOf: async (pid: number) => (living.has(pid) ? `start of ${pid}` : undefined),
-    isGroupAlive: async (pid: number) => living.has(pid),
-    signalGroup: (pid: number) => living.delete(pid),
-    findMarked: async (_: string, folder: string) => strays.get(folder) ?? [],
-    signal: (pid: number) => {
-      for (const [folder, pids] of strays) {
-        const left = pids.filter((one) => one !== pid);
-        strays.set(folder, left);
-      }
-    },
-  };
+  const processes = new TableMachine();
   const write = async (file: string, slot: string, pid: number): Promise<void> => {
     await disk.makeFolder(file.replace("/run.json", ""));
     const numbers = { generation: 1, startedAt: 1, restarts: 0, restartsAsked: 0 };
@@ -35,29 +21,31 @@ function open() {
   };
   const pidIn = async (file: string) => parseRunRecord((await readTextFile(disk, file)) ?? "")?.pid;
   const world = { disk, processes, clock: systemClock, log: silentLogger };
-  return { living, strays, processes, write, pidIn, leftovers: new Leftovers("/data", world) };
+  return { processes, write, pidIn, leftovers: new Leftovers("/data", world) };
 }
 
 test("a run that begins in a folder while others are still being ended stays on record", async () => {
-  const { living, processes, write, pidIn, leftovers } = open();
-  await write(files.first, "0", 10);
-  await write(files.second, "1", 11);
-  living.add(11);
-  const { signalGroup } = processes;
-  processes.signalGroup = (pid) => {
+  const { processes, write, pidIn, leftovers } = open();
+  await write(files.first, "0", 5_000_010);
+  await write(files.second, "1", 5_000_011);
+  processes.add(5_000_011);
+  const { signal } = processes;
+  let written: Promise<void> | undefined;
+  processes.signal = (...given) => {
     // The agent has a new order for web/0 meanwhile, whose last run was dead already.
-    void write(files.first, "0", 12).then(() => signalGroup(pid));
+    written ??= write(files.first, "0", 5_000_012);
+    void written.then(() => signal(...given));
     return true;
   };
-  await leftovers.endAllBut((run) => run.fencingToken === 12);
-  expect(await pidIn(files.first)).toBe(12);
+  await leftovers.endAllBut((run) => run.fencingToken === 5_000_012);
+  expect(await pidIn(files.first)).toBe(5_000_012);
   expect(await pidIn(files.second)).toBeUndefined();
 });
 
 test("who has left the process group ends as well", async () => {
-  const { strays, write, leftovers } = open();
-  await write(files.first, "0", 10);
-  strays.set("/data/instances/web/0", [77]);
+  const { processes, write, leftovers } = open();
+  await write(files.first, "0", 5_000_010);
+  processes.add(5_000_077, { marks: ["/data/instances/web/0"] });
   await leftovers.endUnguarded();
-  expect(strays.get("/data/instances/web/0")).toEqual([]);
+  expect(processes.rows.size).toBe(0);
 });

@@ -7,14 +7,14 @@ import type { Clock } from "../../io/clock.ts";
 import { systemControlGroups } from "../../io/control-groups.ts";
 import { delay } from "../../io/delay.ts";
 import type { Disk } from "../../io/disk.ts";
-import type { Processes } from "../../io/processes.ts";
 import { readTextFile } from "../../io/text-file.ts";
-import { MARK } from "../instance/process-group.ts";
+import { ProcessTree, type ProcessTreeDependencies } from "../instance/process-tree.ts";
 import { parseRunRecord, RUN_FILE, type RunRecord } from "../instance/run-record.ts";
 
 export const INSTANCES_FOLDER = "instances";
 
 const LOOK_AGAIN_MS = 20;
+const PATIENCE_MS = 10_000;
 const controlGroups = systemControlGroups();
 
 /** What a run.json says, and the instance's folder in which it lies. */
@@ -47,83 +47,24 @@ async function hasFolder({ folder, pid, startTime }: FoundRun, disk: Disk): Prom
   return current?.pid === pid && current.startTime === startTime;
 }
 
-type GroupsOf = Pick<
-  Processes,
-  "bootId" | "startTimeOf" | "isGroupAlive" | "signalGroup" | "findMarked" | "signal"
->;
-
 export interface RunsDependencies {
   readonly disk: Disk;
-  readonly processes: GroupsOf;
+  readonly processes: ProcessTreeDependencies["processes"];
 }
 
-/** Those of which something lives. All are looked at together: each look at the whole machine serves many. */
-export async function findLiving(
-  runs: readonly FoundRun[],
-  dependencies: RunsDependencies,
-): Promise<FoundRun[]> {
-  const living = await Promise.all(runs.map((run) => isAlive(run, dependencies)));
-  return runs.filter((_, index) => living[index]);
+export function treeOf(run: FoundRun, { processes }: RunsDependencies): ProcessTree {
+  return new ProcessTree({ record: run, folder: run.folder }, { processes, controlGroups });
 }
 
-async function isAlive(run: FoundRun, dependencies: RunsDependencies): Promise<boolean> {
-  const { processes } = dependencies;
-  if (run.bootId !== (await processes.bootId())) return false;
-  const isGroupAlive =
-    (await isGroupOurs(run, processes)) && (await processes.isGroupAlive(run.pid));
-  if (isGroupAlive || (await isPopulated(run))) return true;
-  return (await findStrays(run, dependencies)).length > 0;
-}
-
-/** Without its founder the group keeps the pid from being given to others: it is still the same group. */
-async function isGroupOurs({ pid, startTime }: RunRecord, processes: GroupsOf): Promise<boolean> {
-  const found = await processes.startTimeOf(pid);
-  return found === undefined || found === startTime;
-}
-
-/** Those in its control group that have left the process group. */
-async function isPopulated({ cgroup }: RunRecord): Promise<boolean> {
-  if (cgroup === undefined) return false;
-  return controlGroups.open(cgroup).isPopulated();
-}
-
-/** Those that have left the process group, as daemons do. The mark is the folder's: it may be a later run's. */
-async function findStrays(
-  run: FoundRun,
-  { disk, processes }: RunsDependencies,
-): Promise<readonly number[]> {
-  const found = await processes.findMarked(MARK, run.folder);
-  return found.length > 0 && (await hasFolder(run, disk)) ? found : [];
-}
-
-/** Kills them, and resolves when nothing of them lives; false when that takes longer than `patienceMs`. */
-export async function killRuns(
-  runs: readonly FoundRun[],
-  dependencies: RunsDependencies & { readonly clock: Clock },
-  patienceMs = 10_000,
-): Promise<boolean> {
-  const { clock } = dependencies;
-  const giveUpAtMs = clock.now() + patienceMs;
-  for (let left = runs; ; ) {
-    left = await findLiving(left, dependencies);
-    if (left.length === 0) return true;
-    if (clock.now() > giveUpAtMs) return false;
-    await Promise.all(left.map((run) => signalRun(run, "SIGKILL", dependencies)));
+/** Resolves when nothing of them lives; false when that takes too long. Each look at the machine serves all. */
+export async function killAll(trees: readonly ProcessTree[], clock: Clock): Promise<boolean> {
+  const killAtMs = clock.now();
+  while (clock.now() < killAtMs + PATIENCE_MS) {
+    const living = await Promise.all(trees.map((tree) => tree.end(clock.now(), killAtMs)));
+    if (living.every((count) => count === 0)) return true;
     await delay(clock, LOOK_AGAIN_MS);
   }
-}
-
-/** To all that live of it; those that have left the process group are asked to end when that has. */
-export async function signalRun(
-  run: FoundRun,
-  signal: "SIGTERM" | "SIGKILL",
-  dependencies: RunsDependencies,
-): Promise<void> {
-  const { processes } = dependencies;
-  const isHeard = (await isGroupOurs(run, processes)) && processes.signalGroup(run.pid, signal);
-  if (isHeard && signal === "SIGTERM") return;
-  if (run.cgroup !== undefined && signal === "SIGKILL") controlGroups.open(run.cgroup).kill();
-  for (const pid of await findStrays(run, dependencies)) processes.signal(pid, signal);
+  return false;
 }
 
 export interface LeftoversDependencies extends RunsDependencies {
@@ -152,14 +93,20 @@ export class Leftovers {
   }
 
   async #end(isOver: (run: RunRecord) => boolean): Promise<void> {
-    const { disk, log } = this.#dependencies;
+    const { disk, log, clock } = this.#dependencies;
     const runs = (await readRuns(disk, this.#dataFolder)).filter(isOver);
-    for (const run of await findLiving(runs, this.#dependencies)) {
-      log.warn(`ending ${nameOf(run)}, which was left running`);
-    }
-    if (!(await killRuns(runs, this.#dependencies))) {
+    const trees = await Promise.all(
+      runs.map(async (run) => {
+        const tree = treeOf(run, this.#dependencies);
+        if ((await tree.find()).length > 0)
+          log.warn(`ending ${nameOf(run)}, which was left running`);
+        return tree;
+      }),
+    );
+    if (!(await killAll(trees, clock))) {
       throw new Error(`These do not die: ${runs.map(nameOf).join(", ")}`);
     }
+    for (const { controlGroup } of trees) await controlGroup?.remove();
     for (const run of runs) {
       // While others took their time to die, the next run may have begun there.
       if (await hasFolder(run, disk)) await disk.remove(join(run.folder, RUN_FILE));

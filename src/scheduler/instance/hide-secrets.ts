@@ -16,7 +16,12 @@ export function hideSecrets(
   const lines = values
     .flatMap((value) => value.split("\n").map((line) => line.trim()))
     .filter((line) => line.length >= LINE_MIN);
-  return [...values, ...lines]
+  // As they stand in a line of JSON, and in a URL.
+  const escaped = values.flatMap((value) => [
+    JSON.stringify(value).slice(1, -1),
+    encodeURIComponent(value),
+  ]);
+  return [...values, ...lines, ...escaped]
     .filter((part) => part !== "")
     .sort((a, b) => b.length - a.length)
     .reduce((rest, part) => rest.replaceAll(part, HIDDEN), text);

@@ -34,7 +34,7 @@ describe("an instance", () => {
     first.instance.start();
     await world.advance(100);
     const [process] = world.processes.started;
-    first.instance.leave();
+    first.leave();
     process?.end({ exitCode: 0 });
     await world.advance(100);
     Object.assign(process ?? {}, { startTime: "later", isAlive: true });
@@ -255,7 +255,7 @@ describe("a job", () => {
       const first = await world.create(job);
       first.instance.start();
       await world.advance(2_000);
-      first.instance.leave();
+      first.leave();
       world.processes.started[0]?.end({ exitCode: 0 });
       await world.advance(1_000);
       const second = await world.create(job);
@@ -280,7 +280,7 @@ describe("an agent that comes back", () => {
     const first = await world.create();
     first.instance.start();
     await world.advance(5_000);
-    first.instance.leave();
+    first.leave();
     await world.advance(5_000);
     const { instance, history } = await world.create();
     expect(await instance.adopt()).toBe(true);
@@ -311,7 +311,7 @@ describe("an agent that comes back", () => {
     };
     first.instance.start();
     await world.advance(100);
-    first.instance.leave();
+    first.leave();
     const { instance } = await world.create({}, { fencingToken: 8 });
     expect(await world.during(instance.adopt())).toBe(false);
     expect(world.processes.living).toEqual([]);
@@ -323,7 +323,7 @@ describe("an agent that comes back", () => {
     const first = await world.create();
     first.instance.start();
     await world.advance(100);
-    first.instance.leave();
+    first.leave();
     world.processes.boot++;
     const { instance } = await world.create({}, { generation: 2 });
     expect(await instance.adopt()).toBe(false);
@@ -335,13 +335,13 @@ describe("an agent that comes back", () => {
     const first = await world.create();
     first.instance.start();
     await world.advance(2_000);
-    first.instance.leave();
+    first.leave();
     for (let time = 0; time < 2; time++) {
       const next = await world.create({}, { restartsAsked: 1 });
       expect(await next.instance.adopt()).toBe(true);
       await world.advance(2_000);
       expect(world.processes.started).toHaveLength(2);
-      next.instance.leave();
+      next.leave();
     }
   });
 });

@@ -3,21 +3,19 @@
 // whatever is asked in whatever order.
 
 import { Status } from "../../base/status.ts";
-import { toStartError } from "../../io/processes.ts";
+import { FOLDER_VARIABLE } from "../../io/process-marks.ts";
+import { type CommandOptions, type HeldProcess, toStartError } from "../../io/processes.ts";
+import { Bell } from "../bell.ts";
 import { restartPolicy } from "../model/worker-spec.ts";
 import { describeBytes, describeMs } from "./describe.ts";
+import type { HealthListener } from "./health.ts";
 import { hideSecrets } from "./hide-secrets.ts";
-import { lookFor, mayEnd, takeUp } from "./launch.ts";
-import { LogKeeper, type LogKeeperDependencies } from "./log-keeper.ts";
-import { MARK } from "./process-group.ts";
+import { InstanceLogs } from "./instance-logs.ts";
+import { type LaunchDependencies, launch, mayEnd } from "./launch.ts";
+import type { LogKeeperDependencies } from "./log-keeper.ts";
+import type { RunProbe } from "./probes.ts";
 import { RestartPolicy } from "./restart-policy.ts";
-import {
-  Run,
-  type RunDependencies,
-  type RunEnd,
-  type RunListener,
-  type RunOptions,
-} from "./run.ts";
+import { Run } from "./run.ts";
 import type { RunRecord } from "./run-record.ts";
 import type {
   Instance,
@@ -25,16 +23,31 @@ import type {
   InstanceHost,
   InstanceOptions,
   InstanceOutcome,
+  LogTail,
   WorkerMessage,
 } from "./types.ts";
+import { type Verdict, Vitals } from "./vitals.ts";
 
-export interface InstanceDependencies extends RunDependencies, LogKeeperDependencies {
+export interface InstanceDependencies extends LaunchDependencies, LogKeeperDependencies {
+  /** Commands among the probes run in these surroundings. */
+  readonly createProbes: (surroundings: Surroundings) => RunProbe;
+  /** A number in [0, 1). */
+  readonly random: () => number;
   /** What programs get of the agent's own environment. */
   readonly inherited: Readonly<Record<string, string>>;
 }
 
-type Intent = "run" | "restart" | "stop" | "leave";
+type Intent = "run" | "restart" | "stop";
+type Surroundings = Omit<CommandOptions, "command">;
 
+interface Ending extends Verdict {
+  /** The machine had no room to start it: no fault of the program. */
+  readonly isMachines?: boolean;
+}
+
+const gone = { pid: undefined, ready: false, readySince: undefined, cpuUsed: 0, memoryBytes: 0 };
+/** The last words of a failure are told until it has been ready for so long. */
+const RECOVERED_MS = 60_000;
 const MACHINE_RETRY_MS = 10_000;
 /** Then a service is given up here: another machine may have room. What came of a job would count as its result. */
 const MACHINE_RETRIES_MAX = 18;
@@ -45,7 +58,7 @@ export class ProcessInstance implements Instance {
   readonly #host: InstanceHost;
   readonly #dependencies: InstanceDependencies;
   readonly #policy: RestartPolicy;
-  readonly #logs: LogKeeper;
+  readonly #logs: InstanceLogs;
   #configured: Readonly<Record<string, string>> = {};
   #facts: InstanceFacts = {
     ...{ phase: "starting", ready: false, restarts: 0, message: "", cpuUsed: 0, memoryBytes: 0 },
@@ -56,10 +69,10 @@ export class ProcessInstance implements Instance {
   #machineRetries = 0;
   /** What a stop gives that comes before the processes are there. */
   #graceMs: number;
-  #run: Run | undefined;
+  #current: { readonly run: Run; readonly vitals: Vitals } | undefined;
   /** Settled when the loop has ended; undefined while there is none. */
   #life: Promise<void> | undefined;
-  #wake: (() => void) | undefined;
+  #pause: Bell | undefined;
   #settleEnded!: (outcome: InstanceOutcome) => void;
 
   constructor(options: InstanceOptions, host: InstanceHost, dependencies: InstanceDependencies) {
@@ -69,10 +82,9 @@ export class ProcessInstance implements Instance {
     this.#restartsAsked = options.restartsAsked;
     this.#graceMs = options.spec.stop.timeoutMs;
     this.#policy = new RestartPolicy(options.spec.restart, dependencies.random);
-    const { folder, spec } = options;
-    this.#logs = new LogKeeper({ folder, rules: spec.logs }, dependencies, (bytes) => {
+    this.#logs = new InstanceLogs(options, dependencies, (bytes) => {
       const message = `the disk is full: ${describeBytes(bytes)} of its log had no room`;
-      if (this.#intent !== "leave") this.#set({ message });
+      if (!host.left.aborted) this.#set({ message });
     });
     this.ended = new Promise((resolve) => {
       this.#settleEnded = resolve;
@@ -98,27 +110,24 @@ export class ProcessInstance implements Instance {
     const record = await files.readRun();
     if (record === undefined) return false;
     const isOurs = record.generation === generation && record.fencingToken === fencingToken;
-    const living = await lookFor(record, processes);
+    const isOfThisBoot = record.bootId === (await processes.bootId());
+    const isAlive = isOfThisBoot && (await processes.startTimeOf(record.pid)) === record.startTime;
     const hasLeftWord = mayEnd(spec) && (await files.readStatus()) !== undefined;
-    if (isOurs && (living === "founder" || hasLeftWord)) {
+    if (isOurs && (isAlive || hasLeftWord)) {
       this.#restartsAsked = record.restartsAsked;
       this.#begin(record);
       if (restartsAsked > record.restartsAsked) this.restart(restartsAsked);
       return true;
     }
-    if (record.bootId === (await processes.bootId())) {
-      const group = takeUp(this.#options, record, this.#dependencies);
-      if (living !== "nobody") group.stop(spec.stop.signal, spec.stop.timeoutMs);
-      // Also when nobody is left of the group: who has left it may live.
-      await group.ended;
-    }
-    await files.removeRun();
+    const earlier = this.#own(record);
+    earlier.endWithin(spec.stop.timeoutMs);
+    if (await earlier.ended) await files.removeRun();
     return false;
   }
 
   restart(restartsAsked: number): void {
     this.#restartsAsked = Math.max(restartsAsked, this.#restartsAsked);
-    if (this.#intent === "stop" || this.#intent === "leave") return;
+    if (this.#intent === "stop" || this.#host.left.aborted) return;
     this.#policy.reset();
     if (this.#life === undefined) return this.#begin(undefined);
     this.#intent = "restart";
@@ -126,7 +135,7 @@ export class ProcessInstance implements Instance {
   }
 
   stop(graceMs = this.#options.spec.stop.timeoutMs): Promise<void> {
-    if (this.#intent === "leave") return Promise.resolve();
+    if (this.#host.left.aborted) return Promise.resolve();
     this.#intent = "stop";
     this.#graceMs = Math.min(graceMs, this.#graceMs);
     if (this.#life === undefined) return Promise.resolve();
@@ -134,26 +143,18 @@ export class ProcessInstance implements Instance {
     return this.#life;
   }
 
-  kill(): void {
-    if (this.#intent === "leave") return;
-    this.#intent = "stop";
-    this.#graceMs = 0;
-    this.#run?.kill();
-    this.#wake?.();
-  }
-
-  leave(): void {
-    this.#intent = "leave";
-    this.#run?.leave();
-    this.#logs.stop();
-    this.#wake?.();
+  readTail(): Promise<LogTail> {
+    return this.#logs.readTail();
   }
 
   async sample(): Promise<void> {
-    const run = this.#run;
+    const current = this.#current;
     // A machine that does not tell now may do so the next time.
-    const reading = await run?.sample().catch(() => undefined);
-    if (reading !== undefined && this.#run === run) this.#set(reading);
+    const reading = await current?.vitals.measure().catch(() => undefined);
+    if (reading === undefined || this.#current !== current) return;
+    const { readySince = Number.POSITIVE_INFINITY, lastLines } = this.#facts;
+    const isRecovered = this.#dependencies.clock.wallNow() - readySince > RECOVERED_MS;
+    this.#set({ ...reading, lastLines: isRecovered ? undefined : lastLines });
   }
 
   configure(values: Readonly<Record<string, string>>): void {
@@ -161,8 +162,10 @@ export class ProcessInstance implements Instance {
   }
 
   receive(message: WorkerMessage): void {
-    if (this.#run === undefined) return;
-    if (message.type !== "progress") return this.#run.receive(message);
+    const health = this.#current?.vitals.health;
+    if (health === undefined) return;
+    if (message.type === "ready") return health.noteReady();
+    if (message.type === "heartbeat") return health.noteHeartbeat();
     const { value: progress = this.#facts.progress, text } = message;
     const shown = text === undefined ? this.#facts.message : hideSecrets(text, this.#options);
     this.#set({ progress, message: shown });
@@ -172,7 +175,7 @@ export class ProcessInstance implements Instance {
     this.#logs.start();
     this.#life = this.#live(found).then((outcome) => {
       this.#life = undefined;
-      this.#logs.finish();
+      this.#logs.close(this.#host.left.aborted);
       if (outcome !== undefined) this.#showOutcome(outcome);
     });
   }
@@ -183,7 +186,7 @@ export class ProcessInstance implements Instance {
     if (found === undefined) await quietly(files.removeOutcome());
     for (let record = found; ; record = undefined) {
       const end = await this.#runOnce(record);
-      if (this.#wants("leave")) return undefined;
+      if (end === undefined || this.#host.left.aborted) return undefined;
       const delayMs = this.#wants("run") ? this.#delayAfter(end) : 0;
       if (delayMs === undefined) {
         const outcome = await this.#conclude(end);
@@ -192,90 +195,138 @@ export class ProcessInstance implements Instance {
       }
       await quietly(files.removeRun());
       if (this.#wants("run")) await this.#backOff(end, delayMs ?? 0);
-      if (this.#wants("stop") || this.#wants("leave")) return undefined;
+      if (this.#wants("stop") || this.#host.left.aborted) return undefined;
       this.#intent = "run";
     }
   }
 
-  async #backOff(end: RunEnd | StartFailure, delayMs: number): Promise<void> {
+  async #backOff(end: Ending, delayMs: number): Promise<void> {
     const message = `${end.message}; starts again in ${describeMs(delayMs)}`;
-    this.#set({ phase: "backoff", message });
-    await this.#pause(delayMs);
-    if (this.#wants("run") && !isMachines(end)) this.#set({ restarts: this.#facts.restarts + 1 });
+    const { clock } = this.#dependencies;
+    this.#pause = new Bell(clock, this.#host.left);
+    this.#set({ phase: "backoff", message, restartAt: Math.round(clock.wallNow() + delayMs) });
+    await this.#pause.wait(delayMs);
+    if (this.#wants("run") && !end.isMachines) this.#set({ restarts: this.#facts.restarts + 1 });
   }
 
-  async #runOnce(found: RunRecord | undefined): Promise<RunEnd | StartFailure> {
-    let run: Run;
-    try {
-      run = await this.#createRun(found);
-    } catch (error) {
-      const { code, message } = toStartError(error);
-      const isMachines = code === Status.RESOURCE_EXHAUSTED;
-      return { message, isMachines, succeeded: false, ranMs: 0 };
-    }
-    this.#run = run;
-    this.#machineRetries = 0;
-    const { pid, startedAt, readySince } = run.record;
-    const isReady = readySince !== undefined;
-    const phase = isReady ? "running" : "starting";
-    this.#set({ phase, pid, startedAt, ready: isReady, readySince, message: "" });
-    const isWanted = this.#wants("run") || this.#wants("leave");
-    if (isWanted && (found !== undefined || this.#host.mayBegin())) run.begin();
-    else if (found === undefined) run.kill();
-    else this.#askToEnd(this.#graceMs, "");
-    if (this.#wants("leave")) run.leave();
-    const end = await run.ended;
-    this.#run = undefined;
-    const gone = {
-      pid: undefined,
-      ready: false,
-      readySince: undefined,
-      cpuUsed: 0,
-      memoryBytes: 0,
-    };
-    // Told together with what follows from it.
-    this.#facts = { ...this.#facts, ...gone, exitCode: end.exitCode, signal: end.signal };
-    return end;
-  }
-
-  async #createRun(found: RunRecord | undefined): Promise<Run> {
-    const { inherited } = this.#dependencies;
+  /** Undefined when the agent has left. */
+  async #runOnce(found: RunRecord | undefined): Promise<Ending | undefined> {
     const { environment, spec, folder } = this.#options;
-    const options: RunOptions = {
-      instance: this.#options,
-      surroundings: {
-        environment: { ...inherited, ...environment, ...this.#configured, [MARK]: folder },
-        directory: spec.directory,
-        user: spec.user,
+    const surroundings: Surroundings = {
+      environment: {
+        ...this.#dependencies.inherited,
+        ...environment,
+        ...this.#configured,
+        [FOLDER_VARIABLE]: folder,
       },
-      restarts: this.#facts.restarts,
-      restartsAsked: this.#restartsAsked,
+      directory: spec.directory,
+      user: spec.user,
     };
-    if (found !== undefined) {
-      this.#set({ restarts: found.restarts });
-      return Run.takeUp(found, options, this.#listener, this.#dependencies);
-    }
-    this.#set({ phase: "starting", progress: undefined, startedAt: undefined });
-    return Run.launch(options, this.#listener, this.#dependencies);
+    if (found !== undefined) return this.#follow(found, surroundings);
+    this.#set({
+      phase: "starting",
+      progress: undefined,
+      startedAt: undefined,
+      restartAt: undefined,
+    });
+    const counted = { restarts: this.#facts.restarts, restartsAsked: this.#restartsAsked };
+    return launch(this.#options, surroundings, counted, {
+      ...this.#dependencies,
+      logs: this.#logs,
+    }).then(
+      ({ record, held }) => this.#follow(record, surroundings, held),
+      (error) => {
+        const { code, message } = toStartError(error);
+        return {
+          message,
+          isMachines: code === Status.RESOURCE_EXHAUSTED,
+          succeeded: false,
+          ranMs: 0,
+        };
+      },
+    );
   }
 
-  readonly #listener: RunListener = {
-    onReady: (ready, why) => {
-      if (!ready) return this.#set({ ready, readySince: undefined, message: why });
+  /** `held`: it is new, and waits to begin. */
+  async #follow(
+    record: RunRecord,
+    surroundings: Surroundings,
+    held?: HeldProcess,
+  ): Promise<Ending | undefined> {
+    const { pid, startedAt, readySince, restarts } = record;
+    const ready = readySince !== undefined;
+    const isNew = held !== undefined;
+    this.#machineRetries = 0;
+    this.#logs.noteRun(record, isNew);
+    this.#set({
+      phase: ready ? "running" : "starting",
+      pid,
+      startedAt,
+      ready,
+      readySince,
+      restarts,
+      message: "",
+    });
+    const run = this.#own(record, held);
+    const world = { ...this.#dependencies, run, runProbe: this.#probesIn(surroundings) };
+    const vitals = new Vitals({ spec: this.#options.spec, record, isNew }, this.#listener, world);
+    this.#current = { run, vitals };
+    if (held && this.#wants("run") && this.#host.mayBegin()) held.release();
+    else if (held) run.endWithin(0);
+    else if (!this.#wants("run")) this.#askToEnd(this.#graceMs, "");
+    const end = await run.ended;
+    vitals.health.stop();
+    this.#current = undefined;
+    if (end === undefined) return undefined;
+    const verdict = vitals.judge(end);
+    const isDone = verdict.succeeded && this.#options.spec.kind === "job";
+    const lastLines = this.#wants("run") && !isDone ? await this.#logs.readLastWords() : undefined;
+    // Told together with what follows from it.
+    this.#facts = {
+      ...this.#facts,
+      ...gone,
+      exitCode: end.exitCode,
+      signal: end.signal,
+      lastLines,
+    };
+    return verdict;
+  }
+
+  #own(record: RunRecord, held?: HeldProcess): Run {
+    const { folder, spec } = this.#options;
+    const { left } = this.#host;
+    return new Run(
+      { record, folder, stop: spec.stop, founderEnded: held?.ended, left },
+      this.#dependencies,
+    );
+  }
+
+  #probesIn(surroundings: Surroundings): RunProbe {
+    const probe = this.#dependencies.createProbes(surroundings);
+    return async (...question) => {
+      const wrong = await probe(...question);
+      return wrong && hideSecrets(wrong, this.#options);
+    };
+  }
+
+  readonly #listener: HealthListener = {
+    onReady: (ready, message) => {
+      if (!ready) return this.#set({ ready, readySince: undefined, message });
       if (this.#facts.ready) return;
-      const readySince = this.#dependencies.clock.wallNow();
-      this.#set({ phase: "running", ready, readySince, message: this.#unenforced() });
+      this.#set({
+        phase: "running",
+        ready,
+        readySince: this.#dependencies.clock.wallNow(),
+        message,
+      });
     },
-    onCondemned: (message) => {
-      this.#set({ phase: "stopping", ready: false, readySince: undefined, message });
-      this.#host.send({ type: "stopping", graceMs: this.#options.spec.stop.timeoutMs });
-    },
+    onUnwell: (why) => this.#askToEnd(this.#options.spec.stop.timeoutMs, why),
   };
 
   /** Milliseconds until the next start; undefined when there is none. */
-  #delayAfter(end: RunEnd | StartFailure): number | undefined {
+  #delayAfter(end: Ending): number | undefined {
     const { spec } = this.#options;
-    if (isMachines(end)) {
+    if (end.isMachines) {
       const isOver = ++this.#machineRetries > MACHINE_RETRIES_MAX && spec.kind === "service";
       return isOver ? undefined : MACHINE_RETRY_MS;
     }
@@ -286,15 +337,16 @@ export class ProcessInstance implements Instance {
     return this.#policy.next(this.#dependencies.clock.now(), end.ranMs);
   }
 
-  async #conclude(end: RunEnd | StartFailure): Promise<InstanceOutcome> {
+  async #conclude(end: Ending): Promise<InstanceOutcome> {
     const { clock, files } = this.#dependencies;
-    const { exitCode, signal, startedAt } = this.#facts;
+    const { exitCode, signal, startedAt, lastLines } = this.#facts;
     const { attempts, windowMs } = this.#options.spec.restart;
     const mayRestart = restartPolicy(this.#options.spec) !== "never";
-    const isTooOften = !end.succeeded && mayRestart && !isMachines(end);
+    const isTooOften = !end.succeeded && mayRestart && !end.isMachines;
     const limit = `${attempts} restarts within ${describeMs(windowMs)} are its limit`;
     const outcome: InstanceOutcome = {
       ...{ succeeded: end.succeeded, exitCode, signal, startedAt, endedAt: clock.wallNow() },
+      ...(lastLines && { lastLines }),
       message: isTooOften ? `${end.message}; ${limit}` : end.message,
     };
     const order = { ...this.#options, restartsAsked: this.#restartsAsked };
@@ -304,39 +356,24 @@ export class ProcessInstance implements Instance {
   }
 
   #showOutcome(outcome: InstanceOutcome): void {
-    const { succeeded, exitCode, signal, startedAt, message } = outcome;
+    const { succeeded, exitCode, signal, startedAt, message, lastLines } = outcome;
     const phase = succeeded ? "stopping" : "failed";
-    this.#set({ phase, exitCode, signal, startedAt, message });
+    this.#set({ phase, exitCode, signal, startedAt, message, lastLines });
     this.#settleEnded(outcome);
   }
 
   #askToEnd(graceMs: number, message: string): void {
-    this.#wake?.();
-    if (this.#run === undefined) return;
+    this.#pause?.ring();
+    if (this.#current === undefined) return;
+    this.#current.vitals.health.stop();
     this.#set({ phase: "stopping", ready: false, readySince: undefined, message });
     this.#host.send({ type: "stopping", graceMs });
-    this.#run.stop(graceMs);
-  }
-
-  #unenforced(): string {
-    const isLimited = this.#options.spec.resources.cpuMax !== undefined;
-    if (!isLimited || this.#run?.record.cgroup !== undefined) return "";
-    return "cpuMax is not enforced: the agent may not make control groups here";
+    this.#current.run.endWithin(graceMs);
   }
 
   /** A question rather than a comparison: the answer may change while the loop waits. */
   #wants(intent: Intent): boolean {
     return this.#intent === intent;
-  }
-
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#dependencies.clock.setTimer(ms, resolve);
-      this.#wake = () => {
-        timer.cancel();
-        resolve();
-      };
-    });
   }
 
   #set(changes: Partial<InstanceFacts>): void {
@@ -345,19 +382,6 @@ export class ProcessInstance implements Instance {
     this.#facts = { ...this.#facts, ...changes };
     this.#host.changed();
   }
-}
-
-/** The program was not started at all. */
-interface StartFailure {
-  readonly message: string;
-  readonly succeeded: false;
-  readonly ranMs: 0;
-  /** It had no room: no fault of the program. */
-  readonly isMachines: boolean;
-}
-
-function isMachines(end: RunEnd | StartFailure): boolean {
-  return "isMachines" in end && end.isMachines;
 }
 
 /** For what may fail on a full disk, and is only there for those who come later. */

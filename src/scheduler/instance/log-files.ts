@@ -23,6 +23,11 @@ export const logFileName = "log";
 export const cutFileName = "log.cut";
 export const partFileName = "log.part";
 
+/** Where standard error is when it is kept apart: a folder of the same kind within the instance's. */
+export function errorFolderOf(folder: string): string {
+  return `${folder}/stderr`;
+}
+
 export function olderName(number: number): string {
   return `${logFileName}.${number}`;
 }

@@ -8,7 +8,8 @@ import type { CutFront } from "./cut-front.ts";
 import { LogRotation } from "./log-rotation.ts";
 
 const LOOK_MIN_MS = 1_000;
-const LOOK_MAX_MS = 30_000;
+/** What a quiet program writes all of a sudden lies on the disk for so long, whatever its limit. */
+const LOOK_MAX_MS = 5_000;
 
 export interface LogKeeperDependencies {
   readonly disk: Disk;
@@ -73,7 +74,7 @@ export class LogKeeper {
     const msPerByte = (atMs - this.#last.atMs) / grownBytes;
     this.#last = { atMs, bytes };
     // Half of the time that it takes at this rate; Infinity for a quiet one.
-    const delayMs = (Math.max(this.#maxBytes - bytes, 0) * msPerByte) / 2;
+    const delayMs = (Math.max(this.#maxBytes - bytes, 0) * msPerByte) / 2 || 0;
     this.#schedule(Math.min(Math.max(delayMs, LOOK_MIN_MS), LOOK_MAX_MS));
   }
 

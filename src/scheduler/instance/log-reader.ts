@@ -3,6 +3,7 @@
 
 import { join } from "node:path";
 import type { Clock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import type { Disk, DiskFile } from "../../io/disk.ts";
 import { type LogFolder, listLogs, logFileName, olderName, withFile } from "./log-files.ts";
 
@@ -54,6 +55,13 @@ export class LogReader implements AsyncIterable<Uint8Array> {
   /** Behind the last chunk, counted as in LogFolder.begin. */
   get position(): number {
     return this.#position;
+  }
+
+  /** The position behind all that is written by now. */
+  async findEnd(): Promise<number> {
+    const logs = await this.#settled();
+    const { end } = await this.#currentPart(logs);
+    return (await this.#isStill(logs)) ? end : this.findEnd();
   }
 
   /**
@@ -189,15 +197,6 @@ export class LogReader implements AsyncIterable<Uint8Array> {
   }
 
   #pause(): Promise<void> {
-    const { signal } = this.#options;
-    return new Promise((resolve) => {
-      const timer = this.#clock.setTimer(POLL_MS, over);
-      function over(): void {
-        timer.cancel();
-        signal?.removeEventListener("abort", over);
-        resolve();
-      }
-      signal?.addEventListener("abort", over, { once: true });
-    });
+    return delay(this.#clock, POLL_MS, this.#options.signal);
   }
 }

@@ -1,4 +1,5 @@
 // Instances with real processes of this machine: shells that behave well, badly, and very badly.
+
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,6 +9,7 @@ import { systemClock } from "../../io/clock.ts";
 import { systemDisk } from "../../io/disk.ts";
 import { systemNetwork } from "../../io/network.ts";
 import { systemProcesses } from "../../io/processes.ts";
+import { groupMembers } from "../../io/testing/group-members.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../model/worker-spec.ts";
 import { createInstances } from "./create-instances.ts";
 import type { Instance, InstanceOutcome } from "./types.ts";
@@ -29,12 +31,18 @@ function create(shell: string, more: Partial<WorkerSpecInput> = {}, given?: stri
   const folder = given ?? mkdtempSync(join(root, "i-"));
   const order = { worker: "demo", slot: "0", generation: 1, fencingToken: 5, restartsAsked: 0 };
   const spec = workerSpecSchema.parse({ name: "demo", run: { shell }, ...more });
+  const left = new AbortController();
   const instance = createInstance(
     { ...order, spec, environment: { COLOR: "red" }, folder },
-    { changed: () => undefined, mayBegin: () => true, send: () => undefined },
+    { left: left.signal, changed: () => undefined, mayBegin: () => true, send: () => undefined },
   );
   created.push(instance);
-  return { instance, folder, log: () => readFileSync(join(folder, "log"), "utf8") };
+  return {
+    instance,
+    folder,
+    leave: () => left.abort(),
+    log: () => readFileSync(join(folder, "log"), "utf8"),
+  };
 }
 
 test("a service runs, writes its log, is measured, and ends with all its children", async () => {
@@ -45,9 +53,9 @@ test("a service runs, writes its log, is measured, and ends with all its childre
   await instance.sample();
   expect(instance.facts.memoryBytes).toBeGreaterThan(100_000);
   const { pid = 0 } = instance.facts;
-  expect((await processes.usage()).get(pid)?.processes).toBe(3);
+  expect(await groupMembers(pid)).toHaveLength(3);
   await instance.stop();
-  expect(await processes.isGroupAlive(pid)).toBe(false);
+  expect(await groupMembers(pid)).toEqual([]);
 });
 
 test("who ignores signals is killed when its time is over, its children too", async () => {
@@ -57,7 +65,7 @@ test("who ignores signals is killed when its time is over, its children too", as
   await vi.waitFor(() => expect(log()).toBe("on\n"), patience);
   const { pid = 0 } = instance.facts;
   await instance.stop();
-  expect(await processes.isGroupAlive(pid)).toBe(false);
+  expect(await groupMembers(pid)).toEqual([]);
 });
 
 test.runIf(process.platform === "linux")("who has left the group ends with it", async () => {
@@ -78,7 +86,7 @@ test.runIf(process.platform === "linux")(
     first.instance.start();
     await vi.waitFor(() => expect(first.log()).toMatch(/^\d+\n$/), patience);
     const stray = Number(first.log());
-    first.instance.leave();
+    first.leave();
     const pid = first.instance.facts.pid ?? 0;
     processes.signalGroup(pid, "SIGKILL");
     // On a busy machine it takes its time to die, and would be taken up.
@@ -122,7 +130,7 @@ test("a later agent takes up what runs, and learns how it ended without being it
   });
   first.instance.start();
   await vi.waitFor(() => expect(first.log()).toBe("on\n"), patience);
-  first.instance.leave();
+  first.leave();
   const second = create("not run", { ...more, restart: { policy: "never" } }, first.folder);
   expect(await second.instance.adopt()).toBe(true);
   expect(second.instance.facts.pid).toBe(first.instance.facts.pid);
@@ -139,6 +147,81 @@ test("a hundred instances start and stop side by side", async () => {
   const pids = many.map(({ facts }) => facts.pid ?? 0);
   await Promise.all(many.map((instance) => instance.sample()));
   await Promise.all(many.map((instance) => instance.stop()));
-  const living = await processes.usage();
-  expect(pids.filter((pid) => living.has(pid))).toEqual([]);
+  expect(await groupMembers(...pids)).toEqual([]);
+});
+
+const isLinux = process.platform === "linux";
+/** Longer than a test may take: nobody ends because its time is over. */
+const patient = { timeoutMs: 600_000 };
+
+async function begun(...given: Parameters<typeof create>) {
+  const made = create(...given);
+  made.instance.start();
+  await vi.waitFor(() => expect(made.log()).toMatch(/\n$/), patience);
+  return made;
+}
+
+test.runIf(isLinux)(
+  "a daemon without parent, session and environment ends, and its twin of another instance does not",
+  async () => {
+    const shell =
+      "(setsid env -i /bin/sh -c 'echo $$; exec sleep 60 >/dev/null 2>&1' &); exec sleep 60";
+    const [one, other] = await Promise.all([begun(shell), begun(shell)]);
+    await one.instance.stop();
+    expect(await processes.startTimeOf(Number(one.log()))).toBeUndefined();
+    expect(await processes.startTimeOf(Number(other.log()))).toBeDefined();
+  },
+);
+
+const parent = `trap "touch asked; wait; exit" TERM
+(trap "echo disturbed; exit" TERM; echo begun; until test -e asked; do sleep 0.02; done; sleep 0.2; echo saved) & wait`;
+
+test.each<[string, string, Partial<WorkerSpecInput>]>([
+  ["a service", parent, {}],
+  ["a job", parent, { kind: "job" }],
+  ["a program behind a shell", `sh -c '${parent}'; true`, {}],
+])("the child of %s may finish its work", async (_, shell, more) => {
+  const { instance, log } = await begun(shell, {
+    ...more,
+    stop: patient,
+    directory: mkdtempSync(join(root, "work-")),
+  });
+  await instance.stop();
+  expect(log()).toBe("begun\nsaved\n");
+});
+
+test.each([{ wholeGroup: true }, { signal: "SIGINT" as const }])(
+  "with %j a shell's command hears it too",
+  async (stop) => {
+    const shell = `trap "echo heard" TERM INT; sh -c "echo on; exec sleep 600"; true`;
+    const { instance, log } = await begun(shell, { stop: { ...patient, ...stop } });
+    await instance.stop();
+    expect(log()).toContain("heard");
+  },
+);
+
+test.each(["sleep 60 &", ...(isLinux ? ["setsid env -i sleep 60 &"] : [])])(
+  "`%s` is told to stay in the foreground",
+  async (shell) => {
+    const { instance } = create(shell, { restart: { attempts: 0 } });
+    instance.start();
+    expect((await instance.ended).message).toMatch(/^went into the background.*foreground/);
+  },
+);
+
+test("last words are those of the run that failed, as plain text without secrets", async () => {
+  const once = { restart: { attempts: 0 }, secrets: { COLOR: "secrets/color" } };
+  const fail = (shell: string, more = {}, folder?: string) => {
+    const made = create(`${shell}; exit 3`, { ...once, ...more }, folder);
+    made.instance.start();
+    return made.instance.ended.then(({ lastLines }) => ({ ...made, lastLines }));
+  };
+  const first = await fail(String.raw`seq 50000; printf '1%%\r\033[1mno %s\033[0m\r\n' $COLOR >&2`);
+  expect(first.lastLines).toHaveLength(20);
+  expect(first.lastLines?.slice(-2)).toEqual(["50000", "no ***"]);
+  expect((await fail("true", {}, first.folder)).lastLines).toBeUndefined();
+  expect((await fail("echo private", { logs: { localOnly: true } })).lastLines).toBeUndefined();
+  const apart = await fail("echo wrong >&2; echo fine", { logs: { stderrApart: true } });
+  expect([apart.log(), apart.lastLines]).toEqual(["fine\n", ["fine", "wrong"]]);
+  expect(await apart.instance.readTail()).toEqual({ lines: ["fine"], errorLines: ["wrong"] });
 });

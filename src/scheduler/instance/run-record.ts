@@ -24,6 +24,12 @@ export interface RunRecord {
   readonly restartsAsked: number;
   /** Where there is a control group for it: its folder. */
   readonly cgroup?: string;
+  /** This and all that follows is missing in records of an earlier version. See HeldProcess. */
+  readonly mark?: string;
+  readonly isWrapper?: boolean;
+  readonly stop?: WorkerSpec["stop"];
+  /** Where its own lines begin in each of the instance's logs. */
+  readonly logPositions?: readonly number[];
 }
 
 export const RUN_FILE = "run.json";
@@ -46,18 +52,33 @@ export function parseRunRecord(text: string): RunRecord | undefined {
     // 0 and -1 would signal other groups than the one that is meant.
     (record.pid as number) > 1 &&
     ["number", "undefined"].includes(typeof record.readySince) &&
-    ["string", "undefined"].includes(typeof record.cgroup);
+    [record.cgroup, record.mark].every((text) => ["string", "undefined"].includes(typeof text));
   return isWhole ? pick(record as RunRecord) : undefined;
 }
 
 /** What a record is to have, and no more: earlier versions wrote the whole environment as well. */
 function pick(record: RunRecord): RunRecord {
   const { worker, slot, generation, fencingToken, whenCutOff, restarts, restartsAsked } = record;
-  const { pid, startTime, bootId, startedAt, readySince, cgroup } = record;
+  const {
+    pid,
+    startTime,
+    bootId,
+    startedAt,
+    readySince,
+    cgroup,
+    mark,
+    isWrapper,
+    stop,
+    logPositions,
+  } = record;
   return {
     ...{ worker, slot, generation, fencingToken, whenCutOff, restarts, restartsAsked },
     ...{ pid, startTime, bootId, startedAt },
     ...(readySince !== undefined && { readySince }),
     ...(cgroup !== undefined && { cgroup }),
+    ...(mark !== undefined && { mark }),
+    ...(isWrapper && { isWrapper }),
+    ...(stop && { stop }),
+    ...(logPositions && { logPositions }),
   };
 }

@@ -1,187 +1,136 @@
-// One life of an instance's processes, from their start, or from where an earlier agent has left them, until nobody of
-// them lives: their health, what they use, and why this agent ended them, if it had to.
+// The owner of an instance's processes for one life of theirs, from their start, or from where an earlier agent has left
+// them, until nobody of them lives: what the founder leaves behind is ended too. Others only say by when that has to be.
 
-import type { CommandOptions, ProcessEnd } from "../../io/processes.ts";
-import { describeBytes, describeEnd } from "./describe.ts";
-import { Health, type HealthListener } from "./health.ts";
-import { hideSecrets } from "./hide-secrets.ts";
-import { type LaunchDependencies, launch, takeUp } from "./launch.ts";
-import type { RunProbe } from "./probes.ts";
-import type { ProcessGroup } from "./process-group.ts";
+import { Backoff } from "../../base/backoff.ts";
+import type { Clock } from "../../io/clock.ts";
+import type { ProcessEnd, Processes } from "../../io/processes.ts";
+import { Bell } from "../bell.ts";
+import type { WorkerSpec } from "../model/worker-spec.ts";
+import { ProcessTree, type ProcessTreeDependencies } from "./process-tree.ts";
+import type { RunFiles } from "./run-files.ts";
 import type { RunRecord } from "./run-record.ts";
-import type { InstanceOptions, WorkerMessage } from "./types.ts";
-import { type MeterReading, UsageMeter } from "./usage-meter.ts";
-
-export interface RunDependencies extends LaunchDependencies {
-  /** Commands among the probes run in these surroundings. */
-  readonly createProbes: (surroundings: Omit<CommandOptions, "command">) => RunProbe;
-  /** A number in [0, 1). */
-  readonly random: () => number;
-}
 
 export interface RunOptions {
-  readonly instance: InstanceOptions;
-  readonly surroundings: Omit<CommandOptions, "command">;
-  readonly restarts: number;
-  readonly restartsAsked: number;
+  readonly record: RunRecord;
+  /** The instance's. */
+  readonly folder: string;
+  /** For a record that does not say. */
+  readonly stop: WorkerSpec["stop"];
+  /** When the founder is our child. Otherwise it is looked for every half second. */
+  readonly founderEnded?: Promise<ProcessEnd> | undefined;
+  /** See InstanceHost. */
+  readonly left: AbortSignal;
 }
 
-export type RunListener = Pick<HealthListener, "onReady"> & {
-  /** It is being ended because of this. */
-  onCondemned(why: string): void;
-};
+export interface RunDependencies extends ProcessTreeDependencies {
+  readonly processes: Processes;
+  readonly clock: Clock;
+  readonly files: Pick<RunFiles, "readStatus">;
+}
 
+/** How the founder ended. */
 export interface RunEnd extends ProcessEnd {
-  /** With 0, and not because it had to be. */
-  readonly succeeded: boolean;
-  readonly ranMs: number;
-  /** In words. */
-  readonly message: string;
+  /** They were killed because they used more memory than their control group may. */
+  readonly isOutOfMemory: boolean;
+  /** Nobody had asked it to, and others lived on. */
+  readonly hasLeftOthers: boolean;
 }
+
+const FOUNDER_LOOK_MS = 500;
+/** Each look reads the table of all processes. */
+const endingLooks = { initialMs: 10, maxMs: 500 } as const;
 
 export class Run {
-  /** When nobody lives any more. Pending for ever after `leave`. */
-  readonly ended: Promise<RunEnd>;
+  /** When nobody lives any more; undefined when the agent has left them. Never rejects. */
+  readonly ended: Promise<RunEnd | undefined>;
   readonly #options: RunOptions;
   readonly #dependencies: RunDependencies;
-  readonly #listener: RunListener;
-  readonly #group: ProcessGroup;
-  readonly #release: (() => void) | undefined;
-  readonly #meter: UsageMeter;
-  #record: RunRecord;
-  #health: Health | undefined;
-  #verdict = "";
+  readonly #tree: ProcessTree;
+  readonly #bell: Bell;
+  #killAtMs = Number.POSITIVE_INFINITY;
+  #isFounderGone = false;
 
-  private constructor(
-    found: { readonly group: ProcessGroup; readonly record: RunRecord; release?: () => void },
-    options: RunOptions,
-    listener: RunListener,
-    dependencies: RunDependencies,
-  ) {
+  constructor(options: RunOptions, dependencies: RunDependencies) {
+    const { record, folder, stop, founderEnded, left } = options;
     this.#options = options;
     this.#dependencies = dependencies;
-    this.#listener = listener;
-    this.#group = found.group;
-    this.#record = found.record;
-    this.#release = found.release;
-    const isNew = found.release !== undefined;
-    this.#meter = new UsageMeter({ pid: found.group.pid, isNew }, dependencies);
-    this.ended = this.#watch();
+    const isChild = founderEnded !== undefined;
+    this.#tree = new ProcessTree({ record: { stop, ...record }, folder, isChild }, dependencies);
+    this.#bell = new Bell(dependencies.clock, left);
+    void founderEnded?.then(() => {
+      this.#isFounderGone = true;
+      this.#bell.ring();
+    });
+    this.ended = this.#live();
   }
 
-  /** Held until `begin`. Rejects as `launch` does. */
-  static async launch(
-    options: RunOptions,
-    listener: RunListener,
-    dependencies: RunDependencies,
-  ): Promise<Run> {
-    const { instance, surroundings } = options;
-    const launched = await launch(instance, surroundings, options, dependencies);
-    return new Run(launched, options, listener, dependencies);
+  /** They are asked to end, and killed after `graceMs`. Again: with less time, or no effect. */
+  endWithin(graceMs: number): void {
+    this.#killAtMs = Math.min(this.#killAtMs, this.#dependencies.clock.now() + graceMs);
+    this.#bell.ring();
   }
 
-  static takeUp(
-    record: RunRecord,
-    options: RunOptions,
-    listener: RunListener,
-    dependencies: RunDependencies,
-  ): Run {
-    const group = takeUp(options.instance, record, dependencies);
-    return new Run({ group, record }, options, listener, dependencies);
-  }
-
-  get record(): RunRecord {
-    return this.#record;
-  }
-
-  /** Lets the program begin, and looks after it. */
-  begin(): void {
-    this.#release?.();
-    const { instance, surroundings } = this.#options;
-    const { clock, random, createProbes } = this.#dependencies;
-    const { checks } = instance.spec;
-    const probe = createProbes(surroundings);
-    this.#health = new Health(
-      { checks, isReady: this.#record.readySince !== undefined },
-      {
-        onReady: (isReady, why) => {
-          this.#noteReady(isReady);
-          this.#listener.onReady(isReady, why);
-        },
-        onUnwell: (why) => this.condemn(why),
-      },
-      {
-        ...{ clock, random },
-        runProbe: async (...question) => {
-          const wrong = await probe(...question);
-          return wrong && hideSecrets(wrong, instance);
-        },
-      },
-    );
-  }
-
-  /** Asks them to end, and kills them after `graceMs`. Again: with less time. */
-  stop(graceMs: number): void {
-    this.#health?.stop();
-    this.#group.stop(this.#options.instance.spec.stop.signal, graceMs);
-  }
-
-  kill(): void {
-    this.#health?.stop();
-    this.#group.kill();
-  }
-
-  /** Looks after them no more, and lets them run. */
-  leave(): void {
-    this.#health?.stop();
-    this.#group.leave();
-  }
-
-  /** Ends them for a reason that counts as a failure, whatever their exit code. */
-  condemn(why: string): void {
-    if (this.#verdict !== "") return;
-    this.#verdict = why;
-    this.stop(this.#options.instance.spec.stop.timeoutMs);
-    this.#listener.onCondemned(why);
-  }
-
-  async sample(): Promise<MeterReading> {
-    const reading = await this.#meter.read();
-    const { memoryBytesMax } = this.#options.instance.spec.resources;
-    const isOver = memoryBytesMax !== undefined && reading.memoryBytes > memoryBytesMax;
-    // The kernel sees to it where there is a control group.
-    if (isOver && this.#record.cgroup === undefined) {
-      this.condemn(`used ${describeBytes(reading.memoryBytes)}, ${this.#overMemory()}`);
+  /** Of all that live, since they started. */
+  async usage(): Promise<{ readonly cpuMs: number; readonly memoryBytes: number }> {
+    const sum = { cpuMs: 0, memoryBytes: 0 };
+    for (const { cpuMs, memoryBytes } of await this.#tree.find()) {
+      sum.cpuMs += cpuMs;
+      sum.memoryBytes += memoryBytes;
     }
-    return reading;
+    return sum;
   }
 
-  receive(message: Extract<WorkerMessage, { type: "ready" | "heartbeat" }>): void {
-    if (message.type === "ready") this.#health?.noteReady();
-    else this.#health?.noteHeartbeat();
+  async #live(): Promise<RunEnd | undefined> {
+    const { founderEnded, left, stop } = this.#options;
+    await this.#untilEnding();
+    const isUnasked = this.#killAtMs === Number.POSITIVE_INFINITY;
+    if (isUnasked) this.endWithin(stop.timeoutMs);
+    const hasLeftOthers = (await this.#endAll()) && isUnasked;
+    if (left.aborted) return undefined;
+    const end = await (founderEnded ?? this.#dependencies.files.readStatus());
+    const { controlGroup } = this.#tree;
+    const isOutOfMemory = ((await controlGroup?.outOfMemoryKills()) ?? 0) > 0;
+    await controlGroup?.remove();
+    return { ...end, isOutOfMemory, hasLeftOthers };
   }
 
-  async #watch(): Promise<RunEnd> {
+  /** Until the founder has ended, or has to. */
+  async #untilEnding(): Promise<void> {
+    const { founderEnded, left, record } = this.#options;
+    // Here and below: when the machine does not tell, for want of open files perhaps, it is asked again.
+    if (!founderEnded) await this.#tree.find().catch(() => undefined);
+    while (!this.#isFounderGone && !left.aborted && this.#killAtMs === Number.POSITIVE_INFINITY) {
+      if (!founderEnded) {
+        const found = await this.#dependencies.processes
+          .startTimeOf(record.pid)
+          .catch(() => record.startTime);
+        if (found !== record.startTime) return;
+      }
+      await this.#bell.wait(founderEnded ? undefined : FOUNDER_LOOK_MS);
+    }
+  }
+
+  /** False when there was nobody. */
+  async #endAll(): Promise<boolean> {
     const { clock } = this.#dependencies;
-    const startedMs = clock.now();
-    const { isOutOfMemory, ...end } = await this.#group.ended;
-    this.#health?.stop();
-    if (isOutOfMemory) this.#verdict ||= `was killed: it used ${this.#overMemory()}`;
-    const succeeded = this.#verdict === "" && end.exitCode === 0;
-    const ranMs = Math.max(clock.now() - startedMs, clock.wallNow() - this.#record.startedAt);
-    return { ...end, succeeded, ranMs, message: this.#verdict || describeEnd(end) };
-  }
-
-  #overMemory(): string {
-    const { memoryBytesMax = 0 } = this.#options.instance.spec.resources;
-    return `more memory than its maximum of ${describeBytes(memoryBytesMax)}`;
-  }
-
-  /** Written down for an agent that takes it up: it shall not count as new. */
-  #noteReady(isReady: boolean): void {
-    const { readySince, ...record } = this.#record;
-    if (isReady === (readySince !== undefined)) return;
-    this.#record = isReady ? { ...record, readySince: this.#dependencies.clock.wallNow() } : record;
-    this.#dependencies.files.writeRun(this.#record).catch(() => undefined);
+    const { left, founderEnded } = this.#options;
+    const looks = new Backoff(endingLooks);
+    let before = 0;
+    while (!left.aborted) {
+      const nowMs = clock.now();
+      const living = await this.#tree.end(nowMs, this.#killAtMs).catch(() => undefined);
+      // A child does not keep this process alive until its end is told: the timer below does.
+      if (living === 0 && (!founderEnded || this.#isFounderGone)) break;
+      if (living !== undefined && living < before) looks.reset();
+      before = living ?? before;
+      const dueMs = [this.#tree.lastCallAtMs(this.#killAtMs), this.#killAtMs].find(
+        (atMs) => atMs > nowMs,
+      );
+      const untilDueMs = (dueMs ?? Number.POSITIVE_INFINITY) - clock.now();
+      const pauseMs = looks.nextDelayMs();
+      if (untilDueMs <= pauseMs) looks.reset();
+      await this.#bell.wait(Math.max(1, Math.min(pauseMs, untilDueMs)));
+    }
+    return before > 0;
   }
 }

@@ -24,8 +24,17 @@ export type InstanceFacts = Readonly<Omit<StateRecord, "worker" | "slot" | "gene
 
 /** How it ended for good. */
 export type InstanceOutcome = Readonly<
-  Pick<ResultRecord, "succeeded" | "exitCode" | "signal" | "startedAt" | "endedAt" | "message">
+  Pick<
+    ResultRecord,
+    "succeeded" | "exitCode" | "signal" | "startedAt" | "endedAt" | "message" | "lastLines"
+  >
 >;
+
+export interface LogTail {
+  readonly lines: string[];
+  /** Where standard error is apart. */
+  readonly errorLines?: string[];
+}
 
 export interface Instance {
   /** A new object whenever something has changed. */
@@ -45,14 +54,12 @@ export interface Instance {
   /** Stops and starts again, at once and without counting as a failure. `restartsAsked`: see InstanceOptions. */
   restart(restartsAsked: number): void;
   /**
-   * Asks the processes to end, and kills what is left of the group after `graceMs` (default: as the spec says). Resolves
+   * Asks the processes to end, and kills what is left after `graceMs` (default: as the spec says; 0: at once). Resolves
    * when nothing of it lives. May be called again, with less time.
    */
   stop(graceMs?: number): Promise<void>;
-  /** Kills the group at once; `stop` and `ended` tell when it is gone. */
-  kill(): void;
-  /** Stops watching and lets the processes run on, for an agent that will adopt them: no timer or file stays open. */
-  leave(): void;
+  /** Its last lines, as far as they may go into the store. Never rejects. */
+  readTail(): Promise<LogTail>;
   /** Reads how much of the machine it uses: `facts` has it then. */
   sample(): Promise<void>;
   /** New values of the configuration keys: for later starts, and told to the worker. */
@@ -63,6 +70,8 @@ export interface Instance {
 
 /** What an instance needs of its agent. */
 export interface InstanceHost {
+  /** Aborts when the processes are to run on for the next agent: nothing is done to them, and no timer or file stays. */
+  readonly left: AbortSignal;
   /** `facts` has changed. */
   changed(): void;
   /**

@@ -139,6 +139,7 @@ class FakeInstance implements Instance {
     this.#options = options;
     this.#host = host;
     this.#world = world;
+    host.left.addEventListener("abort", () => this.leave());
     this.ended = new Promise((resolve) => {
       this.#settleEnded = resolve;
     });
@@ -174,6 +175,7 @@ class FakeInstance implements Instance {
     this.#set({ ...this.facts, phase: "stopping", ready: false });
     const delayMs = Math.min(graceMs, process.stopTakesMs);
     this.#killTimer?.cancel();
+    if (delayMs === 0) return this.kill();
     this.#killTimer = this.#world.clock.setTimer(delayMs, () => this.kill());
     await new Promise<void>((resolve) => this.#whenGone.push(resolve));
   }
@@ -188,6 +190,10 @@ class FakeInstance implements Instance {
   }
 
   async sample(): Promise<void> {}
+
+  async readTail() {
+    return { lines: [`generation ${this.#options.generation}`] };
+  }
 
   configure(): void {}
 

@@ -30,6 +30,8 @@ export interface TestInstance {
   readonly instance: Instance;
   /** All that was reported, without what only tells of use. */
   readonly history: InstanceFacts[];
+  /** As an agent that ends and lets its workers run on. */
+  readonly leave: () => void;
   readonly sent: AgentMessage[];
   readonly outcome: () => InstanceOutcome | undefined;
 }
@@ -71,7 +73,9 @@ export class InstanceWorld {
       ...{ environment: { COLOR: "red" }, folder: "/i" },
       ...more,
     };
+    const left = new AbortController();
     const instance = create(options, {
+      left: left.signal,
       changed: () => history.push(instance.facts),
       mayBegin: () => this.isSafe,
       send: (message) => sent.push(message),
@@ -80,7 +84,7 @@ export class InstanceWorld {
     void instance.ended.then((value) => {
       outcome = value;
     });
-    return { instance, history, sent, outcome: () => outcome };
+    return { instance, history, sent, outcome: () => outcome, leave: () => left.abort() };
   }
 
   async advance(byMs: number): Promise<void> {

@@ -1,0 +1,9 @@
+// For tests that look at real processes.
+
+import { type ProcessRow, readProcessTable } from "../process-table.ts";
+
+/** Who lives of the process groups that these have founded. */
+export async function groupMembers(...founders: readonly number[]): Promise<ProcessRow[]> {
+  const { byPid } = await readProcessTable();
+  return [...byPid.values()].filter(({ group }) => founders.includes(group));
+}

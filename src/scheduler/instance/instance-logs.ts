@@ -1,0 +1,139 @@
+// An instance's one log, or two when standard error is apart: kept within their size, and their last lines read for the
+// store. Only lines whose secrets are known leave the machine that way, without them.
+
+import { stripVTControlCharacters } from "node:util";
+import { hideSecrets } from "./hide-secrets.ts";
+import { errorFolderOf, logFileName } from "./log-files.ts";
+import { LogKeeper, type LogKeeperDependencies } from "./log-keeper.ts";
+import { LogReader } from "./log-reader.ts";
+import type { RunRecord } from "./run-record.ts";
+import type { InstanceOptions, LogTail } from "./types.ts";
+
+interface Amount {
+  readonly lines: number;
+  readonly characters: number;
+}
+
+type Positions = readonly number[] | undefined;
+
+/** Enough for an exception with its stack. */
+const lastWords: Amount = { lines: 20, characters: 2_000 };
+const tail: Amount = { lines: 100, characters: 4_000 };
+const WINDOW_BYTES = 32 * 1024;
+const LINE_MAX = 400;
+
+export class InstanceLogs {
+  readonly #options: InstanceOptions;
+  readonly #dependencies: LogKeeperDependencies;
+  readonly #folders: readonly string[];
+  readonly #keepers: readonly LogKeeper[];
+  readonly #hasSecrets: boolean;
+  /** From where on lines may be handed out: all of them, and those of the last run. */
+  #instanceBegin: Positions;
+  #runBegin: Positions;
+
+  constructor(
+    options: InstanceOptions,
+    dependencies: LogKeeperDependencies,
+    onGivenUp: (bytes: number) => void,
+  ) {
+    const { folder, spec } = options;
+    this.#options = options;
+    this.#dependencies = dependencies;
+    this.#hasSecrets = Object.keys(spec.secrets).length > 0;
+    this.#folders = spec.logs.stderrApart ? [folder, errorFolderOf(folder)] : [folder];
+    this.#keepers = this.#folders.map(
+      (folder) => new LogKeeper({ folder, rules: spec.logs }, dependencies, onGivenUp),
+    );
+  }
+
+  start(): void {
+    for (const keeper of this.#keepers) keeper.start();
+  }
+
+  /** `isWritten`: the processes go on, for another agent. */
+  close(isWritten: boolean): void {
+    for (const keeper of this.#keepers) {
+      if (isWritten) keeper.stop();
+      else keeper.finish();
+    }
+  }
+
+  /** For a run that is about to begin. */
+  async prepare() {
+    const [, errorFolder] = this.#folders;
+    if (errorFolder) await this.#dependencies.disk.makeFolder(errorFolder);
+    const [outputPath = "", errorPath] = this.#folders.map((folder) => `${folder}/${logFileName}`);
+    const logPositions = await Promise.all(
+      this.#folders.map((folder) => this.#reader(folder).findEnd()),
+    );
+    return { outputPath, errorPath, logPositions };
+  }
+
+  /** What an earlier agent has started may have other secrets than the keys have by now. */
+  noteRun({ logPositions }: RunRecord, isNew: boolean): void {
+    const isShown = !this.#options.spec.logs.localOnly && (isNew || !this.#hasSecrets);
+    this.#runBegin = isShown ? logPositions : undefined;
+    this.#instanceBegin ??= this.#runBegin;
+  }
+
+  /** Of the last run, standard error last; undefined when there are none. Never rejects. */
+  async readLastWords(): Promise<string[] | undefined> {
+    const lines = lastOf((await this.#read(this.#runBegin)).flat().filter(Boolean), lastWords);
+    return lines.length > 0 ? lines : undefined;
+  }
+
+  /** Never rejects. */
+  async readTail(): Promise<LogTail> {
+    const [lines = [], errorLines] = (await this.#read(this.#instanceBegin)).map((all) =>
+      lastOf(all, tail),
+    );
+    return { lines, ...(errorLines && { errorLines }) };
+  }
+
+  #read(begins: Positions): Promise<string[][]> {
+    return Promise.all(
+      this.#folders.map((folder, at) => this.#readLines(folder, begins?.[at]).catch(() => [])),
+    );
+  }
+
+  async #readLines(folder: string, begin: number | undefined): Promise<string[]> {
+    if (begin === undefined) return [];
+    const end = await this.#reader(folder).findEnd();
+    // Shorter than it was: the program has emptied it, and all that is there is its own.
+    const from = Math.max(end < begin && !this.#hasSecrets ? 0 : begin, end - WINDOW_BYTES);
+    if (from >= end) return [];
+    const reader = this.#reader(folder, from);
+    const chunks: Buffer[] = [];
+    for await (const chunk of reader) {
+      chunks.push(Buffer.from(chunk));
+      if (reader.position >= end) break;
+    }
+    const lines = hideSecrets(Buffer.concat(chunks).toString(), this.#options)
+      .trimEnd()
+      .split("\n");
+    // Half a line may begin with half a secret.
+    return lines.slice(from > begin && (this.#hasSecrets || lines.length > 1) ? 1 : 0);
+  }
+
+  #reader(folder: string, from?: number): LogReader {
+    return new LogReader({ folder, from, lines: 0, follow: false }, this.#dependencies);
+  }
+}
+
+function lastOf(lines: readonly string[], amount: Amount): string[] {
+  const last = lines.slice(-amount.lines).map(asShown);
+  let left = amount.characters;
+  const tooMuch = last.findLastIndex(({ length }) => {
+    left -= length;
+    return left < 0;
+  });
+  return last.slice(tooMuch + 1);
+}
+
+/** As a terminal would leave it, and with nothing that another terminal would obey. */
+function asShown(line: string): string {
+  const last = line.trimEnd().split("\r").at(-1) ?? "";
+  const text = stripVTControlCharacters(last.slice(0, 4 * LINE_MAX)).replace(/[^\P{Cc}\t]/gu, "");
+  return text.length > LINE_MAX ? `${text.slice(0, LINE_MAX)}...` : text;
+}

@@ -1,0 +1,128 @@
+// How one run fares: its checks, what it uses of the machine, and in the end what to make of how it ended. It judges and
+// tells; it touches no process.
+
+import type { WorkerSpec } from "../model/worker-spec.ts";
+import { describeBytes, describeEnd } from "./describe.ts";
+import { Health, type HealthDependencies, type HealthListener } from "./health.ts";
+import type { Run, RunEnd } from "./run.ts";
+import type { RunFiles } from "./run-files.ts";
+import type { RunRecord } from "./run-record.ts";
+
+export interface VitalsOptions {
+  readonly spec: WorkerSpec;
+  readonly record: RunRecord;
+  /** False: an earlier agent has started it. */
+  readonly isNew: boolean;
+}
+
+export interface VitalsDependencies extends HealthDependencies {
+  readonly run: Pick<Run, "usage">;
+  readonly files: Pick<RunFiles, "writeRun">;
+}
+
+export interface Verdict {
+  /** With 0, and not because it had to. */
+  readonly succeeded: boolean;
+  readonly ranMs: number;
+  readonly message: string;
+}
+
+/** Readings that follow closer than this tell of chance more than of use. */
+const PERIOD_MIN_MS = 200;
+/** What ends later than this has done more than start a daemon. */
+const DAEMON_START_MAX_MS = 60_000;
+const BACKGROUND =
+  "went into the background: it ended with exit code 0, and what it left running was ended too. " +
+  "Keep it in the foreground (no `&`, no --daemonize; nginx: -g 'daemon off;')";
+
+export class Vitals {
+  readonly health: Health;
+  readonly #spec: WorkerSpec;
+  readonly #listener: HealthListener;
+  readonly #dependencies: VitalsDependencies;
+  readonly #beganMs: number;
+  #record: RunRecord;
+  #whyUnwell = "";
+  #last: { readonly atMs: number; readonly cpuMs: number; readonly cpuUsed: number };
+
+  constructor(
+    { spec, record, isNew }: VitalsOptions,
+    listener: HealthListener,
+    dependencies: VitalsDependencies,
+  ) {
+    this.#spec = spec;
+    this.#record = record;
+    this.#listener = listener;
+    this.#dependencies = dependencies;
+    this.#beganMs = dependencies.clock.now();
+    // What one that was taken up has used before belongs to no period.
+    this.#last = { atMs: this.#beganMs, cpuMs: isNew ? 0 : Number.POSITIVE_INFINITY, cpuUsed: 0 };
+    this.health = new Health(
+      { checks: spec.checks, isReady: record.readySince !== undefined },
+      {
+        onReady: (isReady, why) => this.#noteReady(isReady, why),
+        onUnwell: (why) => this.#noteUnwell(why),
+      },
+      dependencies,
+    );
+  }
+
+  /** `cpuUsed`: since the last time; 1 is one whole core. */
+  async measure(): Promise<{ readonly cpuUsed: number; readonly memoryBytes: number }> {
+    const { cpuMs, memoryBytes } = await this.#dependencies.run.usage();
+    const atMs = this.#dependencies.clock.now();
+    const periodMs = atMs - this.#last.atMs;
+    if (periodMs >= PERIOD_MIN_MS) {
+      // A child that nobody has waited for takes its time with it.
+      const cores = Math.max(0, cpuMs - this.#last.cpuMs) / periodMs;
+      this.#last = { atMs, cpuMs, cpuUsed: Math.round(cores * 1_000) / 1_000 };
+    }
+    const { memoryBytesMax = Number.POSITIVE_INFINITY } = this.#spec.resources;
+    // The kernel sees to it where there is a control group.
+    if (memoryBytes > memoryBytesMax && this.#record.cgroup === undefined) {
+      this.#noteUnwell(`used ${describeBytes(memoryBytes)}, ${this.#overMemory()}`);
+    }
+    return { cpuUsed: this.#last.cpuUsed, memoryBytes };
+  }
+
+  judge(end: RunEnd): Verdict {
+    const { clock } = this.#dependencies;
+    const ranMs = Math.max(clock.now() - this.#beganMs, clock.wallNow() - this.#record.startedAt);
+    const fault =
+      this.#whyUnwell || (end.isOutOfMemory && `was killed: it used ${this.#overMemory()}`);
+    if (fault) return { succeeded: false, ranMs, message: fault };
+    const succeeded = end.exitCode === 0;
+    if (!succeeded || !end.hasLeftOthers) return { succeeded, ranMs, message: describeEnd(end) };
+    const isDaemon = this.#spec.kind === "service" && ranMs < DAEMON_START_MAX_MS;
+    const message = isDaemon
+      ? BACKGROUND
+      : `${describeEnd(end)}; what it left in the background was ended too`;
+    return { succeeded, ranMs, message };
+  }
+
+  #noteUnwell(why: string): void {
+    if (this.#whyUnwell !== "") return;
+    this.#whyUnwell = why;
+    this.#listener.onUnwell(why);
+  }
+
+  #noteReady(isReady: boolean, why: string): void {
+    const { clock, files } = this.#dependencies;
+    const { readySince, ...record } = this.#record;
+    if (isReady !== (readySince !== undefined)) {
+      // For an agent that takes it up: it shall not count as new.
+      this.#record = isReady ? { ...record, readySince: clock.wallNow() } : record;
+      files.writeRun(this.#record).catch(() => undefined);
+    }
+    this.#listener.onReady(isReady, isReady ? this.#unenforced() : why);
+  }
+
+  #unenforced(): string {
+    if (this.#spec.resources.cpuMax === undefined || this.#record.cgroup !== undefined) return "";
+    return "cpuMax is not enforced: the agent may not make control groups here";
+  }
+
+  #overMemory(): string {
+    return `more memory than its maximum of ${describeBytes(this.#spec.resources.memoryBytesMax ?? 0)}`;
+  }
+}
