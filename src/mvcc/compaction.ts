@@ -1,6 +1,6 @@
 // Takes out of history what a compaction makes unreachable, in bounded steps between other work. Every change
 // says which version it replaced, so the changes of the revisions compacted name the garbage: no index and no
-// look-up per live key. Each step is one atomic batch; after a restart the work begins again where the last
+// look-up per live key. Each commit is one atomic batch; after a restart the work begins again where the last
 // finished compaction ended and skips what is already gone.
 //
 // The order of the passes serves the hash that etcd takes of each compaction: it covers the revisions since the
@@ -8,24 +8,22 @@
 // Invariant: only changes that are in the backend are touched, and never a row that a flush changes.
 
 import { failpoints } from "../base/failpoint.ts";
-import { type Backend, WriteBatch } from "../storage/backend.ts";
+import type { Steps } from "../base/steps.ts";
+import type { WriteBatch } from "../storage/backend.ts";
 import { KeyValueView } from "../wire/key-value.ts";
 import { readMarks } from "./export.ts";
 import { metaKeys, uint64 } from "./flush.ts";
-import { rowNameOf } from "./folded-keys.ts";
+import { bytesPerStep, chunksPerStep, Garbage } from "./garbage.ts";
 import { chunkKeyOf, walkChunks, walkHistory } from "./history.ts";
-import { ChunkReader } from "./history-chunk.ts";
+import type { ChunkReader } from "./history-chunk.ts";
 import { HistoryHasher, isAnyLive, type KeyValueHash } from "./history-hash.ts";
-import { compareRevisions, type Location, RowArena, revisionKey } from "./row-codec.ts";
+import type { Location } from "./row-codec.ts";
 import type { StoreState } from "./store-state.ts";
-import type { RevisionBound } from "./versions-table.ts";
 
-/** Bounds of one step, well under a millisecond each. */
-const chunksPerStep = 16;
+/** Well under a millisecond. */
 export const dropsPerStepMax = 64;
-const bytesPerStep = 256 * 1024;
 /** Many steps share a commit, whose syncs the log's writes have to wait for. Its chunks are held in memory. */
-const stepsPerCommit = 256;
+const stepsPerCommit = 128;
 const chunksPerCommit = 1024;
 const hashesKept = 10;
 
@@ -145,17 +143,17 @@ export class Compactor {
 
   /** A step of a pass that drops: first finds garbage, then takes it out, then commits that. */
   #drop(run: Run): void {
-    run.removal ??= { garbage: new Garbage(), batch: new WriteBatch(), isFound: false };
+    run.removal ??= { garbage: new Garbage(this.#state.backend) };
     const { removal } = run;
-    const { garbage, batch } = removal;
-    if (!removal.isFound) {
+    const { garbage, dropping } = removal;
+    if (dropping === undefined) {
       const cursor = this.#collect(run, garbage);
       const hasRoom =
         garbage.count < stepsPerCommit * this.#dropsPerStep && garbage.chunks < chunksPerCommit;
       if (cursor && hasRoom) run.cursor = cursor;
-      else run.removal = { ...removal, isFound: true, next: cursor };
-    } else if (garbage.dropSome(this.#state, batch, this.#dropsPerStep)) {
-      this.#commit(run, batch, removal.next);
+      else run.removal = { garbage, dropping: garbage.drop(), next: cursor };
+    } else if (dropping.next().done) {
+      this.#commit(run, garbage.batch, removal.next);
     }
   }
 
@@ -233,103 +231,13 @@ export class Compactor {
   }
 }
 
-interface KeyGarbage {
-  /** The version that goes, when it is one alone. */
-  readonly only: Location | undefined;
-  /** Versions before this revision are gone then. */
-  readonly bound: RevisionBound;
-}
-
-/** Garbage that one commit takes out. */
+/** What one commit takes out. */
 interface Removal {
   readonly garbage: Garbage;
-  readonly batch: WriteBatch;
-  readonly isFound: boolean;
+  /** Once all of it is found. */
+  readonly dropping?: Steps;
   /** Where the pass goes on afterwards; undefined at its end. */
   readonly next?: Buffer | undefined;
-}
-
-/** Versions to take out with one commit, by the chunks and by the keys they belong to. */
-class Garbage {
-  readonly #chunks = new Map<string, { main: number; sub: number; drops: Location[] }>();
-  readonly #keys = new Map<string, KeyGarbage>();
-  /** Keys whose rows of versions have to be searched, by row name. */
-  readonly #names = new Map<string, Map<string, RevisionBound>>();
-  count = 0;
-
-  get chunks(): number {
-    return this.#chunks.size;
-  }
-
-  /** Notes a version of `key` that goes; all its versions before (main, sub) are known to be gone then. */
-  add(key: string, location: Location, main: number, sub: number): void {
-    this.count++;
-    const { chunkMain, chunkSub } = location;
-    const id = `${chunkMain}/${chunkSub}`;
-    const chunk = this.#chunks.get(id);
-    if (chunk) chunk.drops.push(location);
-    else this.#chunks.set(id, { main: chunkMain, sub: chunkSub, drops: [location] });
-    const only = this.#keys.has(key) ? undefined : location;
-    this.#keys.set(key, { only, bound: { main, sub } });
-  }
-
-  /** Adds a bounded part of what has to be written to `batch`; true when that was the last. Nothing may be added then. */
-  dropSome(state: StoreState, batch: WriteBatch, dropsPerStep: number): boolean {
-    const { versions } = state.reader;
-    let steps = 0;
-    let bytes = 0;
-    for (const [id, { main, sub, drops }] of this.#chunks) {
-      if (steps++ === chunksPerStep || bytes > bytesPerStep) return false;
-      this.#chunks.delete(id);
-      bytes += rewriteChunk(state.backend, batch, main, sub, drops);
-    }
-    for (const [key, { only, bound }] of this.#keys) {
-      if (steps++ >= dropsPerStep) return false;
-      this.#keys.delete(key);
-      const name = rowNameOf(key);
-      if (only && versions.dropAlone(batch, name, only)) continue;
-      const bounds = this.#names.get(name) ?? new Map<string, RevisionBound>();
-      this.#names.set(name, bounds.set(key, bound));
-    }
-    const arena = new RowArena();
-    for (const [name, bounds] of this.#names) {
-      if (steps++ >= dropsPerStep) return false;
-      this.#names.delete(name);
-      versions.trim(batch, arena, name, bounds);
-    }
-    return true;
-  }
-}
-
-/** Returns the bytes that it has read. */
-function rewriteChunk(
-  backend: Backend,
-  batch: WriteBatch,
-  main: number,
-  sub: number,
-  drops: Location[],
-): number {
-  const key = revisionKey(main, sub);
-  const bytes = backend.get("history", key);
-  if (!bytes) return 0;
-  drops.sort((a, b) => compareRevisions(a.main, a.sub, b.main, b.sub));
-  const chunk = new ChunkReader().reset(bytes, 0, bytes.length, main, sub);
-  let kept = 0;
-  let at = 0;
-  while (chunk.next()) {
-    while (at < drops.length && isBefore(drops[at] as Location, chunk.main, chunk.sub)) at++;
-    const drop = drops[at];
-    if (drop && drop.main === chunk.main && drop.sub === chunk.sub) continue;
-    // What stays moves to the front, in place: it only ever moves down.
-    kept += bytes.copy(bytes, kept, chunk.entryStart, chunk.keyValueEnd);
-  }
-  if (kept === 0) batch.delete("history", key, bytes.length);
-  else if (kept < bytes.length) batch.put("history", key, bytes.subarray(0, kept), bytes.length);
-  return bytes.length;
-}
-
-function isBefore(location: Location, main: number, sub: number): boolean {
-  return compareRevisions(location.main, location.sub, main, sub) < 0;
 }
 
 function locationOf({ main, sub, chunkMain, chunkSub }: ChunkReader): Location {

@@ -181,17 +181,21 @@ function firstKey(name: string, sections: readonly VersionSection[]): Buffer {
 }
 
 function versionsKey(name: string, main: number, sub: number): Buffer {
-  const escaped = escapedName(name);
-  const key = Buffer.allocUnsafe(escaped.length + 2 + revisionKeyBytes);
-  escaped.copy(key);
-  key[escaped.length] = 0;
-  key[escaped.length + 1] = 0;
-  writeRevisionKey(key, escaped.length + 2, main, sub);
+  const text = escaped(name);
+  const key = Buffer.allocUnsafe(text.length + 2 + revisionKeyBytes);
+  key.latin1Write(text, 0, text.length);
+  key[text.length] = 0;
+  key[text.length + 1] = 0;
+  writeRevisionKey(key, text.length + 2, main, sub);
   return key;
 }
 
+function escaped(name: string): string {
+  return name.includes("\0") ? name.replaceAll("\0", "\0\xff") : name;
+}
+
 function escapedName(name: string): Buffer {
-  return latin1Bytes(name.includes("\0") ? name.replaceAll("\0", "\0\xff") : name);
+  return latin1Bytes(escaped(name));
 }
 
 function nameOfRow(rowKey: Buffer): string {
