@@ -1,4 +1,5 @@
 // "portal-kv/worker" as programs use it: under a real instance with its channel, by hand, and in the documentation.
+
 import { execFile, spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,6 +13,7 @@ import { systemClock } from "../src/io/clock.ts";
 import { systemDisk } from "../src/io/disk.ts";
 import { systemNetwork } from "../src/io/network.ts";
 import { systemProcesses } from "../src/io/processes.ts";
+import { groupMembers } from "../src/io/testing/group-members.ts";
 import { channelsIn } from "../src/scheduler/agent/worker-channel.ts";
 import { createInstances } from "../src/scheduler/instance/create-instances.ts";
 import type { AgentMessage, WorkerMessage } from "../src/scheduler/instance/types.ts";
@@ -150,7 +152,7 @@ test("a process that its agent has not released ends with the agent", async () =
   );
   const pid = Number(stdout);
   expect(pid).toBeGreaterThan(1);
-  await vi.waitFor(async () => expect(await processes.isGroupAlive(pid)).toBe(false), patience);
+  await vi.waitFor(async () => expect(await groupMembers(pid)).toEqual([]), patience);
 });
 
 test("docs/scheduler.md prints what it says of workers", async () => {

@@ -2,6 +2,7 @@
 
 import type { Command } from "commander";
 import type { DrainFlags } from "../worker/agent-actions.ts";
+import type { UsageFlags } from "../worker/observe-actions.ts";
 import { addingActions, type Cli, commandGroup } from "./command-run.ts";
 
 export function agentsCommand(cli: Cli, program: Command): Command {
@@ -41,5 +42,14 @@ export function agentsCommand(cli: Cli, program: Command): Command {
   )
     .option("--off", "let it have work again")
     .option("--reason <text>", "for others to see");
+  const observe = addingActions(cli, group, () => import("../worker/observe-actions.ts"));
+  observe<UsageFlags>(
+    {
+      usage: "usage <name>",
+      summary: "Show a machine's processor and memory of the last hour",
+      examples: ["portal agents usage node-2", "portal agents usage node-2 --day -w json"],
+    },
+    ({ agentUsage }) => agentUsage,
+  ).option("--day", "of the last day");
   return group;
 }

@@ -4,6 +4,7 @@ import { type Command, Option } from "commander";
 import { badArguments } from "../exit-code.ts";
 import type { ExecFlags } from "../worker/exec-action.ts";
 import type { ImportFlags } from "../worker/import-action.ts";
+import type { LogFlags, UsageFlags } from "../worker/observe-actions.ts";
 import type { SetFlags } from "../worker/set-action.ts";
 import {
   addSpecFlags,
@@ -13,7 +14,6 @@ import {
   type SpecFlags,
 } from "../worker/spec-flags.ts";
 import type { WaitFlags } from "../worker/tell-change.ts";
-import type { LogFlags } from "../worker/worker-actions.ts";
 import { type AddAction, addingActions, type Cli, commandGroup } from "./command-run.ts";
 
 type Add = AddAction<typeof import("../worker/worker-actions.ts")>;
@@ -32,6 +32,7 @@ export function workerCommand(cli: Cli, program: Command): Command {
   makingCommands(add);
   importCommand(cli, group);
   readingCommands(add);
+  observingCommands(addingActions(cli, group, () => import("../worker/observe-actions.ts")));
   setCommand(cli, group);
   changingCommands(add);
   execCommand(cli, group);
@@ -176,21 +177,6 @@ function readingCommands(add: Add): void {
     },
     ({ why }) => why,
   );
-  add<LogFlags>(
-    {
-      usage: "logs <name>[/<instance>]",
-      summary: "Show what the instances print, wherever they run",
-      examples: ["portal worker logs demo --follow", "portal worker logs demo/0 --lines 1000"],
-    },
-    ({ logs }) => logs,
-  )
-    .option("-f, --follow", "go on with what is added")
-    .addOption(
-      new Option(
-        "--lines <number>",
-        "how many of the last lines come first (default: 100)",
-      ).argParser(wholeNumber("lines")),
-    );
   add(
     {
       usage: "history <name>",
@@ -215,6 +201,43 @@ function readingCommands(add: Add): void {
     },
     ({ schema }) => schema,
   );
+}
+
+function observingCommands(add: AddAction<typeof import("../worker/observe-actions.ts")>): void {
+  add<LogFlags>(
+    {
+      usage: "logs <name>[/<instance>]",
+      summary: "Show what the instances print, wherever they run",
+      examples: [
+        "portal worker logs demo --follow",
+        "portal worker logs demo/0 --lines 1000",
+        "portal worker logs demo --search timeout",
+        "portal worker logs demo --all > demo.log",
+      ],
+    },
+    ({ logs }) => logs,
+  )
+    .option("-f, --follow", "go on with what is added")
+    .addOption(
+      new Option(
+        "--lines <number>",
+        "how many of the last lines come first (default: 100)",
+      ).argParser(wholeNumber("lines")),
+    )
+    .option("--all", "all that is kept, instead of the last lines")
+    .option("--search <text>", "only lines with this text, in whatever letter case")
+    .option("--stdout", "only standard output (workers with --stderr-apart)")
+    .option("--stderr", "only standard error (workers with --stderr-apart)")
+    .option("--agent <name>", "only what was printed on this machine")
+    .option("--list", "list the logs there are, also of instances that are gone");
+  add<UsageFlags>(
+    {
+      usage: "usage <name>",
+      summary: "Show processor and memory of the last hour",
+      examples: ["portal worker usage demo", "portal worker usage demo --day -w json"],
+    },
+    ({ workerUsage }) => workerUsage,
+  ).option("--day", "of the last day");
 }
 
 function changingCommands(add: Add): void {

@@ -1,7 +1,6 @@
 // What `portal agents ...` does.
 
-import { ControlError } from "../../scheduler/control/control-error.ts";
-import { drainAgent } from "../../scheduler/control/drain-agent.ts";
+import { drainAgent, noSuchAgent } from "../../scheduler/control/drain-agent.ts";
 import { agentView, agentViews } from "../../scheduler/view/agent-view.ts";
 import { readPicture } from "../../scheduler/view/read-picture.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -27,15 +26,15 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
   const agent = await withAuthor(run, async ({ store }) => {
     const view = agentView(await readPicture(store), name);
     if (view) return view;
-    const hint = "`portal agents list` shows those there are";
-    throw new ControlError("not-found", `There is no agent "${name}"`, { hint });
+    throw noSuchAgent(name);
   });
   if (isJson(run)) return printJson(run, agent);
   const screen = screenOf(run);
   const reason = agent.drain?.reason ? ` (${agent.drain.reason})` : "";
   const drain = agent.drain ? `drained by ${agent.drain.by}${reason}\n` : "";
+  const advice = agent.advice ? `${agent.advice}.\n` : "";
   const instances = agent.instances.length > 0 ? `\n${instanceTable(agent.instances, screen)}` : "";
-  await run.cli.print(`${agentTable([agent], screen)}${drain}${instances}`);
+  await run.cli.print(`${agentTable([agent], screen)}${drain}${advice}${instances}`);
 }
 
 export async function drain(run: CommandRun, words: string[], flags: DrainFlags): Promise<void> {

@@ -54,7 +54,11 @@ export function workerText(worker: WorkerView, reasons: readonly string[], scree
   const instances =
     worker.instances.length > 0 ? ["", instanceTable(worker.instances, screen)] : [""];
   const problems = reasons.map((reason) => `${colors.yellow("!")} ${reason}\n`).join("");
-  return `${[title, ...lines, ...instances].join("\n")}${problems ? `${problems}` : ""}`;
+  const runs = worker.runs?.filter(({ endedAt }) => endedAt !== undefined) ?? [];
+  const ended = runs.length > 0 ? `\n${jobTable([{ name: worker.name, runs }], screen)}` : "";
+  return (
+    [title, ...lines, ...instances].join("\n") + ended + problems + lastWordsText(worker.lastWords)
+  );
 }
 
 export function instanceTable(instances: readonly InstanceView[], screen: Screen): string {
@@ -98,20 +102,32 @@ export function historyTable({ generations }: HistoryView, screen: Screen): stri
   return plainTable(["GENERATION", "WHEN", "BY", "WHAT"], rows, screen);
 }
 
-export function jobTable(jobs: readonly JobView[], screen: Screen): string {
-  const rows = jobs.flatMap((job) =>
-    job.runs.slice(0, 10).map((run) => {
-      const since = run.startedAt ?? run.dueAt;
-      return [
-        `${job.name}/${run.slot}`,
-        run.state,
-        run.agent ?? "",
-        since === undefined ? "" : `${age(since, screen.now)} ago`,
-        run.message,
-      ];
-    }),
-  );
-  return plainTable(["RUN", "STATE", "AGENT", "STARTED", "MESSAGE"], rows, screen);
+export function jobTable(
+  jobs: readonly Pick<JobView, "name" | "runs" | "nextRunAt">[],
+  screen: Screen,
+): string {
+  const rows = jobs.flatMap(({ name, runs, nextRunAt }) => [
+    ...(nextRunAt === undefined
+      ? []
+      : [[name, "next", "", `in ${age(screen.now, nextRunAt)}`, "", ""]]),
+    ...runs
+      .slice(0, 10)
+      .map(({ slot, state, agent = "", dueAt, startedAt = dueAt, endedAt, message }) => [
+        `${name}/${slot}`,
+        state,
+        agent,
+        startedAt === undefined ? "" : `${age(startedAt, screen.now)} ago`,
+        startedAt === undefined || endedAt === undefined ? "" : age(startedAt, endedAt),
+        message,
+      ]),
+  ]);
+  return plainTable(["RUN", "STATE", "AGENT", "STARTED", "TOOK", "MESSAGE"], rows, screen);
+}
+
+/** A paragraph of its own, or nothing. */
+export function lastWordsText(words: WorkerView["lastWords"]): string {
+  if (!words) return "";
+  return `\nLast lines of ${words.instance}:\n${words.lines.map((line) => `  | ${line}\n`).join("")}`;
 }
 
 export function eventLines(events: readonly EventView[], { colors }: Screen): string {

@@ -9,6 +9,7 @@ import { StatusError } from "../../base/status.ts";
 import { findProgram, requireFolder } from "../../io/process-needs.ts";
 import { commandAs, findUser } from "../../io/process-user.ts";
 import { EnvironmentError, resolveVariables } from "../../scheduler/agent/environment.ts";
+import { findLogs } from "../../scheduler/control/log-sources.ts";
 import {
   type Author,
   createWorker,
@@ -16,7 +17,7 @@ import {
   findWorker,
   noSuchWorker,
 } from "../../scheduler/control/worker-changes.ts";
-import { findLogs, readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
+import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
 import { inherit } from "../../scheduler/instance/create-instances.ts";
 import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
 import { readPicture } from "../../scheduler/view/read-picture.ts";
@@ -139,7 +140,7 @@ async function runAsJob(
     const [last] = workerView(picture, name, Date.now())?.runs ?? [];
     if (last?.startedAt !== undefined) {
       const options = { follow: false, lines: 100_000, signal: AbortSignal.timeout(timeoutMs) };
-      for await (const piece of readWorkerLogs(store, findLogs(picture, name), options))
+      for await (const piece of readWorkerLogs(store, await findLogs(store, name), options))
         await run.cli.print(piece);
     }
     if (last?.exitCode !== undefined) return last.exitCode;

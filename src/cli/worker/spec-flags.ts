@@ -39,6 +39,8 @@ export interface SpecFlags {
   readonly readyMessage?: boolean;
   readonly liveHttp?: string;
   readonly stopTimeout?: number;
+  readonly stopWholeGroup?: boolean;
+  readonly stderrApart?: boolean;
   readonly update?: "stop-first" | "start-first";
   readonly maxParallel?: number;
 }
@@ -92,6 +94,8 @@ export function addSpecFlags(command: Command): Command {
     "killed so long after it was asked to end",
     duration("stop-timeout"),
   );
+  add("--stop-whole-group", "its children get the signal to end at the same time");
+  add("--stderr-apart", "standard error has a log of its own");
   choice("--update <order>", "how instances are replaced", ["stop-first", "start-first"]);
   add("--max-parallel <number>", "how many are replaced at a time", whole("max-parallel"));
   return command;
@@ -145,7 +149,8 @@ export function settingsOfFlags(
       ready: ready && { probe: ready },
       live: liveHttp && { probe: { http: liveHttp } },
     }),
-    stop: defined({ timeoutMs: flags.stopTimeout }),
+    stop: defined({ timeoutMs: flags.stopTimeout, wholeGroup: flags.stopWholeGroup }),
+    logs: defined({ stderrApart: flags.stderrApart }),
     update: defined({ order: flags.update, maxParallel: flags.maxParallel }),
   };
   return defined(request) ?? {};

@@ -8,6 +8,7 @@ import { readWhy } from "../../scheduler/view/why-view.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
+import { lastWordsText } from "./describe.ts";
 
 /** Where the progress goes: nowhere when the output is for a program. */
 export type Say = (line: string) => void;
@@ -84,20 +85,25 @@ export async function waitForWorker(say: Say, store: Store, options: WaitOptions
 
 async function failure(
   store: Store,
-  { name, deployment }: WorkerView,
+  { name, deployment, lastWords }: WorkerView,
   { generation, timeoutMs }: WaitOptions,
   tookMs: number,
 ): Promise<CommandError> {
+  const words = lastWordsText(lastWords).trimEnd();
   if (deployment?.takesBack === generation) {
     const hint = `\`portal worker history ${name}\` shows what runs now, and what was tried`;
-    return new CommandError(ExitCode.error, `${name} was rolled back: ${deployment.message}`, hint);
+    return new CommandError(
+      ExitCode.error,
+      `${name} was rolled back: ${deployment.message}${words}`,
+      hint,
+    );
   }
   const { reasons = [] } = (await readWhy(store, name, Date.now())) ?? {};
   const isLate = tookMs > timeoutMs;
   const what = isLate ? `is not ready after ${Math.round(tookMs / 1000)} s` : "has failed";
   return new CommandError(
     ExitCode.error,
-    [`${name} ${what}`, ...reasons.slice(0, 5)].join("\n  "),
+    [`${name} ${what}`, ...reasons.slice(0, 5)].join("\n  ") + words,
     `\`portal worker logs ${name}\` shows what it printed; \`portal worker show ${name}\` how it fares`,
   );
 }
@@ -131,6 +137,10 @@ function showMoves(say: Say, worker: WorkerView, shown: Map<string, string>): bo
     const process = pid === undefined ? "" : `, pid ${pid}`;
     const why = ready || message === "" ? "" : `: ${message}`;
     say(`  ${id} ${state}${where}${process}${why}`);
+    // Once: a crash at the start says the same at every attempt, and in every instance.
+    if (phase === "backoff" && instance.restarts === 0 && worker.lastWords?.instance === id) {
+      for (const line of worker.lastWords.lines) say(`    | ${line}`);
+    }
   }
   return hasMoved;
 }

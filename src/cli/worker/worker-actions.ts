@@ -15,7 +15,6 @@ import {
   scaleWorker,
   stopWorker,
 } from "../../scheduler/control/worker-changes.ts";
-import { findLogs, readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
 import { jsonSchemaOf, recordSchemas } from "../../scheduler/model/schemas.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import { readHistory } from "../../scheduler/view/history-view.ts";
@@ -25,12 +24,12 @@ import { readWhy } from "../../scheduler/view/why-view.ts";
 import { workerView, workerViews } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments } from "../exit-code.ts";
-import { onInterrupt } from "../interrupt.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
 import {
   eventLines,
   historyTable,
   jobTable,
+  lastWordsText,
   type Screen,
   workerTable,
   workerText,
@@ -38,14 +37,6 @@ import {
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 import { requestOfFlags, type SpecFlags } from "./spec-flags.ts";
 import { isJson, printJson, tell, type WaitFlags } from "./tell-change.ts";
-
-/** As its agent takes it. */
-const LINES_MAX = 100_000;
-
-export interface LogFlags {
-  readonly follow?: boolean;
-  readonly lines?: number;
-}
 
 export async function create(
   run: CommandRun,
@@ -173,7 +164,9 @@ export async function why(run: CommandRun, words: string[]): Promise<void> {
   );
   if (isJson(run)) return printJson(run, view);
   const events = eventLines(view.events, screenOf(run));
-  const reasons = view.reasons.map((reason) => `${spelled(run, reason)}\n`).join("");
+  const reasons =
+    view.reasons.map((reason) => `${spelled(run, reason)}\n`).join("") +
+    lastWordsText(view.lastWords);
   await run.cli.print(events ? `${reasons}\nWhat happened last:\n${events}` : reasons);
 }
 
@@ -190,23 +183,6 @@ export async function jobs(run: CommandRun): Promise<void> {
   await (isJson(run)
     ? printJson(run, { jobs: found })
     : run.cli.print(jobTable(found, screenOf(run))));
-}
-
-export async function logs(run: CommandRun, words: string[], flags: LogFlags): Promise<void> {
-  const text = onlyName(words, "worker", "portal worker logs demo");
-  const [name = "", slot] = text.split("/");
-  using interruption = onInterrupt();
-  const { signal } = interruption;
-  const { follow = false, lines = 100 } = flags;
-  if (lines > LINES_MAX) {
-    throw badArguments(`--lines: ${lines} are too many`, `${LINES_MAX} come at most`);
-  }
-  await withAuthor(run, async ({ store }) => {
-    const places = findLogs(await readPicture(store), name, slot);
-    for await (const piece of readWorkerLogs(store, places, { follow, lines, signal })) {
-      await run.cli.print(piece);
-    }
-  });
 }
 
 export function screenOf(run: CommandRun): Screen {

@@ -4,9 +4,11 @@
 //   lease.json       the lease under which it is registered: who starts it again within the TTL takes that up
 //   deadline.json    by when its processes must be dead (see deadline.ts)
 //   instances/WORKER/SLOT/   run.json and log of each instance; those of the last hundred that ended are kept, for their logs
+//   tails-lease      the lease of its logs' last lines in the store (see log-tails.ts)
+//   usage/           processor and memory of the last day (see usage-history.ts)
 //   channels/        the unix sockets on which workers talk to it
 
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import type { Disk } from "../../io/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/text-file.ts";
 import { forgetEnvironment } from "../instance/run-files.ts";
@@ -38,6 +40,11 @@ export interface AgentFolderDependencies {
   readonly disk: Disk;
   /** A word that nobody else draws. */
   readonly drawWord: () => string;
+}
+
+export interface RemovedSlot {
+  readonly worker: string;
+  readonly slot: string;
 }
 
 const ENDED_MAX = 100;
@@ -114,29 +121,49 @@ export class AgentFolder {
   }
 
   /** It has ended: its folder is kept for a while, and the oldest of those removed. */
-  async retire(worker: string, slot: string): Promise<void> {
+  retire(worker: string, slot: string): Promise<RemovedSlot[]> {
     const folder = this.instanceFolder(worker, slot);
     this.#ended.delete(folder);
     this.#ended.add(folder);
-    await this.tidy();
+    return this.tidy();
   }
 
-  /** Removes what is more than is kept. */
-  async tidy(): Promise<void> {
-    for (const folder of this.#ended) {
-      if (this.#ended.size <= this.#endedMax) return;
-      await this.#inTurn(() => this.#removeEnded(folder));
-    }
+  /** Removes what is more than is kept, and says whose it was. */
+  tidy(): Promise<RemovedSlot[]> {
+    return this.#inTurn(async () => {
+      const removed: RemovedSlot[] = [];
+      for (const folder of this.#ended.size > this.#endedMax ? this.#leastMissed() : []) {
+        if (this.#ended.size <= this.#endedMax) break;
+        if (await this.#removeEnded(folder))
+          removed.push({ worker: basename(dirname(folder)), slot: basename(folder) });
+      }
+      return removed;
+    });
   }
 
-  async #removeEnded(folder: string): Promise<void> {
+  /** First those whose worker has most later ones: a job of every minute is not to push out a stopped service's log. */
+  #leastMissed(): string[] {
+    const counts = new Map<string, number>();
+    const ranked = [...this.#ended].reverse().map((folder) => {
+      const later = counts.get(dirname(folder)) ?? 0;
+      counts.set(dirname(folder), later + 1);
+      return { folder, later };
+    });
+    return ranked
+      .reverse()
+      .sort((a, b) => b.later - a.later)
+      .map(({ folder }) => folder);
+  }
+
+  async #removeEnded(folder: string): Promise<boolean> {
     // Somebody may live there whom nobody could kill.
-    if (await this.#disk.exists(join(folder, RUN_FILE))) return;
-    // Taken again meanwhile, or removed by another call.
-    if (!this.#ended.delete(folder)) return;
+    if (await this.#disk.exists(join(folder, RUN_FILE))) return false;
+    // Taken again meanwhile.
+    if (!this.#ended.delete(folder)) return false;
     await this.#disk.remove(folder);
     const above = dirname(folder);
     if ((await this.#disk.list(above)).length === 0) await this.#disk.remove(above);
+    return true;
   }
 
   /** Nobody gets a folder while it, or the one above, is being removed. */

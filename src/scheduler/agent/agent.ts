@@ -1,6 +1,7 @@
 // One machine's agent: registers under its name, runs what it is ordered to, and tells how that fares. All its work
 // hangs on one lease. When that is in doubt the work ends; when it is lost, the agent registers again.
 
+import { Backoff } from "../../base/backoff.ts";
 import type { Logger } from "../../base/log.ts";
 import type { PortalError } from "../../client/index.ts";
 import { LiveView } from "../../client/live-view.ts";
@@ -18,16 +19,18 @@ import { adviceFor, isRefusal, Reminder } from "../store/refusal.ts";
 import type { Entry, KeyChange, Store, StoreLease } from "../store/store.ts";
 import { AccessView } from "./access.ts";
 import type { AgentFolder } from "./agent-folder.ts";
+import { answerRequests } from "./answers.ts";
 import type { Assignment } from "./assignment.ts";
 import { Assignments } from "./assignments.ts";
 import { CutOffWatch, type Guard } from "./cut-off.ts";
 import { describeChange } from "./describe-change.ts";
 import { KeyWatches } from "./key-watches.ts";
 import type { Leftovers } from "./leftovers.ts";
-import { LogRequests } from "./log-requests.ts";
+import { LogTails } from "./log-tails.ts";
 import { agentRecord, type MachineOptions, MachineReport } from "./machine-report.ts";
 import { NameTakenError, type Registration, register } from "./registration.ts";
 import { StateReporter } from "./state-reporter.ts";
+import { UsageHistory } from "./usage-history.ts";
 import type { OpenChannel } from "./worker-channel.ts";
 
 export interface AgentOptions extends Omit<MachineOptions, "identity"> {
@@ -61,7 +64,7 @@ export interface AgentDependencies {
 
 type Ending = "stop-workers" | "leave-workers";
 
-const REGISTER_AGAIN = { minMs: 500, maxMs: 5_000 } as const;
+const REGISTER_AGAIN = { initialMs: 500, maxMs: 5_000 } as const;
 
 export class Agent {
   /** Resolves when it was ended; rejects when it can not go on, as when its name belongs to another one now. */
@@ -73,6 +76,8 @@ export class Agent {
   readonly #log: Logger;
   readonly #assignments: Assignments;
   readonly #keyWatches: KeyWatches;
+  readonly #tails: LogTails;
+  readonly #usage: UsageHistory;
   readonly #events: EventQueue;
   readonly #startedAt: number;
   readonly #abort = new AbortController();
@@ -97,6 +102,8 @@ export class Agent {
     this.#bell = new Bell(dependencies.clock);
     this.#refusals = new Reminder(dependencies.clock);
     this.#keyWatches = new KeyWatches(dependencies);
+    this.#tails = new LogTails(options.name, dependencies);
+    this.#usage = new UsageHistory(dependencies.folder.path, dependencies);
     const events = new EventWriter(options.name, dependencies);
     this.#events = new EventQueue((news) => events.write(news), dependencies.clock);
     const { name, endpoints, workersAs } = options;
@@ -105,6 +112,7 @@ export class Agent {
       {
         ...dependencies,
         keyWatches: this.#keyWatches,
+        tails: this.#tails,
         isSafe: () => this.safeForMs > 0,
         onChange: (assignment, before) => this.#onChange(assignment, before),
         onOver: (assignment) => this.#onOver(assignment),
@@ -156,13 +164,20 @@ export class Agent {
       throw error;
     } finally {
       this.#events.close();
-      await Promise.all([this.#keyWatches.close(), this.#dependencies.duty?.stop()]);
+      await Promise.all([
+        this.#keyWatches.close(),
+        this.#tails.close(),
+        this.#usage.save(),
+        this.#dependencies.duty?.stop(),
+      ]);
     }
   }
 
   /** Undefined when the agent is to end. */
   async #register(): Promise<Registration | undefined> {
-    let delayMs: number = REGISTER_AGAIN.minMs;
+    // Often enough for its workers to run on while it is refused.
+    const maxMs = Math.min(REGISTER_AGAIN.maxMs, this.#options.leaseTtlMs / 8);
+    const pauses = new Backoff({ ...REGISTER_AGAIN, maxMs });
     let told = "";
     while (this.#ending === undefined) {
       const askedAtMs = this.#dependencies.clock.now();
@@ -188,9 +203,7 @@ export class Agent {
         if (reason !== told && !isRefusal(error))
           this.#log.warn(`cannot register yet, trying again: ${reason}`);
         told = reason;
-        await this.#bell.wait(delayMs);
-        // Often enough for its workers to run on while it is refused.
-        delayMs = Math.min(delayMs * 2, REGISTER_AGAIN.maxMs, this.#options.leaseTtlMs / 8);
+        await this.#bell.wait(pauses.nextDelayMs());
       }
     }
     return undefined;
@@ -221,7 +234,7 @@ export class Agent {
     for (const assignment of this.#assignments.all) reporter.note(assignment);
     const onChange = (changes: readonly KeyChange[]) => this.#assignments.apply(changes);
     const orders = new LiveView({ prefixes: [prefix], onChange }, { store, clock, log });
-    const logRequests = new LogRequests(name, this.#dependencies);
+    const requests = answerRequests(name, { ...this.#dependencies, usage: this.#usage });
     void access.refresh();
     const machine = this.#reportMachine(registration, access);
     lease.lost.addEventListener("abort", () => this.#bell.ring(), { once: true });
@@ -242,7 +255,7 @@ export class Agent {
     if (this.#ending !== undefined) cutOff.close();
     machine.close();
     reporter.close();
-    await Promise.all([orders.close(), logRequests.close(), access.close()]);
+    await Promise.all([orders.close(), requests.close(), access.close()]);
   }
 
   /** All orders are known: what runs without one is ended, and old folders are removed. */
@@ -255,7 +268,7 @@ export class Agent {
         const order = orders.get(keys.order(this.#options.name, run.worker, run.slot));
         return order?.createRevision === run.fencingToken;
       });
-      await folder.tidy();
+      for (const removed of await folder.tidy()) this.#tails.forget(removed);
     } catch (error) {
       log.warn("cannot tidy the data folder", { error });
     }
@@ -331,13 +344,14 @@ export class Agent {
       store,
       clock,
       record: () => this.#record(),
-      onTime: () => {
+      onTime: (record) => {
+        this.#usage.noteMachine({ ...record, cpus: record.cpus + this.#options.reserveCpu });
         void access.refresh();
         if (this.#isRefusalSaved && !this.#cutOff?.isLeftAlone) {
           this.#refusals.forget();
           void this.#saveLease(registration.lease, undefined);
         }
-        for (const assignment of this.#assignments.all) void assignment.sample();
+        void this.#assignments.sample().then((states) => this.#usage.noteInstances(states));
       },
       onDisowned: () => {
         this.#isDisowned = true;

@@ -17,6 +17,7 @@ import type { AgentFolder } from "./agent-folder.ts";
 import { EnvironmentError, resolveEnvironment } from "./environment.ts";
 import { finishOrder } from "./finish-order.ts";
 import type { KeyWatches } from "./key-watches.ts";
+import type { LogTails } from "./log-tails.ts";
 import type { OpenChannel, WorkerChannel } from "./worker-channel.ts";
 
 export interface AssignmentOptions {
@@ -36,6 +37,7 @@ export interface AssignmentDependencies {
   readonly folder: AgentFolder;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
+  readonly tails: LogTails;
   readonly keyWatches: KeyWatches;
   readonly log: Logger;
   /** Whether the agent is sure to hold its lease for a while. */
@@ -176,7 +178,9 @@ export class Assignment {
     // The next one in this slot waits for this to be over: a socket that can not be removed is no reason to wait for ever.
     await this.#channel?.close().catch(() => undefined);
     const { worker, slot } = this.#order;
-    if (!this.#isLeft) await this.#dependencies.folder.retire(worker, slot).catch(() => undefined);
+    if (this.#isLeft) return;
+    const { folder, tails } = this.#dependencies;
+    for (const removed of await folder.retire(worker, slot).catch(() => [])) tails.forget(removed);
   }
 
   /** One step towards what is wanted; true when there is nothing left to do. */
@@ -220,6 +224,7 @@ export class Assignment {
     this.#generation = order.generation;
     this.#message = "";
     this.#followConfiguration(instance, order, environment);
+    this.#dependencies.tails.follow(order, instance);
     this.#isFound = isAdopted;
     if (this.#wanted === "run") {
       if (!isAdopted) instance.start();
@@ -318,7 +323,13 @@ export class Assignment {
     if (this.#isLeft) return;
     if (this.#instance !== undefined) {
       this.#isEnding = true;
+      const { ready, lastLines } = instance.facts;
       await instance.stop(this.#graceMs());
+      await this.#dependencies.tails.finish(
+        this.#order,
+        instance,
+        ready && !lastLines ? "well" : "unwell",
+      );
       this.#isEnding = false;
       if (this.#isLeft) return;
     }
@@ -335,12 +346,29 @@ export class Assignment {
   }
 
   async #finish(): Promise<true> {
-    const { store, clock, log } = this.#dependencies;
+    const { store, clock, log, tails } = this.#dependencies;
     const { createRevision } = this;
-    await finishOrder(
-      { agent: this.#options.agent, order: this.#order, createRevision, outcome: this.#outcome },
-      { store, clock, log, isNeeded: () => !this.#isLeft && this.#wanted !== "gone" },
-    );
+    // Before any waiting: an order that changes meanwhile is not the one that has this outcome.
+    const finished = {
+      agent: this.#options.agent,
+      order: this.#order,
+      createRevision,
+      outcome: this.#outcome,
+    };
+    if (this.#instance)
+      await tails.finish(
+        this.#order,
+        this.#instance,
+        finished.outcome?.succeeded ? "well" : "unwell",
+      );
+    // Once the claim is gone, nothing else tells where the log of a service is.
+    await tails.flush();
+    await finishOrder(finished, {
+      store,
+      clock,
+      log,
+      isNeeded: () => !this.#isLeft && this.#wanted !== "gone",
+    });
     this.#isFinished = !this.#isLeft && this.#wanted !== "gone";
     return true;
   }

@@ -3,7 +3,7 @@
 import type { Logger } from "../../base/log.ts";
 import { Bell } from "../bell.ts";
 import { keys } from "../model/keys.ts";
-import { type OrderRecord, orderRecordSchema } from "../model/records.ts";
+import { type OrderRecord, orderRecordSchema, type StateRecord } from "../model/records.ts";
 import { parseKnownPart, recordOf } from "../store/record.ts";
 import type { Entry, KeyChange } from "../store/store.ts";
 import { Assignment, type AssignmentDependencies, type AssignmentOptions } from "./assignment.ts";
@@ -54,6 +54,12 @@ export class Assignments {
 
   get all(): Assignment[] {
     return [...this.#byKey.values()];
+  }
+
+  /** Reads what they use; the states of those that have a process. */
+  async sample(): Promise<StateRecord[]> {
+    await Promise.all(this.all.map((assignment) => assignment.sample()));
+    return this.all.map(({ state }) => state).filter(({ pid }) => pid !== undefined);
   }
 
   apply(changes: readonly KeyChange[]): void {

@@ -41,7 +41,7 @@ export interface MachineReportDependencies {
   readonly clock: Clock;
   readonly record: () => AgentRecord;
   /** Before each report. */
-  readonly onTime: () => void;
+  readonly onTime: (record: AgentRecord) => void;
   /** Somebody has deleted or replaced the record: the agent's work is not its own any more. */
   readonly onDisowned: () => void;
 }
@@ -72,9 +72,9 @@ export class MachineReport {
   async #report(): Promise<void> {
     const { store, record, onTime, onDisowned } = this.#dependencies;
     const { lease, createRevision } = this.#registration;
-    onTime();
     try {
       const value = record();
+      onTime(value);
       const key = keys.agent(value.name);
       const change = { put: key, value: JSON.stringify(value), lease: lease.id };
       const { committed } = await store.commit([{ key, createRevision }], [change]);

@@ -20,14 +20,16 @@ export async function drainAgent(
   }
   // One that is not heard any more may still have work that is to be moved.
   const { entries } = await store.readKeys([keys.agent(name), keys.access(name)]);
-  if (entries.length === 0) {
-    throw new ControlError("not-found", `There is no agent "${name}"`, {
-      hint: "`portal agents list` shows those there are",
-    });
-  }
+  if (entries.length === 0) throw noSuchAgent(name);
   const isGone = !entries.some((entry) => entry.key === keys.agent(name));
   const record: DrainRecord = { since: now(), by, reason, ...(isGone && { isGone }) };
   await store.commit([], [{ put: key, value: JSON.stringify(record) }]);
   const message = `agent ${name} is drained${reason ? ` (${reason})` : ""}, by ${by}`;
   await events.write([{ kind: "drain", agent: name, message }]);
+}
+
+export function noSuchAgent(name: string): ControlError {
+  return new ControlError("not-found", `There is no agent "${name}"`, {
+    hint: "`portal agents list` shows those there are",
+  });
 }

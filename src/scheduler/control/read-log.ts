@@ -1,95 +1,73 @@
-// Reads the log of an instance, wherever it runs: asks its agent through the store, on a lease of its own, and takes
-// the answers away as they come, so that never more than some chunks lie there.
+// One log: from its agent, or, when that does not answer, the last lines that the store has.
 
-import { randomUUID } from "node:crypto";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { keys, prefixes } from "../model/keys.ts";
-import type { LogRequest } from "../model/records.ts";
-import type { Store, StoreLease } from "../store/store.ts";
+import { LineFinder } from "../line-finder.ts";
+import { keys } from "../model/keys.ts";
+import { instanceId } from "../model/names.ts";
+import type { LogRequest, TailRecord } from "../model/records.ts";
+import type { Store } from "../store/store.ts";
+import { askAgent } from "./ask-agent.ts";
 import { ControlError } from "./control-error.ts";
+import type { LogSource } from "./log-sources.ts";
 
-export interface LogPlace {
-  readonly agent: string;
-  readonly worker: string;
-  readonly slot: string;
-}
+type LogPlace = Pick<LogSource, "agent" | "worker" | "slot"> & Partial<LogSource>;
 
-export interface LogOptions {
-  /** How many of the last lines come first. */
-  readonly lines: number;
-  /** Goes on with what is added, until `signal` aborts. */
-  readonly follow: boolean;
+export interface LogOptions
+  extends Pick<LogRequest, "lines" | "follow" | "all" | "stderr" | "search"> {
   readonly signal: AbortSignal;
 }
 
-const leaseMs = 30_000;
-const firstAnswerMs = 10_000;
+/** As agents take it. */
+export const LINES_MAX = 100_000;
+const ANSWER_MS = 10_000;
+/** It may have gigabytes to go through. */
+const SEARCH_MS = 60_000;
 
-/** Ends with the log, or when the signal aborts. Throws a ControlError when the agent does not answer. */
+/** Ends with the log, or when the signal aborts. Throws a ControlError when neither agent nor store has it. */
 export async function* readLog(
   store: Store,
   place: LogPlace,
   options: LogOptions,
-  clock: Clock = systemClock,
 ): AsyncGenerator<Uint8Array, void> {
-  const stop = new AbortController();
-  const signal = AbortSignal.any([stop.signal, options.signal]);
-  const lease = await store.grantLease(leaseMs);
-  // What the agent may still have written goes with it; if not now, in half a minute. Also when nobody asks this generator
-  // for more, or ends it: the lease would be renewed for ever.
-  signal.addEventListener("abort", () => void lease.revoke().catch(() => undefined), {
-    once: true,
+  const { agent, worker, slot, tail } = place;
+  const { follow, all, stderr, search, signal } = options;
+  // Agents of an earlier version do not know `all`.
+  const lines = all ? LINES_MAX : options.lines;
+  if (place.isTailOnly && tail) return yield textOfTail(tail, { ...options, lines });
+  const chunks = askAgent<LogRequest>(store, {
+    ...{ agent, keyOf: keys.logRequest, about: instanceId(worker, slot), signal },
+    request: { worker, slot, lines, follow, all, stderr, search },
+    // An agent that follows a log to which nothing is added has nothing to say.
+    patienceMs: follow ? undefined : search ? SEARCH_MS : ANSWER_MS,
   });
-  if (signal.aborted) {
-    lease.revoke().catch(() => undefined);
-    return;
-  }
-  let isSilent = false;
-  // An agent that follows a log in which nothing is yet has nothing to say.
-  const timer = options.follow
-    ? undefined
-    : clock.setTimer(firstAnswerMs, () => {
-        isSilent = true;
-        stop.abort();
-      });
-  lease.lost.addEventListener("abort", () => stop.abort(), { once: true });
+  let hasAnswered = false;
   try {
-    const id = randomUUID();
-    const revision = await ask(store, lease, place, options, id);
-    for await (const events of store.watch(`${prefixes.logChunks}${id}/`, revision, signal)) {
-      timer?.cancel();
-      for (const { type, entry } of events) {
-        if (type !== "put") continue;
-        if (entry.value.length === 0) return;
-        yield entry.value;
-        await store.commit([], [{ delete: entry.key }]);
-      }
+    // Nor do they know `search`.
+    for await (const chunk of search ? linesOf(chunks, { search }) : chunks) {
+      hasAnswered = true;
+      yield chunk;
     }
-    if (isSilent) {
-      const { agent, worker, slot } = place;
-      throw new ControlError(
-        "unavailable",
-        `Agent "${agent}" does not answer for ${worker}/${slot}`,
-        {
-          hint: `\`portal agents show ${agent}\` tells whether it is there`,
-        },
-      );
-    }
-  } finally {
-    timer?.cancel();
-    stop.abort();
+  } catch (error) {
+    if (hasAnswered || !tail || !(error instanceof ControlError)) throw error;
+    yield textOfTail(tail, { ...options, lines });
   }
 }
 
-async function ask(
-  store: Store,
-  lease: StoreLease,
-  { agent, worker, slot }: LogPlace,
-  { lines, follow }: LogOptions,
-  id: string,
-): Promise<number> {
-  const request: LogRequest = { worker, slot, lines, follow, lease: lease.id.toString(16) };
-  const value = JSON.stringify(request);
-  const put = keys.logRequest(agent, id);
-  return (await store.commit([], [{ put, value, lease: lease.id }])).revision;
+/** Whole lines, several at a time, each with `label` in front. */
+export async function* linesOf(
+  chunks: AsyncIterable<Uint8Array>,
+  { search, label = "" }: { readonly search?: string; readonly label?: string },
+): AsyncGenerator<Uint8Array, void> {
+  const finder = new LineFinder(search);
+  const joined = (lines: readonly string[]) =>
+    lines.length > 0 ? [Buffer.from(label + lines.join(label))] : [];
+  for await (const chunk of chunks) yield* joined(finder.take(chunk));
+  yield* joined(finder.finish());
+}
+
+function textOfTail(tail: TailRecord, { lines, stderr, search }: LogOptions): Uint8Array {
+  const kept = (stderr ? tail.errorLines : tail.lines) ?? [];
+  const found = new LineFinder(search).take(Buffer.from(kept.map((line) => `${line}\n`).join("")));
+  const at = new Date(tail.at).toISOString();
+  const note = `portal: agent "${tail.agent}" is not heard of; this is the end of its log as it was at ${at}\n`;
+  return Buffer.from(found.slice(Math.max(0, found.length - lines)).join("") + note);
 }

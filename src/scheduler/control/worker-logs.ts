@@ -2,93 +2,82 @@
 // each line; one after the other, or, when they are followed, as they come.
 
 import { instanceId } from "../model/names.ts";
-import { agentOf, type Picture } from "../planner/picture.ts";
 import type { Store } from "../store/store.ts";
-import { bySlot } from "../view/instance-view.ts";
 import { ControlError } from "./control-error.ts";
-import { type LogOptions, type LogPlace, readLog } from "./read-log.ts";
-import { noSuchWorker } from "./worker-changes.ts";
+import type { LogSource } from "./log-sources.ts";
+import { type LogOptions, linesOf, readLog } from "./read-log.ts";
 
-const instancesMax = 50;
-const lineMax = 64 * 1024;
-
-/** Where the logs are. `slot`: of this instance alone. Throws a ControlError when there are none. */
-export function findLogs(picture: Picture, worker: string, slot?: string): LogPlace[] {
-  const places = new Map<string, LogPlace>();
-  for (const result of picture.workers.get(worker)?.results.values() ?? []) {
-    places.set(result.slot, { agent: result.agent, worker, slot: result.slot });
-  }
-  for (const [key, placed] of picture.workers.get(worker)?.slots ?? []) {
-    places.set(key, { agent: agentOf(placed), worker, slot: key });
-  }
-  const found =
-    slot === undefined ? [...places.values()] : [places.get(slot)].filter((one) => !!one);
-  const answering = found.filter(({ agent }) => picture.agents.has(agent));
-  if (answering.length > 0) return answering.sort(bySlot);
-  if (found[0]) {
-    const message = `The log is on agent "${found[0].agent}", which is not heard of`;
-    const hint = "`portal agents list` shows those that are there";
-    throw new ControlError("unavailable", message, { hint });
-  }
-  if (!picture.workers.has(worker) && places.size === 0) throw noSuchWorker(worker);
-  const what =
-    slot === undefined
-      ? `"${worker}" has no instance`
-      : `There is no instance ${instanceId(worker, slot)}`;
-  const hint = `\`portal worker show ${worker}\` lists them, and says what they wait for`;
-  throw new ControlError("not-found", `${what}, so there is no log`, { hint });
+export interface WorkerLogOptions extends Omit<LogOptions, "stderr"> {
+  /** Without it both. */
+  readonly stream?: "stdout" | "stderr" | undefined;
 }
 
+type Chunks = AsyncGenerator<Uint8Array, void>;
+
+/** An agent answers 64 readers at a time. */
+const logsMax = 50;
+
+/** Throws a ControlError when one stream is asked for of logs that have both. */
 export async function* readWorkerLogs(
   store: Store,
-  places: readonly LogPlace[],
-  options: LogOptions,
-): AsyncGenerator<Uint8Array | string, void> {
-  const [only, ...others] = places;
-  if (!only) return;
-  if (others.length === 0) {
-    yield* readLog(store, only, options);
-    return;
+  sources: readonly LogSource[],
+  options: WorkerLogOptions,
+): Chunks {
+  const logs = logsOf(sources, options.stream);
+  const [only] = logs;
+  if (only && logs.length === 1)
+    return yield* readLog(store, only, { ...options, stderr: only.stderr });
+  const shown = options.all && !options.follow ? logs : logs.slice(0, logsMax);
+  const names = new Set(shown.map(({ name }) => name));
+  const width = Math.max(...Array.from(names, ({ length }) => length));
+  const followed: Chunks[] = [];
+  for (const [at, log] of shown.entries()) {
+    const label = names.size > 1 ? `${log.name.padEnd(width)} | ` : "";
+    const hasMoved = shown.slice(at + 1, at + 3).some(({ name }) => name === log.name);
+    const follow = options.follow && !hasMoved;
+    const lines = labelled(readLog(store, log, { ...options, follow, stderr: log.stderr }), label);
+    if (follow) followed.push(lines);
+    else yield* lines;
+    if (hasMoved && !log.isTailOnly)
+      yield Buffer.from(`${label}portal: up to here on agent "${log.agent}"\n`);
   }
-  const shown = places.slice(0, instancesMax);
-  const width = Math.max(...shown.map(({ worker, slot }) => instanceId(worker, slot).length));
-  const sources = shown.map((place) => {
-    const name = instanceId(place.worker, place.slot).padEnd(width);
-    return namedLines(readLog(store, place, options), `${name} | `);
+  const missing = logs.length - shown.length;
+  if (missing > 0)
+    yield Buffer.from(`... and ${missing} more instances: name one to see its log\n`);
+  yield* merged(followed);
+}
+
+function logsOf(sources: readonly LogSource[], stream: WorkerLogOptions["stream"]) {
+  const logs = sources.flatMap((source) => {
+    const name = instanceId(source.worker, source.slot);
+    if (stream) return source.isStderrApart ? { ...source, name, stderr: stream === "stderr" } : [];
+    const errors = source.isStderrApart
+      ? [{ ...source, name: `${name} stderr`, stderr: true }]
+      : [];
+    return [{ ...source, name, stderr: false }, ...errors];
   });
-  if (options.follow) yield* merged(sources);
-  else for (const source of sources) yield* source;
-  const missing = places.length - shown.length;
-  if (missing > 0) yield `... and ${missing} more instances: name one to see its log\n`;
+  if (logs.length > 0 || !sources[0]) return logs;
+  const { worker } = sources[0];
+  throw new ControlError(
+    "invalid",
+    `"${worker}" has standard output and standard error in one log`,
+    {
+      hint: `\`portal worker set ${worker} --stderr-apart\` restarts it with a log for each (logs.stderrApart)`,
+    },
+  );
 }
 
-/** Whole lines, several at a time. One instance whose agent is silent does not end the others. */
-async function* namedLines(
-  chunks: AsyncIterable<Uint8Array>,
-  name: string,
-): AsyncGenerator<string, void> {
-  const decoder = new TextDecoder();
-  let rest = "";
+/** One instance whose agent is silent does not end the others. */
+async function* labelled(chunks: Chunks, label: string): Chunks {
   try {
-    for await (const chunk of chunks) {
-      const lines = (rest + decoder.decode(chunk, { stream: true })).split("\n");
-      rest = lines.pop() ?? "";
-      if (rest.length > lineMax) {
-        lines.push(rest);
-        rest = "";
-      }
-      if (lines.length > 0) yield lines.map((line) => `${name}${line}\n`).join("");
-    }
-    if (rest !== "") yield `${name}${rest}\n`;
+    yield* linesOf(chunks, { label });
   } catch (error) {
-    yield `${name}(${error instanceof Error ? error.message : String(error)})\n`;
+    yield Buffer.from(`${label}(${error instanceof Error ? error.message : String(error)})\n`);
   }
 }
 
-async function* merged(
-  sources: readonly AsyncGenerator<string, void>[],
-): AsyncGenerator<string, void> {
-  const next = async (source: AsyncGenerator<string, void>) => ({
+async function* merged(sources: readonly Chunks[]): Chunks {
+  const next = async (source: Chunks) => ({
     source,
     result: await source.next(),
   });

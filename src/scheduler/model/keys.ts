@@ -19,12 +19,17 @@ export const prefixes = {
   setbacks: `${root}setbacks/`,
   events: `${root}events/`,
   logRequests: `${root}log-requests/`,
+  usageRequests: `${root}usage-requests/`,
   /** Not below the others: who watches all of them (planner, Transfers) is not to get everybody's logs. */
   logChunks: "scheduler-logs/",
+  tails: "scheduler-logs/tails/",
 } as const;
 
 /** The election of who plans, by the client's recipe: candidates' keys are under "scheduler/planner/". */
 export const plannerElection = `${root}planner`;
+
+/** Behind the key of a chunk that is compressed. */
+export const gzipSuffix = ".gz";
 
 export const keys = {
   worker: (name: string) => `${prefixes.workers}${name}`,
@@ -48,7 +53,10 @@ export const keys = {
   event: (at: number, unique: string) =>
     `${prefixes.events}${String(at).padStart(14, "0")}-${unique}`,
   logRequest: (agent: string, id: string) => `${prefixes.logRequests}${agent}/${id}`,
-  /** Bytes of the log, 64 KiB at most; an empty one is the end. Who reads deletes it; four may lie there at a time. */
+  tail: (worker: string, slot: string, agent: string) =>
+    `${prefixes.tails}${worker}/${slot}/${agent}`,
+  usageRequest: (agent: string, id: string) => `${prefixes.usageRequests}${agent}/${id}`,
+  /** Bytes of an answer, 64 KiB at most; an empty one is the end. Who reads deletes it; four may lie there at a time. */
   logChunk: (id: string, number: number) => `${prefixes.logChunks}${id}/${padded(number)}`,
 } as const;
 

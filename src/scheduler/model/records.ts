@@ -221,19 +221,53 @@ export const eventRecordSchema = z.object({
   message: z.string(),
 });
 
+/** What all questions to an agent have. */
+const requestSchema = z.object({
+  /** The request's lease, on which the answers go. Hexadecimal. */
+  lease: z.string(),
+  /** Chunks may be compressed: each stays in the store's history until that is compacted. */
+  gzip: z.boolean().optional(),
+});
+
 /** Somebody wants to read an instance's log. Written by a Transfer, on a lease of its own. */
-export const logRequestSchema = z.object({
+export const logRequestSchema = requestSchema.extend({
   worker: nameSchema,
   slot: slotSchema,
   /** How many of the last lines come first. */
   lines: z.number().int().min(0).max(100_000),
   follow: z.boolean(),
-  /** The request's lease, on which the answers go. Hexadecimal. */
-  lease: z.string(),
+  /** All that is kept, instead of the last lines. */
+  all: z.boolean().optional(),
+  /** The log of standard error, where that is apart. */
+  stderr: z.boolean().optional(),
+  /** Only lines with this text count, in whatever letter case. */
+  search: z.string().max(1000).optional(),
   /** How far the agent has answered. Written by it with each answer: so it goes on there when it was started again. */
   position: z.number().int().min(0).optional(),
 });
 
+/** Somebody wants to know what a worker has used on a machine; without one, the whole machine. See usage.ts. */
+export const usageRequestSchema = requestSchema.extend({
+  worker: nameSchema.optional(),
+  span: z.enum(["hour", "day"]),
+});
+
+/** That an agent has a log of this instance, and its last lines. Written by the agent, on a lease that outlasts it. */
+export const tailRecordSchema = z.object({
+  worker: nameSchema,
+  slot: slotSchema,
+  agent: nameSchema,
+  at: time,
+  lines: z.array(z.string()),
+  /** Where standard error is apart. */
+  errorLines: z.array(z.string()).optional(),
+  /** How the instance was when it ended; missing while it is there. */
+  end: z.enum(["well", "unwell"]).optional(),
+});
+
+export type AgentRequest = z.output<typeof requestSchema>;
+export type UsageRequest = z.output<typeof usageRequestSchema>;
+export type TailRecord = z.output<typeof tailRecordSchema>;
 export type LastWords = z.output<typeof lastWordsSchema>;
 export type WorkerRecord = z.output<typeof workerRecordSchema>;
 export type RevisionRecord = z.output<typeof revisionRecordSchema>;

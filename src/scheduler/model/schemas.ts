@@ -17,6 +17,8 @@ import {
   scheduleRecordSchema,
   setbackRecordSchema,
   stateRecordSchema,
+  tailRecordSchema,
+  usageRequestSchema,
   workerRecordSchema,
 } from "./records.ts";
 
@@ -38,6 +40,8 @@ export const recordSchemas = {
   setbacks: setbackRecordSchema,
   events: eventRecordSchema,
   logRequests: logRequestSchema,
+  usageRequests: usageRequestSchema,
+  tails: tailRecordSchema,
 } as const satisfies Record<Kind, z.ZodType>;
 
 /** As whoever writes one has to fill it in: what has a default may be left out. `log-requests` is `logRequests` too. */

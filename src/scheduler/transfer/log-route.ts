@@ -1,10 +1,16 @@
 // /manage/workers/:name/logs: text that is passed on as it comes, and no faster than it is read.
 
 import { Readable } from "node:stream";
-import { findLogs, readWorkerLogs } from "../control/worker-logs.ts";
-import { readPicture } from "../view/read-picture.ts";
-import { logsQuerySchema } from "./api.ts";
-import { namedParams, type RouteContext, type TransferServer, textReply } from "./route-context.ts";
+import { findLogs, logSourceList, readLogSources } from "../control/log-sources.ts";
+import { readWorkerLogs } from "../control/worker-logs.ts";
+import { logSourceListSchema, logsQuerySchema } from "./api.ts";
+import {
+  namedParams,
+  type RouteContext,
+  replies,
+  type TransferServer,
+  textReply,
+} from "./route-context.ts";
 
 export function logRoute(server: TransferServer, { callers }: RouteContext): void {
   server.get(
@@ -25,13 +31,36 @@ export function logRoute(server: TransferServer, { callers }: RouteContext): voi
       const left = new AbortController();
       reply.raw.on("close", () => left.abort());
       const { store } = await callers.of(request);
-      const { slot, lines, follow } = request.query;
-      const places = findLogs(await readPicture(store), request.params.name, slot);
-      const logs = readWorkerLogs(store, places, { lines, follow, signal: left.signal });
+      const { name } = request.params;
+      const { download: all, ...query } = request.query;
+      const logs = readWorkerLogs(store, await findLogs(store, name, query), {
+        ...query,
+        all,
+        signal: left.signal,
+      });
       // An agent that does not answer is told with a status, so the first piece comes before the headers.
       const first = await logs.next();
+      const file = [name, query.slot, query.stream].filter(Boolean).join("-");
+      if (all) reply.header("content-disposition", `attachment; filename="${file}.log"`);
       reply.type("text/plain; charset=utf-8").header("x-content-type-options", "nosniff");
       return reply.send(Readable.from(withFirst(first, logs), { objectMode: false }));
+    },
+  );
+
+  server.get(
+    "/manage/workers/:name/log-sources",
+    {
+      schema: {
+        tags: ["workers"],
+        operationId: "listLogSources",
+        summary: "Which logs there are, also of instances that are gone",
+        params: namedParams,
+        response: replies(logSourceListSchema),
+      },
+    },
+    async (request) => {
+      const found = await readLogSources((await callers.of(request)).store, request.params.name);
+      return logSourceList(found);
     },
   );
 }

@@ -15,6 +15,7 @@ import { documentOptions } from "./openapi.ts";
 import { overviewRoutes } from "./overview-routes.ts";
 import type { RouteContext, TransferServer } from "./route-context.ts";
 import { refuseForeignChange } from "./session.ts";
+import { usageRoutes } from "./usage-routes.ts";
 import { WatchFeeds } from "./watch-feeds.ts";
 import { watchRoute } from "./watch-route.ts";
 import { workerRoutes } from "./worker-routes.ts";
@@ -65,6 +66,7 @@ export async function transferRoutes(
   await server.register(swagger, documentOptions);
   workerRoutes(server, context);
   logRoute(server, context);
+  usageRoutes(server, context);
   overviewRoutes(server, context);
   watchRoute(server, context);
   server.get("/openapi.json", { schema: { hide: true } }, async () => server.swagger());

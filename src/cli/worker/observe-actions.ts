@@ -1,0 +1,87 @@
+// What asks the agents: `portal worker logs`, and `usage` of workers and machines.
+
+import { check } from "../../scheduler/control/check.ts";
+import { findLogs, logSourceList, readLogSources } from "../../scheduler/control/log-sources.ts";
+import { LINES_MAX } from "../../scheduler/control/read-log.ts";
+import { readAgentUsage, readWorkerUsage } from "../../scheduler/control/read-usage.ts";
+import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
+import { logsQuerySchema } from "../../scheduler/transfer/api.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { badArguments } from "../exit-code.ts";
+import { onInterrupt } from "../interrupt.ts";
+import { plainTable } from "../output/plain-table.ts";
+import { onlyName, withAuthor } from "./scheduler-run.ts";
+import { isJson, printJson } from "./tell-change.ts";
+import { usageText } from "./usage-text.ts";
+import { screenOf } from "./worker-actions.ts";
+
+export interface LogFlags {
+  readonly follow?: boolean;
+  readonly lines?: number;
+  readonly all?: boolean;
+  readonly search?: string;
+  readonly stdout?: boolean;
+  readonly stderr?: boolean;
+  readonly agent?: string;
+  readonly list?: boolean;
+}
+
+export interface UsageFlags {
+  readonly day?: boolean;
+}
+
+export async function logs(run: CommandRun, words: string[], flags: LogFlags): Promise<void> {
+  const [name = "", slot] = onlyName(words, "worker", "portal worker logs demo").split("/");
+  const { follow = false, lines = 100, all, agent, stdout = false, stderr = false } = flags;
+  if (lines > LINES_MAX) {
+    throw badArguments(
+      `--lines: ${lines} are too many`,
+      `${LINES_MAX} come at most; --all gives all that is kept`,
+    );
+  }
+  if (flags.list) return listLogs(run, name);
+  const stream = stdout === stderr ? undefined : stdout ? "stdout" : "stderr";
+  using interruption = onInterrupt();
+  const { signal } = interruption;
+  await withAuthor(run, async ({ store }) => {
+    const search = check(logsQuerySchema.shape.search, flags.search, "--search");
+    const sources = await findLogs(store, name, { slot, agent });
+    for await (const piece of readWorkerLogs(store, sources, {
+      follow,
+      lines,
+      all,
+      search,
+      stream,
+      signal,
+    })) {
+      await run.cli.print(piece);
+    }
+  });
+}
+
+async function listLogs(run: CommandRun, name: string): Promise<void> {
+  const { sources } = logSourceList(
+    await withAuthor(run, ({ store }) => readLogSources(store, name)),
+  );
+  if (isJson(run)) return printJson(run, { sources });
+  const rows = sources.map(({ slot, agent, isGone, isTailOnly }) => [
+    `${name}/${slot}`,
+    agent,
+    isTailOnly ? "last lines only: the agent is lost" : isGone ? "ended" : "current",
+  ]);
+  await run.cli.print(plainTable(["INSTANCE", "AGENT", "LOG"], rows, screenOf(run)));
+}
+
+export const workerUsage = usageOf("worker", "portal worker usage demo", readWorkerUsage);
+export const agentUsage = usageOf("agent", "portal agents usage node-2", readAgentUsage);
+
+function usageOf(what: string, example: string, read: typeof readWorkerUsage) {
+  return async (run: CommandRun, words: string[], flags: UsageFlags): Promise<void> => {
+    const name = onlyName(words, what, example);
+    const span = flags.day ? "day" : "hour";
+    const usage = await withAuthor(run, ({ store }) => read(store, name, span, Date.now()));
+    await (isJson(run)
+      ? printJson(run, usage)
+      : run.cli.print(usageText(usage, span, screenOf(run))));
+  };
+}

@@ -1,0 +1,43 @@
+// Processor and memory over time on a terminal: a line of bars each, blank where nothing was measured.
+
+import type { UsageSpan } from "../../scheduler/model/usage.ts";
+import type { UsageView } from "../../scheduler/transfer/api.ts";
+import { humanBytes } from "../human-bytes.ts";
+import { plainTable } from "../output/plain-table.ts";
+import type { Screen } from "./describe.ts";
+
+const BARS = "▁▂▃▄▅▆▇█";
+/** With the figures it fits into 80 columns. */
+const WIDTH = 40;
+
+export function usageText(usage: UsageView, span: UsageSpan, screen: Screen): string {
+  const missing = usage.missing
+    .map((agent) => `Agent "${agent}" does not answer: its part is missing.\n`)
+    .join("");
+  if (usage.cpuUsed.every((value) => value === null)) {
+    return (
+      missing || `Nothing was measured during the last ${span}; agents measure every 10 seconds.\n`
+    );
+  }
+  const rows = [
+    ["cores", ...cellsOf(usage.cpuUsed, (cores) => cores.toFixed(2))],
+    ["memory", ...cellsOf(usage.memoryBytes, (bytes) => humanBytes(Math.round(bytes)))],
+  ];
+  return (
+    plainTable(["", `LAST ${span.toUpperCase()}`, "LAST", "MEAN", "MOST"], rows, screen) + missing
+  );
+}
+
+function cellsOf(values: readonly (number | null)[], format: (value: number) => string): string[] {
+  const known = values.filter((value) => value !== null);
+  const most = Math.max(...known);
+  const mean = known.reduce((sum, value) => sum + value, 0) / known.length;
+  const edge = (column: number) => Math.round((column * values.length) / WIDTH);
+  const bars = Array.from({ length: WIDTH }, (_, column) => {
+    const part = values.slice(edge(column), edge(column + 1)).filter((value) => value !== null);
+    return part.length === 0
+      ? " "
+      : BARS[Math.round((Math.max(...part) / (most || 1)) * (BARS.length - 1))];
+  });
+  return [bars.join(""), ...[known.at(-1) ?? 0, mean, most].map(format)];
+}

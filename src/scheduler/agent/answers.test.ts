@@ -1,0 +1,179 @@
+// Logs and usage from an agent's folder, through the store, to who asks.
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { silentLogger } from "../../base/log.ts";
+import { patience } from "../../base/testing/patience.ts";
+import { systemClock } from "../../io/clock.ts";
+import { systemDisk } from "../../io/disk.ts";
+import { findLogs, type LogChoice } from "../control/log-sources.ts";
+import { readLog } from "../control/read-log.ts";
+import { readWorkerUsage } from "../control/read-usage.ts";
+import { readWorkerLogs, type WorkerLogOptions } from "../control/worker-logs.ts";
+import { keys, prefixes } from "../model/keys.ts";
+import type { TailRecord } from "../model/records.ts";
+import { MemoryStore } from "../store/memory-store.ts";
+import { answerRequests } from "./answers.ts";
+import { UsageHistory } from "./usage-history.ts";
+
+ignoreStalls();
+
+/** Agent "one" has demo/0. */
+function open(logs = {}) {
+  const path = mkdtempSync(join(tmpdir(), "portal-answers-"));
+  const store = new MemoryStore(systemClock);
+  const put = (key: string, value: object) =>
+    store.commit([], [{ put: key, value: JSON.stringify(value) }]);
+  const spec = { name: "demo", run: { shell: "demo" }, logs };
+  put(keys.worker("demo"), { spec, generation: 1, changedAt: 0, changedBy: "" });
+  put(keys.agent("one"), {});
+  put(keys.claim("demo", "0"), { agent: "one" });
+  const world = { clock: systemClock, disk: systemDisk, log: silentLogger, store: store.client() };
+  const usage = new UsageHistory(path, world);
+  const folder = { instanceFolder: (_: string, slot: string) => join(path, slot) };
+  let agent = answerRequests("one", { ...world, usage, folder });
+  const left = new AbortController();
+  const { signal } = left;
+  onTestFinished(async () => {
+    left.abort();
+    await agent.close();
+    rmSync(path, { recursive: true, force: true });
+  });
+  return {
+    ...{ store, usage, signal },
+    append(file: string, text: string) {
+      mkdirSync(dirname(join(path, file)), { recursive: true });
+      appendFileSync(join(path, file), text);
+    },
+    tail(slot: string, agent: string, more: Partial<TailRecord>) {
+      put(keys.tail("demo", slot, agent), {
+        worker: "demo",
+        slot,
+        agent,
+        at: Date.now(),
+        lines: [],
+        ...more,
+      });
+    },
+    async restartAgent(meanwhile: () => void) {
+      await agent.close();
+      meanwhile();
+      agent = answerRequests("one", { ...world, usage, folder });
+    },
+    async read(asked: LogChoice & Partial<WorkerLogOptions> = {}) {
+      const sources = await findLogs(world.store, "demo", asked);
+      const chunks: Uint8Array[] = [];
+      for await (const chunk of readWorkerLogs(world.store, sources, {
+        lines: 100,
+        follow: false,
+        signal,
+        ...asked,
+      }))
+        chunks.push(chunk);
+      return Buffer.concat(chunks).toString();
+    },
+  };
+}
+
+test.each([undefined, "LINE"])(
+  "who follows a log sees each line once, also when the agent is started again (search: %s)",
+  async (search) => {
+    const { store, signal, append, restartAgent } = open();
+    let [seen, expected] = ["", ""];
+    void (async () => {
+      const place = { agent: "one", worker: "demo", slot: "0" };
+      for await (const chunk of readLog(store.client(), place, {
+        lines: 10,
+        follow: true,
+        search,
+        signal,
+      })) {
+        seen += Buffer.from(chunk).toString();
+      }
+    })();
+    const write = (line: string) => {
+      append("0/log", `${line}\n${search ? "other\n" : ""}`);
+      expected += `${line}\n`;
+    };
+    for (const line of ["first line", "second line", "third line"]) {
+      await restartAgent(() => write(line));
+      await vi.waitFor(() => expect(seen).toBe(expected), patience);
+      write("one more line");
+      await vi.waitFor(() => expect(seen).toBe(expected), patience);
+    }
+  },
+);
+
+test("all files are searched and downloaded, and little of that goes through the store", async () => {
+  const { store, append, read } = open();
+  const all = Array.from(
+    { length: 120_000 },
+    (_, at) => `${at % 1_000 === 0 ? "Größe (.*)" : "nothing special"} ${at}\n`,
+  );
+  append("0/log.1", all.slice(0, 70_000).join(""));
+  append("0/log", `${all.slice(70_000).join("")}größe (.*) without an end`);
+  const hits = [...all.filter((line) => line.startsWith("G")), "größe (.*) without an end\n"];
+  for (const lines of [0, 1, 2, 77, 500]) {
+    expect(await read({ search: "GRÖßE (.*", lines })).toBe(
+      lines ? hits.slice(-lines).join("") : "",
+    );
+  }
+  expect(await read({ search: "absent" })).toBe("");
+  const whole = await read({ all: true });
+  expect(whole === `${all.join("")}größe (.*) without an end`).toBe(true);
+  const passed = store.eventsAfter(1, prefixes.logChunks).filter(({ type }) => type === "put");
+  expect(passed.reduce((sum, { entry }) => sum + entry.value.length, 0)).toBeLessThan(
+    whole.length / 5,
+  );
+});
+
+test("standard error is read alone where it is apart, and elsewhere the refusal says how", async () => {
+  const { append, read } = open({ stderrApart: true });
+  append("0/log", "fine\n");
+  append("0/stderr/log", "wrong\n");
+  expect([await read({ stream: "stdout" }), await read({ stream: "stderr" })]).toEqual([
+    "fine\n",
+    "wrong\n",
+  ]);
+  expect(await read()).toBe("demo/0        | fine\ndemo/0 stderr | wrong\n");
+  await expect(open().read({ stream: "stderr" })).rejects.toMatchObject({
+    hint: expect.stringContaining("--stderr-apart"),
+  });
+});
+
+test("logs of what is gone: scaled away on request, failed and lost by themselves, deleted as the last there are", async () => {
+  const { store, append, tail, read } = open();
+  append("0/log", "now\n");
+  append("1/log", "earlier\n");
+  tail("1", "one", { end: "well" });
+  expect([await read(), await read({ slot: "1" })]).toEqual(["now\n", "earlier\n"]);
+  tail("1", "one", { end: "unwell" });
+  expect(await read()).toBe("demo/0 | now\ndemo/1 | earlier\n");
+  tail("0", "lost", { lines: ["a", "b"] });
+  expect(await read({ slot: "0", lines: 1 })).toMatch(
+    /^b\nportal: agent "lost" is not heard of.*\nnow\n$/,
+  );
+  store.commit([], [{ delete: keys.worker("demo") }, { delete: keys.claim("demo", "0") }]);
+  expect(await read({ agent: "one" })).toBe("earlier\n");
+});
+
+test("a worker's usage is that of its instances together, and says whose part is missing", async () => {
+  const { store, usage, tail } = open();
+  usage.noteInstances(
+    ["demo", "demo", "other"].map((worker) => ({ worker, cpuUsed: 0.25, memoryBytes: 100 })),
+  );
+  tail("1", "lost", {});
+  const { cpuUsed, memoryBytes, missing } = await readWorkerUsage(
+    store.client(),
+    "demo",
+    "hour",
+    Date.now(),
+  );
+  expect([cpuUsed.filter(Boolean), memoryBytes.filter(Boolean), missing]).toEqual([
+    [0.5],
+    [200],
+    ["lost"],
+  ]);
+});

@@ -1,0 +1,131 @@
+// Answers questions that come through the store: in chunks on the reader's lease, and never more than four that the reader
+// has not taken. Nothing of an answer stays in memory.
+
+import { gzipSync } from "node:zlib";
+import type { z } from "zod";
+import type { Logger } from "../../base/log.ts";
+import { LiveView } from "../../client/live-view.ts";
+import type { Clock } from "../../io/clock.ts";
+import { Bell } from "../bell.ts";
+import { gzipSuffix, keys, prefixes } from "../model/keys.ts";
+import type { AgentRequest } from "../model/records.ts";
+import { recordOf } from "../store/record.ts";
+import type { Change, Entry, KeyChange, Store } from "../store/store.ts";
+
+export interface Piece {
+  /** From 1 byte to 64 KiB. */
+  readonly bytes: Uint8Array;
+  /** Noted in the request, for an agent that is started again. */
+  readonly position?: number | undefined;
+}
+
+type Pieces = AsyncIterable<Piece> | Iterable<Piece>;
+
+export interface RequestsOptions<Request> {
+  readonly prefix: string;
+  readonly schema: z.ZodType<Request>;
+  /** `signal`: the reader has left. */
+  readonly answer: (request: Request, signal: AbortSignal) => Pieces;
+}
+
+export interface RequestsDependencies {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+const UNREAD_MAX = 4;
+const READERS_MAX = 64;
+const GZIP_BYTES_MIN = 512;
+
+export class Requests<Request extends AgentRequest> {
+  readonly #options: RequestsOptions<Request>;
+  readonly #dependencies: RequestsDependencies;
+  readonly #view: LiveView;
+  readonly #readers = new Map<string, AbortController>();
+  /** Keys of requests that were seen, as long as they are there: what is put to them then is our own note. */
+  readonly #seen = new Set<string>();
+
+  constructor(options: RequestsOptions<Request>, dependencies: RequestsDependencies) {
+    this.#options = options;
+    this.#dependencies = dependencies;
+    const onChange = (changes: readonly KeyChange[]): void => {
+      for (const { type, entry } of changes) {
+        if (type === "put") {
+          if (!this.#seen.has(entry.key)) void this.#answer(entry);
+          this.#seen.add(entry.key);
+        } else {
+          this.#readers.get(entry.key)?.abort();
+          this.#seen.delete(entry.key);
+        }
+      }
+    };
+    this.#view = new LiveView({ prefixes: [options.prefix], onChange }, dependencies);
+  }
+
+  async close(): Promise<void> {
+    for (const reader of this.#readers.values()) reader.abort();
+    await this.#view.close();
+  }
+
+  async #answer(entry: Entry): Promise<void> {
+    const request = recordOf(this.#options.schema, entry);
+    if (request === undefined || !/^[0-9a-f]{1,16}$/i.test(request.lease)) return;
+    const abort = new AbortController();
+    const { key } = entry;
+    const isTooMany = this.#readers.size >= READERS_MAX;
+    this.#readers.set(key, abort);
+    try {
+      const pieces = isTooMany
+        ? [{ bytes: Buffer.from(`${READERS_MAX} others read from this agent: try later\n`) }]
+        : this.#options.answer(request, abort.signal);
+      await write(entry, request, pieces, abort.signal, this.#dependencies);
+    } catch (error) {
+      // Most often the reader has gone, and his lease with him.
+      if (!abort.signal.aborted) this.#dependencies.log.debug("cannot answer a reader", { error });
+    } finally {
+      if (this.#readers.get(key) === abort) this.#readers.delete(key);
+    }
+  }
+}
+
+async function write(
+  entry: Entry,
+  request: AgentRequest,
+  pieces: Pieces,
+  signal: AbortSignal,
+  dependencies: RequestsDependencies,
+): Promise<void> {
+  const { key, createRevision } = entry;
+  const id = key.slice(key.lastIndexOf("/") + 1);
+  const lease = BigInt(`0x${request.lease}`);
+  let next = 0;
+  const put = async ({ bytes, position }: Piece): Promise<number> => {
+    const isPacked = request.gzip === true && bytes.length >= GZIP_BYTES_MIN;
+    const chunk = keys.logChunk(id, next++) + (isPacked ? gzipSuffix : "");
+    const changes: Change[] = [{ put: chunk, value: isPacked ? gzipSync(bytes) : bytes, lease }];
+    if (position !== undefined)
+      changes.push({ put: key, value: JSON.stringify({ ...request, position }), lease });
+    const { committed, revision } = await dependencies.store.commit(
+      [{ key, createRevision }],
+      changes,
+    );
+    if (!committed) throw new Error("the request is gone");
+    return revision;
+  };
+  const bell = new Bell(dependencies.clock, signal);
+  const prefix = `${prefixes.logChunks}${id}/`;
+  const unread = new LiveView({ prefixes: [prefix], onChange: () => bell.ring() }, dependencies);
+  try {
+    await unread.ready;
+    for await (const piece of pieces) {
+      // What was written counts as unread, also before the watch has told of it.
+      await unread.reaches(await put(piece));
+      while (unread.under(prefix).size >= UNREAD_MAX && !signal.aborted) await bell.wait();
+      if (signal.aborted) return;
+    }
+    if (!signal.aborted) await put({ bytes: new Uint8Array(0) });
+  } finally {
+    await unread.close();
+  }
+}

@@ -1,0 +1,38 @@
+import { expect, test } from "vitest";
+import { MemoryDisk } from "../../io/disk-memory.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
+import { usageView } from "../control/read-usage.ts";
+import type { UsagePoints } from "../model/usage.ts";
+import { UsageHistory } from "./usage-history.ts";
+
+test("a day is kept over a restart, with a gap where nobody measured, and then forgotten", async () => {
+  const world = { disk: new MemoryDisk(1), clock: new ManualClock() };
+  const first = new UsageHistory("/data", world);
+  for (let reading = 0; reading < 10_000; reading++) {
+    world.clock.advance(10_000);
+    first.noteInstances([{ worker: "web", cpuUsed: reading % 2, memoryBytes: reading % 30 }]);
+  }
+  await first.save();
+  world.clock.advance(3_600_000);
+  const second = new UsageHistory("/data", world);
+  const points = await second.read({ worker: "web", span: "day" });
+  expect(points).toHaveLength(288);
+  const { cpuUsed, memoryBytes } = usageView(
+    new Map([["one", points]]),
+    "day",
+    world.clock.wallNow(),
+  );
+  expect([cpuUsed[0], memoryBytes[0], cpuUsed.indexOf(null)]).toEqual([0.5, 29, 288 - 12]);
+  world.clock.advance(86_400_000);
+  await second.save();
+  expect(await world.disk.list("/data/usage")).toEqual([]);
+});
+
+test("a step in which only some machines have measured yet is no drop", () => {
+  const points = (...times: number[]): UsagePoints => times.map((at) => [at, 1, 1, 1]);
+  const answers = new Map([
+    ["a", points(15_000, 30_000)],
+    ["b", points(15_000)],
+  ]);
+  expect(usageView(answers, "hour", 31_000).cpuUsed.slice(-2)).toEqual([2, null]);
+});

@@ -1,0 +1,124 @@
+// What this machine, and each worker on it, has used during the last day. Written to the data folder every five minutes
+// and at the end, for the next agent; what can not be written or read there is a gap, and no more.
+
+import { join } from "node:path";
+import { z } from "zod";
+import type { Clock } from "../../io/clock.ts";
+import type { Disk } from "../../io/disk.ts";
+import { readTextFile, writeTextFile } from "../../io/text-file.ts";
+import type { AgentRecord, StateRecord, UsageRequest } from "../model/records.ts";
+import { stepOf, type UsagePoints, usagePointsSchema, usageSpans } from "../model/usage.ts";
+
+const seriesSchema = z.object({ hour: usagePointsSchema, day: usagePointsSchema });
+type Series = z.output<typeof seriesSchema>;
+type Reading = Pick<StateRecord, "cpuUsed" | "memoryBytes">;
+
+/** No worker's name. */
+const MACHINE = "_machine";
+const SUFFIX = ".json";
+/** Further workers have no history until others have been gone for a day. */
+const SERIES_MAX = 1_000;
+const KEPT_MS = usageSpans.day.stepMs * usageSpans.day.steps;
+
+export class UsageHistory {
+  readonly #folder: string;
+  readonly #disk: Disk;
+  readonly #clock: Clock;
+  readonly #series = new Map<string, Series>();
+  readonly #unsaved = new Set<string>();
+  #savedMs: number;
+  #turn: Promise<void>;
+
+  constructor(dataFolder: string, { disk, clock }: { readonly disk: Disk; readonly clock: Clock }) {
+    this.#folder = join(dataFolder, "usage");
+    this.#disk = disk;
+    this.#clock = clock;
+    this.#savedMs = clock.now();
+    this.#turn = this.#load().catch(() => undefined);
+  }
+
+  noteMachine({
+    cpus,
+    cpuUsed,
+    memoryUsedBytes,
+  }: Pick<AgentRecord, "cpus" | "cpuUsed" | "memoryUsedBytes">): void {
+    this.#note(MACHINE, { cpuUsed: cpuUsed * cpus, memoryBytes: memoryUsedBytes });
+    if (this.#clock.now() - this.#savedMs >= usageSpans.day.stepMs) void this.save();
+  }
+
+  /** Of all instances at one time. */
+  noteInstances(states: readonly (Reading & { readonly worker: string })[]): void {
+    const sums = new Map<string, Reading>();
+    for (const { worker, cpuUsed, memoryBytes } of states) {
+      const sum = sums.get(worker) ?? { cpuUsed: 0, memoryBytes: 0 };
+      sums.set(worker, {
+        cpuUsed: sum.cpuUsed + cpuUsed,
+        memoryBytes: sum.memoryBytes + memoryBytes,
+      });
+    }
+    for (const [worker, sum] of sums) this.#note(worker, sum);
+  }
+
+  async read({
+    worker = MACHINE,
+    span,
+  }: Pick<UsageRequest, "worker" | "span">): Promise<UsagePoints> {
+    await this.#turn;
+    return this.#series.get(worker)?.[span] ?? [];
+  }
+
+  /** Never rejects. */
+  save(): Promise<void> {
+    this.#savedMs = this.#clock.now();
+    this.#turn = this.#turn.then(() => this.#write()).catch(() => undefined);
+    return this.#turn;
+  }
+
+  #note(name: string, { cpuUsed, memoryBytes }: Reading): void {
+    if (this.#series.size >= SERIES_MAX && !this.#series.has(name)) return;
+    const series = this.#series.get(name) ?? { hour: [], day: [] };
+    this.#series.set(name, series);
+    this.#unsaved.add(name);
+    for (const span of ["hour", "day"] as const) {
+      const at = stepOf(this.#clock.wallNow(), span);
+      const [, mean, most, count] = series[span].findLast(([begin]) => begin === at) ?? [
+        at,
+        0,
+        0,
+        0,
+      ];
+      // Later ones are of a clock that was set back since.
+      series[span] = series[span].filter(([begin]) => begin < at).slice(1 - usageSpans[span].steps);
+      const cores = Number(((mean * count + cpuUsed) / (count + 1)).toFixed(5));
+      series[span].push([at, cores, Math.max(most, memoryBytes), count + 1]);
+    }
+  }
+
+  async #load(): Promise<void> {
+    for (const file of await this.#disk.list(this.#folder)) {
+      const path = join(this.#folder, file);
+      const series = file.endsWith(SUFFIX) && parseSeries(await readTextFile(this.#disk, path));
+      if (series) this.#series.set(file.slice(0, -SUFFIX.length), series);
+    }
+  }
+
+  async #write(): Promise<void> {
+    if (this.#unsaved.size > 0) await this.#disk.makeFolder(this.#folder);
+    for (const [name, series] of this.#series) {
+      const path = join(this.#folder, name + SUFFIX);
+      if (this.#unsaved.delete(name)) await writeTextFile(this.#disk, path, JSON.stringify(series));
+      else if ((series.hour.at(-1)?.[0] ?? 0) < this.#clock.wallNow() - KEPT_MS) {
+        this.#series.delete(name);
+        await this.#disk.remove(path);
+      }
+    }
+  }
+}
+
+function parseSeries(text = ""): Series | undefined {
+  try {
+    return seriesSchema.parse(JSON.parse(text));
+  } catch {
+    return undefined;
+  }
+}

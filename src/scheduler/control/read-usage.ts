@@ -1,0 +1,106 @@
+// What a worker or a machine has used over time: asked of the agents, and put together step by step.
+
+import { keys } from "../model/keys.ts";
+import type { UsageRequest } from "../model/records.ts";
+import {
+  stepOf,
+  type UsagePoints,
+  type UsageSpan,
+  usagePointsSchema,
+  usageSpans,
+} from "../model/usage.ts";
+import type { Store } from "../store/store.ts";
+import type { UsageView } from "../transfer/api.ts";
+import { agentView } from "../view/agent-view.ts";
+import { readPicture } from "../view/read-picture.ts";
+import { askAgent } from "./ask-agent.ts";
+import { ControlError } from "./control-error.ts";
+import { noSuchAgent } from "./drain-agent.ts";
+import { readLogSources } from "./log-sources.ts";
+
+/** Agents of an earlier version never answer. */
+const patienceMs = 5_000;
+const ANSWER_BYTES_MAX = 256 * 1024;
+
+/** Of all its instances together, on every machine that still has a log of one. */
+export async function readWorkerUsage(
+  store: Store,
+  worker: string,
+  span: UsageSpan,
+  now: number,
+): Promise<UsageView> {
+  const sources = await readLogSources(store, worker);
+  const isLost = new Map(sources.map(({ agent, isTailOnly }) => [agent, isTailOnly]));
+  const answers = await Promise.all(
+    Array.from(
+      isLost,
+      async ([agent, is]) =>
+        [agent, is ? undefined : await ask(store, agent, { worker, span })] as const,
+    ),
+  );
+  return usageView(new Map(answers), span, now);
+}
+
+export async function readAgentUsage(
+  store: Store,
+  agent: string,
+  span: UsageSpan,
+  now: number,
+): Promise<UsageView> {
+  const view = agentView(await readPicture(store), agent);
+  if (!view) throw noSuchAgent(agent);
+  const points = view.state === "lost" ? undefined : await ask(store, agent, { span });
+  return usageView(new Map([[agent, points]]), span, now);
+}
+
+/** `answers`: by agent. */
+export function usageView(
+  answers: ReadonlyMap<string, UsagePoints | undefined>,
+  span: UsageSpan,
+  now: number,
+): UsageView {
+  const { stepMs, steps } = usageSpans[span];
+  const last = stepOf(now, span);
+  const sums = new Map<number, readonly [number, number]>();
+  for (const [at, cores, bytes] of [...answers.values()].flatMap((points) => points ?? [])) {
+    const sum = sums.get(at) ?? [0, 0];
+    sums.set(at, [Number((sum[0] + cores).toFixed(3)), sum[1] + bytes]);
+  }
+  // While some have not measured in this step yet, its sum would look like a drop.
+  if ([...answers.values()].some((points) => points?.at(-1)?.[0] === last - stepMs))
+    sums.delete(last);
+  const at = Array.from({ length: steps }, (_, step) => last - (steps - 1 - step) * stepMs);
+  return {
+    ...{ stepMs, at },
+    cpuUsed: at.map((begin) => sums.get(begin)?.[0] ?? null),
+    memoryBytes: at.map((begin) => sums.get(begin)?.[1] ?? null),
+    missing: [...answers.keys()].filter((agent) => !answers.get(agent)).sort(),
+  };
+}
+
+async function ask(
+  store: Store,
+  agent: string,
+  request: Pick<UsageRequest, "worker" | "span">,
+): Promise<UsagePoints | undefined> {
+  const { signal } = new AbortController();
+  const question = {
+    agent,
+    keyOf: keys.usageRequest,
+    request,
+    about: "what was used",
+    patienceMs,
+    signal,
+  };
+  let text = "";
+  try {
+    for await (const chunk of askAgent<UsageRequest>(store, question)) {
+      text += Buffer.from(chunk).toString();
+      if (text.length > ANSWER_BYTES_MAX) return undefined;
+    }
+    return usagePointsSchema.safeParse(JSON.parse(text)).data;
+  } catch (error) {
+    if (error instanceof ControlError || error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}
