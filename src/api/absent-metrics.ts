@@ -30,7 +30,6 @@ const absent: readonly Absent[] = [
 type AbsentHistogram = readonly [name: string, bounds: readonly number[], help: string];
 
 const seconds = exponentialBounds(0.001, 2, 14);
-const hashSeconds = exponentialBounds(0.01, 2, 15);
 const loop = "Always empty: watch responses are sent by no loop of their own.";
 
 const absentHistograms: readonly AbsentHistogram[] = [
@@ -50,13 +49,6 @@ const absentHistograms: readonly AbsentHistogram[] = [
     seconds,
     "Always empty: a snapshot mark is one record of the log.",
   ],
-  [
-    "etcd_disk_wal_write_duration_seconds",
-    seconds,
-    "Always empty: writing and syncing are one call; see etcd_disk_wal_fsync_duration_seconds.",
-  ],
-  ["etcd_mvcc_hash_duration_seconds", hashSeconds, "Always empty: hashing is done in turns."],
-  ["etcd_mvcc_hash_rev_duration_seconds", hashSeconds, "Always empty: hashing is done in turns."],
 ];
 
 export function registerAbsentMetrics(registry: MetricRegistry): void {

@@ -1,11 +1,11 @@
-// How long unary calls take, for etcd's metrics: by kind of request, and, when asked for (--metrics extensive), by
-// method as every gRPC server shows it. Times are taken once per turn of the event loop; what is answered within
-// the turn counts as no time at all.
+// How long unary calls take, for etcd's metrics: by kind of request, and by method as every gRPC server shows it.
+// Times are taken once per turn of the event loop; what is answered within the turn counts as no time at all.
 
 import { exponentialBounds, Histogram } from "../base/instruments.ts";
 import { Status, type StatusCode } from "../base/status.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { MethodInfo, ServerCall } from "../rpc/grpc/types.ts";
+import { labelsOf } from "./grpc-metrics.ts";
 import type { HistogramSample, MetricRegistry, Sample } from "./metrics.ts";
 
 /** As etcd calls the commands that come of these calls. */
@@ -22,6 +22,7 @@ const requestTypes: ReadonlyMap<string, string> = new Map([
 
 const secondsBounds = exponentialBounds(0.001, 2, 14);
 const rangeBounds = exponentialBounds(0.0001, 2, 20);
+const hashBounds = exponentialBounds(0.01, 2, 15);
 const handlingBounds = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
 interface Times {
@@ -29,38 +30,42 @@ interface Times {
   readonly failed: Histogram;
 }
 
-export class CallTimes {
-  readonly #byRequest = new Map<string, Times>();
-  readonly #ranges = timesWith(rangeBounds);
-  /** Undefined when nobody asked for it. */
-  readonly #byMethod: Map<MethodInfo, Histogram> | undefined;
+interface MethodTimes {
+  readonly handling: Histogram;
+  readonly request: Times | undefined;
+  /** Of the family that this method has to itself. */
+  readonly own: Times | undefined;
+}
 
-  constructor(extensive: boolean) {
-    this.#byMethod = extensive ? new Map() : undefined;
-    for (const path of requestTypes.keys()) this.#byRequest.set(path, timesWith(secondsBounds));
+export class CallTimes {
+  readonly #isExtensive: boolean;
+  readonly #byMethod = new Map<MethodInfo, MethodTimes>();
+  readonly #own = {
+    Range: timesWith(rangeBounds),
+    Hash: timesWith(hashBounds),
+    HashKV: timesWith(hashBounds),
+  };
+
+  /** `isExtensive`: rare methods are shown before their first call, too. */
+  constructor(isExtensive: boolean) {
+    this.#isExtensive = isExtensive;
   }
 
   readonly observe = (call: ServerCall, tookMs: number, code: StatusCode): void => {
     const seconds = tookMs / 1000;
-    const { method } = call;
-    const times = this.#byRequest.get(method.path);
-    if (times !== undefined) {
-      (code === Status.OK ? times.succeeded : times.failed).observe(seconds);
-      if (method.name === "Range") {
-        (code === Status.OK ? this.#ranges.succeeded : this.#ranges.failed).observe(seconds);
-      }
-    }
-    if (this.#byMethod !== undefined) {
-      let handling = this.#byMethod.get(method);
-      if (handling === undefined) {
-        handling = new Histogram(handlingBounds);
-        this.#byMethod.set(method, handling);
-      }
-      handling.observe(seconds);
-    }
+    const { handling, request, own } = this.#timesOf(call.method);
+    handling.observe(seconds);
+    (code === Status.OK ? request?.succeeded : request?.failed)?.observe(seconds);
+    (code === Status.OK ? own?.succeeded : own?.failed)?.observe(seconds);
   };
 
-  register(registry: MetricRegistry): void {
+  /** When the server has all its methods. */
+  register(registry: MetricRegistry, server: Pick<GrpcServer, "methodStats">): void {
+    for (const { method } of server.methodStats()) {
+      const isShown = this.#isExtensive ? method.kind === "unary" : requestTypes.has(method.path);
+      if (isShown) this.#timesOf(method);
+    }
+    const { Range, Hash, HashKV } = this.#own;
     registry.labelledHistogram(
       "etcd_server_request_duration_seconds",
       "Time from a request until its answer.",
@@ -69,21 +74,29 @@ export class CallTimes {
     registry.labelledHistogram(
       "etcd_server_range_duration_seconds",
       "Time from a range until its answer.",
-      () => samplesOf(this.#ranges, {}),
+      () => samplesOf(Range, {}),
     );
-    const byMethod = this.#byMethod;
-    if (byMethod === undefined) return;
+    registry.histogram("etcd_mvcc_hash_duration_seconds", "Time of Hash.", Hash.succeeded);
+    registry.histogram("etcd_mvcc_hash_rev_duration_seconds", "Time of HashKV.", HashKV.succeeded);
     registry.labelledHistogram("grpc_server_handling_seconds", "Time that unary calls take.", () =>
-      Array.from(byMethod, ([method, times]): HistogramSample => {
-        const labels = { grpc_method: method.name, grpc_service: method.service };
-        return [{ ...labels, grpc_type: "unary" }, times];
-      }),
+      Array.from(this.#byMethod, ([method, { handling }]) => [labelsOf(method), handling]),
     );
   }
 
+  #timesOf(method: MethodInfo): MethodTimes {
+    let times = this.#byMethod.get(method);
+    if (times === undefined) {
+      const own: Readonly<Record<string, Times>> = this.#own;
+      const request = requestTypes.has(method.path) ? timesWith(secondsBounds) : undefined;
+      times = { handling: new Histogram(handlingBounds), request, own: own[method.name] };
+      this.#byMethod.set(method, times);
+    }
+    return times;
+  }
+
   *#requestSamples(): Iterable<HistogramSample> {
-    for (const [path, times] of this.#byRequest) {
-      yield* samplesOf(times, { type: requestTypes.get(path) ?? "" });
+    for (const [{ path }, { request }] of this.#byMethod) {
+      if (request !== undefined) yield* samplesOf(request, { type: requestTypes.get(path) ?? "" });
     }
   }
 }
@@ -125,6 +138,6 @@ function timesWith(bounds: readonly number[]): Times {
 }
 
 function* samplesOf(times: Times, labels: Readonly<Record<string, string>>) {
-  if (times.failed.count > 0) yield [{ success: "false", ...labels }, times.failed] as const;
-  if (times.succeeded.count > 0) yield [{ success: "true", ...labels }, times.succeeded] as const;
+  yield [{ success: "false", ...labels }, times.failed] as const;
+  yield [{ success: "true", ...labels }, times.succeeded] as const;
 }

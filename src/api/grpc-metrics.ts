@@ -27,16 +27,16 @@ function* samples(server: MethodSource, read: (stats: MethodStats) => number): I
   for (const { method, stats } of server.methodStats()) yield [labelsOf(method), read(stats)];
 }
 
+/** Every code: a counter that is born with the first failure hides it from rate(). */
 function* handledSamples(server: MethodSource): Iterable<Sample> {
   for (const { method, stats } of server.methodStats()) {
     for (const [code, name] of codeNames.entries()) {
-      const value = stats.handled[code] ?? 0;
-      if (value > 0 || code === 0) yield [{ grpc_code: name, ...labelsOf(method) }, value];
+      yield [{ grpc_code: name, ...labelsOf(method) }, stats.handled[code] ?? 0];
     }
   }
 }
 
-function labelsOf(method: MethodInfo): Labels {
+export function labelsOf(method: MethodInfo): Labels {
   return {
     grpc_method: method.name,
     grpc_service: method.service,

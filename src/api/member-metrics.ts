@@ -86,6 +86,11 @@ function registerStorage(
     "Time from writing a batch to the log until it is durable.",
     metrics.walFsyncSeconds,
   );
+  registry.histogram(
+    "etcd_disk_wal_write_duration_seconds",
+    "Time of one write to the log; the same call makes it durable.",
+    metrics.walFsyncSeconds,
+  );
   registry.gauge(
     "etcd_disk_wal_write_bytes_total",
     "Bytes written to the log.",

@@ -26,9 +26,10 @@ test("the traffic between members has etcd's names and labels", () => {
     'etcd_network_snapshot_send_inflights_total{To="ab"} 0',
     'etcd_network_peer_round_trip_time_seconds_bucket{To="ab",le="0.0004"} 1',
     'etcd_network_peer_round_trip_time_seconds_count{To="ab"} 1',
+    'etcd_network_peer_round_trip_time_seconds_count{To="cd"} 0',
+    'etcd_network_peer_sent_failures_total{To="cd"} 0',
+    'etcd_network_disconnected_peers_total{Local="1f",Remote="cd"} 0',
   ]) {
     expect(page).toContain(`${line}\n`);
   }
-  expect(page).not.toContain("failures");
-  expect(page).not.toContain("disconnected");
 });

@@ -3,7 +3,7 @@
 
 import type { Counter, Histogram } from "../base/instruments.ts";
 import type { PeerCounters, PeerMetrics } from "../peer/peer-metrics.ts";
-import type { HistogramSample, MetricRegistry, Sample } from "./metrics.ts";
+import type { Labels, MetricRegistry, Sample } from "./metrics.ts";
 
 export interface NetworkMetricSources {
   readonly memberId: bigint;
@@ -17,7 +17,7 @@ export function registerNetworkMetrics(
   sources: NetworkMetricSources,
 ): void {
   registerPeers(registry, sources);
-  const counters = counterFamilies(registry, sources.metrics);
+  const counters = counterFamilies(registry, sources);
   counters("To", "peer_sent_bytes_total", "Bytes sent to peers.", (one) => one.sentBytes);
   counters("From", "peer_received_bytes_total", "Bytes received from peers.", (one) => {
     return one.receivedBytes;
@@ -38,7 +38,7 @@ export function registerNetworkMetrics(
   counters("From", "snapshot_receive_failures", "Snapshots that did not arrive whole.", (one) => {
     return one.snapshotReceiveFailures;
   });
-  registerDurations(registry, sources.metrics);
+  registerDurations(registry, sources);
   registry.histogram(
     "etcd_snap_db_save_total_duration_seconds",
     "Time to save a received snapshot.",
@@ -65,37 +65,33 @@ function registerPeers(registry: MetricRegistry, sources: NetworkMetricSources):
     "counter",
     "etcd_network_disconnected_peers_total",
     "How often peers were lost.",
-    () =>
-      samplesOf(metrics, pair, (one) =>
-        one.disconnects.value > 0 ? one.disconnects.value : undefined,
-      ),
+    () => samplesOf(sources, pair, (one) => one.disconnects.value),
   );
   registry.labelled(
     "gauge",
     "etcd_network_snapshot_send_inflights_total",
     "Snapshots being sent.",
-    () => samplesOf(metrics, (id) => ({ To: id.toString(16) }), sendsUnderWay),
+    () =>
+      samplesOf(
+        sources,
+        (id) => ({ To: id.toString(16) }),
+        (one) => one.snapshotSendsUnderWay,
+      ),
   );
   registry.labelled(
     "gauge",
     "etcd_network_snapshot_receive_inflights_total",
     "Snapshots being received.",
-    () => samplesOf(metrics, (id) => ({ From: id.toString(16) }), receivesUnderWay),
+    () =>
+      samplesOf(
+        sources,
+        (id) => ({ From: id.toString(16) }),
+        (one) => one.snapshotReceivesUnderWay,
+      ),
   );
 }
 
-/** Gauges appear with the first transfer, as they do in etcd. */
-function sendsUnderWay(one: PeerCounters): number | undefined {
-  const seen = one.snapshotsSent.value + one.snapshotSendFailures.value;
-  return seen + one.snapshotSendsUnderWay > 0 ? one.snapshotSendsUnderWay : undefined;
-}
-
-function receivesUnderWay(one: PeerCounters): number | undefined {
-  const seen = one.snapshotsReceived.value + one.snapshotReceiveFailures.value;
-  return seen + one.snapshotReceivesUnderWay > 0 ? one.snapshotReceivesUnderWay : undefined;
-}
-
-function registerDurations(registry: MetricRegistry, metrics: PeerMetrics): void {
+function registerDurations(registry: MetricRegistry, sources: NetworkMetricSources): void {
   const family = (
     label: "To" | "From",
     name: string,
@@ -103,9 +99,7 @@ function registerDurations(registry: MetricRegistry, metrics: PeerMetrics): void
     read: (one: PeerCounters) => Histogram,
   ): void =>
     registry.labelledHistogram(`etcd_network_${name}`, help, () =>
-      Array.from(metrics.all())
-        .filter((one) => read(one).count > 0)
-        .map((one): HistogramSample => [{ [label]: one.id.toString(16) }, read(one)]),
+      samplesOf(sources, (id) => ({ [label]: id.toString(16) }), read),
     );
   family("To", "peer_round_trip_time_seconds", "Round trips to peers.", (one) => {
     return one.roundTripSeconds;
@@ -128,8 +122,7 @@ function registerDurations(registry: MetricRegistry, metrics: PeerMetrics): void
   );
 }
 
-/** Counters that appear for a peer with the first count. */
-function counterFamilies(registry: MetricRegistry, metrics: PeerMetrics) {
+function counterFamilies(registry: MetricRegistry, sources: NetworkMetricSources) {
   return (
     label: "To" | "From",
     name: string,
@@ -138,22 +131,19 @@ function counterFamilies(registry: MetricRegistry, metrics: PeerMetrics) {
   ): void =>
     registry.labelled("counter", `etcd_network_${name}`, help, () =>
       samplesOf(
-        metrics,
+        sources,
         (id) => ({ [label]: id.toString(16) }),
-        (one) => read(one).value || undefined,
+        (one) => read(one).value,
       ),
     );
 }
 
-function samplesOf(
-  metrics: PeerMetrics,
-  labels: (id: bigint) => Record<string, string>,
-  read: (one: PeerCounters) => number | undefined,
-): Sample[] {
-  const samples: Sample[] = [];
-  for (const one of metrics.all()) {
-    const value = read(one);
-    if (value !== undefined) samples.push([labels(one.id), value]);
-  }
-  return samples;
+/** Every peer has its zeros from the start: a series that is born with the first failure hides it from rate(). */
+function samplesOf<Value>(
+  { metrics, peers }: NetworkMetricSources,
+  labels: (id: bigint) => Labels,
+  read: (one: PeerCounters) => Value,
+): [Labels, Value][] {
+  for (const { id } of peers()) metrics.of(id);
+  return Array.from(metrics.all(), (one) => [labels(one.id), read(one)]);
 }

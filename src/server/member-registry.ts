@@ -31,7 +31,7 @@ export function memberRegistry(
   });
   registerGrpcMetrics(registry, grpc);
   registerClientMetrics(registry, grpc);
-  times.register(registry);
+  times.register(registry, grpc);
   registerAbsentMetrics(registry);
   registerRuntimeMetrics(registry);
   registerProcessMetrics(registry, Date.now() / 1000 - process.uptime(), readProcessFacts);

@@ -42,7 +42,14 @@ const expected = [
   "etcd_disk_backend_commit_duration_seconds",
   "etcd_disk_backend_snapshot_duration_seconds",
 ];
-const snapshotArgs = ["--snapshot-count=100", "--snapshot-catchup-entries=50"];
+/** etcd shows these from the first failure on; as rafthttp/metrics.go declares them. */
+const counterBy = (label) => ({ type: "counter", labels: [`{${label}}`], buckets: [] });
+const beforeAnyFailure = {
+  etcd_network_peer_received_failures_total: counterBy("From"),
+  etcd_network_snapshot_receive_failures: counterBy("From"),
+  etcd_network_snapshot_send_failures: counterBy("To"),
+};
+const args = ["--metrics=extensive", "--snapshot-count=100", "--snapshot-catchup-entries=50"];
 const checks = createChecks("metrics");
 const key = Buffer.from("key");
 
@@ -66,7 +73,7 @@ if (pages.etcd && pages.portal) {
 checks.finish();
 
 function compare(name, family) {
-  const known = pages.etcd.get(name);
+  const known = pages.etcd.get(name) ?? beforeAnyFailure[name];
   if (!known) throw new Error("etcd has no such family");
   for (const fact of ["type", "labels", "buckets"]) {
     const [found, wanted] = [family[fact], known[fact]].map((value) =>
@@ -79,7 +86,7 @@ function compare(name, family) {
 /** Writes, a leader that is lost, a member that falls behind, a learner; then what the pages of all show. */
 async function familiesOfCluster(kind) {
   const kinds = [kind, kind, kind];
-  const options = { kinds, etcdBinary: binary("etcd"), args: snapshotArgs, hasProxies: false };
+  const options = { kinds, etcdBinary: binary("etcd"), args, hasProxies: false };
   const cluster = await startCluster(options);
   try {
     for (const { client } of cluster.members) await writeAll(client);
@@ -91,8 +98,9 @@ async function familiesOfCluster(kind) {
     await retry(async () => {
       const families = await familiesOf(cluster);
       const last = "etcd_network_peer_round_trip_time_seconds";
-      if (!families.has(last)) throw new Error(`no ${last} yet`);
-      if (!families.has("etcd_network_snapshot_send_success")) throw new Error("no snapshot yet");
+      if (!families.get(last)?.hasMoved) throw new Error(`no ${last} yet`);
+      if (!families.get("etcd_network_snapshot_send_success")?.hasMoved)
+        throw new Error("no snapshot yet");
     });
     await retry(() => refusePromotion(cluster));
     await sleep(500);
@@ -142,6 +150,7 @@ function readPage(text, families) {
       families.set(name, family);
     }
     if (line === "" || line.startsWith("#")) continue;
+    family.hasMoved ||= !line.endsWith(" 0");
     const labels = [...line.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)];
     const names = labels.map(([, label]) => label).filter((label) => label !== "le");
     family.labels.add(`{${names.sort().join(",")}}`);
