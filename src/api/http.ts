@@ -1,9 +1,11 @@
 // Everything beside gRPC: health, version, metrics and the JSON gateway, with etcd's rules about who may ask
 // (hosts, browsers from elsewhere).
 
+import { promisify } from "node:util";
 import type { Logger } from "../base/log.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../rpc/http2/http-handler.ts";
 import { Gateway } from "./gateway/gateway.ts";
+import { jsonHeaders, refusalJson } from "./gateway/gateway-status.ts";
 import { HealthPages, type HealthSource } from "./health-pages.ts";
 import {
   getOnly,
@@ -14,6 +16,7 @@ import {
   reply,
   textReply,
 } from "./http-page.ts";
+import { parseTarget } from "./http-target.ts";
 import { type MetricRegistry, metricsContentType } from "./metrics.ts";
 
 export interface Versions {
@@ -59,38 +62,51 @@ export class HttpPages {
   }
 
   /** For the addresses of clients. */
-  readonly client: HttpHandler = (request, reply) => {
+  readonly client: HttpHandler = Object.assign(this.#serveClient.bind(this), {
+    // Only the gateway takes bodies, so these are its refusals.
+    refusal: (status: number, reason: string, { origin }: HttpRequest["headers"]) => ({
+      headers: { ...this.#corsHeaders(origin), ...jsonHeaders },
+      body: refusalJson(status, status === 413 ? `${reason}; see --max-request-bytes` : reason),
+    }),
+  });
+
+  /** For --listen-metrics-urls: metrics and health only. */
+  readonly metrics: HttpHandler = (request, reply) => {
+    const { path, query, location } = parseTarget(request.path);
+    if (location !== undefined) return reply.send(307, { location }, "");
+    return serve(this.#metricsPages, path, query, request, reply, {});
+  };
+
+  #serveClient(request: HttpRequest, reply: HttpReply): void | Promise<void> {
     const { gateway, log } = this.#options;
+    const { path, query, location, isBroken } = parseTarget(request.path);
+    const isForGateway = gateway !== undefined && Gateway.owns(path);
+    const refuse = (status: number, reason: string): void => {
+      if (isForGateway) reply.send(status, jsonHeaders, refusalJson(status, reason));
+      else send(reply, textReply(status, reason));
+    };
     const authority = request.headers.host ?? request.headers[":authority"] ?? "";
     const host = hostName(authority);
     if (!request.secure && !allows(this.#options.hostWhitelist, host)) {
       log.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host });
-      return send(reply, textReply(421, unknownHostText(host)));
+      return refuse(421, unknownHostText(host));
     }
-    const { path: escaped, query } = splitPath(request.path);
-    const path = unescapePath(escaped);
-    if (path === undefined) return send(reply, textReply(400, "400 Bad Request"));
-    const isForGateway = gateway !== undefined && Gateway.owns(path);
+    if (isBroken) return refuse(400, isForGateway ? "invalid URL escape" : "400 Bad Request");
     if (isForGateway && request.secure && this.#hasMisleadingName(request)) {
-      return send(reply, textReply(400, misleadingNameText));
+      return refuse(400, misleadingNameText);
     }
     const cors = this.#corsHeaders(request.headers.origin);
     if (request.method === "OPTIONS") return reply.send(200, cors, "");
+    if (location !== undefined) return reply.send(307, { ...cors, location }, "");
     if (isForGateway && this.#isForeign(request.headers.origin, authority)) {
-      return send(reply, textReply(403, foreignOriginText));
+      return refuse(403, foreignOriginText);
     }
     if (isForGateway) return gateway.handle(path, request, reply, cors);
     if (gateway !== undefined && path === "/v3") {
       return reply.send(307, { ...cors, location: "/v3/" }, "");
     }
     return serve(this.#clientPages, path, query, request, reply, cors);
-  };
-
-  /** For --listen-metrics-urls: metrics and health only. */
-  readonly metrics: HttpHandler = (request, reply) => {
-    const { path, query } = splitPath(request.path);
-    return serve(this.#metricsPages, path, query, request, reply, {});
-  };
+  }
 
   /** A browser sends some requests without asking first: they would be done, though the page does not see the answer. */
   #isForeign(origin: string | undefined, authority: string): boolean {
@@ -155,27 +171,26 @@ async function serve(
     secure,
   };
   const answer = page === undefined ? notFound : await page(request);
-  send(reply, { ...answer, headers: { ...common, ...answer.headers } });
+  const all = { ...common, ...answer.headers };
+  if (path !== "/metrics" || !takesGzip(headers["accept-encoding"])) {
+    return reply.send(answer.status, all, answer.body);
+  }
+  const { gzip } = await import("node:zlib");
+  const packed = await promisify(gzip)(answer.body);
+  reply.send(
+    answer.status,
+    { ...all, "content-encoding": "gzip", vary: "accept-encoding" },
+    packed,
+  );
 }
 
 function send(reply: HttpReply, answer: PageReply): void {
   reply.send(answer.status, answer.headers, answer.body);
 }
 
-function splitPath(target: string): { readonly path: string; readonly query: string } {
-  const question = target.indexOf("?");
-  if (question < 0) return { path: target, query: "" };
-  return { path: target.slice(0, question), query: target.slice(question + 1) };
-}
-
-/** Undefined when an escape in it is broken. */
-function unescapePath(path: string): string | undefined {
-  if (!path.includes("%")) return path;
-  try {
-    return decodeURIComponent(path);
-  } catch {
-    return undefined;
-  }
+function takesGzip(accepted = ""): boolean {
+  const offer = /(?:^|,)\s*gzip\s*(?:;\s*q=([\d.]+)\s*)?(?:,|$)/i.exec(accepted.slice(0, 256));
+  return offer !== null && Number(offer[1] ?? 1) > 0;
 }
 
 const misleadingNameText =

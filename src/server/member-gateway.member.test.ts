@@ -153,9 +153,7 @@ test("no body and no header makes it fail, or answer with anything but JSON", as
         try {
           const reply = await post(path, body, { signal, headers });
           const lines = (await reply.text()).split("\n").filter(Boolean);
-          if (reply.status !== 400 || !lines[0]?.startsWith("400 ")) {
-            for (const line of lines) JSON.parse(line);
-          }
+          for (const line of lines) JSON.parse(line);
         } catch (error) {
           // A watch that was opened has no end.
           if ((error as Error).name !== "TimeoutError") throw error;

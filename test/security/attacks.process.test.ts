@@ -85,7 +85,7 @@ test.skipIf(isShort)(
 test("headers that are too long are refused", async () => {
   await whileOthersWork(async () => {
     const long = openSocket(server.port);
-    long.socket.write(`GET /health HTTP/1.1\r\nhost: a\r\nx-a: ${"a".repeat(1_000_000)}\r\n\r\n`);
+    long.socket.write(`GET /health HTTP/1.1\r\nhost: a\r\nx-a: ${"a".repeat(2_000_000)}\r\n\r\n`);
     await long.closed;
     expect(long.received()).toMatch(/^(HTTP\/1\.1 431 |$)/);
     const headers = { "x-a": "a".repeat(200_000) };

@@ -3,6 +3,8 @@
 import { Status, type StatusCode } from "../../base/status.ts";
 import type { HttpReply } from "../../rpc/http2/http-handler.ts";
 
+export const jsonHeaders = { "content-type": "application/json" } as const;
+
 export function sendStatus(
   reply: HttpReply,
   headers: Readonly<Record<string, string>>,
@@ -14,12 +16,27 @@ export function sendStatus(
     code === Status.UNAUTHENTICATED
       ? { ...headers, "www-authenticate": message.replaceAll(/[^\x20-\x7e]/g, "?") }
       : headers;
-  reply.send(httpStatusOf(code), all, statusJson(code, message, cause));
+  reply.send(httpStatusOf(code), { ...all, ...jsonHeaders }, statusJson(code, message, cause));
 }
 
 export function statusJson(code: StatusCode, message: string, cause?: string): string {
   return JSON.stringify(message === "" ? { code } : { code, message, cause });
 }
+
+/** The body for a request that is refused with this HTTP status before it becomes a call. */
+export function refusalJson(httpStatus: number, reason: string): string {
+  return statusJson(refusalCodes[httpStatus] ?? Status.INTERNAL, reason.trim());
+}
+
+const refusalCodes: Readonly<Record<number, StatusCode>> = {
+  400: Status.INVALID_ARGUMENT,
+  403: Status.PERMISSION_DENIED,
+  408: Status.DEADLINE_EXCEEDED,
+  413: Status.RESOURCE_EXHAUSTED,
+  421: Status.PERMISSION_DENIED,
+  431: Status.RESOURCE_EXHAUSTED,
+  503: Status.UNAVAILABLE,
+};
 
 export function httpStatusOf(code: StatusCode): number {
   return httpStatuses[code] ?? 500;

@@ -2,17 +2,16 @@
 // service: a request becomes the bytes of the call's message, goes through the same door as gRPC's own calls, and
 // what comes back becomes JSON. Bodies are bounded by the listener, replies by how fast they are read.
 
-import { Status, type StatusCode, StatusError } from "../../base/status.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import { finish, type Steps } from "../../base/steps.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { HttpReply, HttpRequest } from "../../rpc/http2/http-handler.ts";
 import { metadataOf } from "./gateway-metadata.ts";
-import { httpStatusOf, sendStatus, statusJson } from "./gateway-status.ts";
-import { JsonError, scanValue, skipSpace } from "./json-scan.ts";
-import { messageOfJson } from "./json-to-message.ts";
-import { LineReply } from "./line-reply.ts";
+import { sendStatus } from "./gateway-status.ts";
+import { JsonReply, Replies } from "./json-reply.ts";
+import { JsonRequests } from "./json-requests.ts";
+import { JsonError, stepBytes } from "./json-scan.ts";
 import { LocalCall, LocalSession } from "./local-call.ts";
-import { jsonOfMessage } from "./message-to-json.ts";
-import { ReplyHolder } from "./reply-holder.ts";
 import { type Route, routes } from "./routes.ts";
 
 type Headers = Readonly<Record<string, string>>;
@@ -20,10 +19,15 @@ type Headers = Readonly<Record<string, string>>;
 const prefix = "/v3/";
 /** The prefix of etcd 3.3. */
 const olderPrefix = "/v3beta/";
+/** What no body at all means. */
+const withoutFields = Buffer.alloc(0);
+const messagesPerStep = 64;
+/** With more of its answers unread, a stream's further requests wait. */
+const unreadBytesMax = 1 << 20;
 
 export class Gateway {
   readonly #server: Pick<GrpcServer, "onStream">;
-  readonly #replies = new ReplyHolder();
+  readonly #replies = new Replies();
 
   constructor(server: Pick<GrpcServer, "onStream">) {
     this.#server = server;
@@ -34,137 +38,74 @@ export class Gateway {
     return path.startsWith(prefix) || path.startsWith(olderPrefix);
   }
 
-  /** Answers one request. `common` goes with every reply. */
-  handle(path: string, request: HttpRequest, reply: HttpReply, common: Headers): void {
-    const headers = { ...common, "content-type": "application/json" };
+  /** Answers one request, and resolves when its body is needed no more. `common` goes with every reply. */
+  async handle(
+    path: string,
+    request: HttpRequest,
+    reply: HttpReply,
+    common: Headers,
+  ): Promise<void> {
     const known = path.startsWith(olderPrefix) ? prefix + path.slice(olderPrefix.length) : path;
     const route = routes.get(known);
-    if (route === undefined) return sendStatus(reply, headers, Status.NOT_FOUND, "Not Found");
+    if (route === undefined) return sendStatus(reply, common, Status.NOT_FOUND, "Not Found");
     if (request.method !== "POST" || isOverridden(request)) {
-      return sendStatus(reply, headers, Status.UNIMPLEMENTED, "Method Not Allowed");
+      return sendStatus(reply, common, Status.UNIMPLEMENTED, "Method Not Allowed");
     }
     try {
       const metadata = metadataOf(request.headers);
-      if (route.streamsOut) this.#stream(route, metadata, request, reply, headers);
-      else this.#unary(route, metadata, request, reply, headers);
+      const requests = new JsonRequests(route.request, request.body);
+      const isLong = request.body.length > stepBytes;
+      const first = isLong
+        ? await this.#replies.turns.run(requests.next())
+        : finish(requests.next());
+      const answer = new JsonReply(route, reply, common, this.#replies);
+      const call = this.#begin(route, metadata, request, answer);
+      // What stands behind the first value is passed over.
+      if (!route.streamsIn) return call.write(first ?? withoutFields, true);
+      if (first !== undefined) call.write(first, false);
+      const rest = writeRest(requests, call);
+      if (!isLong) return finish(rest);
+      while (!(await this.#replies.turns.call(() => rest.next())).done) {
+        if (call.bufferedBytes > unreadBytesMax) await answer.written;
+      }
     } catch (error) {
-      const { code, message } = asStatus(error);
-      sendStatus(reply, headers, code, message);
+      if (error instanceof StatusError) return sendStatus(reply, common, error.code, error.message);
+      if (!(error instanceof JsonError)) throw error;
+      const lead = route.streamsIn ? "Failed to decode request: " : "";
+      sendStatus(reply, common, Status.INVALID_ARGUMENT, lead + error.message);
     }
   }
 
-  #unary(
-    route: Route,
-    metadata: string[],
-    request: HttpRequest,
-    reply: HttpReply,
-    headers: Headers,
-  ): void {
-    const message = firstMessage(route, request.body);
-    let json: string | undefined = "{}";
-    const call = new LocalCall(this.#server, this.#options(route, metadata, request), {
-      onMessage(source, start, end) {
-        json = tryJson(route, source, start, end);
-      },
-      onEnd: (code, text, cause) => {
-        if (code !== Status.OK) sendStatus(reply, headers, code, text, cause);
-        else if (json === undefined) sendStatus(reply, headers, tooLong.code, tooLong.message);
-        else this.#replies.send(reply, { ...headers, ...grpcHeaders }, json);
-      },
-    });
-    cancelWith(request.signal, call);
-    call.write(message, true);
-  }
-
-  #stream(
-    route: Route,
-    metadata: string[],
-    request: HttpRequest,
-    reply: HttpReply,
-    headers: Headers,
-  ): void {
-    const messages = route.streamsIn
-      ? allMessages(route, request.body)
-      : [firstMessage(route, request.body)];
-    const lines = new LineReply(reply, { ...headers, ...grpcHeaders });
-    const call = new LocalCall(this.#server, this.#options(route, metadata, request), {
-      onMessage(source, start, end) {
-        const json = tryJson(route, source, start, end);
-        const isLine = json !== undefined;
-        const line = isLine
-          ? `"result":${json}`
-          : `"error":${statusJson(tooLong.code, tooLong.message)}`;
-        lines.write(`{${line}}\n`);
-      },
-      onEnd(code, text) {
-        if (code === Status.OK) return lines.end();
-        lines.fail(httpStatusOf(code), `{"error":${statusJson(code, text)}}\n`);
-      },
-    });
-    lines.onBuffered = (bytes) => {
+  #begin(route: Route, metadata: string[], request: HttpRequest, answer: JsonReply): LocalCall {
+    const { remoteAddress, secure, signal } = request;
+    const session = new LocalSession(remoteAddress, secure, undefined, this.#replies);
+    const call = new LocalCall(this.#server, { path: route.method, metadata, session }, answer);
+    answer.onBuffered = (bytes) => {
       call.bufferedBytes = bytes;
     };
-    cancelWith(request.signal, call);
-    for (const message of messages) call.write(message, false);
-    call.halfClose();
-  }
-
-  #options(route: Route, metadata: string[], request: HttpRequest) {
-    const replies = this.#replies;
-    const session = new LocalSession(request.remoteAddress, request.secure, undefined, replies);
-    return { path: route.method, metadata, session };
+    const leave = (): void => {
+      answer.abandon();
+      call.cancel("the client has gone");
+    };
+    if (signal.aborted) leave();
+    else signal.addEventListener("abort", leave, { once: true });
+    return call;
   }
 }
 
-/** What grpc-gateway shows of the call's own headers. */
-const grpcHeaders: Headers = { "grpc-metadata-content-type": "application/grpc" };
-
-/** Longer messages make no text that JavaScript can hold. */
-const messageBytesMax = 256 * 1024 * 1024;
-const tooLong = {
-  code: Status.RESOURCE_EXHAUSTED,
-  message: "the reply is too long for the gateway: ask for less, or use gRPC",
-} as const;
-
-/** Undefined when it is too long. */
-function tryJson(route: Route, source: Buffer, start: number, end: number): string | undefined {
-  if (end - start > messageBytesMax) return undefined;
+/** A broken message ends the list. */
+function* writeRest(requests: JsonRequests, call: LocalCall): Steps {
   try {
-    return jsonOfMessage(route.response, source, start, end);
-  } catch (error) {
-    if (error instanceof RangeError) return undefined;
-    throw error;
-  }
-}
-
-/** No body at all means a message without fields; what stands behind the first value is passed over. */
-function firstMessage(route: Route, body: Buffer): Buffer {
-  const start = skipSpace(body, 0);
-  if (start === body.length) return body.subarray(0, 0);
-  return messageOfJson(route.request, body, start, scanValue(body, start));
-}
-
-/** A broken one ends the list; when it is the first, it is an error. */
-function allMessages(route: Route, body: Buffer): Buffer[] {
-  const messages: Buffer[] = [];
-  for (let at = skipSpace(body, 0); at < body.length; ) {
-    try {
-      const end = scanValue(body, at);
-      messages.push(messageOfJson(route.request, body, at, end));
-      at = skipSpace(body, end);
-    } catch (error) {
-      if (messages.length > 0 || !(error instanceof JsonError)) break;
-      throw new JsonError(`Failed to decode request: ${error.message}`);
+    for (let count = 1; !call.ended; count++) {
+      const message = yield* requests.next();
+      if (message === undefined) break;
+      call.write(message, false);
+      if (count % messagesPerStep === 0 || message.length > stepBytes / messagesPerStep) yield;
     }
+  } catch (error) {
+    if (!(error instanceof JsonError)) throw error;
   }
-  return messages;
-}
-
-function cancelWith(signal: AbortSignal, call: LocalCall): void {
-  if (signal.aborted) call.cancel("the client has gone");
-  else if (!call.ended) {
-    signal.addEventListener("abort", () => call.cancel("the client has gone"), { once: true });
-  }
+  call.halfClose();
 }
 
 /** Forms may name another method; none but POST leads anywhere. */
@@ -172,12 +113,4 @@ function isOverridden({ headers }: HttpRequest): boolean {
   const override = headers["x-http-method-override"];
   const isForm = headers["content-type"] === "application/x-www-form-urlencoded";
   return isForm && override !== undefined && override !== "" && override.toUpperCase() !== "POST";
-}
-
-function asStatus(error: unknown): { readonly code: StatusCode; readonly message: string } {
-  if (error instanceof JsonError) {
-    return { code: Status.INVALID_ARGUMENT, message: error.message };
-  }
-  if (error instanceof StatusError) return error;
-  throw error;
 }

@@ -1,11 +1,15 @@
 // Finds where JSON values end in a request's body, which may hold several, and refuses what is not JSON with
 // the texts that Go's encoding/json has: clients compare them. Values are not kept; depth is bounded.
 
+import type { Steps } from "../../base/steps.ts";
+
 /** What is wrong with the text; the message is what a client reads. */
 export class JsonError extends Error {
   override readonly name = "JsonError";
 }
 
+/** Of JSON between two yields; a single string is not divided. */
+export const stepBytes = 16 * 1024;
 /** Deeper than this nothing is read. */
 const depthMax = 10_000;
 
@@ -27,8 +31,29 @@ export function skipSpace(source: Buffer, at: number): number {
 }
 
 /** The offset behind the value that begins at `at`. Throws a JsonError when there is no whole value. */
-export function scanValue(source: Buffer, at: number): number {
+export function scanValue(source: Buffer, at: number): Steps<number> {
   return new Scanner(source).value(at);
+}
+
+/** The same for a string, a number or a word. */
+export function scanScalar(source: Buffer, at: number): number {
+  return new Scanner(source).scalar(source[at] as number, at);
+}
+
+/** Passes over ASCII that needs no escape in a string. Megabytes of base64 are left to the regular expression. */
+export function skipPlain(source: Buffer, start: number): number {
+  let at = start;
+  for (const end = Math.min(source.length, start + 1024); at < end; at++) {
+    const byte = source[at] as number;
+    if (byte === quote || byte === backslash || byte < 0x20 || byte > 0x7e) return at;
+  }
+  while (at < source.length) {
+    const text = source.toString("latin1", at, at + stepBytes);
+    const plain = /^[ !#-[\]-~]*/.exec(text)?.[0].length ?? 0;
+    at += plain;
+    if (plain < text.length) break;
+  }
+  return at;
 }
 
 class Scanner {
@@ -40,10 +65,14 @@ class Scanner {
     this.#source = source;
   }
 
-  value(start: number): number {
+  *value(start: number): Steps<number> {
     const source = this.#source;
     let at = start;
-    for (;;) {
+    for (let restedAt = at; ; ) {
+      if (at - restedAt > stepBytes) {
+        restedAt = at;
+        yield;
+      }
       at = skipSpace(source, at);
       const byte = this.#byte(at);
       if (byte === openBrace || byte === openBracket) {
@@ -61,7 +90,7 @@ class Scanner {
           continue;
         }
       } else {
-        at = this.#scalar(byte, at);
+        at = this.scalar(byte, at);
       }
       const next = this.#afterValue(at);
       if (next < 0) return at + (-next - 1);
@@ -100,7 +129,7 @@ class Scanner {
     return end + 1;
   }
 
-  #scalar(byte: number, at: number): number {
+  scalar(byte: number, at: number): number {
     if (byte === quote) return this.#string(at);
     if (byte === minus || isDigit(byte)) return this.#number(at);
     if (byte === 0x74) return this.#word("true", at);
@@ -121,7 +150,7 @@ class Scanner {
 
   #string(start: number): number {
     const source = this.#source;
-    for (let at = start + 1; at < source.length; at++) {
+    for (let at = skipPlain(source, start + 1); at < source.length; at++) {
       const byte = source[at] as number;
       if (byte === quote) return at + 1;
       if (byte < 0x20) throw unexpected(byte, "in string literal");

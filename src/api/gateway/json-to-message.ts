@@ -3,13 +3,16 @@
 // that nobody knows are passed over. Errors carry the texts that Go's protojson has.
 
 import { unreachable } from "../../base/assert.ts";
+import type { Steps } from "../../base/steps.ts";
 import { integerRanges, parseInteger } from "./json-number.ts";
-import { JsonError, scanValue, skipSpace } from "./json-scan.ts";
+import { JsonError, scanScalar, scanValue, skipPlain, skipSpace, stepBytes } from "./json-scan.ts";
 import { type Field, type MessageTable, messageTable } from "./message-table.ts";
 import { MessageWriter } from "./message-writer.ts";
 
 /** Messages nest no deeper; the services behind refuse less. */
 const nestingMax = 1000;
+/** Of a value in an error. */
+const quotedBytesMax = 4096;
 
 const quote = 0x22;
 const openBrace = 0x7b;
@@ -22,14 +25,14 @@ const comma = 0x2c;
  * The message that source[start, end) says; there must be exactly one JSON value there, as `scanValue` found it.
  * Throws a JsonError.
  */
-export function messageOfJson(
+export function* messageOfJson(
   table: MessageTable,
   source: Buffer,
   start: number,
   end: number,
-): Buffer {
+): Steps<Buffer> {
   const reader = new Reader(source.subarray(start, end));
-  reader.message(table, 0);
+  yield* reader.message(table, 0);
   return reader.writer.finish();
 }
 
@@ -37,13 +40,14 @@ class Reader {
   readonly writer: MessageWriter;
   readonly #source: Buffer;
   #at = 0;
+  #restedAt = 0;
 
   constructor(source: Buffer) {
     this.#source = source;
     this.writer = new MessageWriter(source.length);
   }
 
-  message(table: MessageTable, depth: number): void {
+  *message(table: MessageTable, depth: number): Steps {
     if (depth >= nestingMax) throw new JsonError("proto: exceeded max recursion depth");
     const source = this.#source;
     this.#at = skipSpace(source, this.#at);
@@ -52,16 +56,17 @@ class Reader {
     const seen = new Set<number>();
     const seenOneofs = new Set<string>();
     for (;;) {
+      if (this.#isStepDone()) yield;
       this.#skipTo();
       if (source[this.#at] === closeBrace) break;
       const nameAt = this.#at;
       const name = this.#string();
-      const rawName = () => this.#raw(nameAt, scanValue(source, nameAt));
+      const rawName = () => this.#raw(nameAt, scanScalar(source, nameAt));
       this.#at = skipSpace(source, this.#at) + 1;
       this.#at = skipSpace(source, this.#at);
       const field = table.byName.get(name);
       if (field === undefined) {
-        this.#skipValue();
+        this.#at = yield* scanValue(source, this.#at);
         continue;
       }
       if (seen.has(field.number)) throw this.#error(nameAt, `duplicate field ${rawName()}`);
@@ -77,16 +82,14 @@ class Reader {
         }
         seenOneofs.add(field.oneof);
       }
-      this.#field(field, depth);
+      if (field.repeated) yield* this.#list(field, depth);
+      else if (field.kind === "message") yield* this.#nested(field, depth);
+      else this.#value(field, field.oneof !== "");
     }
     this.#at++;
   }
 
-  #field(field: Field, depth: number): void {
-    if (!field.repeated) {
-      this.#value(field, depth, field.oneof !== "");
-      return;
-    }
+  *#list(field: Field, depth: number): Steps {
     const source = this.#source;
     if (source[this.#at] !== openBracket) throw this.#unexpectedToken();
     this.#at++;
@@ -96,25 +99,27 @@ class Reader {
       run = this.writer.begin();
     }
     for (;;) {
+      if (this.#isStepDone()) yield;
       this.#skipTo();
       if (source[this.#at] === closeBracket) break;
-      this.#value(field, depth, true);
+      if (field.kind === "message") yield* this.#nested(field, depth);
+      else this.#value(field, true);
     }
     this.#at++;
     if (field.packed) this.writer.end(run);
   }
 
+  *#nested(field: Field, depth: number): Steps {
+    this.writer.varint(field.tag);
+    const start = this.writer.begin();
+    yield* this.message(messageTable(field.messageName), depth + 1);
+    this.writer.end(start);
+  }
+
   /** One value, with its tag unless it is part of a run. A zero is written only when `keepsZero`. */
-  #value(field: Field, depth: number, keepsZero: boolean): void {
+  #value(field: Field, keepsZero: boolean): void {
     const { writer } = this;
     const at = this.#at;
-    if (field.kind === "message") {
-      writer.varint(field.tag);
-      const start = writer.begin();
-      this.message(messageTable(field.messageName), depth + 1);
-      writer.end(start);
-      return;
-    }
     if (field.kind === "string" || field.kind === "bytes") {
       const text = this.#source[at] === quote ? this.#string() : undefined;
       const bytes = text === undefined || field.kind === "string" ? text : parseBase64(text);
@@ -172,14 +177,14 @@ class Reader {
     const byte = this.#source[this.#at];
     if (byte === quote || byte === openBrace || byte === openBracket) return "";
     const start = this.#at;
-    this.#at = scanValue(this.#source, start);
+    this.#at = scanScalar(this.#source, start);
     return this.#source.latin1Slice(start, this.#at);
   }
 
   #string(): string {
     const source = this.#source;
     const start = this.#at;
-    let at = start + 1;
+    let at = skipPlain(source, start + 1);
     let plain = true;
     for (; source[at] !== quote; at++) {
       const byte = source[at] as number;
@@ -217,9 +222,10 @@ class Reader {
     return value;
   }
 
-  #skipValue(): void {
-    const start = this.#at;
-    this.#at = scanValue(this.#source, start);
+  #isStepDone(): boolean {
+    if (this.#at - this.#restedAt <= stepBytes) return false;
+    this.#restedAt = this.#at;
+    return true;
   }
 
   /** To the next key, value or closing bracket. */
@@ -233,14 +239,15 @@ class Reader {
   }
 
   #raw(start: number, end: number): string {
-    return this.#source.utf8Slice(start, end);
+    const shown = this.#source.utf8Slice(start, Math.min(end, start + quotedBytesMax));
+    return end - start > quotedBytesMax ? `${shown}...` : shown;
   }
 
   /** What stands at the current place, as an error shows it. */
   #rawToken(at: number): string {
     const byte = this.#source[at];
     if (byte === openBrace || byte === openBracket) return String.fromCharCode(byte);
-    return this.#raw(at, scanValue(this.#source, at));
+    return this.#raw(at, scanScalar(this.#source, at));
   }
 
   #invalid(field: Field, at: number): JsonError {
@@ -262,18 +269,27 @@ class Reader {
 
   /** line:column, from 1. */
   #position(at: number): string {
-    const lines = this.#source.utf8Slice(0, at).split("\n");
-    const column = [...(lines.at(-1) ?? "")].length + 1;
-    return `${lines.length}:${column}`;
+    let [line, column] = [1, 1];
+    for (let before = 0; before < at; before++) {
+      const byte = this.#source[before] as number;
+      if (byte === 0x0a) {
+        line++;
+        column = 1;
+      } else if ((byte & 0xc0) !== 0x80) column++;
+    }
+    return `${line}:${column}`;
   }
 }
 
 /** Undefined when it is no base64. The standard alphabet or the one for URLs, padded or not. */
 function parseBase64(text: string): Buffer | undefined {
+  const bytes = Buffer.from(text, "base64");
+  // Node passes over what is no base64. Going back is ten times as quick as the regular expression.
+  if (bytes.toString("base64") === text) return bytes;
   if (!base64Form.test(text)) return parseWrappedBase64(text);
   const isPadded = text.endsWith("=");
   if (isPadded ? text.length % 4 !== 0 : text.length % 4 === 1) return undefined;
-  return Buffer.from(text, "base64");
+  return bytes;
 }
 
 const base64Form = /^(?:[A-Za-z0-9+/]*|[A-Za-z0-9_-]*)={0,2}$/;

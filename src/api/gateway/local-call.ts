@@ -38,6 +38,8 @@ export interface LocalCallListener {
   onHeaders?(headers: HeaderList): void;
   /** source[start, end) is only valid during the call. */
   onMessage(source: Buffer, start: number, end: number): void;
+  /** Who has this gets what the service frames by itself as it comes, and may keep all bytes. */
+  onFrames?(source: Uint8Array, start: number, end: number): void;
   onEnd(code: StatusCode, message: string, cause?: string): void;
 }
 
@@ -55,7 +57,7 @@ export class LocalSession implements Http2Session {
   messagesSent = 0;
   messagesReceived = 0;
   readonly bufferedBytes = 0;
-  readonly keepsOutput = true;
+  readonly keepsOutput: boolean;
   readonly lastReceivedMs = 0;
   readonly framesSent = 0;
   readonly closed = false;
@@ -71,12 +73,13 @@ export class LocalSession implements Http2Session {
     remoteAddress: string,
     secure: boolean,
     certificate?: PeerCertificate,
-    replies?: { readonly isFull: boolean },
+    replies?: { readonly isFull: boolean; readonly arePaced?: boolean },
   ) {
     this.remoteAddress = remoteAddress;
     this.secure = secure;
     this.#certificate = certificate;
     this.#replies = replies;
+    this.keepsOutput = replies?.arePaced !== true;
   }
 
   get overLimit(): boolean {
@@ -186,6 +189,7 @@ export class LocalCall implements Http2Stream {
 
   sendData(source: Uint8Array, start: number, end: number): void {
     if (this.#ended) return;
+    if (this.#listener.onFrames) return this.#listener.onFrames(source, start, end);
     this.#reader ??= new MessageReader(replyBytesMax, new ByteBudget(replyBytesMax));
     const reader = this.#reader;
     reader.push(bufferOf(source), start, end);

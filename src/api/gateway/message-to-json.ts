@@ -18,31 +18,44 @@ export function jsonOfMessage(
 
 function writeMessage(table: MessageTable, source: Buffer, start: number, end: number): string {
   const reader = new FieldReader(source, start, end);
+  const object = new JsonObject(table);
   let text = "{";
-  /** The list whose values are being written. */
-  let list: Field | undefined;
-  while (reader.next()) {
-    const field = table.byNumber[reader.field];
-    if (field === undefined) continue;
-    if (list !== undefined && list !== field) {
-      text += "]";
-      list = undefined;
-    }
-    if (!field.repeated) {
-      const value = writeValue(field, source, reader, field.oneof !== "");
-      if (value !== undefined) text += `${text.length > 1 ? "," : ""}${field.key}${value}`;
-      continue;
-    }
-    const isFirst = list === undefined;
-    if (isFirst) text += `${text.length > 1 ? "," : ""}${field.key}[`;
-    list = field;
-    text += isFirst ? "" : ",";
-    text +=
-      reader.wireType === WireType.bytes && field.packed
-        ? writeRun(field, source, reader)
-        : writeValue(field, source, reader, true);
+  while (reader.next()) text += object.field(source, reader);
+  return text + object.end();
+}
+
+/** The text of one message behind its opening brace, field by field. */
+export class JsonObject {
+  readonly table: MessageTable;
+  #last: Field | undefined;
+
+  constructor(table: MessageTable) {
+    this.table = table;
   }
-  return `${text}${list === undefined ? "" : "]"}}`;
+
+  /** Of the field that `reader` stands at; "" for one that is left out. */
+  field(source: Buffer, reader: FieldReader): string {
+    const field = this.table.byNumber[reader.field];
+    if (field === undefined) return "";
+    const value =
+      field.packed && reader.wireType === WireType.bytes
+        ? writeRun(field, source, reader)
+        : writeValue(field, source, reader, field.repeated || field.oneof !== "");
+    return value === undefined ? "" : this.lead(field) + value;
+  }
+
+  /** What stands in front of a value of `field`. */
+  lead(field: Field): string {
+    const last = this.#last;
+    if (last === field && field.repeated) return ",";
+    this.#last = field;
+    const key = field.repeated ? `${field.key}[` : field.key;
+    return last === undefined ? key : (last.repeated ? "]," : ",") + key;
+  }
+
+  end(): string {
+    return this.#last?.repeated ? "]}" : "}";
+  }
 }
 
 /** Undefined for a default value that is not kept. */

@@ -1,6 +1,8 @@
 // Long work in small pieces: everyone who waits gets one piece after the other, and everything else a member does gets
 // its turn of the event loop after a few milliseconds of them, however many wait.
 
+import type { Steps } from "../../base/steps.ts";
+
 const turnMs = 4;
 const laterMs = 10;
 
@@ -20,6 +22,27 @@ export class Turns {
   add(piece: () => void): void {
     this.#waiting.push(piece);
     this.#schedule();
+  }
+
+  /** What `piece` gives or throws in its turn. */
+  call<Result>(piece: () => Result): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      this.add(() => {
+        try {
+          resolve(piece());
+        } catch (error) {
+          reject(error);
+        }
+      });
+    });
+  }
+
+  /** Each step is a piece. */
+  async run<Result>(steps: Steps<Result>): Promise<Result> {
+    for (;;) {
+      const step = await this.call(() => steps.next());
+      if (step.done) return step.value;
+    }
   }
 
   /** Runs `piece` after some milliseconds: for those who wait for something that nobody tells them of. */

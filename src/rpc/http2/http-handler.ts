@@ -1,8 +1,7 @@
 // Plain HTTP beside gRPC: pages such as health and metrics, the same handler for HTTP/1.1 and HTTP/2.
 // A request is handed over when its body is complete; bodies are bounded.
 
-import http from "node:http";
-import type { PeerCertificate, TLSSocket } from "node:tls";
+import type { PeerCertificate } from "node:tls";
 import { ByteBudget } from "../../base/byte-budget.ts";
 import { inOwnContext } from "../../base/call-context.ts";
 import { callAbortController } from "../../base/call-signal.ts";
@@ -15,7 +14,7 @@ const defaultBodyBytesMax = 4 << 20;
 /** Of all requests together that are not complete yet, or more when one may be very long. */
 const allBodiesBytesMax = 64 << 20;
 /** Of a reply, before its writer has to wait. */
-const bufferedBytesMax = 4 << 20;
+const bufferedBytesMax = 1 << 20;
 
 export interface HttpRequest {
   readonly method: string;
@@ -42,7 +41,16 @@ export interface HttpReply {
 }
 
 /** Answers every request exactly once. A rejection is answered with status 500. */
-export type HttpHandler = (request: HttpRequest, reply: HttpReply) => void | Promise<void>;
+export interface HttpHandler {
+  (request: HttpRequest, reply: HttpReply): void | Promise<void>;
+  /** Words what the listener refuses by itself; `headers` are the request's, if they were read. Default: plain text. */
+  refusal?(status: number, reason: string, headers: HttpRequest["headers"]): HttpRefusal;
+}
+
+export interface HttpRefusal {
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string;
+}
 
 /** What requests of one listener share. */
 export class HttpEntrance {
@@ -59,31 +67,40 @@ export class HttpEntrance {
   newBody(): RequestBody {
     return new RequestBody(this.bodyBytesMax, this.bodies);
   }
-}
 
-/** Runs the handler in an asynchronous context of its own, and lets go of the body once it has returned. */
-function answer(
-  handler: HttpHandler,
-  request: HttpRequest,
-  reply: HttpReply,
-  body: RequestBody,
-): void {
-  const run = async () => {
-    try {
-      await handler(request, reply);
-    } catch {
-      reply.send(500, { "content-type": "text/plain" }, "internal error\n");
-    }
-    body.release();
-  };
-  void inOwnContext(run, undefined);
+  /** Runs the handler in an asynchronous context of its own, and lets go of the body once it has returned. */
+  answer(request: HttpRequest, reply: HttpReply, body: RequestBody): void {
+    const run = async () => {
+      try {
+        await this.handler(request, reply);
+      } catch {
+        const refusal = this.refusal(500, "internal error", request.headers);
+        reply.send(500, refusal.headers, refusal.body);
+      }
+      body.release();
+    };
+    void inOwnContext(run, undefined);
+  }
+
+  bodyRefusal(status: BodyRefusal, headers: HttpRequest["headers"]): HttpRefusal {
+    const reason =
+      status === 413
+        ? `request is too large: the body is larger than max (${this.bodyBytesMax} bytes)`
+        : "too many bytes of requests are under way";
+    return this.refusal(status, reason, headers);
+  }
+
+  refusal(status: number, reason: string, headers: HttpRequest["headers"]): HttpRefusal {
+    const plain = { headers: { "content-type": "text/plain" }, body: `${reason}\n` };
+    return this.handler.refusal?.(status, reason, headers) ?? plain;
+  }
 }
 
 /** The receiver of one plain request over HTTP/2; also its reply. */
 class Http2Exchange implements StreamReceiver, HttpReply {
   readonly #stream: Http2Stream;
   readonly #headers: HeaderList;
-  readonly #handler: HttpHandler;
+  readonly #entrance: HttpEntrance;
   readonly #abort = callAbortController();
   readonly #body: RequestBody;
   #isRefused = false;
@@ -94,7 +111,7 @@ class Http2Exchange implements StreamReceiver, HttpReply {
   constructor(stream: Http2Stream, headers: HeaderList, entrance: HttpEntrance) {
     this.#stream = stream;
     this.#headers = headers;
-    this.#handler = entrance.handler;
+    this.#entrance = entrance;
     this.#body = entrance.newBody();
   }
 
@@ -103,7 +120,8 @@ class Http2Exchange implements StreamReceiver, HttpReply {
     const refusal = end > start ? this.#body.add(source, start, end) : undefined;
     if (refusal !== undefined) {
       this.#isRefused = true;
-      if (!this.#headSent) this.send(refusal, {}, refusalText(refusal));
+      const { headers, body } = this.#entrance.bodyRefusal(refusal, this.#headerFields());
+      if (!this.#headSent) this.send(refusal, headers, body);
       return;
     }
     this.#stream.consume(end - start);
@@ -111,7 +129,7 @@ class Http2Exchange implements StreamReceiver, HttpReply {
   }
 
   onTrailers(): void {
-    this.begin();
+    if (!this.#isRefused) this.begin();
   }
 
   onReset(_errorCode: number, reason: string): void {
@@ -124,7 +142,7 @@ class Http2Exchange implements StreamReceiver, HttpReply {
     this.#wake();
   }
 
-  begin(): void {
+  #headerFields(): Record<string, string> {
     const list = this.#headers;
     const headers: Record<string, string> = {};
     for (let i = 0; i < list.length; i += 2) {
@@ -133,6 +151,11 @@ class Http2Exchange implements StreamReceiver, HttpReply {
       headers[name] = joinedValue(name, headers[name], value);
     }
     headers.host ??= headers[":authority"] ?? "";
+    return headers;
+  }
+
+  begin(): void {
+    const headers = this.#headerFields();
     const method = headers[":method"] ?? "";
     this.#headOnly = method === "HEAD";
     const session = this.#stream.session;
@@ -146,11 +169,14 @@ class Http2Exchange implements StreamReceiver, HttpReply {
       peerCertificate: () => session.peerCertificate(),
       signal: this.#abort.signal,
     };
-    answer(this.#handler, request, this, this.#body);
+    this.#entrance.answer(request, this, this.#body);
   }
 
   send(status: number, headers: Readonly<Record<string, string>>, body: string | Uint8Array): void {
-    if (this.#headSent) return this.#stream.reset(2);
+    if (this.#headSent) {
+      this.#stream.reset(2);
+      return this.onReset(2, "the reply was cut off");
+    }
     this.#headSent = true;
     const bytes = typeof body === "string" ? Buffer.from(body) : body;
     const list = headerList(status, headers);
@@ -199,97 +225,4 @@ export function serveHttp2(
   const exchange = new Http2Exchange(stream, headers, entrance);
   if (endStream) exchange.begin();
   return exchange;
-}
-
-/** A node:http server without a socket of its own: connections are emitted into it. */
-export function makeHttp1Server(entrance: HttpEntrance): http.Server {
-  const server = http.createServer((incoming, response) => {
-    void serveHttp1(incoming, response, entrance);
-  });
-  // node starts its watch over idle and slow connections when a server begins to listen.
-  server.emit("listening");
-  return server;
-}
-
-async function serveHttp1(
-  incoming: http.IncomingMessage,
-  response: http.ServerResponse,
-  entrance: HttpEntrance,
-): Promise<void> {
-  const abort = callAbortController();
-  response.on("close", () => {
-    if (!response.writableFinished) abort.abort(new Error("connection closed"));
-  });
-  response.on("error", () => {});
-  const body = entrance.newBody();
-  try {
-    for await (const chunk of incoming as AsyncIterable<Buffer>) {
-      const refusal = body.add(chunk, 0, chunk.length);
-      if (refusal !== undefined) {
-        response.writeHead(refusal, { connection: "close" }).end(refusalText(refusal));
-        return;
-      }
-    }
-  } catch {
-    body.release();
-    return;
-  }
-  const socket = incoming.socket;
-  const headers: Record<string, string | undefined> = {};
-  for (const [name, value] of Object.entries(incoming.headers)) {
-    headers[name] = Array.isArray(value) ? value.join(", ") : value;
-  }
-  const secure = "encrypted" in socket && socket.encrypted === true;
-  const request: HttpRequest = {
-    method: incoming.method ?? "",
-    path: incoming.url ?? "",
-    headers,
-    body: body.bytes,
-    secure,
-    remoteAddress: `${socket.remoteAddress ?? ""}:${socket.remotePort ?? 0}`,
-    peerCertificate: () => (secure ? (socket as TLSSocket).getPeerCertificate() : undefined),
-    signal: abort.signal,
-  };
-  answer(entrance.handler, request, new Http1Reply(response), body);
-}
-
-function refusalText(refusal: BodyRefusal): string {
-  return refusal === 413 ? "" : "too many bytes of requests are under way\n";
-}
-
-class Http1Reply implements HttpReply {
-  readonly #response: http.ServerResponse;
-
-  constructor(response: http.ServerResponse) {
-    this.#response = response;
-  }
-
-  send(status: number, headers: Readonly<Record<string, string>>, body: string | Uint8Array): void {
-    if (this.#response.headersSent) return void this.#response.destroy();
-    const length = typeof body === "string" ? Buffer.byteLength(body) : body.length;
-    this.#response.writeHead(status, { ...headers, "content-length": length });
-    this.#response.end(body);
-  }
-
-  head(status: number, headers: Readonly<Record<string, string>>): void {
-    this.#response.writeHead(status, headers);
-  }
-
-  async write(chunk: Uint8Array): Promise<void> {
-    const response = this.#response;
-    if (response.write(chunk) || response.destroyed) return;
-    await new Promise<void>((resolve) => {
-      const done = (): void => {
-        response.off("drain", done);
-        response.off("close", done);
-        resolve();
-      };
-      response.on("drain", done);
-      response.on("close", done);
-    });
-  }
-
-  end(): void {
-    this.#response.end();
-  }
 }

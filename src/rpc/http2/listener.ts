@@ -13,7 +13,8 @@ import {
   systemNetwork,
 } from "../../io/network.ts";
 import type { TlsRules } from "../../io/tls-door.ts";
-import { HttpEntrance, type HttpHandler, makeHttp1Server, serveHttp2 } from "./http-handler.ts";
+import { HttpEntrance, type HttpHandler, serveHttp2 } from "./http-handler.ts";
+import { makeHttp1Server } from "./http1-server.ts";
 import { ServerSession } from "./server-session.ts";
 import { SessionHost } from "./session-host.ts";
 import type {

@@ -1,0 +1,159 @@
+// Many connections, and megabytes through the JSON gateway: what they cost a member whose heap is capped at 256 MiB, and
+// how long somebody waits who reads one key all the while. Each row has a fresh member. Linux; after `npm run build`.
+//
+//   node bench/connections.mjs [--only TEXT] [--command PATH/TO/etcd]
+import { once } from "node:events";
+import http from "node:http";
+import http2 from "node:http2";
+import { finished } from "node:stream/promises";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
+import { portalScript, startPortal } from "../test/support/servers.mjs";
+import { cpuSeconds, memoryMegabytes } from "./process-stats.mjs";
+
+const agent = new http.Agent({ keepAlive: true });
+const sessions = [];
+const oneKey = JSON.stringify({ key: btoa("k") });
+const allKeys = JSON.stringify({ key: btoa("l/"), range_end: btoa("l0") });
+/** A framed WatchRequest that creates a watch of "k". */
+const watchRequest = Buffer.from("00000000050a030a016b", "hex");
+
+const rows = [
+  ...[1000, 10_000].flatMap((count) => [
+    [`${count} gRPC connections, a watch each`, (url) => repeat(count, 20, () => grpcWatch(url))],
+    [
+      `${count} HTTP/1.1 connections, a watch each`,
+      (url) => repeat(count, 20, () => jsonWatch(url)),
+    ],
+  ]),
+  ["JSON: 50 puts of 1.4 MB", posts(50, "kv/put", { key: "YQ==", value: base64Of(1_400_000) })],
+  [
+    "JSON: 3 bodies of a million objects, refused",
+    posts(3, "kv/txn", { success: Array(1e6).fill({}) }, 400),
+  ],
+  ...[20_000, 200_000].map((keys) => [`JSON: a list of ${keys} keys`, lists(1), fill(keys, 100)]),
+  ...[30, 300].map((size) => [
+    `JSON: 4 lists of ${size} MB at once`,
+    lists(4),
+    fill(size * 100, 10_000),
+  ]),
+];
+
+await (isMainThread ? main() : probe(workerData));
+
+async function main() {
+  const options = { only: { type: "string", default: "" }, command: { type: "string" } };
+  const { only, command } = parseArgs({ options }).values;
+  console.log(
+    "| | Processor, s | Memory, MiB more | Probe p99, ms | Longest, ms |\n|---|---:|---:|---:|---:|",
+  );
+  for (const [name, work, prepare] of rows.filter(([name]) => name.includes(only))) {
+    const env = { NODE_OPTIONS: "--max-old-space-size=256" };
+    const server = await startPortal({
+      command: command ? [command] : [portalScript, "etcd"],
+      env,
+    });
+    try {
+      const url = `http://${server.endpoint}`;
+      await prepare?.(url);
+      console.log(`| ${name} | ${(await measure(server.pid, url, work)).join(" | ")} |`);
+    } finally {
+      await server.kill();
+      for (const open of [agent, ...sessions.splice(0)]) open.destroy();
+      await server.stop();
+    }
+  }
+}
+
+async function measure(pid, url, work) {
+  const reader = new Worker(new URL(import.meta.url), { workerData: url });
+  await once(reader, "message");
+  const [cpuBefore, memoryBefore] = [cpuSeconds(pid), memoryMegabytes(pid).total];
+  let peak = memoryBefore;
+  const sampler = setInterval(() => {
+    peak = Math.max(peak, memoryMegabytes(pid).total);
+  }, 10);
+  await work(url).finally(() => clearInterval(sampler));
+  const cpu = cpuSeconds(pid) - cpuBefore;
+  reader.postMessage("stop");
+  const [waits] = await once(reader, "message");
+  await reader.terminate();
+  const p99 = waits[Math.floor(waits.length * 0.99)];
+  return [cpu.toFixed(2), ...[peak - memoryBefore, p99, waits.at(-1)].map(Math.round)];
+}
+
+/** In a thread of its own, so that it does not measure the load's maker. */
+async function probe(url) {
+  const waits = [];
+  let isOver = false;
+  parentPort.once("message", () => {
+    isOver = true;
+  });
+  await repeat(100, 1, () => post(url, "kv/range", oneKey));
+  parentPort.postMessage("ready");
+  while (!isOver) {
+    const startMs = performance.now();
+    await post(url, "kv/range", oneKey);
+    waits.push(performance.now() - startMs);
+    await sleep(2);
+  }
+  parentPort.postMessage(waits.sort((a, b) => a - b));
+}
+
+function grpcWatch(url) {
+  const session = http2.connect(url).on("error", () => {});
+  sessions.push(session);
+  const head = { ":method": "POST", ":path": "/etcdserverpb.Watch/Watch", te: "trailers" };
+  const stream = session.request({ ...head, "content-type": "application/grpc" });
+  stream.on("error", () => {}).write(watchRequest);
+  return once(stream, "data");
+}
+
+async function jsonWatch(url) {
+  await once(await begin(url, "watch", `{"create_request":${oneKey}}`), "data");
+}
+
+function posts(count, path, message, status) {
+  return (url) => {
+    const body = Buffer.from(JSON.stringify(message));
+    return repeat(count, 1, () => post(url, path, body, status));
+  };
+}
+
+function lists(count) {
+  return (url) => repeat(count, count, () => post(url, "kv/range", allKeys));
+}
+
+function fill(keys, valueBytes) {
+  const value = base64Of(valueBytes);
+  let made = 0;
+  const put = () => ({ request_put: { key: btoa(`l/${String(made++).padStart(9, "0")}`), value } });
+  const hundred = () => JSON.stringify({ success: Array.from({ length: 100 }, put) });
+  return (url) => repeat(keys / 100, 4, () => post(url, "kv/txn", hundred()));
+}
+
+function base64Of(bytes) {
+  return Buffer.alloc(bytes, "v").toString("base64");
+}
+
+async function repeat(count, atOnce, work) {
+  let left = count;
+  const lane = async () => {
+    while (left-- > 0) await work();
+  };
+  await Promise.all(Array.from({ length: atOnce }, lane));
+}
+
+async function post(url, path, body, status) {
+  await finished((await begin(url, path, body, status)).resume());
+}
+
+async function begin(url, path, body, status = 200) {
+  const request = http
+    .request(`${url}/v3/${path}`, { method: "POST", agent })
+    .on("error", () => {});
+  const [response] = await once(request.end(body), "response");
+  if (response.statusCode !== status) throw new Error(`${path} answered ${response.statusCode}`);
+  return response;
+}
