@@ -82,6 +82,19 @@ export class OptionRules<Options> implements OptionKind {
   }
 }
 
+/** Without those that are null or undefined, so that defaults take their place. The same object where there are none. */
+export function givenOptions<Options extends object>(options: Options | null | undefined): Options {
+  for (const name in options) {
+    if ((options[name as keyof Options] ?? undefined) !== undefined) continue;
+    // An instance would lose what its class gives it.
+    if (!isPlain(options)) break;
+    const given = { ...options };
+    for (const one in given) if ((given[one] ?? undefined) === undefined) delete given[one];
+    return given;
+  }
+  return options ?? ({} as Options);
+}
+
 /** The usual kinds. Any other is written in place: `{ wanted, accepts }`. */
 export const Kind = {
   boolean: kind("true or false", (value) => typeof value === "boolean"),

@@ -3,6 +3,7 @@
 
 import { Channel, type ChannelOptions } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
+import { onlyGrpcProxy } from "../rpc/grpc/client/proxy-choice.ts";
 import {
   AuthDefinition,
   ClusterDefinition,
@@ -38,6 +39,9 @@ export function connectTransport(options: TransportOptions): Transport {
     maxReceiveMessageBytes: options.maxReceiveMessageBytes,
     keepalive: KEEPALIVE,
     backoff: BACKOFF,
+    // Views, kept keys and leases pause between their calls.
+    holdsProcess: true,
+    ...onlyGrpcProxy(),
     userAgent: "portal-client",
   });
   return {

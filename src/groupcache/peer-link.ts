@@ -66,7 +66,7 @@ export class PeerLink implements Owner {
     this.#options = options;
     this.#clock = clock;
     this.#syncedMs = clock.now();
-    this.#channel = new Channel(options.address, options.channel, { network });
+    this.#channel = new Channel(options.address, { proxy: false, ...options.channel }, { network });
     this.#client = createClient(GroupCachePeerDefinition, this.#channel);
   }
 

@@ -13,3 +13,20 @@ export function isAddressForOthers(text: string): boolean {
   const family = isIP(text);
   return family !== 0 && !onlyHere.check(text, family === 4 ? "ipv4" : "ipv6");
 }
+
+/** A name or an address that leads nowhere else. */
+export function isOwnMachine(host: string): boolean {
+  return isIP(host) === 0 ? /(^|\.)localhost\.?$/i.test(host) : !isAddressForOthers(host);
+}
+
+/** `network` is "10.0.0.0/8" or one address. False where either is something else. */
+export function isInNetwork(address: string, network: string): boolean {
+  const family = isIP(address);
+  const bitsMax = family === 4 ? 32 : 128;
+  const [, first = "", bits = bitsMax] = /^([^/]+)(?:\/(\d+))?$/.exec(network) ?? [];
+  if (family === 0 || isIP(first) !== family || Number(bits) > bitsMax) return false;
+  const type = family === 4 ? "ipv4" : "ipv6";
+  const list = new BlockList();
+  list.addSubnet(first, Number(bits), type);
+  return list.check(address, type);
+}

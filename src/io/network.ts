@@ -80,6 +80,8 @@ export interface NetworkConnectOptions extends NetworkAddress {
   readonly tls?: tls.ConnectionOptions | undefined;
   /** Gives up when it aborts. */
   readonly signal?: AbortSignal | undefined;
+  /** The connection does not keep the process alive. */
+  readonly unref?: boolean;
 }
 
 export interface NetworkListener {
@@ -131,9 +133,12 @@ export const systemNetwork: Network = {
     });
   },
 
-  async connect({ host = "127.0.0.1", port = 0, path, tls: secure, signal }) {
+  async connect({ host = "127.0.0.1", port = 0, path, tls: secure, signal, unref }) {
     const target = path !== undefined ? { path } : { host, port };
-    const socket = await dial({ ...target, allowHalfOpen: secure === undefined }, signal);
+    const tunnel = secure?.socket as net.Socket | undefined;
+    const socket =
+      tunnel ?? (await dial({ ...target, allowHalfOpen: secure === undefined }, signal));
+    if (unref) socket.unref?.();
     if (secure === undefined) return new SocketConnection(socket);
     const begin = () => nodeTls().connect({ ...target, ...usableTls(secure), socket });
     return afterHandshake(wrapOrClose(socket, begin), signal);
@@ -164,6 +169,19 @@ function afterHandshake(
       resolve(new SocketConnection(socket));
     });
   });
+}
+
+/** A connection on a stream that somebody else has opened. Its handler must be set in this turn of the event loop. */
+export function connectionOver(stream: Duplex): Connection {
+  const connection = new SocketConnection(stream as net.Socket);
+  if (!(stream instanceof net.Socket)) {
+    // Other streams pass the bytes on without copying them, and their owner will use the buffer again.
+    const write = connection.write.bind(connection);
+    connection.write = (bytes) => write(Buffer.from(bytes));
+  }
+  stream.pause();
+  setImmediate(() => stream.resume());
+  return connection;
 }
 
 function serverOptions({ keepAliveMs = tcpKeepAliveMs }: NetworkListenOptions): net.ServerOpts {

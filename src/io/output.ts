@@ -70,6 +70,11 @@ export class Output {
       this.#scheduled = true;
       process.nextTick(flushOutput, this);
     }
+    return this.reserveForLater(bytes);
+  }
+
+  /** The same for bytes that leave with the next ones, or when the caller flushes. */
+  reserveForLater(bytes: number): number {
     if (this.bytes.length - this.length < bytes) this.#makeRoom(bytes);
     return this.length;
   }

@@ -6,6 +6,7 @@ import type { Logger } from "../base/log.ts";
 import { Status } from "../base/status.ts";
 import type { Clock, Timer } from "../io/clock.ts";
 import { Channel, type ChannelOptions } from "../rpc/grpc/client/channel.ts";
+import { onlyGrpcProxy } from "../rpc/grpc/client/proxy-choice.ts";
 import { Metadata } from "../rpc/grpc/metadata.ts";
 import { RpcError } from "../rpc/grpc/rpc-error.ts";
 import type {
@@ -103,6 +104,7 @@ export class Upstream {
 
   #open(): Channel {
     const channel = new Channel(this.#endpoints, {
+      ...onlyGrpcProxy(),
       balancer: "round_robin",
       // Many clients wait for a member that comes back.
       backoff: { initialMs: 250, maxMs: 10_000 },

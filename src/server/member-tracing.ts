@@ -10,6 +10,7 @@ import { fineWallClock, systemClock } from "../io/clock.ts";
 import { delay } from "../io/delay.ts";
 import { Channel } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
+import { onlyGrpcProxy } from "../rpc/grpc/client/proxy-choice.ts";
 import { TraceServiceDefinition } from "../wire/generated/otlp.ts";
 
 const sendTimeoutMs = 10_000;
@@ -28,7 +29,7 @@ export function memberTracing(
 ): MemberTracing | undefined {
   if (settings === undefined) return undefined;
   const { address, serviceName, instanceId, perMillion } = settings;
-  const channel = new Channel(address);
+  const channel = new Channel(address, onlyGrpcProxy());
   const collector = createClient(TraceServiceDefinition, channel);
   const exporter = new SpanExporter(
     { serviceName, instanceId, version: serverVersion },

@@ -50,7 +50,7 @@ it("a channel that closes gracefully can be hurried", async () => {
   const closed = channel.close(3_600_000);
   await channel.close(0);
   await closed;
-  expect(await call).toBe(Status.UNAVAILABLE);
+  expect(await call).toBe(Status.CANCELLED);
 });
 
 it("a server that stops gracefully can be hurried", async () => {

@@ -85,7 +85,7 @@ it("metadata and credentials may be plain, and say what they can not be", async 
   await expectOwnFailure(open(target), { metadata: wrong }, '"who" takes a string');
   await expectOwnFailure(open(target), { credentials: () => wrong }, '"who" takes a string');
   await expectOwnFailure(open(target), { credentials: {} as never }, "credentials");
-  await expectOwnFailure(open(target), { timeoutMs: "soon" as never }, "numbers of milliseconds");
+  await expectOwnFailure(open(target), { timeoutMs: "soon" as never }, "option timeoutMs");
   await expect(kinds.unary?.(open(target), { metadata: wrong })).rejects.toBeInstanceOf(RpcError);
 });
 

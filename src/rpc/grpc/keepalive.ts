@@ -2,6 +2,7 @@
 // without an answer in time the connection is destroyed. And its enforcement on the server: a client
 // that pings too often is told to calm down.
 
+import { givenOptions, Kind, OptionRules } from "../../base/option-rules.ts";
 import type { Clock, Timer } from "../../io/clock.ts";
 import { ErrorCode, type Http2Session } from "../http2/types.ts";
 
@@ -12,6 +13,23 @@ export interface KeepaliveOptions {
   readonly timeoutMs: number;
   /** Also while no stream is open. */
   readonly permitWithoutStream: boolean;
+}
+
+export const keepaliveRules = new OptionRules<KeepaliveOptions>("keepalive", {
+  timeMs: Kind.duration,
+  timeoutMs: Kind.duration,
+  permitWithoutStream: Kind.boolean,
+});
+
+/** For what a program without types leaves out. */
+const defaults: KeepaliveOptions = {
+  timeMs: 2 * 60 * 60 * 1000,
+  timeoutMs: 20_000,
+  permitWithoutStream: false,
+};
+
+export function completeKeepalive(options: Partial<KeepaliveOptions>): KeepaliveOptions {
+  return { ...defaults, ...givenOptions(options) };
 }
 
 /** Watches one session until it is closed. */

@@ -13,17 +13,32 @@ export interface QueueSource {
 const itemsMax = 16;
 const bytesMax = 65_536;
 
+/** A reader that waits; several are a list. */
 interface Waiter<Message> {
-  readonly promise: Promise<IteratorResult<Message, undefined>>;
-  resolve(result: IteratorResult<Message, undefined>): void;
-  reject(error: unknown): void;
+  promise: Promise<IteratorResult<Message, undefined>> | undefined;
+  readonly resolve: (result: IteratorResult<Message, undefined>) => void;
+  readonly reject: (error: unknown) => void;
+  next: Waiter<Message> | undefined;
 }
 
 export class MessageQueue<Message> implements AsyncIterableIterator<Message, undefined> {
+  /** The reader has been told of the end, or has left. */
+  isExhausted = false;
   readonly #source: QueueSource;
   readonly #items: { readonly message: Message; readonly bytes: number }[] = [];
   #bytes = 0;
-  readonly #waiters: Waiter<Message>[] = [];
+  #first: Waiter<Message> | undefined;
+  #last: Waiter<Message> | undefined;
+  /** Made once: a message costs no closure. */
+  readonly #addWaiter = (
+    resolve: Waiter<Message>["resolve"],
+    reject: Waiter<Message>["reject"],
+  ) => {
+    const waiter = { promise: undefined, resolve, reject, next: undefined };
+    if (this.#last === undefined) this.#first = waiter;
+    else this.#last.next = waiter;
+    this.#last = waiter;
+  };
   #ended = false;
   #error: unknown;
   #paused = false;
@@ -34,7 +49,7 @@ export class MessageQueue<Message> implements AsyncIterableIterator<Message, und
 
   push(message: Message, bytes: number): void {
     if (this.#ended) return;
-    const waiter = this.#waiters.shift();
+    const waiter = this.#takeWaiter();
     if (waiter !== undefined) {
       waiter.resolve({ done: false, value: message });
       return;
@@ -52,7 +67,7 @@ export class MessageQueue<Message> implements AsyncIterableIterator<Message, und
     if (this.#ended) return;
     this.#ended = true;
     this.#error = error;
-    for (const waiter of this.#waiters.splice(0)) this.#settle(waiter);
+    this.#settleAll();
   }
 
   next(): Promise<IteratorResult<Message, undefined>> {
@@ -65,13 +80,14 @@ export class MessageQueue<Message> implements AsyncIterableIterator<Message, und
       }
       return Promise.resolve({ done: false, value: item.message });
     }
-    const waiter = newWaiter<Message>();
-    if (this.#ended) this.#settle(waiter);
-    else this.#waiters.push(waiter);
-    return waiter.promise;
+    const promise = new Promise(this.#addWaiter);
+    (this.#last as Waiter<Message>).promise = promise;
+    if (this.#ended) this.#settleAll();
+    return promise;
   }
 
   return(): Promise<IteratorResult<Message, undefined>> {
+    this.isExhausted = true;
     const wasEnded = this.#ended;
     this.#items.length = 0;
     this.#bytes = 0;
@@ -87,8 +103,20 @@ export class MessageQueue<Message> implements AsyncIterableIterator<Message, und
     return this;
   }
 
+  #takeWaiter(): Waiter<Message> | undefined {
+    const waiter = this.#first;
+    this.#first = waiter?.next;
+    if (this.#first === undefined) this.#last = undefined;
+    return waiter;
+  }
+
+  #settleAll(): void {
+    for (let waiter = this.#takeWaiter(); waiter; waiter = this.#takeWaiter()) this.#settle(waiter);
+  }
+
   /** An error is thrown once; after it the iteration is over. */
   #settle(waiter: Waiter<Message>): void {
+    this.isExhausted = true;
     const error = this.#error;
     this.#error = undefined;
     if (error === undefined) {
@@ -96,17 +124,7 @@ export class MessageQueue<Message> implements AsyncIterableIterator<Message, und
       return;
     }
     // Who takes messages one by one may have turned to something else meanwhile.
-    mayBeIgnored(waiter.promise);
+    if (waiter.promise !== undefined) mayBeIgnored(waiter.promise);
     waiter.reject(error);
   }
-}
-
-function newWaiter<Message>(): Waiter<Message> {
-  let resolve!: Waiter<Message>["resolve"];
-  let reject!: Waiter<Message>["reject"];
-  const promise = new Promise<IteratorResult<Message, undefined>>((onResolve, onReject) => {
-    resolve = onResolve;
-    reject = onReject;
-  });
-  return { promise, resolve, reject };
 }

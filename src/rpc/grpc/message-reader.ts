@@ -13,6 +13,14 @@ export interface ReadFailure {
   readonly message: string;
 }
 
+/** A list, since a window of small messages is tens of thousands: taking from an array's front would move them all. */
+interface QueuedChunk {
+  readonly chunk: Buffer;
+  readonly start: number;
+  readonly end: number;
+  next: QueuedChunk | undefined;
+}
+
 /** Up to this length the assembly buffer is allocated at once. */
 const assemblyBytesAtOnce = 16_384;
 
@@ -37,7 +45,8 @@ export class MessageReader {
   #chunk: Buffer | undefined;
   #offset = 0;
   #chunkEnd = 0;
-  readonly #queue: { chunk: Buffer; start: number; end: number }[] = [];
+  #first: QueuedChunk | undefined;
+  #last: QueuedChunk | undefined;
   /** The header of a message, while its bytes come in several chunks. */
   #header: Buffer | undefined;
   #headerBytes = 0;
@@ -56,7 +65,10 @@ export class MessageReader {
   push(chunk: Buffer, start: number, end: number): void {
     if (start === end) return;
     if (this.#chunk !== undefined) {
-      this.#queue.push({ chunk, start, end });
+      const queued: QueuedChunk = { chunk, start, end, next: undefined };
+      if (this.#last === undefined) this.#first = queued;
+      else this.#last.next = queued;
+      this.#last = queued;
       return;
     }
     this.#chunk = chunk;
@@ -92,7 +104,7 @@ export class MessageReader {
     if (this.#assembly !== undefined) this.#budget.give(this.#assembly.length);
     this.#assembly = undefined;
     this.#chunk = undefined;
-    this.#queue.length = 0;
+    this.#first = this.#last = undefined;
     this.#headerBytes = 0;
     this.message = emptyBuffer;
   }
@@ -189,7 +201,9 @@ export class MessageReader {
     this.#creditBytes += bytes;
     this.#offset += bytes;
     if (this.#offset < this.#chunkEnd) return;
-    const next = this.#queue.shift();
+    const next = this.#first;
+    this.#first = next?.next;
+    if (this.#first === undefined) this.#last = undefined;
     this.#chunk = next?.chunk;
     this.#offset = next?.start ?? 0;
     this.#chunkEnd = next?.end ?? 0;
@@ -221,4 +235,8 @@ export function writeFrameHeader(target: Uint8Array, compressed: boolean, length
   target[2] = length >>> 16;
   target[3] = length >>> 8;
   target[4] = length;
+}
+
+export function tooLongToSendText(length: number, limitBytes: number): string {
+  return `trying to send message larger than max (${length} vs. ${limitBytes})`;
 }

@@ -50,3 +50,10 @@ export function statusOfError(error: unknown): {
     unexpected: true,
   };
 }
+
+/** The words of whatever was thrown. Node gives none of its own when all addresses of a name have failed. */
+export function textOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  if (error.message !== "" || !(error instanceof AggregateError)) return error.message;
+  return error.errors.map(textOf).join("; ");
+}

@@ -3,20 +3,17 @@
 
 import { Status, type StatusCode } from "../../base/status.ts";
 
-/** Percent-encodes what a header value may not hold; the result is printable ASCII. */
+/** Percent-encodes what a header value may not hold, which is also a space at either end; the result is printable ASCII. */
 export function encodeStatusMessage(message: string): string {
-  if (/^[\x20-\x24\x26-\x7e]*$/.test(message)) return message;
-  let text = "";
-  for (const byte of Buffer.from(message, "utf8")) {
-    if (byte >= 0x20 && byte <= 0x7e && byte !== 0x25) text += String.fromCharCode(byte);
-    else text += `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
-  }
-  return text;
+  return message.replace(/^ | $|[^\x20-\x24\x26-\x7e]+/g, (text) =>
+    Buffer.from(text).toString("hex").toUpperCase().replace(/../g, "%$&"),
+  );
 }
 
 /** Undoes `encodeStatusMessage`; a malformed escape stays as it is. Never throws. */
 export function decodeStatusMessage(text: string): string {
-  if (!text.includes("%")) return text;
+  // Some servers send UTF-8 as it is.
+  if (!/[%\x80-\xff]/.test(text)) return text;
   const bytes = Buffer.alloc(text.length);
   let length = 0;
   for (let i = 0; i < text.length; i++) {
@@ -73,4 +70,11 @@ export function codeOfReset(http2Code: number): StatusCode {
 export function parseStatusCode(text: string): StatusCode {
   const code = /^[0-9]{1,2}$/.test(text) ? Number(text) : Number.NaN;
   return code >= 0 && code <= 16 ? (code as StatusCode) : Status.UNKNOWN;
+}
+
+/** True for the content types whose messages are protobuf over gRPC. */
+export function isGrpcContentType(contentType: string): boolean {
+  return (
+    contentType === "application/grpc" || /^application\/grpc(\+proto)?(;|$)/i.test(contentType)
+  );
 }

@@ -1,6 +1,7 @@
 // What a channel connects to: the forms of an address that gRPC and etcd clients accept, and the URIs
 // whose scheme says who knows the addresses.
 
+import { formatAddress, hostOf, parseAddress } from "../../base/address.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
 export interface Endpoint {
@@ -59,7 +60,7 @@ export function namedEndpoint(endpoint: Endpoint, authority: string): Endpoint {
 /** `host:port`, `[v6]:port` or `unix:path`, for people. */
 export function endpointText({ host, port, path }: Endpoint): string {
   if (path !== undefined) return `unix:${path.replace("\0", "@")}`;
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+  return formatAddress(host, port);
 }
 
 /** The endpoint as a target of its own. */
@@ -127,14 +128,9 @@ function parseHostPort(
   secure: boolean | undefined,
   defaultPort: number | undefined,
 ): Endpoint {
-  const match = /^(?:\[([0-9a-fA-F:.%a-z]+)\]|([^:/[\]]+))(?::(\d{1,5}))?$/.exec(text);
-  const port = Number(match?.[3] ?? defaultPort);
-  if (match === null || Number.isNaN(port)) throw invalidTarget(target, "it is not host:port");
-  if (port > 65_535) throw invalidTarget(target, "the port is over 65535");
-  const host = (match[1] ?? match[2]) as string;
+  const address = parseAddress(text, defaultPort);
+  if (typeof address === "string") throw invalidTarget(target, address);
+  const { host, port } = address;
+  if (host === "") throw invalidTarget(target, "it is not host:port");
   return { host, port, path: undefined, authority: text, serverName: host, secure };
-}
-
-function hostOf(authority: string): string {
-  return authority.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
 }

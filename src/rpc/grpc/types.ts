@@ -8,7 +8,7 @@ import type { Metadata, MetadataLike } from "./metadata.ts";
 
 export type MethodKind = "unary" | "client-stream" | "server-stream" | "bidi";
 
-export type Encoding = "identity" | "gzip";
+export type Encoding = "identity" | "gzip" | "deflate";
 
 /** A generated message codec. `decode` throws on malformed input. */
 export interface MessageType<Message> {
@@ -56,6 +56,8 @@ export interface MethodInfo {
 
 export interface Peer {
   readonly address: string;
+  /** Our own end of the connection. */
+  readonly localAddress?: string;
   /** True when the connection is encrypted. */
   readonly secure: boolean;
   /** The peer's certificate as node:tls gives it; undefined without TLS or without a certificate. */
@@ -164,6 +166,8 @@ export interface RawStreamCall extends ServerCall {
 
 /** What a streaming call tells its handler. Nothing comes after `end()` or `onCancel`. */
 export interface RawStreamHandler {
+  /** @internal `onMessage` and `onHalfClose` call nothing that a user gave: they need no asynchronous context. */
+  readonly isQuiet?: boolean;
   onMessage(message: Buffer, start: number, end: number): void;
   /** The client will send no more messages. */
   onHalfClose(): void;
@@ -236,9 +240,11 @@ export interface ServerInterceptor {
 export interface CallOptions {
   readonly metadata?: Metadata;
   readonly signal?: AbortSignal;
-  /** From now. */
+  /** From now. Default: no limit, as with Infinity. Of several limits the soonest counts. */
   readonly timeoutMs?: number;
-  /** On the clock of the channel. The sooner of the two counts. */
+  /** A point in time: a Date, or milliseconds since 1970. */
+  readonly deadline?: Date | number;
+  /** To hand on a handler's `context.deadlineMs`: on the clock of `channel.nowMs()`. Milliseconds since 1970 do as well. */
   readonly deadlineMs?: number;
   /** Waits for a connection instead of failing with UNAVAILABLE when there is none to be had. */
   readonly waitForReady?: boolean;
@@ -248,6 +254,8 @@ export interface CallOptions {
   readonly maxSendMessageBytes?: number;
   /** Asked with each attempt; instead of the channel's. */
   readonly credentials?: CallCredentials;
+  /** Replaces :authority for this call. The connection, and the name that its certificate bears, stay. */
+  readonly authority?: string;
   /** For the balancer ring_hash: calls with the same key go to the same endpoint. */
   readonly hashKey?: string;
   /** Called once, when all is over: also for calls that never left. */
@@ -298,7 +306,10 @@ export interface ServerStream<Response> extends AsyncIterable<Response> {
 
 /** A stream of requests with one reply. */
 export interface ClientStream<Request, Response> {
-  /** Resolves when the message may be followed by another; rejects when the call has ended. */
+  /**
+   * Resolves when the message may be followed by another; rejects when the call has failed, and after `end`. Once the
+   * server has answered, messages are dropped: `trailers` tells who wants to stop then.
+   */
   write(request: Request, options?: WriteOptions): Promise<void>;
   end(): void;
   readonly response: Promise<Response>;
@@ -308,6 +319,7 @@ export interface ClientStream<Request, Response> {
 }
 
 export interface BidiStream<Request, Response> extends ServerStream<Response> {
+  /** As on a ClientStream; it also rejects once the replies have been read to their end. */
   write(request: Request, options?: WriteOptions): Promise<void>;
   end(): void;
 }
@@ -358,6 +370,10 @@ export interface ClientCallListener {
 export interface ClientCallHandle {
   /** Queues one message; false when the caller should wait for `onDrain`. Bytes must not change afterwards. */
   write(source: Uint8Array, start: number, end: number, options?: WriteOptions): boolean;
+  /** `write` and `halfClose` in one frame. What an interceptor returns may lack it. */
+  writeLast?(source: Uint8Array, start: number, end: number): void;
+  /** Whom it was sent to last, also after its end. */
+  readonly peer?: Peer | undefined;
   /** No more messages will be written. */
   halfClose(): void;
   /** Ends the call with CANCELLED, here and at the server. */

@@ -14,6 +14,8 @@ import {
   type ClientHandler,
   type ClientHttp2Session,
   ErrorCode,
+  errorCodeName,
+  type Farewell,
   type HeaderList,
   type Http2Options,
   type PreparedHeaders,
@@ -32,6 +34,8 @@ export class ClientSession extends Session implements ClientHttp2Session {
   readonly isServer = false;
   streamsMax = STREAMS_MAX_BEFORE_SETTINGS;
   ready = false;
+  hasAnswered = false;
+  farewell: Farewell | undefined = undefined;
   streamsSucceeded = 0;
   readonly #handler: ClientHandler;
   #nextStreamId = 1;
@@ -62,7 +66,9 @@ export class ClientSession extends Session implements ClientHttp2Session {
     const list = headers instanceof PreparedHeaderList ? headers.list : (headers as HeaderList);
     if (list[0] === ":method" && list[1] === "HEAD") stream.state |= StreamState.HEAD;
     if (endStream) stream.state |= StreamState.END_QUEUED;
-    if (this.draining || this.closed || this.#pending.size >= this.options.pendingStreamsMax) {
+    if (this.#pending.size >= this.options.pendingStreamsMax) {
+      process.nextTick(refuse, stream, "too many requests wait for the server to take more");
+    } else if (this.draining || this.closed) {
       process.nextTick(refuse, stream, this.closed ? "connection closed" : "connection draining");
     } else if (this.streams.size < this.streamsMax && this.#pending.size === 0) {
       this.#open(stream, headers, endStream);
@@ -117,11 +123,12 @@ export class ClientSession extends Session implements ClientHttp2Session {
     if ((stream.state & StreamState.REMOTE_ENDED) !== 0) {
       return this.failStream(stream, ErrorCode.STREAM_CLOSED, "HEADERS after END_STREAM");
     }
-    const fault = block.tooLarge
-      ? "header list too large"
-      : trailers
-        ? checkTrailers(block)
-        : checkResponse(block);
+    if (block.tooLarge) {
+      const sizes = `${block.listBytes} vs. ${this.options.headerListBytesMax}`;
+      const reason = `received headers larger than max (${sizes})`;
+      return this.failStream(stream, ErrorCode.ENHANCE_YOUR_CALM, reason);
+    }
+    const fault = trailers ? checkTrailers(block) : checkResponse(block);
     if (fault !== "" || (trailers && (!endStream || stream.expectedBytes > 0))) {
       return this.failStream(stream, ErrorCode.PROTOCOL_ERROR, fault || "bad trailers");
     }
@@ -136,6 +143,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
       return this.failStream(stream, ErrorCode.PROTOCOL_ERROR, "1xx that ends the stream");
     }
     if (!informational) {
+      this.hasAnswered = true;
       stream.state |= StreamState.RESPONSE_SEEN;
       const bodiless =
         (stream.state & StreamState.HEAD) !== 0 || status === "204" || status === "304";
@@ -169,19 +177,33 @@ export class ClientSession extends Session implements ClientHttp2Session {
     const lastStreamId = readUint32(source, start) & MAX_STREAM_ID;
     const errorCode = readUint32(source, start + 4);
     const debug = source.toString("utf8", start + 8, Math.min(end, start + 1_032));
+    const isOrderly = errorCode === ErrorCode.NO_ERROR;
+    const detail = debug === "" ? "" : ` (${JSON.stringify(debug)})`;
+    const reason = `the server went away with ${errorCodeName(errorCode)}${detail}`;
     this.draining = true;
-    for (const stream of [...this.streams.values()]) {
-      if (stream.id <= lastStreamId) continue;
-      this.dropStream(stream);
-      stream.receiver.onReset(ErrorCode.REFUSED_STREAM, "the server goes away");
-    }
-    this.#refusePending("the server goes away");
+    this.farewell = { errorCode, isRenewal: isOrderly && lastStreamId > 0 };
+    // First, so that what is refused below finds the way to another connection.
     this.#handler.onGoAway?.(this, errorCode, debug);
-    this.onStreamGone();
+    for (const stream of [...this.streams.values()]) {
+      if (stream.id > lastStreamId) refuse(stream, reason);
+    }
+    this.#refusePending(reason);
+    // After an error the server answers no more, but not every server closes: node:http2 waits for us.
+    if (isOrderly) this.onStreamGone();
+    else this.close(ErrorCode.CANCEL, reason, new Error(reason));
   }
 
   onLocalEnd(stream: Stream): void {
     if ((stream.state & StreamState.REMOTE_ENDED) !== 0) this.completeStream(stream);
+  }
+
+  /** We open the streams: how many of them hold a window is our own choice. */
+  protected get unreadBytesAllowed(): number {
+    return Number.POSITIVE_INFINITY;
+  }
+
+  protected isRapidReset(): boolean {
+    return false;
   }
 
   protected isIdle(streamId: number): boolean {
@@ -216,7 +238,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
   }
 }
 
-/** Ends a stream that was never sent. */
+/** Ends a stream that the server never began. */
 function refuse(stream: Stream, reason: string): void {
   if ((stream.state & StreamState.CLOSED) !== 0) return;
   stream.session.dropStream(stream);

@@ -14,6 +14,8 @@ export interface ConnectOptions {
   readonly tls?: ConnectionOptions | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly http2Options?: Http2Options;
+  /** The connection does not keep the process alive. */
+  readonly unref?: boolean;
 }
 
 export interface ConnectDependencies {

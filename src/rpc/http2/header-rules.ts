@@ -2,6 +2,7 @@
 // keeps its verdict on the block, so that a repeated block is checked once.
 
 import type { HeaderBlock } from "./hpack-decoder.ts";
+import type { HeaderList } from "./types.ts";
 
 // Lower-case token characters of field names.
 const NAME_CHARS = new Uint8Array(256);
@@ -105,4 +106,19 @@ function isValue(value: string): boolean {
 /** A header that comes several times, as one text. HTTP/2 cuts a cookie line into its parts. */
 export function joinedValue(name: string, before: string | undefined, value: string): string {
   return before === undefined ? value : `${before}${name === "cookie" ? "; " : ", "}${value}`;
+}
+
+/** The first value of `name`. */
+export function findHeader(headers: HeaderList, name: string): string | undefined {
+  for (let i = 0; i + 1 < headers.length; i += 2) {
+    if (headers[i] === name) return headers[i + 1];
+  }
+  return undefined;
+}
+
+/** The size that peers set their limits on: names, values, and 32 for each field. */
+export function headerListBytes(headers: HeaderList): number {
+  let bytes = headers.length * 16;
+  for (const text of headers) bytes += text.length;
+  return bytes;
 }

@@ -8,11 +8,13 @@ import { type Clock, systemClock } from "../../io/clock.ts";
 import {
   type Connection,
   type ConnectionHandler,
+  connectionOver,
   type Network,
   type NetworkListener,
   systemNetwork,
 } from "../../io/network.ts";
 import type { TlsRules } from "../../io/tls-door.ts";
+import { findHeader } from "./header-rules.ts";
 import { HttpEntrance, type HttpHandler, serveHttp2 } from "./http-handler.ts";
 import { makeHttp1Server } from "./http1-server.ts";
 import { ServerSession } from "./server-session.ts";
@@ -68,6 +70,8 @@ export interface Listener {
   readonly sessions: ReadonlySet<Http2Session>;
   /** New certificates for connections to come. */
   setSecureContext(options: SecureContextOptions): void;
+  /** Sends the clients of HTTP/2 away, as `close` does, and goes on accepting. */
+  drain(graceMs: number): Promise<void>;
   /** Accepts no more, lets requests finish for `graceMs`, cuts the rest. */
   close(graceMs: number): Promise<void>;
 }
@@ -84,6 +88,21 @@ export async function listen(
     door.accept(connection);
   });
   return door;
+}
+
+/** A listener without an address, for connections that others have accepted. */
+export function acceptor(options: ListenOptions, dependencies: ListenDependencies = {}): Acceptor {
+  const door = new Door(options, dependencies.clock ?? systemClock);
+  return {
+    accept: (stream) => door.accept(connectionOver(stream)),
+    drain: (graceMs) => door.drain(graceMs),
+    close: (graceMs) => door.close(graceMs),
+  };
+}
+
+export interface Acceptor extends Pick<Listener, "drain" | "close"> {
+  /** With TLS, after the handshake. */
+  accept(stream: Duplex): void;
 }
 
 const notFound: HttpHandler = (_request, reply) => reply.send(404, {}, "404 page not found\n");
@@ -200,6 +219,10 @@ class Door implements Listener, ServerHandler {
     this.#options.sessionEvents?.onClose?.(session, error);
   }
 
+  async drain(graceMs: number): Promise<void> {
+    await Promise.all([...this.sessions].map((session) => session.shutdown(graceMs)));
+  }
+
   async close(graceMs: number): Promise<void> {
     this.#closing = true;
     await this.listener?.close();
@@ -213,21 +236,13 @@ class Door implements Listener, ServerHandler {
     // Ends idle keep-alive connections, which have nothing to finish, and node's watch over them.
     this.#http1.close();
     this.#http1.closeIdleConnections();
-    await Promise.all([
-      ...[...this.sessions].map((session) => session.shutdown(graceMs)),
-      ...http1Done,
-    ]);
+    await Promise.all([this.drain(graceMs), ...http1Done]);
     cut.cancel();
   }
 }
 
 function isGrpc(headers: HeaderList): boolean {
-  for (let i = 0; i < headers.length; i += 2) {
-    if (headers[i] === "content-type") {
-      return (headers[i + 1] as string).startsWith("application/grpc");
-    }
-  }
-  return false;
+  return findHeader(headers, "content-type")?.startsWith("application/grpc") ?? false;
 }
 
 type Spoken = "http/2" | "http/1.1" | "unknown";

@@ -1,6 +1,12 @@
 // Defaults of the HTTP/2 limits, and the check that a set of them makes sense.
 
 import { assert } from "../../base/assert.ts";
+import {
+  givenOptions,
+  type OptionKind,
+  type OptionKinds,
+  OptionRules,
+} from "../../base/option-rules.ts";
 import { DEFAULT_FRAME_BYTES, MAX_FRAME_BYTES, MAX_WINDOW_BYTES } from "./frames.ts";
 import type { Http2Options } from "./types.ts";
 
@@ -35,22 +41,41 @@ export const defaultHttp2Options: Required<Http2Options> = {
   pendingStreamsMax: 10_000,
 };
 
+const within = (least: number, most: number): OptionKind => ({
+  wanted: `a number from ${least} to ${most}`,
+  accepts: (value) => typeof value === "number" && value >= least && value <= most,
+});
+
+export const streamLimit = within(1, Number.POSITIVE_INFINITY);
+
+/** For who takes the options from a user: a session is made when it is too late to tell anybody. */
+export const http2OptionRules = new OptionRules<Http2Options>("http2Options", {
+  ...(Object.fromEntries(
+    Object.keys(defaultHttp2Options).map((name) => [name, within(0, Number.POSITIVE_INFINITY)]),
+  ) as OptionKinds<Http2Options>),
+  maxConcurrentStreams: streamLimit,
+  maxFrameBytes: within(DEFAULT_FRAME_BYTES, MAX_FRAME_BYTES),
+  streamWindowBytes: within(1, MAX_WINDOW_BYTES),
+  connectionWindowBytes: within(1, MAX_WINDOW_BYTES),
+  headerTableBytes: within(0, MAX_FRAME_BYTES),
+});
+
 export function completeOptions(options: Http2Options | undefined): Required<Http2Options> {
-  const complete = { ...defaultHttp2Options };
-  for (const [name, value] of Object.entries(options ?? {})) {
-    if (value !== undefined) complete[name as keyof Http2Options] = value as number;
-  }
-  assert(complete.maxConcurrentStreams > 0, "maxConcurrentStreams must be positive");
-  assert(
-    complete.maxFrameBytes >= DEFAULT_FRAME_BYTES && complete.maxFrameBytes <= MAX_FRAME_BYTES,
-    "maxFrameBytes must be 16384 to 16777215",
-  );
-  for (const bytes of [complete.streamWindowBytes, complete.connectionWindowBytes]) {
-    assert(bytes > 0 && bytes <= MAX_WINDOW_BYTES, "windows must be 1 to 2^31-1 bytes");
-  }
+  http2OptionRules.check(options);
+  const complete = { ...defaultHttp2Options, ...givenOptions(options) };
   assert(
     complete.streamLowWaterBytes <= complete.streamHighWaterBytes,
     "the low-water mark must not be above the high-water mark",
   );
-  return complete as Required<Http2Options>;
+  return complete;
+}
+
+/** The mark above which a call's `write` says to wait must be the one after which the session tells it to go on. */
+export function withHighWater(options: Http2Options | undefined, bytes: number): Http2Options {
+  const lowBytes = options?.streamLowWaterBytes ?? defaultHttp2Options.streamLowWaterBytes;
+  return {
+    ...givenOptions(options),
+    streamHighWaterBytes: bytes,
+    streamLowWaterBytes: Math.min(lowBytes, bytes / 4),
+  };
 }

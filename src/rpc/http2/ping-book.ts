@@ -1,12 +1,24 @@
-// Our own PINGs that wait for their acknowledgement. Payload: a counter, 8 bytes big-endian.
+// PINGs in both directions: our own, which wait for their acknowledgement (payload: a mark and a counter), and the
+// acknowledgements of the peer's.
 
 import type { Clock } from "../../io/clock.ts";
-import { FrameType, readUint32, writeUint32 } from "./frames.ts";
+import {
+  copyBytes,
+  Flag,
+  FRAME_HEADER_BYTES,
+  FrameType,
+  readUint32,
+  writeFrameHeader,
+  writeUint32,
+} from "./frames.ts";
 import type { Sender } from "./sender.ts";
 
 const WAITING_MAX = 64;
 const PAYLOAD_BYTES = 8;
 const MARK = 0x706f7274;
+/** So many PINGs in a row, each soon after the last and with DATA of ours between, measure bandwidth. */
+const PROBES_MIN = 8;
+const PROBE_GAP_MS_MAX = 20;
 
 interface Waiting {
   readonly sentMs: number;
@@ -19,6 +31,14 @@ export class PingBook {
   readonly #clock: Clock;
   readonly #waiting = new Map<number, Waiting>();
   #next = 1;
+  #probes = 0;
+  #lastAskedMs = 0;
+  #dataBytesSent = 0;
+  #isFlushDue = false;
+  readonly #flush = (): void => {
+    this.#isFlushDue = false;
+    this.#sender.output.flushScheduled();
+  };
 
   constructor(sender: Sender, clock: Clock) {
     this.#sender = sender;
@@ -38,6 +58,27 @@ export class PingBook {
     return new Promise((resolve, reject) => {
       this.#waiting.set(number, { sentMs: this.#clock.now(), resolve, reject });
     });
+  }
+
+  /**
+   * grpc-go sends a PING for the first DATA after each acknowledgement. Answered at once, they are every second write of a
+   * busy connection; so such an acknowledgement leaves with the next output, or after a millisecond.
+   */
+  answer(source: Buffer, start: number, nowMs: number): void {
+    const { output, dataBytesSent } = this.#sender;
+    const isProbe =
+      dataBytesSent > this.#dataBytesSent && nowMs - this.#lastAskedMs < PROBE_GAP_MS_MAX;
+    this.#probes = isProbe ? this.#probes + 1 : 0;
+    this.#lastAskedMs = nowMs;
+    this.#dataBytesSent = dataBytesSent;
+    const mayWait = this.#probes >= PROBES_MIN;
+    const length = FRAME_HEADER_BYTES + PAYLOAD_BYTES;
+    const at = mayWait ? output.reserveForLater(length) : output.reserve(length);
+    const from = writeFrameHeader(output.bytes, at, PAYLOAD_BYTES, FrameType.PING, Flag.ACK, 0);
+    output.length = copyBytes(output.bytes, from, source, start, start + PAYLOAD_BYTES);
+    if (!mayWait || this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    this.#clock.setTimer(1, this.#flush, { unref: true });
   }
 
   answered(source: Buffer, start: number): void {

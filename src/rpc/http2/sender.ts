@@ -15,7 +15,7 @@ import {
   writeUint32,
 } from "./frames.ts";
 import { type EncodedBlock, HpackEncoder } from "./hpack-encoder.ts";
-import { SendQueue, type Stream, StreamState } from "./stream.ts";
+import { SendQueue, type Stream, type StreamSender, StreamState } from "./stream.ts";
 import type { HeaderList, PreparedHeaders } from "./types.ts";
 
 /** Room reserved for the trailers of a unary reply; prepared trailers need a byte or a few. */
@@ -34,7 +34,7 @@ export interface SenderLimits {
   readonly streamLowWaterBytes: number;
 }
 
-export class Sender {
+export class Sender implements StreamSender {
   readonly output: Output;
   readonly encoder: HpackEncoder;
   /** The connection's send window. */

@@ -2,14 +2,14 @@
 // hands it to the handler; everything else is refused, reset or ends the connection.
 
 import type { Connection } from "../../io/network.ts";
-import { MAX_STREAM_ID } from "./frames.ts";
+import { MAX_STREAM_ID, readUint32 } from "./frames.ts";
 import { checkRequest, checkTrailers } from "./header-rules.ts";
 import type { HeaderBlock } from "./hpack-decoder.ts";
 import { prepareHeaders } from "./prepared-headers.ts";
 import { Session } from "./session.ts";
 import { SessionHost } from "./session-host.ts";
 import { Stream, StreamState } from "./stream.ts";
-import { ErrorCode, type Http2Options, type ServerHandler } from "./types.ts";
+import { ErrorCode, errorCodeName, type Http2Options, type ServerHandler } from "./types.ts";
 
 const tooLargeReply = prepareHeaders([":status", "431", "content-length", "0"]);
 
@@ -17,6 +17,8 @@ export class ServerSession extends Session {
   readonly isServer = true;
   readonly #handler: ServerHandler;
   readonly #streamsMax: number;
+  /** Streams up to this id were open at the last sweep. */
+  #sweptStreamId = 0;
 
   /** Takes over the connection; sessions of one listener should share a host. */
   constructor(
@@ -101,8 +103,12 @@ export class ServerSession extends Session {
     this.connectionError(ErrorCode.PROTOCOL_ERROR, "stream id not ascending or not odd");
   }
 
-  onGoAwayFrame(): void {
-    // A client's GOAWAY only says that it takes no pushes; it closes when its streams are done.
+  onGoAwayFrame(source: Buffer, start: number): void {
+    const errorCode = readUint32(source, start + 4);
+    // Without an error it only says that it takes no pushes; an unknown code must not mean more (RFC 9113 section 7).
+    if (errorCode === ErrorCode.NO_ERROR || errorCode > ErrorCode.HTTP_1_1_REQUIRED) return;
+    const reason = `the client went away with ${errorCodeName(errorCode)}`;
+    this.close(ErrorCode.CANCEL, reason, new Error(reason));
   }
 
   onLocalEnd(stream: Stream): void {
@@ -112,6 +118,22 @@ export class ServerSession extends Session {
       this.sender.resetFrame(stream.id, ErrorCode.NO_ERROR);
     }
     this.completeStream(stream);
+  }
+
+  override sweep(nowMs: number): void {
+    this.#sweptStreamId = this.lastPeerStreamId;
+    super.sweep(nowMs);
+  }
+
+  /** Nothing while memory is short: then a connection holds no more than its window. */
+  protected get unreadBytesAllowed(): number {
+    const { sessionBytesMax, totalBytesMax } = this.options;
+    return this.host.totalBytes * 4 < totalBytesMax ? Math.floor(sessionBytesMax / 2) : 0;
+  }
+
+  /** A client may give up all its calls at once; to open and reset them again and again is the attack. */
+  protected isRapidReset(streamId: number): boolean {
+    return streamId > this.#sweptStreamId;
   }
 
   protected isIdle(streamId: number): boolean {

@@ -14,7 +14,7 @@ import { completeOptions } from "./options.ts";
 import { PingBook } from "./ping-book.ts";
 import { Sender, type SenderOwner } from "./sender.ts";
 import type { SessionHost, SweptSession } from "./session-host.ts";
-import type { Stream } from "./stream.ts";
+import { type Stream, StreamState } from "./stream.ts";
 import { ErrorCode, type Http2Options, type Http2Session, type SessionEvents } from "./types.ts";
 
 /** With this much output waiting for the socket, nothing more is read. */
@@ -172,7 +172,7 @@ export abstract class SessionLife
   }
 
   onEnd(): void {
-    this.#close(ErrorCode.CANCEL, "the peer closed the connection", undefined);
+    this.close(ErrorCode.CANCEL, "the peer closed the connection", undefined);
   }
 
   onClose(error: Error | undefined): void {
@@ -223,7 +223,7 @@ export abstract class SessionLife
     }
     const text = `HTTP/2 error ${errorCode}: ${debug}`;
     const isStranger = !this.isServer && !this.reader.settingsSeen;
-    this.#close(errorCode, debug, isStranger ? new NotHttp2Error(text) : new Error(text));
+    this.close(errorCode, debug, isStranger ? new NotHttp2Error(text) : new Error(text));
   }
 
   protected writeGoAway(lastStreamId: number, errorCode: number, debug: string): void {
@@ -236,7 +236,7 @@ export abstract class SessionLife
   async shutdown(graceMs: number): Promise<void> {
     if (this.closed) return;
     const timer = this.host.clock.setTimer(graceMs, () => {
-      this.#close(ErrorCode.CANCEL, "shut down", undefined);
+      this.close(ErrorCode.CANCEL, "shut down", undefined);
     });
     if (this.isServer && !this.draining) {
       // First a warning that refuses nothing; requests that cross it are still served.
@@ -260,7 +260,7 @@ export abstract class SessionLife
   }
 
   /** Closes cleanly: what is pending goes out, then FIN; what still comes in is dropped, for a while. */
-  #close(errorCode: number, reason: string, error: Error | undefined): void {
+  protected close(errorCode: number, reason: string, error: Error | undefined): void {
     if (this.#closing) return;
     this.#closing = true;
     this.reading = false;
@@ -275,7 +275,7 @@ export abstract class SessionLife
   /** After a GOAWAY, once the last stream is gone. */
   protected closeWhenIdle(): void {
     if (this.draining && this.streams.size === 0) {
-      this.#close(ErrorCode.NO_ERROR, "done", undefined);
+      this.close(ErrorCode.NO_ERROR, "done", undefined);
     }
   }
 
@@ -283,6 +283,8 @@ export abstract class SessionLife
     const lost = [...this.streams.values()];
     this.streams.clear();
     for (const stream of lost) {
+      // By what somebody did who was told of another one.
+      if ((stream.state & StreamState.CLOSED) !== 0) continue;
       this.dropStream(stream);
       stream.receiver.onReset(errorCode, reason);
     }

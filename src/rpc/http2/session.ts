@@ -12,7 +12,7 @@ import type { SessionHost } from "./session-host.ts";
 import { SessionLife } from "./session-life.ts";
 import { type PeerSettings, readSettings, writeOwnSettings } from "./settings.ts";
 import { type Stream, StreamState } from "./stream.ts";
-import { ErrorCode, type Http2Options, type SessionEvents } from "./types.ts";
+import { ErrorCode, type Http2Options, resetByPeer, type SessionEvents } from "./types.ts";
 
 export abstract class Session extends SessionLife implements FrameSink {
   readonly closedStreams = new ClosedStreams();
@@ -24,7 +24,8 @@ export abstract class Session extends SessionLife implements FrameSink {
   readonly #decoder: HpackDecoder;
   readonly #guard: FloodGuard;
   #receiveWindow: number;
-  #creditBytes = 0;
+  /** Received, and not yet given back to the connection's window. */
+  #owedBytes = 0;
   #settingsAcked = false;
 
   constructor(
@@ -63,6 +64,10 @@ export abstract class Session extends SessionLife implements FrameSink {
   abstract onGoAwayFrame(source: Buffer, start: number, end: number): void;
   /** The stream was never opened, by either side. */
   protected abstract isIdle(streamId: number): boolean;
+  /** What streams may hold unread before the connection's window, and with it every other stream, feels it. */
+  protected abstract readonly unreadBytesAllowed: number;
+  /** Whether the reset of this open stream counts towards a flood. */
+  protected abstract isRapidReset(streamId: number): boolean;
   protected abstract onPeerSettings(settings: PeerSettings): void;
 
   /** The receive window that a new stream starts with. */
@@ -82,18 +87,20 @@ export abstract class Session extends SessionLife implements FrameSink {
     endStream: boolean,
   ): void {
     this.#receiveWindow -= flowBytes;
+    this.#owedBytes += flowBytes;
     if (this.#receiveWindow < 0) {
       return this.connectionError(ErrorCode.FLOW_CONTROL_ERROR, "connection window exceeded");
     }
     const stream = this.streams.get(streamId);
-    if (stream === undefined) return this.#dataOnClosed(streamId, flowBytes);
+    if (stream === undefined) return this.#dataOnClosed(streamId);
     if ((stream.state & StreamState.REMOTE_ENDED) !== 0) {
-      this.#giveBack(flowBytes);
+      this.#giveBack();
       return this.failStream(stream, ErrorCode.STREAM_CLOSED, "DATA after END_STREAM");
     }
     stream.receiveWindow -= flowBytes;
     stream.unconsumedBytes += flowBytes;
     this.unconsumedBytes += flowBytes;
+    this.#giveBack();
     if (stream.receiveWindow < 0) {
       return this.failStream(stream, ErrorCode.FLOW_CONTROL_ERROR, "stream window exceeded");
     }
@@ -111,11 +118,11 @@ export abstract class Session extends SessionLife implements FrameSink {
     if (endStream) this.onRemoteEnd(stream);
   }
 
-  #dataOnClosed(streamId: number, flowBytes: number): void {
+  #dataOnClosed(streamId: number): void {
     if (this.isIdle(streamId)) {
       return this.connectionError(ErrorCode.PROTOCOL_ERROR, "DATA on an idle stream");
     }
-    this.#giveBack(flowBytes);
+    this.#giveBack();
     // What closed too long ago to be remembered may have been reset by us: ignored like such a stream.
     if (this.closedStreams.lookUp(streamId) === "ended") {
       this.connectionError(ErrorCode.STREAM_CLOSED, "DATA on a closed stream");
@@ -130,7 +137,7 @@ export abstract class Session extends SessionLife implements FrameSink {
     const given = Math.min(bytes, stream.unconsumedBytes);
     stream.unconsumedBytes -= given;
     this.unconsumedBytes -= given;
-    this.#giveBack(given);
+    this.#giveBack();
     if ((stream.state & StreamState.REMOTE_ENDED) !== 0) return;
     stream.creditBytes += given;
     if (stream.creditBytes * 2 < this.options.streamWindowBytes) return;
@@ -139,12 +146,14 @@ export abstract class Session extends SessionLife implements FrameSink {
     stream.creditBytes = 0;
   }
 
-  #giveBack(bytes: number): void {
-    this.#creditBytes += bytes;
-    if (this.#creditBytes * 2 < this.options.connectionWindowBytes) return;
-    this.#receiveWindow += this.#creditBytes;
-    this.sender.windowUpdateFrame(0, this.#creditBytes);
-    this.#creditBytes = 0;
+  /** Once there is as much to give as the peer has left: at half the window, unless unread bytes hold some of it. */
+  #giveBack(): void {
+    if (this.#owedBytes < this.#receiveWindow) return;
+    const bytes = this.#owedBytes - Math.max(0, this.unconsumedBytes - this.unreadBytesAllowed);
+    if (bytes <= 0 || bytes < this.#receiveWindow) return;
+    this.#owedBytes -= bytes;
+    this.#receiveWindow += bytes;
+    this.sender.windowUpdateFrame(0, bytes);
   }
 
   /** The input has ended (the receiver knows). */
@@ -167,7 +176,7 @@ export abstract class Session extends SessionLife implements FrameSink {
     if (stream.bufferedBytes > 0) this.sender.drop(stream);
     if (stream.unconsumedBytes > 0) {
       this.unconsumedBytes -= stream.unconsumedBytes;
-      this.#giveBack(stream.unconsumedBytes);
+      this.#giveBack();
       stream.unconsumedBytes = 0;
     }
   }
@@ -204,10 +213,11 @@ export abstract class Session extends SessionLife implements FrameSink {
     if (stream === undefined && this.isIdle(streamId)) {
       return this.connectionError(ErrorCode.PROTOCOL_ERROR, "RST_STREAM on an idle stream");
     }
-    if (!this.calm("reset", this.streamsCompleted) || stream === undefined) return;
+    const counts = stream === undefined || this.isRapidReset(streamId);
+    if ((counts && !this.calm("reset", this.streamsCompleted)) || stream === undefined) return;
     this.closedStreams.addEnded(streamId);
     this.dropStream(stream);
-    stream.receiver.onReset(errorCode, "reset by the peer");
+    stream.receiver.onReset(errorCode, resetByPeer);
     this.onStreamGone();
   }
 
@@ -292,7 +302,7 @@ export abstract class Session extends SessionLife implements FrameSink {
   onPingFrame(source: Buffer, start: number, ack: boolean): void {
     if (ack) return this.pings.answered(source, start);
     if (!this.calm("ping", this.sender.framesSent)) return;
-    this.sender.controlFrame(FrameType.PING, Flag.ACK, source, start, start + 8);
+    this.pings.answer(source, start, this.lastReceivedMs);
     this.events.onPing?.(this);
   }
 

@@ -75,7 +75,7 @@ export function writeOwnSettings(
   let at = 0;
   const put = (id: number, value: number): void => {
     payload.writeUInt16BE(id, at);
-    at = writeUint32(payload, at + 2, value);
+    at = writeUint32(payload, at + 2, Math.min(value, 0xffff_ffff));
   };
   if (isServer) put(Setting.MAX_CONCURRENT_STREAMS, options.maxConcurrentStreams);
   else put(Setting.ENABLE_PUSH, 0);

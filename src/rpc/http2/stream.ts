@@ -2,9 +2,13 @@
 // because a busy server makes hundreds of thousands of them a second; the work is done by the
 // session (input) and its Sender (output).
 
-import type { Sender } from "./sender.ts";
-import type { Session } from "./session.ts";
-import type { HeaderList, Http2Stream, PreparedHeaders, StreamReceiver } from "./types.ts";
+import type {
+  HeaderList,
+  Http2Session,
+  Http2Stream,
+  PreparedHeaders,
+  StreamReceiver,
+} from "./types.ts";
 
 /** Bits of `Stream.state`. */
 export const StreamState = {
@@ -48,10 +52,27 @@ export const ignoringReceiver: StreamReceiver = {
   onWritable() {},
 };
 
+/** What a stream asks of its session. */
+export interface StreamSession extends Http2Session {
+  readonly sender: StreamSender;
+  consume(stream: Stream, bytes: number): void;
+  resetStream(stream: Stream, errorCode: number): void;
+  dropStream(stream: Stream): void;
+}
+
+/** The sending methods of `Http2Stream`, each with its stream in front. */
+export interface StreamSender {
+  headers(stream: Stream, ...rest: Parameters<Http2Stream["sendHeaders"]>): void;
+  data(stream: Stream, ...rest: Parameters<Http2Stream["sendData"]>): void;
+  message(stream: Stream, ...rest: Parameters<Http2Stream["sendMessage"]>): void;
+  unary(stream: Stream, ...rest: Parameters<Http2Stream["sendUnary"]>): void;
+  trailers(stream: Stream, ...rest: Parameters<Http2Stream["sendTrailers"]>): void;
+}
+
 export class Stream implements Http2Stream {
   id: number;
-  readonly session: Session;
-  readonly sender: Sender;
+  readonly session: StreamSession;
+  readonly sender: StreamSender;
   receiver: StreamReceiver = ignoringReceiver;
   context: unknown = undefined;
   state = 0;
@@ -68,7 +89,7 @@ export class Stream implements Http2Stream {
   queue: SendQueue | undefined = undefined;
 
   constructor(
-    session: Session,
+    session: StreamSession,
     id: number,
     sendWindow: number,
     receiveWindow: number,

@@ -21,7 +21,7 @@ export interface PreparedHeaders {
 export interface StreamReceiver {
   /**
    * Body bytes source[start, end). `source` may be kept (it is never overwritten, but pins up to
-   * 64 KiB). Bytes count against both receive windows until `stream.consume(n)`; what is not consumed
+   * 64 KiB). Bytes count against the stream's window until `stream.consume(n)`; what is not consumed
    * when the stream closes is given back by the session, so a unary handler need not consume.
    * One DATA frame may arrive in several pieces. `end === start` with `endStream` is possible.
    */
@@ -140,7 +140,7 @@ export interface ServerHandler extends SessionEvents {
 export interface ClientHandler extends SessionEvents {
   /** The server's SETTINGS arrived: the connection works. Once. */
   onReady?(session: ClientHttp2Session): void;
-  /** The server goes away. Streams it will not serve have been reset with REFUSED_STREAM before this call. */
+  /** The server goes away. Streams it will not serve are reset with REFUSED_STREAM after this call. */
   onGoAway?(session: ClientHttp2Session, errorCode: number, debug: string): void;
 }
 
@@ -158,6 +158,16 @@ export interface ClientHttp2Session extends Http2Session {
   readonly streamsMax: number;
   /** The server's SETTINGS have arrived. */
   readonly ready: boolean;
+  /** The server has begun a response. */
+  readonly hasAnswered: boolean;
+  /** The server's last GOAWAY. It is set before streams hear of it. */
+  readonly farewell: Farewell | undefined;
+}
+
+export interface Farewell {
+  readonly errorCode: number;
+  /** It took some requests, and wants the others on a new connection: nothing is wrong. */
+  readonly isRenewal: boolean;
 }
 
 /** Limits and sizes. Everything has a default (`defaultHttp2Options`). */
@@ -219,3 +229,11 @@ export const ErrorCode = {
 } as const;
 
 export type ErrorCode = (typeof ErrorCode)[keyof typeof ErrorCode];
+
+/** "CANCEL" for 8; the number where it has no name. */
+export function errorCodeName(code: number): string {
+  return Object.keys(ErrorCode)[code] ?? String(code);
+}
+
+/** The reason that a receiver is given for an RST_STREAM that came. */
+export const resetByPeer = "reset by the peer";

@@ -152,7 +152,7 @@ async function askGrpc(
   timeoutMs: number,
   dependencies: ProbeDependencies,
 ): Promise<string | undefined> {
-  const channel = new Channel([probe.grpc], { userAgent: USER_AGENT }, dependencies);
+  const channel = new Channel([probe.grpc], { userAgent: USER_AGENT, proxy: false }, dependencies);
   try {
     const client = createClient(HealthDefinition, channel);
     const { status } = await client.check({ service: probe.service }, { timeoutMs });

@@ -3,6 +3,7 @@
 import { Status, StatusError } from "../../../base/status.ts";
 import { systemClock } from "../../../io/clock.ts";
 import { Channel } from "../../../rpc/grpc/client/channel.ts";
+import { onlyGrpcProxy } from "../../../rpc/grpc/client/proxy-choice.ts";
 import { UnaryListener } from "../../../rpc/grpc/client/unary-listener.ts";
 import type { Metadata } from "../../../rpc/grpc/metadata.ts";
 import { RpcError } from "../../../rpc/grpc/rpc-error.ts";
@@ -132,6 +133,7 @@ export class GrpcConnection implements Connection {
 function createChannel(address: string, options: DialOptions): Channel | StatusError {
   try {
     return new Channel(address, {
+      ...onlyGrpcProxy(),
       tls: options.tls,
       connectTimeoutMs: options.connectTimeoutMs ?? connectTimeoutMsDefault,
       maxReceiveMessageBytes: options.messageBytesMax ?? messageBytesMaxDefault,

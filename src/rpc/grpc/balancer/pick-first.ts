@@ -91,13 +91,18 @@ export class PickFirst implements Balancer {
       const subchannel = this.#subchannels[this.#next++] as Subchannel;
       if (subchannel.state !== "IDLE") continue;
       if (this.#next < this.#subchannels.length) {
-        this.#timer = this.#world.clock.setTimer(attemptDelayMs, () => this.#tryNext());
+        this.#timer = this.#world.clock.setTimer(attemptDelayMs, () => this.#tryNext(), {
+          unref: true,
+        });
       }
       subchannel.connect();
       return;
     }
     const isTrying = this.#subchannels.some((one) => one.state === "CONNECTING");
-    if (!isTrying) this.#state = "TRANSIENT_FAILURE";
+    if (isTrying) return;
+    this.#state = "TRANSIENT_FAILURE";
+    // Those whose backoff ended while another was being tried will not say so again.
+    for (const one of this.#subchannels) one.connect();
   }
 
   #onReady(subchannel: Subchannel): void {

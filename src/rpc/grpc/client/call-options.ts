@@ -1,16 +1,71 @@
 // What callers give with a call, made sure of before anything is begun: what is wrong is told to the caller at once, and never
 // meets the connection that all share.
 
+import { givenOptions, Kind, type OptionKind, OptionRules } from "../../../base/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
+import type { Clock } from "../../../io/clock.ts";
 import { Metadata } from "../metadata.ts";
-import { RpcError } from "../rpc-error.ts";
-import type { CallInit, CallOptions } from "../types.ts";
+import { byteLimitKind, headerTextKind } from "../option-kinds.ts";
+import { RpcError, UnsentTrailers } from "../rpc-error.ts";
+import type { CallInit, CallOptions, WriteOptions } from "../types.ts";
+
+/** The year 2001. No process has run so long, so a larger number counts from 1970. */
+const wallTimeFromMs = 1e12;
+const yearMs = 365 * 24 * 3_600_000;
+
+export const timeoutKind: OptionKind = {
+  wanted: "a number of milliseconds from now (a point in time is a deadline)",
+  // Other huge numbers are people's way to say "never".
+  accepts: (value) =>
+    typeof value === "number" && (value < wallTimeFromMs || Math.abs(value - Date.now()) > yearMs),
+};
+
+export const deadlineKind: OptionKind = {
+  wanted: "a Date or milliseconds since 1970 (a time from now is timeoutMs)",
+  accepts: (value) =>
+    typeof value === "number"
+      ? value >= wallTimeFromMs
+      : typeof (value as Date).getTime === "function" && !Number.isNaN(Number(value)),
+};
+
+const kinds = {
+  metadata: Kind.any,
+  signal: Kind.signal,
+  timeoutMs: timeoutKind,
+  deadline: deadlineKind,
+  deadlineMs: Kind.either(Kind.timeout, deadlineKind),
+  waitForReady: Kind.boolean,
+  encoding: Kind.oneOf("identity", "gzip", "deflate"),
+  maxReceiveMessageBytes: byteLimitKind,
+  maxSendMessageBytes: byteLimitKind,
+  credentials: Kind.function,
+  authority: headerTextKind,
+  hashKey: Kind.text,
+  onFinish: Kind.function,
+  onHeaders: Kind.function,
+  onTrailers: Kind.function,
+};
+
+const rules = new OptionRules<CallOptions>("a call", kinds, {
+  headers: "give metadata",
+  host: "give authority",
+  compression: "give encoding",
+  interceptors: "give them to the channel",
+});
+
+export const writeRules = new OptionRules<WriteOptions>("write()", { compress: Kind.boolean });
+
+export const noOptions: CallOptions = Object.freeze({});
 
 /** Throws an RpcError that says what can not be used. */
-export function checkedOptions(options: CallInit): CallOptions {
-  if (Number.isNaN(deadlineOf(options, 0))) {
-    const text = "timeoutMs and deadlineMs of a call are numbers of milliseconds";
-    throw new RpcError(Status.INVALID_ARGUMENT, text);
+export function checkedOptions(given: CallInit | undefined): CallOptions {
+  if (given === noOptions) return noOptions;
+  const fault = rules.faultIn(given);
+  if (fault !== undefined) throw new RpcError(Status.INVALID_ARGUMENT, fault, new UnsentTrailers());
+  let options = givenOptions(given);
+  // Named and left empty, they turn those of the channel off.
+  if (given && options !== given && "credentials" in given) {
+    options = { ...options, credentials: options.credentials } as CallInit;
   }
   const { metadata } = options;
   // As it mostly is.
@@ -19,11 +74,38 @@ export function checkedOptions(options: CallInit): CallOptions {
     return { ...options, metadata: Metadata.from(metadata) };
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    throw new RpcError(error.code, error.message, undefined, { cause: error });
+    throw new RpcError(error.code, error.message, new UnsentTrailers(), { cause: error });
   }
 }
 
-export function deadlineOf(options: CallInit, nowMs: number): number {
-  const { deadlineMs = Number.POSITIVE_INFINITY, timeoutMs } = options;
-  return timeoutMs === undefined ? deadlineMs : Math.min(deadlineMs, nowMs + timeoutMs);
+/** The same for what interceptors hand on, who may have added notes of their own for each other and for a balancer. */
+export function checkedAfterInterceptors(given: CallInit | undefined): CallOptions {
+  if (rules.accepts(given)) return checkedOptions(given);
+  const known = Object.entries(given ?? {}).filter(([name]) => Object.hasOwn(kinds, name));
+  return { ...givenOptions(given), ...checkedOptions(Object.fromEntries(known)) } as CallOptions;
+}
+
+/** The soonest of the limits, on the clock, whose time is `nowMs`. */
+export function deadlineOf(
+  options: Pick<CallOptions, "timeoutMs" | "deadline" | "deadlineMs">,
+  clock: Clock,
+  nowMs = clock.now(),
+): number {
+  const { timeoutMs, deadline, deadlineMs } = options;
+  let soonestMs = timeoutMs === undefined ? Number.POSITIVE_INFINITY : nowMs + timeoutMs;
+  if (deadline !== undefined) {
+    soonestMs = Math.min(soonestMs, nowMs + Number(deadline) - clock.wallNow());
+  }
+  if (deadlineMs === undefined) return soonestMs;
+  const startMs = deadlineMs >= wallTimeFromMs ? clock.wallNow() - nowMs : 0;
+  return Math.min(soonestMs, deadlineMs - startMs);
+}
+
+/** For a call that is made later, or again: the time that has passed counts. */
+export function withDeadline(options: CallOptions, deadlineMs: number): CallOptions {
+  const { timeoutMs: _timeoutMs, deadline: _deadline, ...rest } = options;
+  return {
+    ...rest,
+    deadlineMs: deadlineMs < wallTimeFromMs ? deadlineMs : Number.POSITIVE_INFINITY,
+  };
 }

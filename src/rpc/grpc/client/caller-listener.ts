@@ -3,8 +3,9 @@
 
 import { AsyncResource } from "node:async_hooks";
 import { Status, type StatusCode } from "../../../base/status.ts";
-import { warn } from "../../../base/tell.ts";
-import type { Metadata } from "../metadata.ts";
+import { tell, warn } from "../../../base/tell.ts";
+import { Metadata } from "../metadata.ts";
+import { textOf } from "../rpc-error.ts";
 import type { CallCredentials, ClientCallHandle, ClientCallListener } from "../types.ts";
 
 /** One of the library's own. */
@@ -44,18 +45,34 @@ export class CallerListener implements ClientCallListener {
   onEnd(code: StatusCode, message: string, trailers: Metadata): void {
     if (this.#failure === undefined) this.#tell(this.#listener.onEnd, code, message, trailers);
     else this.#tell(this.#listener.onEnd, Status.INTERNAL, this.#failure, trailers);
-    if (this.#failure === undefined) return;
-    this.#outermost?.onEnd(Status.INTERNAL, this.#failure, trailers);
+    if (this.#failure !== undefined) this.#tellOutermost(this.#failure, trailers);
   }
 
   #tell<Args extends unknown[]>(method: (...args: Args) => void, ...args: Args): void {
     try {
-      this.#context.runInAsyncScope(method, this.#listener, ...args);
+      const told: unknown = this.#context.runInAsyncScope(method, this.#listener, ...args);
+      if (told instanceof Promise) told.catch((error) => this.#failLate(error));
     } catch (error) {
-      warn(error);
-      this.#failure ??= `a listener of the call failed: ${error instanceof Error ? error.message : error}`;
-      this.call?.cancel(this.#failure);
+      this.#fail(error);
     }
+  }
+
+  #fail(error: unknown): string {
+    warn(error);
+    this.#failure ??= `a listener of the call failed: ${textOf(error)}`;
+    this.call?.cancel(this.#failure);
+    return this.#failure;
+  }
+
+  /** The call may have ended meanwhile, without anybody's hearing of it. */
+  #failLate(error: unknown): void {
+    const failure = this.#fail(error);
+    this.#tellOutermost(failure, new Metadata());
+  }
+
+  #tellOutermost(failure: string, trailers: Metadata): void {
+    const end = () => this.#outermost?.onEnd(Status.INTERNAL, failure, trailers);
+    this.#context.runInAsyncScope(() => tell(end));
   }
 }
 

@@ -65,8 +65,14 @@ describe("onFinish", () => {
     await ask(channel, options);
     await ask(channel, options, "x");
     expect(reports).toMatchObject([
-      { code: 0, startedMs: 0, durationMs: 40, attempts: 1, method: { path: "/t.T/Ask" } },
-      { code: 5, message: "no such thing", startedMs: 40, attempts: 1 },
+      {
+        code: 0,
+        startedMs: 1_700_000_000_000,
+        durationMs: 40,
+        attempts: 1,
+        method: { path: "/t.T/Ask" },
+      },
+      { code: 5, message: "no such thing", startedMs: 1_700_000_000_040, attempts: 1 },
     ]);
     expect(reports[1]?.trailers.get("x-why")).toBe("gone");
     expect(await ask(world.open(["b:1"]), options)).toBe("UNAVAILABLE");
@@ -234,7 +240,7 @@ describe("channel", () => {
       callsSucceeded: 1,
       callsFailed: 1,
       callsWaiting: 0,
-      lastCallStartedMs: 7_000,
+      lastCallStartedMs: 1_700_000_007_000,
     });
   });
 });
@@ -242,7 +248,7 @@ describe("channel", () => {
 it("takes another connection when one has used up its streams", async () => {
   world.serve("a:1");
   const sessions: { draining: boolean }[] = [];
-  const connect = createConnector({}, undefined, world);
+  const connect = createConnector({}, undefined, () => world);
   const channel = world.open(
     ["a:1"],
     {},

@@ -9,19 +9,20 @@ import { RetryThrottle } from "../../retry/retry-throttle.ts";
 import { DeadlineWheel } from "../deadline-wheel.ts";
 import { Metadata } from "../metadata.ts";
 import { RepeatedCall, type RepeatWorld } from "../retry/repeated-call.ts";
+import { textOf } from "../rpc-error.ts";
 import type {
   CallCredentials,
-  CallInit,
   CallOptions,
   ClientCallHandle,
   ClientCallListener,
   MethodInfo,
 } from "../types.ts";
-import { checkedOptions, deadlineOf } from "./call-options.ts";
+import { deadlineOf } from "./call-options.ts";
+import { closingText } from "./call-watch.ts";
 import { CallerListener, inCallersContext, isQuiet } from "./caller-listener.ts";
 import type { ChannelOptions } from "./channel-options.ts";
 import { type CallOwner, ClientCall } from "./client-call.ts";
-import { type Connections, closingText, tooManyText } from "./connections.ts";
+import { type Connections, tooManyText } from "./connections.ts";
 import { FinishListener } from "./finish-listener.ts";
 import { RequestHeaders } from "./request-headers.ts";
 import type { MethodRules, ServiceConfig } from "./service-config.ts";
@@ -78,6 +79,8 @@ export class ChannelCalls implements CallOwner {
       nowMs: () => clock.now(),
       headersFor: (call, session) => this.headersFor(call, session),
       place: (call) => this.place(call),
+      obstacleOf: (call) => this.obstacleOf(call),
+      isCutOff: () => this.isCutOff(),
       onFinished: (call, code) => {
         connections.onCallEnded(call, code);
         this.#unauthorized.delete(call);
@@ -85,14 +88,13 @@ export class ChannelCalls implements CallOwner {
     };
   }
 
-  /** `outermost`: who waits for the call, where the listener may be an interceptor's. */
+  /** The options are checked ones. `outermost`: who waits for the call, where the listener may be an interceptor's. */
   start(
     method: MethodInfo,
-    given: CallInit,
+    options: CallOptions,
     listener: ClientCallListener,
     outermost?: ClientCallListener,
   ): ClientCallHandle {
-    const options = checkedOptions(given);
     this.started++;
     const { credentials } = "credentials" in options ? options : this.#options;
     if (options.onFinish === undefined && credentials === undefined && isQuiet(listener)) {
@@ -126,7 +128,7 @@ export class ChannelCalls implements CallOwner {
 
   /** The channel is being closed: calls end that wait for something else than an answer. */
   stopWaiting(): void {
-    for (const call of [...this.#unresolved]) call.giveUp(Status.CANCELLED, closingText);
+    for (const call of [...this.#unresolved]) call.abort(Status.CANCELLED, closingText);
     for (const call of [...this.#unauthorized]) call.finish(Status.CANCELLED, closingText);
     for (const call of [...this.#repeated]) call.stopRepeating(closingText);
   }
@@ -142,6 +144,16 @@ export class ChannelCalls implements CallOwner {
     } else {
       void this.#authorize(call, credentials);
     }
+  }
+
+  obstacleOf(call: ClientCall): string {
+    return this.#unauthorized.has(call)
+      ? "the call's credentials have not come"
+      : this.#connections.obstacle;
+  }
+
+  isCutOff(): boolean {
+    return this.#connections.isCutOff;
   }
 
   headersFor(call: ClientCall, session: ClientHttp2Session): HeaderList | PreparedHeaders {
@@ -168,10 +180,10 @@ export class ChannelCalls implements CallOwner {
       maxReceiveBytes: options.maxReceiveMessageBytes ?? maxReceiveMessageBytes,
       maxSendBytes: options.maxSendMessageBytes ?? maxSendMessageBytes,
     };
-    const deadlineMs = deadlineOf(options, nowMs);
+    const deadlineMs = deadlineOf(options, this.#clock, nowMs);
     const call = new ClientCall(owner, method, options, limits, deadlineMs, listener);
     this.#connections.enter(nowMs);
-    call.start();
+    call.start(nowMs);
     return call;
   }
 
@@ -198,17 +210,24 @@ export class ChannelCalls implements CallOwner {
     if (isResolved || isHopeless) return this.#startRuled(method, options, listener);
     const nowMs = this.#clock.now();
     this.lastStartedMs = nowMs;
-    const call = new UnresolvedCall(options, deadlineOf(options, nowMs), isPatient, listener, {
-      deadlines: this.deadlines,
-      streamHighWaterBytes: this.streamHighWaterBytes,
-      start: (itsOptions) => this.#startRuled(method, itsOptions, listener),
-      onGivenUp: (code) => {
-        this.#count(code);
-        if (this.#unresolved.delete(call)) connections.leave();
+    const call = new UnresolvedCall(
+      options,
+      deadlineOf(options, this.#clock, nowMs),
+      isPatient,
+      listener,
+      {
+        deadlines: this.deadlines,
+        streamHighWaterBytes: this.streamHighWaterBytes,
+        obstacle: () => connections.obstacle,
+        start: (itsOptions) => this.#startRuled(method, itsOptions, listener),
+        onGivenUp: (code) => {
+          this.#count(code);
+          if (this.#unresolved.delete(call)) connections.leave();
+        },
       },
-    });
+    );
     if (this.#unresolved.size >= (this.#options.pendingCallsMax ?? 10_000)) {
-      queueMicrotask(() => call.giveUp(Status.RESOURCE_EXHAUSTED, tooManyText));
+      queueMicrotask(() => call.abort(Status.RESOURCE_EXHAUSTED, tooManyText));
     } else {
       this.#unresolved.add(call);
       connections.enter(nowMs);
@@ -239,7 +258,7 @@ export class ChannelCalls implements CallOwner {
         this.#repeated.delete(call);
       },
     };
-    const deadlineMs = deadlineOf(ruled, this.#clock.now());
+    const deadlineMs = deadlineOf(ruled, this.#clock);
     const call = new RepeatedCall(repeat, ruled, deadlineMs, listener, world);
     this.#repeated.add(call);
     call.begin();
@@ -282,9 +301,7 @@ export class ChannelCalls implements CallOwner {
 
   async #authorize(call: ClientCall, credentials: CallCredentials): Promise<void> {
     if (this.#unauthorized.size >= (this.#options.pendingCallsMax ?? 10_000)) {
-      queueMicrotask(() =>
-        call.finish(Status.RESOURCE_EXHAUSTED, "too many calls wait for their credentials"),
-      );
+      call.finishLater(Status.RESOURCE_EXHAUSTED, "too many calls wait for their credentials");
       return;
     }
     this.#unauthorized.add(call);
@@ -296,8 +313,7 @@ export class ChannelCalls implements CallOwner {
       this.#connections.place(call);
     } catch (error) {
       const code = error instanceof StatusError ? error.code : Status.UNAUTHENTICATED;
-      const why = error instanceof Error ? error.message : String(error);
-      call.finish(code, `cannot get the call's credentials: ${why}`);
+      call.finish(code, `cannot get the call's credentials: ${textOf(error)}`);
     }
   }
 

@@ -1,17 +1,21 @@
 // What a channel can be told, and the world that tests put in its place.
 
+import { Kind, OptionRules } from "../../../base/option-rules.ts";
 import type { Clock } from "../../../io/clock.ts";
 import type { HostNames } from "../../../io/host-names.ts";
 import type { Network } from "../../../io/network.ts";
 import type { TextRecords } from "../../../io/text-records.ts";
+import { http2OptionRules } from "../../http2/options.ts";
 import type { Balancers } from "../balancer/balancer.ts";
 import type { BalancerChoice } from "../balancer/choose-balancer.ts";
-import type { KeepaliveOptions } from "../keepalive.ts";
+import { type KeepaliveOptions, keepaliveRules } from "../keepalive.ts";
+import { byteLimitKind, grpcJsAdvice, headerTextKind } from "../option-kinds.ts";
 import type { DnsResolverOptions } from "../resolver/dns-resolver.ts";
 import type { Resolvers } from "../resolver/resolver.ts";
 import type { CallCredentials, ChannelState, ClientInterceptor } from "../types.ts";
 import type { BackoffOptions } from "./backoff.ts";
 import type { ConnectorOptions } from "./connector.ts";
+import type { Environment } from "./proxy-choice.ts";
 import type { ServiceConfig } from "./service-config.ts";
 import type { Connector } from "./subchannel.ts";
 
@@ -29,6 +33,13 @@ export interface ChannelOptions extends ConnectorOptions {
   /** Replaces :authority, and with TLS the name that the server's certificate must bear. */
   readonly authority?: string;
   readonly userAgent?: string;
+  /**
+   * An HTTP proxy to connect through, "http://user:password@host:port", or false for none. Default: what the variables
+   * grpc_proxy, https_proxy, http_proxy and no_proxy say.
+   */
+  readonly proxy?: string | false;
+  /** Keeps the process alive also while no call is under way, from the first one until the channel rests. Default false. */
+  readonly holdsProcess?: boolean;
   readonly keepalive?: KeepaliveOptions;
   /** After a failed attempt to connect. Default 1 s, times 1.6 each time, at most 120 s, 20 % by chance. */
   readonly backoff?: Partial<BackoffOptions>;
@@ -62,4 +73,64 @@ export interface ChannelDependencies {
   readonly hostNames?: HostNames;
   readonly textRecords?: TextRecords;
   readonly connector?: Connector;
+  readonly environment?: Environment;
 }
+
+const factories = {
+  wanted: "an object of functions",
+  accepts: (value: unknown) =>
+    Kind.object.accepts(value) && Object.values(value as object).every(Kind.function.accepts),
+};
+
+export const channelRules = new OptionRules<ChannelOptions>(
+  "a channel",
+  {
+    // `true` and `false` say whether.
+    tls: Kind.either(Kind.object, Kind.boolean),
+    http2Options: http2OptionRules,
+    streamHighWaterBytes: byteLimitKind,
+    balancer: Kind.either(Kind.text, Kind.object),
+    balancers: factories,
+    resolvers: factories,
+    dns: new OptionRules<DnsResolverOptions>("dns", {
+      refreshMs: Kind.duration,
+      minIntervalMs: Kind.duration,
+      serviceConfig: Kind.boolean,
+    }),
+    serviceConfig: Kind.either(Kind.object, Kind.text),
+    authority: headerTextKind,
+    userAgent: headerTextKind,
+    proxy: {
+      wanted: "a URL or false",
+      accepts: (value) => value === false || typeof value === "string",
+    },
+    holdsProcess: Kind.boolean,
+    keepalive: keepaliveRules,
+    backoff: new OptionRules<BackoffOptions>("backoff", {
+      initialMs: Kind.duration,
+      factor: Kind.number,
+      maxMs: Kind.duration,
+      jitter: Kind.number,
+    }),
+    connectTimeoutMs: Kind.duration,
+    idleTimeoutMs: Kind.duration,
+    maxReceiveMessageBytes: byteLimitKind,
+    maxSendMessageBytes: byteLimitKind,
+    pendingCallsMax: Kind.count,
+    retryBytesPerCallMax: byteLimitKind,
+    retryBytesMax: byteLimitKind,
+    credentials: Kind.function,
+    allowPlainCredentials: Kind.boolean,
+    interceptors: Kind.listOf(Kind.function),
+    onStateChange: Kind.function,
+  },
+  {
+    ...grpcJsAdvice,
+    timeoutMs: "give it with each call, or `timeout` in serviceConfig",
+    metadata: "give it with each call, or add it in `credentials` or an interceptor",
+    "grpc.service_config": "give serviceConfig",
+    "grpc.default_authority": "give authority",
+    "grpc.ssl_target_name_override": "give authority",
+    "grpc.enable_http_proxy": "give proxy",
+  },
+);

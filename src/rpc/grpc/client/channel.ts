@@ -3,12 +3,19 @@
 // does. Without a connection to be had, calls that do not wait fail with UNAVAILABLE.
 
 import { AsyncResource } from "node:async_hooks";
+import { listenForAbort } from "../../../base/listen-for-abort.ts";
 import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
+import { givenOptions, Kind, OptionRules } from "../../../base/option-rules.ts";
 import { Status } from "../../../base/status.ts";
 import { tell } from "../../../base/tell.ts";
 import { type Clock, systemClock } from "../../../io/clock.ts";
+import { systemNetwork } from "../../../io/network.ts";
+import { completeKeepalive } from "../keepalive.ts";
+import { methodInfoOf } from "../method-info.ts";
+import { checkArgument } from "../option-kinds.ts";
 import { chooseResolver } from "../resolver/choose-resolver.ts";
 import { RpcError } from "../rpc-error.ts";
+import type { Endpoint } from "../target.ts";
 import type {
   CallOptions,
   ChannelState,
@@ -18,11 +25,14 @@ import type {
   StartCall,
 } from "../types.ts";
 import { connectionBackoff } from "./backoff.ts";
+import { deadlineKind, deadlineOf, noOptions, timeoutKind } from "./call-options.ts";
+import { closingText } from "./call-watch.ts";
 import { ChannelCalls } from "./channel-calls.ts";
-import type { ChannelDependencies, ChannelOptions } from "./channel-options.ts";
-import { Connections, closingText } from "./connections.ts";
+import { type ChannelDependencies, type ChannelOptions, channelRules } from "./channel-options.ts";
+import { Connections } from "./connections.ts";
 import { createConnector } from "./connector.ts";
 import { intercepted } from "./interceptors.ts";
+import { ProxyChoice } from "./proxy-choice.ts";
 import type { StateHistoryStatistics } from "./state-history.ts";
 import type { SubchannelStatistics } from "./subchannels.ts";
 import { UnaryListener } from "./unary-listener.ts";
@@ -49,8 +59,18 @@ export interface ChannelStatistics extends StateHistoryStatistics {
 
 export interface WaitOptions {
   readonly timeoutMs?: number;
+  /** A Date, or milliseconds since 1970. */
+  readonly deadline?: Date | number;
   readonly signal?: AbortSignal;
 }
+
+const waitRules = new OptionRules<WaitOptions>("waiting for a channel", {
+  timeoutMs: timeoutKind,
+  deadline: deadlineKind,
+  signal: Kind.signal,
+});
+const bytesKind = { wanted: "a Uint8Array", accepts: ArrayBuffer.isView };
+const stateKind = Kind.oneOf("IDLE", "CONNECTING", "READY", "TRANSIENT_FAILURE", "SHUTDOWN");
 
 export class Channel {
   readonly #target: string;
@@ -70,11 +90,16 @@ export class Channel {
    */
   constructor(
     target: string | readonly string[],
-    options: ChannelOptions = {},
+    given: ChannelOptions = {},
     dependencies: ChannelDependencies = {},
   ) {
-    const { clock = systemClock, random = Math.random, network } = dependencies;
-    this.#target = typeof target === "string" ? target : target.join(",");
+    channelRules.check(given);
+    const options = givenOptions(given);
+    const { clock = systemClock, random = Math.random, network = systemNetwork } = dependencies;
+    const proxies = new ProxyChoice(options.proxy, dependencies.environment ?? process.env);
+    const networkFor = (endpoint: Endpoint) => proxies.networkFor(endpoint, network);
+    const isProxied = (endpoint: Endpoint) => proxies.covers(endpoint);
+    this.#target = String(target);
     this.#tellState = AsyncResource.bind((state) => tell(options.onStateChange, state));
     this.#clock = clock;
     const { hostNames, textRecords } = dependencies;
@@ -82,14 +107,15 @@ export class Channel {
     this.#connections = new Connections(
       {
         subchannel: {
-          backoff: { ...connectionBackoff, ...options.backoff },
+          backoff: { ...connectionBackoff, ...givenOptions(options.backoff) },
           connectTimeoutMs: options.connectTimeoutMs ?? 20_000,
-          keepalive: options.keepalive,
+          keepalive: options.keepalive && completeKeepalive(options.keepalive),
         },
         balancer: options.balancer,
         balancers: options.balancers ?? {},
         serviceConfig: options.serviceConfig,
         idleTimeoutMs: options.idleTimeoutMs ?? 30 * 60 * 1000,
+        holdsProcess: options.holdsProcess ?? false,
         pendingCallsMax: options.pendingCallsMax ?? 10_000,
         allowsPlainCredentials: options.allowPlainCredentials ?? false,
         onStateChange: (state) => this.#onStateChange(state),
@@ -98,8 +124,15 @@ export class Channel {
       {
         clock,
         random,
-        connector: dependencies.connector ?? createConnector(options, options.authority, network),
-        startResolver: chooseResolver(target, { resolvers, dns, hostNames, textRecords }),
+        connector:
+          dependencies.connector ?? createConnector(options, options.authority, networkFor),
+        startResolver: chooseResolver(target, {
+          resolvers,
+          dns,
+          isProxied,
+          hostNames,
+          textRecords,
+        }),
       },
     );
     const calls = new ChannelCalls(options, { clock, random, connections: this.#connections });
@@ -129,15 +162,20 @@ export class Channel {
   }
 
   async #watchState(known: ChannelState, options: WaitOptions): Promise<ChannelState> {
-    const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options;
-    const deadlineMs = this.#clock.now() + timeoutMs;
+    waitRules.check(options);
+    const { signal, ...limits } = givenOptions(options);
+    const deadlineMs = deadlineOf(limits, this.#clock);
+    checkArgument("The state to watch", stateKind, known);
+    const isTrying = known === "CONNECTING" || known === "TRANSIENT_FAILURE";
     while (this.state === known) {
-      if (signal?.aborted) throw new RpcError(Status.CANCELLED, "waiting was given up");
+      const why = isTrying ? `: ${this.#connections.obstacle}` : "";
+      if (signal?.aborted) throw new RpcError(Status.CANCELLED, `waiting was given up${why}`);
       if (this.#clock.now() >= deadlineMs) {
-        const why = known === "TRANSIENT_FAILURE" ? `: ${this.#connections.lastError}` : "";
         throw new RpcError(Status.DEADLINE_EXCEEDED, `the channel is still ${known}${why}`);
       }
-      await this.#nextChange(deadlineMs, signal);
+      const change = this.#nextChange(deadlineMs, signal);
+      // Out of the other states nothing leads but the program itself.
+      await (isTrying || known === "READY" ? this.#connections.hold.during(change) : change);
     }
     return this.state;
   }
@@ -148,8 +186,9 @@ export class Channel {
   }
 
   async #waitForReady(options: WaitOptions): Promise<void> {
-    const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options;
-    const deadlineMs = this.#clock.now() + timeoutMs;
+    waitRules.check(options);
+    const { signal, ...limits } = givenOptions(options);
+    const deadlineMs = deadlineOf(limits, this.#clock);
     for (;;) {
       this.connect();
       const { state } = this;
@@ -166,15 +205,16 @@ export class Channel {
   }
 
   /** A unary call on bytes. Rejects with an RpcError. */
-  rawUnary(path: string, message: Uint8Array, options: CallOptions = {}): Promise<Buffer> {
+  rawUnary(path: string, message: Uint8Array, options: CallOptions = noOptions): Promise<Buffer> {
     return new Promise((resolve, reject) => {
+      checkArgument("The message", bytesKind, message);
       const listener = new UnaryListener(
         (source, start, end) => source.subarray(start, end),
         options,
         resolve,
         reject,
       );
-      listener.begin(this.#start(methodInfo(path, "unary"), options, listener), message);
+      listener.begin(this.#start(methodInfoOf(path, "unary"), options, listener), message);
     });
   }
 
@@ -182,9 +222,9 @@ export class Channel {
   rawStream(
     path: string,
     listener: ClientCallListener,
-    options: CallOptions = {},
+    options: CallOptions = noOptions,
   ): ClientCallHandle {
-    return this.#start(methodInfo(path, "bidi"), options, listener);
+    return this.#start(methodInfoOf(path, "bidi"), options, listener);
   }
 
   /** The time that `deadlineMs` of a call is on. */
@@ -208,11 +248,19 @@ export class Channel {
     };
   }
 
-  /** Refuses new calls; those under way may finish within `graceMs`. Called again meanwhile, it can only shorten that. */
+  /**
+   * Refuses new calls; those that a server has may finish within `graceMs`, all others end with CANCELLED. Called again
+   * meanwhile, it can only shorten that.
+   */
   async close(graceMs = 0): Promise<void> {
+    checkArgument("graceMs", Kind.timeout, graceMs);
     const closed = this.#connections.close(graceMs);
     this.#calls.stopWaiting();
     await closed;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   #onStateChange(state: ChannelState): void {
@@ -233,13 +281,8 @@ export class Channel {
         deadlineMs === Number.POSITIVE_INFINITY
           ? undefined
           : this.#clock.setTimer(Math.max(1, deadlineMs - this.#clock.now()), done);
-      signal?.addEventListener("abort", done, { once: true });
+      if (signal !== undefined) listenForAbort(signal, done);
       this.#watchers.add(done);
     });
   }
-}
-
-function methodInfo(path: string, kind: MethodInfo["kind"]): MethodInfo {
-  const slash = path.lastIndexOf("/");
-  return { path, service: path.slice(1, slash), name: path.slice(slash + 1), kind };
 }

@@ -3,8 +3,8 @@
 // for such a repeat until the server answers, but only up to a bound.
 
 import type { ByteBudget } from "../../../base/byte-budget.ts";
-import { listenForAbort } from "../../../base/listen-for-abort.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
+import { findHeader, headerListBytes } from "../../http2/header-rules.ts";
 import {
   type ClientHttp2Session,
   ErrorCode,
@@ -13,26 +13,34 @@ import {
   type PreparedHeaders,
   type StreamReceiver,
 } from "../../http2/types.ts";
-import { compressMessage, expandMessage, parseEncoding } from "../compression.ts";
-import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
-import { MessageReader, writeFrameHeader } from "../message-reader.ts";
+import { compressedFrame, expandMessage, parseEncoding } from "../compression.ts";
+import type { DeadlineWheel } from "../deadline-wheel.ts";
+import { frameHeaderBytes, MessageReader, tooLongToSendText } from "../message-reader.ts";
 import { Metadata } from "../metadata.ts";
+import { peerOf } from "../peer.ts";
 import { UnsentTrailers } from "../rpc-error.ts";
-import { isGrpcContentType } from "../server/method-table.ts";
-import {
-  codeOfHttpStatus,
-  codeOfReset,
-  decodeStatusMessage,
-  parseStatusCode,
-} from "../status-text.ts";
 import type {
   CallOptions,
   ClientCallHandle,
   ClientCallListener,
-  Encoding,
   MethodInfo,
+  Peer,
   WriteOptions,
 } from "../types.ts";
+import {
+  CallWatch,
+  cancelledText,
+  closingText,
+  expiredText,
+  type WatchedCall,
+} from "./call-watch.ts";
+import {
+  type Outcome,
+  outcomeOfHeaders,
+  outcomeOfReset,
+  outcomeOfTrailers,
+  ownOutcome,
+} from "./outcome.ts";
 import type { Subchannel } from "./subchannel.ts";
 
 /** What a call needs of its channel. */
@@ -45,7 +53,11 @@ export interface CallOwner {
   headersFor(call: ClientCall, session: ClientHttp2Session): HeaderList | PreparedHeaders;
   /** Finds a session for the call: calls `begin` or `finish`, now or later. */
   place(call: ClientCall): void;
-  /** The call has ended and needs no session any more. */
+  /** What keeps a call without a session from having one. */
+  obstacleOf(call: ClientCall): string;
+  /** The channel has been closed, and the time that calls had is over. */
+  isCutOff(): boolean;
+  /** Once: the call needs no session any more. Its listener may still have messages to take. */
   onFinished(call: ClientCall, code: StatusCode): void;
 }
 
@@ -57,11 +69,13 @@ interface Output {
   readonly prefixed: boolean;
 }
 
-/** What is kept for repeating a refused call, and how often it is repeated. */
+/** What is kept for repeating a refused call, beyond one message, and how many refusals in a row end it. */
 const keptBytesMax = 262_144;
-const attemptsMax = 4;
+const refusalsMax = 4;
+/** Most servers take less, and some end the connection over it without having named a limit. */
+const largeHeaderBytes = 16_384;
 
-export class ClientCall implements ClientCallHandle, StreamReceiver {
+export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall {
   readonly method: MethodInfo;
   readonly options: CallOptions;
   readonly deadlineMs: number;
@@ -75,7 +89,11 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
   readonly #maxSendBytes: number;
   #ended = false;
   #stream: Http2Stream | undefined;
-  #reader: MessageReader;
+  #session: ClientHttp2Session | undefined;
+  #isReleased = false;
+  #headerBytes = 0;
+  #refusals = 0;
+  readonly #reader: MessageReader;
   /** Written and not known to have been seen by the server; undefined once a repeat is out of the question. */
   #kept: Output[] | undefined = [];
   #keptBytes = 0;
@@ -84,13 +102,10 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
   #paused = false;
   #reading = false;
   #drainOwed = false;
-  #headersSeen = false;
-  #responseEncoding: Encoding | undefined = "identity";
-  #responseEncodingName = "";
+  #responseHeaders: HeaderList | undefined;
   /** The status that came, while messages before it are still to be delivered. */
-  #outcome: { code: StatusCode; message: string; trailers: Metadata } | undefined;
-  #deadlineEntry: DeadlineEntry | undefined;
-  #onAbort: (() => void) | undefined;
+  #outcome: Outcome | undefined;
+  #watch: CallWatch | undefined;
 
   constructor(
     owner: CallOwner,
@@ -111,22 +126,25 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
   }
 
   /** Starts deadline and cancellation, and looks for a session. */
-  start(): void {
-    const signal = this.options.signal;
-    if (signal?.aborted) {
-      this.#endLater(Status.CANCELLED, "context canceled");
-      return;
-    }
-    if (signal !== undefined) {
-      this.#onAbort = () => this.cancel();
-      listenForAbort(signal, this.#onAbort);
-    }
-    if (this.deadlineMs !== Number.POSITIVE_INFINITY) {
-      this.#deadlineEntry = this.#owner.deadlines.add(this.deadlineMs, () =>
-        this.#abort(Status.DEADLINE_EXCEEDED, "context deadline exceeded"),
-      );
+  start(nowMs: number): void {
+    const { signal } = this.options;
+    if (signal?.aborted) return this.finishLater(Status.CANCELLED, cancelledText);
+    if (this.deadlineMs <= nowMs) return this.finishLater(Status.DEADLINE_EXCEEDED, expiredText);
+    if (signal !== undefined || this.deadlineMs !== Number.POSITIVE_INFINITY) {
+      this.#watch = new CallWatch(this, this.deadlineMs, signal, this.#owner.deadlines);
     }
     this.#owner.place(this);
+  }
+
+  get peer(): Peer | undefined {
+    return this.#session && peerOf(this.#session);
+  }
+
+  get obstacle(): string {
+    if (this.#isReleased) return "";
+    if (this.#stream === undefined) return this.#owner.obstacleOf(this);
+    if (this.#stream.id !== 0) return "";
+    return `the server takes ${this.#session?.streamsMax} calls at once, and this one was still waiting`;
   }
 
   get ended(): boolean {
@@ -141,60 +159,47 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
   /** The channel found a session. */
   begin(session: ClientHttp2Session): void {
     if (this.#ended) return;
+    const headers = this.#owner.headersFor(this, session);
+    this.#headerBytes = Array.isArray(headers) ? headerListBytes(headers) : 0;
+    if (this.#headerBytes > session.peerHeaderListBytesMax) {
+      const sizes = `${this.#headerBytes} vs. ${session.peerHeaderListBytesMax}`;
+      const text = `trying to send metadata larger than the server takes (${sizes})`;
+      this.finishLater(Status.RESOURCE_EXHAUSTED, text);
+      return;
+    }
+    // A server that renews its connections works: with many calls under way, some are passed on many times.
+    if (this.#session?.farewell?.isRenewal) this.#refusals = 0;
+    this.#session = session;
     this.#attempts++;
     const kept = this.#kept as Output[];
     const endsAtOnce = this.#halfClosed && kept.length === 0;
-    const stream = session.request(this.#owner.headersFor(this, session), endsAtOnce, this);
+    const stream = session.request(headers, endsAtOnce, this);
     this.#stream = stream;
     for (let i = 0; i < kept.length; i++) {
       this.#send(kept[i] as Output, this.#halfClosed && i === kept.length - 1);
     }
     this.#checkKept();
     if (this.#drainOwed && stream.bufferedBytes <= this.#owner.streamHighWaterBytes) {
-      this.#drainOwed = false;
-      queueMicrotask(() => {
-        if (!this.#ended) this.#listener.onDrain();
-      });
+      queueMicrotask(() => this.onWritable());
     }
   }
 
   write(source: Uint8Array, start: number, end: number, options?: WriteOptions): boolean {
-    if (this.#ended || this.#halfClosed) return true;
-    if (end - start > this.#maxSendBytes) {
-      const text = `trying to send message larger than max (${end - start} vs. ${this.#maxSendBytes})`;
-      this.#abort(Status.RESOURCE_EXHAUSTED, text, true);
-      return true;
+    if (this.#isReleased && !this.#ended) {
+      // Dropped, at a pace that leaves the listener a turn to read the answer.
+      if (!this.#drainOwed) setImmediate(() => this.onWritable());
+      this.#drainOwed = true;
+      return false;
     }
-    const output = this.#frame(source, start, end, options?.compress ?? true);
-    if (this.#kept !== undefined) {
-      this.#kept.push(output);
-      this.#keptBytes += output.end - output.start;
-    }
-    if (this.#stream === undefined) {
-      if (this.#keptBytes <= this.#owner.streamHighWaterBytes) return true;
-    } else {
-      this.#send(output, false);
-      this.#checkKept();
-      if (this.#stream.bufferedBytes <= this.#owner.streamHighWaterBytes) return true;
-    }
+    if (!this.#put(source, start, end, options?.compress ?? true, false)) return true;
+    const waitingBytes = this.#stream?.bufferedBytes ?? this.#keptBytes;
+    if (waitingBytes <= this.#owner.streamHighWaterBytes) return true;
     this.#drainOwed = true;
     return false;
   }
 
-  /** `write` and `halfClose` in one, so that the message ends the stream. */
   writeLast(source: Uint8Array, start: number, end: number): void {
-    if (this.#ended || end - start > this.#maxSendBytes) {
-      this.write(source, start, end);
-      this.halfClose();
-      return;
-    }
-    const output = this.#frame(source, start, end, true);
-    this.#kept?.push(output);
-    this.#keptBytes += output.end - output.start;
-    this.#halfClosed = true;
-    if (this.#stream === undefined) return;
-    this.#send(output, true);
-    this.#checkKept();
+    this.#put(source, start, end, true, true);
   }
 
   halfClose(): void {
@@ -203,8 +208,8 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
     this.#stream?.sendData(noBytes, 0, 0, true);
   }
 
-  cancel(reason = "context canceled"): void {
-    this.#abort(Status.CANCELLED, reason);
+  cancel(reason = cancelledText): void {
+    this.abort(Status.CANCELLED, reason);
   }
 
   pause(): void {
@@ -218,61 +223,49 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
   }
 
   onHeaders(headers: HeaderList, endStream: boolean): void {
-    const status = Number(headers[1]);
-    if (this.#ended || (status >= 100 && status < 200)) return;
+    const isInformational = headers[1]?.[0] === "1";
+    if (this.#ended || isInformational) return;
     this.#kept = undefined;
-    if (endStream) {
-      this.#onStatus(headers, status);
+    const outcome = outcomeOfHeaders(headers, endStream);
+    if (outcome === undefined) {
+      this.#responseHeaders = headers;
+      this.#listener.onHeaders(Metadata.fromHeaders(headers));
       return;
     }
-    if (this.#headersSeen) return;
-    this.#headersSeen = true;
-    const contentType = findHeader(headers, "content-type") ?? "";
-    if (status !== 200 || !isGrpcContentType(contentType)) {
-      this.#failNotGrpc(headers, status, contentType);
-      return;
-    }
-    this.#responseEncodingName = findHeader(headers, "grpc-encoding") ?? "";
-    this.#responseEncoding = parseEncoding(this.#responseEncodingName);
-    this.#listener.onHeaders(Metadata.fromHeaders(headers));
+    if (!endStream) this.#resetStream(ErrorCode.CANCEL);
+    this.#onOutcome(outcome);
   }
 
   onData(source: Buffer, start: number, end: number, endStream: boolean): void {
     if (this.#ended) return;
     this.#reader.push(source, start, end);
-    if (endStream) {
-      this.#outcome = {
-        code: Status.INTERNAL,
-        message: "server closed the stream without sending trailers",
-        trailers: new Metadata(),
-      };
-    }
-    this.#read();
+    if (!endStream) return this.#read();
+    this.#onOutcome(
+      ownOutcome(Status.INTERNAL, "server closed the stream without sending trailers"),
+    );
   }
 
   onTrailers(headers: HeaderList): void {
-    if (!this.#ended) this.#onStatus(headers, 200);
+    if (!this.#ended) this.#onOutcome(outcomeOfTrailers(headers));
   }
 
   onReset(errorCode: number, reason: string): void {
-    if (this.#ended) return;
-    const stream = this.#stream;
+    if (this.#isReleased) return;
+    const wasSent = this.#stream?.id !== 0;
     this.#stream = undefined;
-    if (errorCode === ErrorCode.REFUSED_STREAM && this.#repeat()) return;
-    if (this.#outcome !== undefined) return;
-    const isLost = stream === undefined || stream.session.closed;
-    let code: StatusCode = isLost ? Status.UNAVAILABLE : codeOfReset(errorCode);
-    // The server's clock may ring before our timer does.
-    if (code === Status.CANCELLED && this.#owner.nowMs() >= this.deadlineMs) {
-      code = Status.DEADLINE_EXCEEDED;
+    const { closed, farewell } = this.#session as ClientHttp2Session;
+    const isUnanswered = wasSent && this.#responseHeaders === undefined;
+    if (farewell?.errorCode && isUnanswered && this.#headerBytes > largeHeaderBytes) {
+      // Made again, it would end the next connection too.
+      const text = `${reason} after ${this.#headerBytes} bytes of metadata: send less`;
+      return this.#onOutcome(ownOutcome(Status.RESOURCE_EXHAUSTED, text));
     }
-    const text = isLost
-      ? `error reading from server: ${reason}`
-      : `stream terminated by RST_STREAM with error code: ${nameOfErrorCode(errorCode)}`;
-    // Too long to be kept for a repeat, or repeated too often; no server has begun it all the same.
-    const trailers = errorCode === ErrorCode.REFUSED_STREAM ? new UnsentTrailers() : new Metadata();
-    this.#outcome = { code, message: text, trailers };
-    this.#read();
+    if (errorCode === ErrorCode.REFUSED_STREAM && this.#repeat()) return;
+    if (this.#owner.isCutOff()) return this.#onOutcome(ownOutcome(Status.CANCELLED, closingText));
+    const outcome = outcomeOfReset(errorCode, reason, closed);
+    // The server's clock may ring before our timer does.
+    const isLate = outcome.code === Status.CANCELLED && this.#owner.nowMs() >= this.deadlineMs;
+    this.#onOutcome(isLate ? ownOutcome(Status.DEADLINE_EXCEEDED, expiredText) : outcome);
   }
 
   onWritable(): void {
@@ -286,14 +279,51 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
     this.#finish(code, message, new UnsentTrailers());
   }
 
-  #frame(source: Uint8Array, start: number, end: number, compress: boolean): Output {
-    if (this.options.encoding !== "gzip" || !compress) {
-      return { frame: source, start, end, prefixed: false };
+  /** The same, but not at once: the caller may not hold the call yet. */
+  finishLater(code: StatusCode, message: string): void {
+    queueMicrotask(() => this.finish(code, message));
+  }
+
+  abort(code: StatusCode, message: string): void {
+    if (this.#attempts === 0) return this.finish(code, message);
+    this.#resetStream(ErrorCode.CANCEL);
+    this.#finish(code, message, new Metadata());
+  }
+
+  /** Sends a message or keeps it, or both. False when it is dropped. */
+  #put(
+    source: Uint8Array,
+    start: number,
+    end: number,
+    compress: boolean,
+    isLast: boolean,
+  ): boolean {
+    if (this.#isReleased || this.#halfClosed) return false;
+    if (end - start > this.#maxSendBytes) {
+      const text = tooLongToSendText(end - start, this.#maxSendBytes);
+      this.#resetStream(ErrorCode.CANCEL);
+      // The writer is not ready to hear of it.
+      queueMicrotask(() => this.abort(Status.RESOURCE_EXHAUSTED, text));
+      return false;
     }
-    const payload = compressMessage(source, start, end);
-    const frame = Buffer.allocUnsafe(5 + payload.length);
-    writeFrameHeader(frame, true, payload.length);
-    payload.copy(frame, 5);
+    this.#halfClosed = isLast;
+    const output = this.#frame(source, start, end, compress);
+    if (this.#kept !== undefined) {
+      // A push makes room for seventeen, and most calls have one.
+      if (this.#kept.length === 0) this.#kept = [output];
+      else this.#kept.push(output);
+      this.#keptBytes += frameHeaderBytes + output.end - output.start;
+    }
+    if (this.#stream === undefined) return true;
+    this.#send(output, isLast);
+    this.#checkKept();
+    return true;
+  }
+
+  #frame(source: Uint8Array, start: number, end: number, compress: boolean): Output {
+    const { encoding = "identity" } = this.options;
+    if (encoding === "identity" || !compress) return { frame: source, start, end, prefixed: false };
+    const frame = compressedFrame(encoding, source.subarray(start, end));
     return { frame, start: 0, end: frame.length, prefixed: true };
   }
 
@@ -305,12 +335,13 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
   }
 
   #checkKept(): void {
-    if (this.#keptBytes > keptBytesMax) this.#kept = undefined;
+    if (this.#keptBytes > keptBytesMax && this.#kept?.length !== 1) this.#kept = undefined;
   }
 
   /** Begins again on another session, when nothing has been lost. */
   #repeat(): boolean {
-    if (this.#kept === undefined || this.#attempts >= attemptsMax) return false;
+    if (this.#kept === undefined) return false;
+    if (!this.#session?.farewell?.isRenewal && ++this.#refusals >= refusalsMax) return false;
     this.#owner.place(this);
     return true;
   }
@@ -324,7 +355,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
     this.#reading = false;
     if (this.#ended) return;
     if (reader.failure !== undefined) {
-      this.#abort(reader.failure.code, reader.failure.message);
+      this.abort(reader.failure.code, reader.failure.message);
       return;
     }
     const credit = reader.takeCredit();
@@ -344,54 +375,25 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
       this.#listener.onMessage(reader.message, reader.start, reader.end, false);
       return;
     }
-    if (this.#responseEncoding === undefined) {
-      const name = JSON.stringify(this.#responseEncodingName);
-      this.#abort(Status.INTERNAL, `grpc: Decompressor is not installed for grpc-encoding ${name}`);
-      return;
-    }
-    if (this.#responseEncoding === "identity") {
-      this.#abort(Status.INTERNAL, "grpc: compressed flag set with identity or empty encoding");
-      return;
+    const name = findHeader(this.#responseHeaders ?? [], "grpc-encoding");
+    const encoding = parseEncoding(name);
+    if (encoding === undefined) {
+      const text = `grpc: Decompressor is not installed for grpc-encoding ${JSON.stringify(name)}`;
+      return this.abort(Status.INTERNAL, text);
     }
     const { message, start, end } = reader;
-    const expanded = expandMessage(message, start, end, this.#maxReceiveBytes);
+    const expanded = expandMessage(encoding, message, start, end, this.#maxReceiveBytes);
     if (Buffer.isBuffer(expanded)) this.#listener.onMessage(expanded, 0, expanded.length, true);
-    else this.#abort(expanded.code, expanded.message);
+    else this.abort(expanded.code, expanded.message);
   }
 
-  #onStatus(headers: HeaderList, httpStatus: number): void {
-    const statusText = findHeader(headers, "grpc-status");
-    const trailers = Metadata.fromHeaders(headers);
-    if (statusText === undefined) {
-      const contentType = findHeader(headers, "content-type") ?? "";
-      if (httpStatus !== 200 || (!this.#headersSeen && !isGrpcContentType(contentType))) {
-        this.#failNotGrpc(headers, httpStatus, contentType);
-        return;
-      }
-      const message = "server closed the stream without sending a grpc-status";
-      this.#outcome = { code: Status.INTERNAL, message, trailers };
-    } else {
-      const message = decodeStatusMessage(findHeader(headers, "grpc-message") ?? "");
-      this.#outcome = { code: parseStatusCode(statusText), message, trailers };
-    }
+  #onOutcome(outcome: Outcome): void {
+    this.#outcome = outcome;
     this.#read();
-  }
-
-  #failNotGrpc(headers: HeaderList, httpStatus: number, contentType: string): void {
-    const text =
-      httpStatus !== 200
-        ? `unexpected HTTP status code received from server: ${httpStatus}`
-        : `received unexpected content-type ${JSON.stringify(contentType)}`;
-    const code = httpStatus === 200 ? Status.UNKNOWN : codeOfHttpStatus(httpStatus);
-    this.#resetStream(ErrorCode.CANCEL);
-    this.#finish(code, text, Metadata.fromHeaders(headers));
-  }
-
-  #abort(code: StatusCode, message: string, later = false): void {
     if (this.#ended) return;
-    this.#resetStream(ErrorCode.CANCEL);
-    if (later) this.#endLater(code, message);
-    else this.#finish(code, message, new Metadata());
+    // The listener has paused, and may mean to read only when it has written all; or never.
+    this.#release(outcome.code);
+    this.onWritable();
   }
 
   #resetStream(errorCode: number): void {
@@ -400,41 +402,25 @@ export class ClientCall implements ClientCallHandle, StreamReceiver {
     stream?.reset(errorCode);
   }
 
-  /** For failures inside a call of the owner, who is not ready to hear of them. */
-  #endLater(code: StatusCode, message: string): void {
-    queueMicrotask(() => this.#finish(code, message, new Metadata()));
+  /** Lets go of stream and channel. */
+  #release(code: StatusCode): void {
+    if (this.#isReleased) return;
+    this.#isReleased = true;
+    this.#kept = undefined;
+    // The server has ended; what we still had to say is of no use to it.
+    if (!this.#halfClosed || this.#stream?.bufferedBytes) this.#resetStream(ErrorCode.NO_ERROR);
+    this.#stream = undefined;
+    this.#owner.onFinished(this, code);
   }
 
   #finish(code: StatusCode, message: string, trailers: Metadata): void {
     if (this.#ended) return;
     this.#ended = true;
-    this.#kept = undefined;
     this.#reader.release();
-    if (this.#deadlineEntry !== undefined) this.#owner.deadlines.remove(this.#deadlineEntry);
-    if (this.#onAbort !== undefined) {
-      this.options.signal?.removeEventListener("abort", this.#onAbort);
-    }
-    // The server has ended; what we still had to say is of no use to it.
-    const stream = this.#stream;
-    if (stream !== undefined && (!this.#halfClosed || stream.bufferedBytes > 0)) {
-      stream.reset(ErrorCode.NO_ERROR);
-    }
-    this.#stream = undefined;
-    this.#owner.onFinished(this, code);
+    this.#watch?.stop();
+    this.#release(code);
     this.#listener.onEnd(code, message, trailers);
   }
 }
 
 const noBytes = new Uint8Array(0);
-
-function findHeader(headers: HeaderList, name: string): string | undefined {
-  for (let i = 0; i + 1 < headers.length; i += 2) {
-    if (headers[i] === name) return headers[i + 1];
-  }
-  return undefined;
-}
-
-function nameOfErrorCode(code: number): string {
-  for (const [name, value] of Object.entries(ErrorCode)) if (value === code) return name;
-  return String(code);
-}

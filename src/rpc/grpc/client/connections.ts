@@ -6,11 +6,15 @@ import { outsideOfCalls } from "../../../base/call-context.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import { tell } from "../../../base/tell.ts";
 import type { Clock, Timer } from "../../../io/clock.ts";
+import { ProcessHold } from "../../../io/process-hold.ts";
 import type { Balancer, Balancers } from "../balancer/balancer.ts";
 import { type BalancerChoice, chooseBalancer } from "../balancer/choose-balancer.ts";
 import type { StartResolver } from "../resolver/choose-resolver.ts";
 import type { Resolution, Resolver, ResolverListener } from "../resolver/resolver.ts";
+import { textOf } from "../rpc-error.ts";
+import { endpointText } from "../target.ts";
 import type { ChannelState } from "../types.ts";
+import { closingText } from "./call-watch.ts";
 import type { ClientCall } from "./client-call.ts";
 import { CheckedServiceConfig, type ServiceConfig } from "./service-config.ts";
 import { StateHistory } from "./state-history.ts";
@@ -23,6 +27,8 @@ export interface ConnectionsOptions {
   readonly balancers: Balancers;
   readonly serviceConfig: ServiceConfig | string | undefined;
   readonly idleTimeoutMs: number;
+  /** Also without calls, as long as there is a connection or an attempt at one. */
+  readonly holdsProcess: boolean;
   readonly pendingCallsMax: number;
   /** Credentials of calls may go over connections without TLS. */
   readonly allowsPlainCredentials: boolean;
@@ -38,7 +44,6 @@ export interface ConnectionsDependencies {
   readonly startResolver: StartResolver;
 }
 
-export const closingText = "grpc: the client connection is closing";
 export const tooManyText = "too many calls wait for a connection";
 
 export class Connections {
@@ -46,6 +51,10 @@ export class Connections {
   serviceConfig: CheckedServiceConfig | undefined;
   /** There is a list of endpoints, and with it the last word on `serviceConfig` for now. */
   isResolved = false;
+  /** Closed, and the time that calls had is over. */
+  isCutOff = false;
+  /** Neither sockets nor timers of a channel keep the process alive: who waits does. */
+  readonly hold = new ProcessHold();
   readonly #options: ConnectionsOptions;
   readonly #dependencies: ConnectionsDependencies;
   readonly #givenConfig: CheckedServiceConfig | undefined;
@@ -97,6 +106,16 @@ export class Connections {
     return this.#subchannels.lastError || this.#failure || "connection error";
   }
 
+  /** What keeps calls waiting. */
+  get obstacle(): string {
+    const known = this.#subchannels.lastError || this.#failure;
+    if (known !== "") return known;
+    if (!this.isResolved) return "the name has not been resolved yet";
+    const tried = [...this.#subchannels].find((one) => one.state === "CONNECTING");
+    if (tried === undefined) return "the balancer has picked no connection";
+    return `still connecting to ${endpointText(tried.endpoint)}`;
+  }
+
   connect(): void {
     if (this.#state === "SHUTDOWN") return;
     this.#lastUseMs = this.#dependencies.clock.now();
@@ -108,40 +127,44 @@ export class Connections {
 
   /** A call begins: until `leave` the connections do not rest. */
   enter(nowMs: number): void {
-    this.#activeCalls++;
+    if (this.#activeCalls++ === 0) this.hold.take();
     this.#lastUseMs = nowMs;
   }
 
   leave(): void {
-    this.#activeCalls--;
+    if (--this.#activeCalls > 0) return;
+    this.hold.release();
     this.#lastUseMs = this.#dependencies.clock.now();
   }
 
   /** The same for a call that was placed, or would have been. */
   onCallEnded(call: ClientCall, code: StatusCode): void {
     call.subchannel?.countEnded(code);
-    this.#pending.delete(call);
+    if (this.#pending.size > 0) this.#pending.delete(call);
     this.leave();
   }
 
   /** Gives the call a session, now or later, or ends it. */
   place(call: ClientCall): void {
     if (this.#state === "SHUTDOWN") {
-      failLater(call, Status.CANCELLED, closingText);
+      call.finishLater(Status.CANCELLED, closingText);
       return;
     }
     if (this.#begin(call)) return;
     if (this.#state === "TRANSIENT_FAILURE" && !call.options.waitForReady) {
-      failLater(call, Status.UNAVAILABLE, this.lastError);
+      call.finishLater(Status.UNAVAILABLE, this.lastError);
       // It could not even start: perhaps it can for the next call.
       if (this.#resolver === undefined) this.connect();
       return;
     }
     if (this.#pending.size >= this.#options.pendingCallsMax) {
-      failLater(call, Status.RESOURCE_EXHAUSTED, tooManyText);
+      call.finishLater(Status.RESOURCE_EXHAUSTED, tooManyText);
       return;
     }
     this.#pending.add(call);
+    // Another call has set everything going, and each look at all that wait would make the next one dearer.
+    const isUnderWay = this.#pending.size > 1 && this.#resolver !== undefined;
+    if (isUnderWay && this.#state === "TRANSIENT_FAILURE") return;
     for (const subchannel of this.#subchannels) subchannel.checkUsable();
     this.connect();
   }
@@ -155,7 +178,13 @@ export class Connections {
       this.#stopResolver();
       this.#balancer.stop();
     }
-    await this.#subchannels.shutdown(graceMs);
+    const cutOff = (): void => {
+      this.isCutOff = true;
+      this.#subchannels.cutOff();
+    };
+    const timer = this.#dependencies.clock.setTimer(graceMs, cutOff);
+    await this.hold.during(this.#subchannels.retireAll());
+    timer.cancel();
   }
 
   statistics() {
@@ -177,14 +206,14 @@ export class Connections {
         throw new TypeError("it picked what is no subchannel");
       }
     } catch (error) {
-      failLater(call, Status.INTERNAL, `the channel's balancer failed: ${textOf(error)}`);
+      call.finishLater(Status.INTERNAL, `the channel's balancer failed: ${textOf(error)}`);
       return true;
     }
     const session = subchannel?.session;
     if (subchannel === undefined || session === undefined) return false;
     if (call.authorization !== undefined && !session.secure) {
       if (!this.#options.allowsPlainCredentials) {
-        failLater(call, Status.UNAUTHENTICATED, plainCredentialsText);
+        call.finishLater(Status.UNAUTHENTICATED, plainCredentialsText);
         return true;
       }
     }
@@ -316,6 +345,10 @@ export class Connections {
   }
 
   #changeState(state: ChannelState): void {
+    if (this.#options.holdsProcess) {
+      if (isInUse(state)) this.hold.take();
+      if (isInUse(this.#state)) this.hold.release();
+    }
     this.#state = state;
     this.#history.add(state, state === "TRANSIENT_FAILURE" ? this.lastError : "");
     this.#options.onStateChange(state);
@@ -351,11 +384,6 @@ const plainCredentialsText =
 
 const deafResolver: Resolver = { resolveNow() {}, close() {} };
 
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}
-
-/** Not at once: the caller does not hold the call yet. */
-function failLater(call: ClientCall, code: StatusCode, message: string): void {
-  queueMicrotask(() => call.finish(code, message));
+function isInUse(state: ChannelState): boolean {
+  return state !== "IDLE" && state !== "SHUTDOWN";
 }

@@ -2,8 +2,10 @@
 // counts once the server's SETTINGS have come.
 
 import type { ConnectionOptions } from "node:tls";
+import { hostOf } from "../../../base/address.ts";
 import type { Network } from "../../../io/network.ts";
 import { connect } from "../../http2/connect.ts";
+import { withHighWater } from "../../http2/options.ts";
 import { SessionHost } from "../../http2/session-host.ts";
 import type { ClientHandler, ClientHttp2Session, Http2Options } from "../../http2/types.ts";
 import { type Endpoint, isHostName } from "../target.ts";
@@ -17,11 +19,15 @@ export interface ConnectorOptions {
   readonly streamHighWaterBytes?: number;
 }
 
+/** Servers put long texts and details into their trailers: a client takes as much there as in a message. */
+const answerLimits: Http2Options = { headerListBytesMax: 4 << 20, continuationsMax: 1_024 };
+
 export function createConnector(
   options: ConnectorOptions,
   authority: string | undefined,
-  network?: Network,
+  networkFor: (endpoint: Endpoint) => Network,
 ): Connector {
+  const { http2Options, streamHighWaterBytes = 65_536 } = options;
   // Buffers and timers that all of the channel's connections share.
   const host = new SessionHost();
   return async (endpoint, handler, signal) => {
@@ -47,10 +53,11 @@ export function createConnector(
           : { path: endpoint.path }),
         tls: tlsFor(endpoint, options, authority),
         signal,
-        http2Options: http2OptionsOf(options),
+        http2Options: { ...answerLimits, ...withHighWater(http2Options, streamHighWaterBytes) },
+        unref: true,
       },
       wrapped,
-      { host, ...(network && { network }) },
+      { host, network: networkFor(endpoint) },
     );
     session.context = endpoint;
     const giveUp = () =>
@@ -65,16 +72,6 @@ export function createConnector(
   };
 }
 
-/** The mark above which `write` says to wait must be the one below which the session tells to go on. */
-function http2OptionsOf({ http2Options, streamHighWaterBytes = 65_536 }: ConnectorOptions) {
-  const { streamLowWaterBytes = 16_384 } = http2Options ?? {};
-  return {
-    ...http2Options,
-    streamHighWaterBytes,
-    streamLowWaterBytes: Math.min(streamLowWaterBytes, streamHighWaterBytes >> 2),
-  };
-}
-
 function tlsFor(
   endpoint: Endpoint,
   options: ConnectorOptions,
@@ -82,7 +79,7 @@ function tlsFor(
 ): ConnectionOptions | undefined {
   if (endpoint.secure === false || (endpoint.secure === undefined && !options.tls))
     return undefined;
-  const name = (authority ?? endpoint.serverName).replace(/:\d+$/, "");
+  const name = hostOf(authority ?? endpoint.serverName);
   // A name indication may not be an address; the certificate is checked against the host all the same.
   const servername = isHostName(name) ? { servername: name } : {};
   return { ...servername, ...options.tls };

@@ -1,6 +1,7 @@
 // The interceptors of a channel, around the start of each call. Whoever waits for a call hears of its end once, also when an
 // interceptor's listener fails instead of passing it on.
 
+import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Metadata } from "../metadata.ts";
 import { RpcError } from "../rpc-error.ts";
@@ -11,7 +12,7 @@ import type {
   MethodInfo,
   StartCall,
 } from "../types.ts";
-import { checkedOptions } from "./call-options.ts";
+import { checkedAfterInterceptors, checkedOptions } from "./call-options.ts";
 import { isQuiet, type OwnListener } from "./caller-listener.ts";
 import { PassingListener } from "./passing-listener.ts";
 
@@ -33,9 +34,16 @@ export function intercepted(
   interceptors: readonly ClientInterceptor[],
   innermost: StartInnermost,
 ): StartCall {
+  if (interceptors.length === 0) {
+    return (method, options, listener) => innermost(method, checkedOptions(options), listener);
+  }
   let start: StartCall = (method, options, listener) =>
-    innermost(method, options, listener, (options as MarkedOptions | undefined)?.[waits]);
-  if (interceptors.length === 0) return innermost;
+    innermost(
+      method,
+      checkedAfterInterceptors(options),
+      listener,
+      (options as MarkedOptions | undefined)?.[waits],
+    );
   for (const interceptor of interceptors.toReversed()) {
     start = interceptor(start);
     if (typeof start === "function") continue;
@@ -47,6 +55,7 @@ export function intercepted(
     const marked: MarkedOptions = { ...checkedOptions(options), [waits]: outermost };
     const call = start(method, marked, outermost);
     if (typeof call?.halfClose === "function") return call;
+    if (call instanceof Promise) mayBeIgnored(call);
     throw new RpcError(Status.INTERNAL, "an interceptor returned no call: return what next() gave");
   };
 }

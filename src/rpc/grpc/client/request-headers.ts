@@ -40,15 +40,17 @@ export class RequestHeaders {
   for(call: ClientCall, session: ClientHttp2Session): HeaderList | PreparedHeaders {
     const common = this.#common(call.method.path, session);
     const { authorization } = call;
-    const { metadata, encoding } = call.options;
+    const { metadata, encoding = "identity", authority } = call.options;
     const timeout =
       call.deadlineMs === Number.POSITIVE_INFINITY ? "" : this.#timeoutOf(call.deadlineMs);
-    if (metadata === undefined && authorization === undefined && encoding !== "gzip") {
+    const hasMetadata = authorization !== undefined || metadata?.isEmpty === false;
+    if (!hasMetadata && encoding === "identity" && authority === undefined) {
       return timeout === "" ? common.plain : timedHeaders(common, timeout);
     }
     const list = common.plain.list.slice();
     if (timeout !== "") list.push("grpc-timeout", timeout);
-    if (encoding === "gzip") list.push("grpc-encoding", "gzip");
+    if (encoding !== "identity") list.push("grpc-encoding", encoding);
+    if (authority !== undefined) list[list.indexOf(":authority") + 1] = authority;
     metadata?.appendTo(list);
     authorization?.appendTo(list);
     return list;

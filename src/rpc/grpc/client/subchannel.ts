@@ -1,5 +1,6 @@
 // One endpoint of a channel and its connection: IDLE until asked, CONNECTING, READY, and after a
-// failure TRANSIENT_FAILURE until its backoff is over. It never connects on its own.
+// failure TRANSIENT_FAILURE until its backoff is over. It never connects on its own. Only an attempt to
+// connect can fail: a connection that stood and ends is no failure, however soon.
 
 import { backoffDelayMs } from "../../../base/backoff.ts";
 import { outsideOfCalls } from "../../../base/call-context.ts";
@@ -13,6 +14,7 @@ import {
   connectionStatistics,
 } from "../connection-statistics.ts";
 import { Keepalive, type KeepaliveOptions } from "../keepalive.ts";
+import { textOf } from "../rpc-error.ts";
 import { type Endpoint, endpointText } from "../target.ts";
 import type { ChannelState } from "../types.ts";
 import type { BackoffOptions } from "./backoff.ts";
@@ -37,9 +39,9 @@ export interface SubchannelOptions {
   readonly keepalive: KeepaliveOptions | undefined;
 }
 
-/** A connection that lived this long was a good one; so many that did not, in a row, are a failure. */
+/** After so many connections in a row that ended sooner than this and answered nothing, one is made in this time. */
 const stableMs = 1_000;
-const quickLossesMax = 3;
+const quickLossesMax = 8;
 
 /** What a resolver says of an endpoint beside its address. It may change while the connection stays. */
 export interface EndpointTraits {
@@ -70,6 +72,7 @@ export class Subchannel {
   #keepaliveTimeMs: number;
   #attempt: AbortController | undefined;
   #failures = 0;
+  #quickLosses = 0;
   #isFailing = false;
   #backoffTimer: Timer | undefined;
   #lastError = "";
@@ -117,7 +120,7 @@ export class Subchannel {
     return this.#isFailing;
   }
 
-  /** Why the last attempt failed. */
+  /** Why the last attempt failed; "" when it did not. */
   get lastError(): string {
     return this.#lastError;
   }
@@ -136,7 +139,12 @@ export class Subchannel {
   /** Starts an attempt when IDLE; in any other state it does nothing. */
   connect(): void {
     if (this.#state !== "IDLE") return;
-    void outsideOfCalls(() => this.#connect());
+    const { clock } = this.#dependencies;
+    const connect = () => void outsideOfCalls(() => this.#connect());
+    const pauseMs = this.#connectedMs + stableMs - clock.now();
+    if (this.#quickLosses < quickLossesMax || pauseMs <= 0) return connect();
+    this.#backoffTimer = clock.setTimer(pauseMs, connect, { unref: true });
+    this.#change("CONNECTING");
   }
 
   /** Back to IDLE without a connection; calls under way finish on the old one. */
@@ -157,16 +165,24 @@ export class Subchannel {
     await Promise.all([...this.#sessions.keys()].map((session) => session.whenClosed));
   }
 
-  /** The same, and cuts off what is still under way after `graceMs`. */
+  /** @internal Ends its connections now, without waiting for a server that may never close its side. */
+  cutOff(): void {
+    for (const session of [...this.#sessions.keys()]) session.destroy();
+  }
+
+  /** @deprecated The channel ends its subchannels; a balancer has `disconnect`. */
   async shutdown(graceMs: number): Promise<void> {
-    this.disconnect();
-    this.#enter("SHUTDOWN");
-    await Promise.all([...this.#sessions.keys()].map((session) => session.shutdown(graceMs)));
+    const timer = this.#dependencies.clock.setTimer(graceMs, () => this.cutOff());
+    await this.retire();
+    timer.cancel();
   }
 
   /** A connection that has used up its streams is READY and takes no calls: another one is needed. */
   checkUsable(): void {
-    if (this.#session !== undefined && !this.isUsable) this.#onLost("it takes no more calls");
+    const session = this.#session;
+    if (session === undefined || this.isUsable) return;
+    this.#onLost();
+    session.goAway(ErrorCode.NO_ERROR);
   }
 
   /** Ends the backoff, so that the next `connect` tries at once. */
@@ -182,14 +198,13 @@ export class Subchannel {
     const attempt = new AbortController();
     this.#attempt = attempt;
     this.#change("CONNECTING");
-    const timer = clock.setTimer(this.#options.connectTimeoutMs, () =>
-      attempt.abort(new Error("timeout")),
-    );
+    const giveUp = () => attempt.abort(new Error("timeout"));
+    const timer = clock.setTimer(this.#options.connectTimeoutMs, giveUp, { unref: true });
     // The handler may be called before the connector has returned the session.
-    let isLost = false;
+    let lostBecause: string | undefined;
     const onLost = (session: unknown, reason: string) => {
-      isLost = true;
-      if (this.#session === session) this.#onLost(reason);
+      lostBecause ??= reason;
+      if (this.#session === session) this.#onLost();
     };
     const handler: ClientHandler = {
       onClose: (session, error) => onLost(session, error?.message ?? "connection closed"),
@@ -205,9 +220,9 @@ export class Subchannel {
     };
     try {
       const session = await connector(this.endpoint, handler, attempt.signal);
-      if (this.#attempt !== attempt || isLost || session.closed) {
+      if (this.#attempt !== attempt || lostBecause !== undefined || session.closed) {
         session.destroy();
-        if (this.#attempt === attempt) throw new Error("connection closed");
+        if (this.#attempt === attempt) throw new Error(lostBecause ?? "connection closed");
         return;
       }
       this.#attempt = undefined;
@@ -216,7 +231,7 @@ export class Subchannel {
       if (this.#attempt !== attempt) return;
       this.#attempt = undefined;
       const reason = attempt.signal.aborted ? attempt.signal.reason : error;
-      this.#onFailed(reason instanceof Error ? reason.message : String(reason));
+      this.#onFailed(textOf(reason));
     } finally {
       timer.cancel();
     }
@@ -224,7 +239,9 @@ export class Subchannel {
 
   #onConnected(session: ClientHttp2Session): void {
     this.#connectedMs = this.#dependencies.clock.now();
+    this.#failures = 0;
     this.#isFailing = false;
+    this.#lastError = "";
     this.#session = session;
     // Also while it only finishes its calls: who waits for them must learn that the server is gone.
     const keepalive = this.#watch(session);
@@ -249,24 +266,20 @@ export class Subchannel {
     this.#lastError = `connection error: cannot connect to ${endpointText(this.endpoint)}: ${reason}`;
     const { random } = this.#dependencies;
     const delayMs = backoffDelayMs(this.#options.backoff, this.#failures++, random);
-    this.#backoffTimer = this.#dependencies.clock.setTimer(delayMs, () => {
+    const onOver = (): void => {
       if (this.#state === "TRANSIENT_FAILURE") this.#change("IDLE");
-    });
+    };
+    this.#backoffTimer = this.#dependencies.clock.setTimer(delayMs, onOver, { unref: true });
     this.#change("TRANSIENT_FAILURE");
   }
 
-  #onLost(reason: string): void {
+  #onLost(): void {
+    const { hasAnswered, farewell, streamsStarted } = this.#session as ClientHttp2Session;
     this.#session = undefined;
     if (this.#state !== "READY") return;
+    const hasServed = hasAnswered || (farewell?.isRenewal && streamsStarted > 0);
     const livedMs = this.#dependencies.clock.now() - this.#connectedMs;
-    if (livedMs >= stableMs) this.#failures = 0;
-    // A server that accepts and closes again and again is no better than one that does not accept.
-    if (this.#failures >= quickLossesMax) {
-      this.#onFailed(reason);
-      return;
-    }
-    if (livedMs < stableMs) this.#failures++;
-    this.#lastError = `connection error: ${reason}`;
+    this.#quickLosses = hasServed || livedMs >= stableMs ? 0 : this.#quickLosses + 1;
     this.#change("IDLE");
   }
 

@@ -1,13 +1,13 @@
 // The subchannels of a channel, one for each endpoint that the resolver names. Who is still in a new list
 // stays the same object, with its connection; who is not takes no more calls and finishes those it has.
 
-import type { Clock } from "../../../io/clock.ts";
 import type { ConnectionStatistics } from "../connection-statistics.ts";
 import type { ResolvedEndpoint } from "../resolver/resolver.ts";
+import { textOf } from "../rpc-error.ts";
 import { type Endpoint, endpointText, namedEndpoint, parseTargets } from "../target.ts";
 import type { ChannelState } from "../types.ts";
 import type { StateHistoryStatistics } from "./state-history.ts";
-import { type Connector, Subchannel, type SubchannelOptions } from "./subchannel.ts";
+import { Subchannel, type SubchannelDependencies, type SubchannelOptions } from "./subchannel.ts";
 
 export interface SubchannelStatistics extends StateHistoryStatistics {
   /** Counts from 1 in each channel. */
@@ -27,18 +27,12 @@ export interface SubchannelStatistics extends StateHistoryStatistics {
   readonly connections: readonly ConnectionStatistics[];
 }
 
-export interface SubchannelsDependencies {
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly connector: Connector;
-}
-
 /** Of a longer list the rest is left out. */
 const endpointsMax = 10_000;
 
 export class Subchannels {
   readonly #options: SubchannelOptions;
-  readonly #dependencies: SubchannelsDependencies;
+  readonly #dependencies: SubchannelDependencies;
   readonly #onChange: (subchannel: Subchannel) => void;
   #byAddress: ReadonlyMap<string, Subchannel> = new Map();
   /** No longer in the list, with calls under way. */
@@ -48,7 +42,7 @@ export class Subchannels {
 
   constructor(
     options: SubchannelOptions,
-    dependencies: SubchannelsDependencies,
+    dependencies: SubchannelDependencies,
     onChange: (subchannel: Subchannel) => void,
   ) {
     this.#options = options;
@@ -84,9 +78,13 @@ export class Subchannels {
     }
   }
 
-  async shutdown(graceMs: number): Promise<void> {
-    const all = [...this, ...this.#retired];
-    await Promise.all(all.map((subchannel) => subchannel.shutdown(graceMs)));
+  /** Resolves when the calls under way have ended. */
+  async retireAll(): Promise<void> {
+    await Promise.all([...this, ...this.#retired].map((one) => one.retire()));
+  }
+
+  cutOff(): void {
+    for (const one of [...this, ...this.#retired]) one.cutOff();
   }
 
   statistics(): SubchannelStatistics[] {
@@ -117,7 +115,7 @@ export class Subchannels {
       subchannel ??= this.#open(address, authority);
     } catch (error) {
       // One bad entry in a registry must not take the others with it.
-      this.#unreadable = error instanceof Error ? error.message : String(error);
+      this.#unreadable = textOf(error);
       return;
     }
     subchannel.traits = { weight: weight > 0 && weight < 1e9 ? weight : 1, attributes };

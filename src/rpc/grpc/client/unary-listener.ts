@@ -6,7 +6,6 @@ import type { Metadata } from "../metadata.ts";
 import { RpcError, statusOfError } from "../rpc-error.ts";
 import type { CallOptions, ClientCallHandle } from "../types.ts";
 import type { OwnListener } from "./caller-listener.ts";
-import { ClientCall } from "./client-call.ts";
 
 export class UnaryListener<Response> implements OwnListener {
   readonly #decode: (source: Buffer, start: number, end: number) => Response;
@@ -38,12 +37,7 @@ export class UnaryListener<Response> implements OwnListener {
   /** Sends the one request of a unary call. */
   begin(call: ClientCallHandle, message: Uint8Array): void {
     this.#call = call;
-    if (call instanceof ClientCall) {
-      call.writeLast(message, 0, message.length);
-    } else {
-      call.write(message, 0, message.length);
-      call.halfClose();
-    }
+    writeOnly(call, message);
   }
 
   /** For calls whose requests are written elsewhere. */
@@ -88,4 +82,11 @@ export class UnaryListener<Response> implements OwnListener {
     this.#failure = error;
     this.#call?.cancel();
   }
+}
+
+/** Sends the request of a call that has only one. */
+export function writeOnly(call: ClientCallHandle, message: Uint8Array): void {
+  if (call.writeLast !== undefined) return call.writeLast(message, 0, message.length);
+  call.write(message, 0, message.length);
+  call.halfClose();
 }

@@ -2,17 +2,24 @@
 // It keeps what is written, as any call without a connection does, and deadline and cancellation hold. `begin` makes it a
 // call like all others; from then on everything goes to that one.
 
-import { listenForAbort } from "../../../base/listen-for-abort.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
-import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
-import { Metadata } from "../metadata.ts";
+import type { DeadlineWheel } from "../deadline-wheel.ts";
 import { UnsentTrailers } from "../rpc-error.ts";
-import type { CallOptions, ClientCallHandle, ClientCallListener, WriteOptions } from "../types.ts";
+import type {
+  CallOptions,
+  ClientCallHandle,
+  ClientCallListener,
+  Peer,
+  WriteOptions,
+} from "../types.ts";
+import { withDeadline } from "./call-options.ts";
+import { CallWatch, cancelledText, type WatchedCall } from "./call-watch.ts";
 import type { ClientCall } from "./client-call.ts";
 
 export interface UnresolvedCallDependencies {
   readonly deadlines: DeadlineWheel;
   readonly streamHighWaterBytes: number;
+  obstacle(): string;
   /** Makes the call itself, once it is known how. */
   start(options: CallOptions): StartedCall;
   /** It ended before it could begin. Called once, before the listener hears of it. */
@@ -28,14 +35,13 @@ interface Written {
   readonly options: WriteOptions | undefined;
 }
 
-export class UnresolvedCall implements ClientCallHandle {
+export class UnresolvedCall implements ClientCallHandle, WatchedCall {
   readonly isPatient: boolean;
   readonly #options: CallOptions;
   readonly #listener: ClientCallListener;
   readonly #dependencies: UnresolvedCallDependencies;
   readonly #deadlineMs: number;
-  readonly #onAbort = () => this.cancel();
-  #deadline: DeadlineEntry | undefined;
+  readonly #watch: CallWatch;
   #call: StartedCall | undefined;
   #written: Written[] = [];
   #writtenBytes = 0;
@@ -57,14 +63,15 @@ export class UnresolvedCall implements ClientCallHandle {
     this.isPatient = isPatient;
     this.#listener = listener;
     this.#dependencies = dependencies;
-    const { signal } = options;
-    if (signal?.aborted) queueMicrotask(this.#onAbort);
-    else if (signal !== undefined) listenForAbort(signal, this.#onAbort);
-    if (deadlineMs !== Number.POSITIVE_INFINITY) {
-      this.#deadline = dependencies.deadlines.add(deadlineMs, () =>
-        this.#end(Status.DEADLINE_EXCEEDED, "context deadline exceeded", new Metadata()),
-      );
-    }
+    this.#watch = new CallWatch(this, deadlineMs, options.signal, dependencies.deadlines);
+  }
+
+  get obstacle(): string {
+    return this.#dependencies.obstacle();
+  }
+
+  get peer(): Peer | undefined {
+    return this.#call?.peer;
   }
 
   get attempts(): number {
@@ -73,11 +80,8 @@ export class UnresolvedCall implements ClientCallHandle {
 
   begin(): void {
     if (this.#ended || this.#call !== undefined) return;
-    this.#stopWatching();
-    // The time that it has waited counts.
-    const { timeoutMs: _timeoutMs, ...rest } = this.#options;
-    const options = { ...rest, deadlineMs: this.#deadlineMs };
-    const call = this.#dependencies.start(options);
+    this.#watch.stop();
+    const call = this.#dependencies.start(withDeadline(this.#options, this.#deadlineMs));
     this.#call = call;
     if (this.#isPaused) call.pause();
     let isFull = false;
@@ -104,9 +108,9 @@ export class UnresolvedCall implements ClientCallHandle {
     this.#call?.halfClose();
   }
 
-  cancel(reason = "context canceled"): void {
+  cancel(reason = cancelledText): void {
     if (this.#call !== undefined) this.#call.cancel(reason);
-    else this.#end(Status.CANCELLED, reason, new Metadata());
+    else this.abort(Status.CANCELLED, reason);
   }
 
   pause(): void {
@@ -119,22 +123,13 @@ export class UnresolvedCall implements ClientCallHandle {
     this.#call?.resume();
   }
 
-  /** Ends it from the channel's side, unless it has begun. */
-  giveUp(code: StatusCode, message: string): void {
-    this.#end(code, message, new UnsentTrailers());
-  }
-
-  #end(code: StatusCode, message: string, trailers: Metadata): void {
+  /** Ends it, unless it has begun. */
+  abort(code: StatusCode, message: string): void {
     if (this.#ended || this.#call !== undefined) return;
     this.#ended = true;
     this.#written = [];
-    this.#stopWatching();
+    this.#watch.stop();
     this.#dependencies.onGivenUp(code);
-    this.#listener.onEnd(code, message, trailers);
-  }
-
-  #stopWatching(): void {
-    if (this.#deadline !== undefined) this.#dependencies.deadlines.remove(this.#deadline);
-    this.#options.signal?.removeEventListener("abort", this.#onAbort);
+    this.#listener.onEnd(code, message, new UnsentTrailers());
   }
 }

@@ -3,7 +3,14 @@
 
 import { type HostNames, systemHostNames } from "../../../io/host-names.ts";
 import { createTextRecords, type TextRecords } from "../../../io/text-records.ts";
-import { invalidTarget, isHostName, parseTargets, parseTargetUri, targetText } from "../target.ts";
+import {
+  type Endpoint,
+  invalidTarget,
+  isHostName,
+  parseTargets,
+  parseTargetUri,
+  targetText,
+} from "../target.ts";
 import { DnsResolver, type DnsResolverOptions } from "./dns-resolver.ts";
 import type { Resolver, ResolverListener, Resolvers, ResolverWorld } from "./resolver.ts";
 
@@ -14,6 +21,8 @@ export interface ChooseResolverOptions {
   /** Of one's own; they go before the schemes that are built in. */
   readonly resolvers?: Resolvers | undefined;
   readonly dns?: DnsResolverOptions | undefined;
+  /** Names that a proxy looks up: this machine may not know them. */
+  readonly isProxied?: (endpoint: Endpoint) => boolean;
   readonly hostNames?: HostNames | undefined;
   readonly textRecords?: TextRecords | undefined;
 }
@@ -27,6 +36,9 @@ export function chooseResolver(
   options: ChooseResolverOptions = {},
 ): StartResolver {
   if (typeof target !== "string") {
+    if (!Array.isArray(target) || target.some((one) => typeof one !== "string")) {
+      throw invalidTarget(String(target), 'give a string such as "host:port", or an array of them');
+    }
     parseTargets(target);
     return fixed(target);
   }
@@ -38,7 +50,12 @@ export function chooseResolver(
   }
   const endpoints = parseTargetsOr(target, options.resolvers);
   const [first] = endpoints;
-  if (first === undefined || endpoints.length > 1 || !isHostName(first.host)) {
+  if (
+    first === undefined ||
+    endpoints.length > 1 ||
+    !isHostName(first.host) ||
+    options.isProxied?.(first)
+  ) {
     return fixed(endpoints.map(targetText));
   }
   const { dns = {}, hostNames = systemHostNames, textRecords = createTextRecords() } = options;

@@ -4,16 +4,24 @@
 // attempt is the call from then on, and nothing is repeated any more.
 
 import type { ByteBudget } from "../../../base/byte-budget.ts";
-import { listenForAbort } from "../../../base/listen-for-abort.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/clock.ts";
 import { Retries } from "../../retry/retries.ts";
 import type { RetryThrottle } from "../../retry/retry-throttle.ts";
+import { withDeadline } from "../client/call-options.ts";
+import { CallWatch, cancelledText, type WatchedCall } from "../client/call-watch.ts";
 import type { ClientCall } from "../client/client-call.ts";
+import { type Outcome, ownOutcome } from "../client/outcome.ts";
 import type { RepeatPolicy } from "../client/service-config.ts";
-import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
+import type { DeadlineWheel } from "../deadline-wheel.ts";
 import { Metadata } from "../metadata.ts";
-import type { CallOptions, ClientCallHandle, ClientCallListener, WriteOptions } from "../types.ts";
+import type {
+  CallOptions,
+  ClientCallHandle,
+  ClientCallListener,
+  Peer,
+  WriteOptions,
+} from "../types.ts";
 import { Attempt, type AttemptOwner } from "./attempt.ts";
 
 export interface RepeatWorld {
@@ -37,13 +45,7 @@ interface KeptMessage {
   readonly compress: boolean;
 }
 
-interface Outcome {
-  readonly code: StatusCode;
-  readonly message: string;
-  readonly trailers: Metadata;
-}
-
-export class RepeatedCall implements ClientCallHandle, AttemptOwner {
+export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall {
   readonly #policy: RepeatPolicy;
   readonly #options: CallOptions;
   readonly #deadlineMs: number;
@@ -64,8 +66,9 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
   /** The status that came while the owner had paused the call. */
   #outcome: Outcome | undefined;
   #timer: Timer | undefined;
-  #deadline: DeadlineEntry | undefined;
-  #onAbort: (() => void) | undefined;
+  #watch: CallWatch | undefined;
+  #latest: Attempt | undefined;
+  #lastFailure = "";
 
   constructor(
     policy: RepeatPolicy,
@@ -87,22 +90,18 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
     return this.#retries.attempts;
   }
 
+  get peer(): Peer | undefined {
+    return (this.#committed ?? this.#latest)?.call.peer;
+  }
+
+  get obstacle(): string {
+    return this.#live.size === 0 ? this.#lastFailure : (this.#latest?.call.obstacle ?? "");
+  }
+
   begin(): void {
     const { signal } = this.#options;
-    if (signal?.aborted) {
-      queueMicrotask(() => this.cancel());
-      return;
-    }
-    if (signal !== undefined) {
-      this.#onAbort = () => this.cancel();
-      listenForAbort(signal, this.#onAbort);
-    }
-    if (this.#deadlineMs !== Number.POSITIVE_INFINITY) {
-      this.#deadline = this.#world.deadlines.add(this.#deadlineMs, () =>
-        this.#finish(ownOutcome(Status.DEADLINE_EXCEEDED, "context deadline exceeded")),
-      );
-    }
-    this.#startAttempt();
+    this.#watch = new CallWatch(this, this.#deadlineMs, signal, this.#world.deadlines);
+    if (!signal?.aborted) this.#startAttempt();
   }
 
   write(source: Uint8Array, start: number, end: number, options?: WriteOptions): boolean {
@@ -126,8 +125,12 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
     for (const attempt of [...this.#live]) attempt.call.halfClose();
   }
 
-  cancel(reason = "context canceled"): void {
-    this.#finish(ownOutcome(Status.CANCELLED, reason));
+  cancel(reason = cancelledText): void {
+    this.abort(Status.CANCELLED, reason);
+  }
+
+  abort(code: StatusCode, message: string): void {
+    this.#finish(ownOutcome(code, message));
   }
 
   /** What is under way may still finish. */
@@ -163,6 +166,7 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
 
   onAttemptEnd(attempt: Attempt, code: StatusCode, message: string, trailers: Metadata): void {
     this.#live.delete(attempt);
+    this.#lastFailure = message;
     const { throttle } = this.#world;
     const isRepeatable = code !== Status.OK && this.#policy.codes.has(code);
     const pushbackMs = readPushback(trailers);
@@ -179,6 +183,7 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
 
   #startAttempt(): void {
     const attempt = new Attempt(this);
+    this.#latest = attempt;
     attempt.call = this.#world.start(this.#attemptOptions(), attempt);
     this.#live.add(attempt);
     for (const { source, start, end, compress } of this.#kept) {
@@ -194,8 +199,7 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
 
   #attemptOptions(): CallOptions {
     // The signal is ours; the deadline is theirs as well, since it goes into their headers.
-    const { signal: _signal, timeoutMs: _timeoutMs, ...rest } = this.#options;
-    const options = { ...rest, deadlineMs: this.#deadlineMs };
+    const { signal: _signal, ...options } = withDeadline(this.#options, this.#deadlineMs);
     if (this.attempts === 1) return options;
     const metadata = this.#options.metadata?.clone() ?? new Metadata();
     metadata.set("grpc-previous-rpc-attempts", String(this.attempts - 1));
@@ -275,19 +279,12 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner {
     if (this.#ended) return;
     this.#ended = true;
     this.#timer?.cancel();
-    if (this.#deadline !== undefined) this.#world.deadlines.remove(this.#deadline);
-    if (this.#onAbort !== undefined) {
-      this.#options.signal?.removeEventListener("abort", this.#onAbort);
-    }
+    this.#watch?.stop();
     this.#dropAll();
     this.#forgetKept();
     this.#world.onFinished(code);
     this.#listener.onEnd(code, message, trailers);
   }
-}
-
-function ownOutcome(code: StatusCode, message: string): Outcome {
-  return { code, message, trailers: new Metadata() };
 }
 
 /** What the server says of another attempt: after so long, or never; undefined when it says nothing. */

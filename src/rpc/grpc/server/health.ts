@@ -1,8 +1,10 @@
 // The health service (grpc.health.v1). Whoever serves sets the status of each service; the empty name
 // stands for the whole server. Watchers of a service that is not known hear SERVICE_UNKNOWN and wait.
 
+import { Kind } from "../../../base/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { HealthDefinition } from "../../../wire/generated/health.ts";
+import { checkArgument } from "../option-kinds.ts";
 import type { CallContext, ServiceHandlers } from "../types.ts";
 import type { GrpcServer } from "./server.ts";
 
@@ -33,6 +35,8 @@ export class HealthService {
 
   /** Ignored after `shutdown`. */
   setStatus(service: string, status: ServingStatus): void {
+    checkArgument("The name of a service", Kind.text, service);
+    checkArgument("The status of a service", Kind.oneOf(...Object.keys(wireStatus)), status);
     if (this.#shutDown || this.#statuses.get(service) === status) return;
     this.#statuses.set(service, status);
     this.#tell(service);

@@ -1,10 +1,10 @@
 // The methods a server knows, by path, and what one request's headers say. A head is worked out once
 // per distinct header list: sessions hand out the same list object for repeated header blocks.
 
-import { assert } from "../../../base/assert.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HeaderList } from "../../http2/types.ts";
 import { parseEncoding } from "../compression.ts";
+import { isGrpcContentType } from "../status-text.ts";
 import { parseTimeout } from "../timeout.ts";
 import type {
   Encoding,
@@ -77,7 +77,8 @@ export class MethodTable {
     stream: RawStreamOpener | undefined,
   ): void {
     const parts = splitPath(path);
-    assert(parts !== undefined, `Cannot register "${path}": a path is /service/method`);
+    if (parts === undefined)
+      throw new Error(`Cannot register "${path}": a path is /service/method`);
     if (this.#methods.has(path)) throw new Error(`Cannot register ${path}: it is taken`);
     const stats = {
       started: 0,
@@ -97,6 +98,15 @@ export class MethodTable {
       stats,
     });
     this.services.add(parts.service);
+  }
+
+  /** False when there is none. */
+  remove(path: string): boolean {
+    const service = this.#methods.get(path)?.service;
+    if (service === undefined) return false;
+    this.#methods.delete(path);
+    if (![...this.values()].some((one) => one.service === service)) this.services.delete(service);
+    return true;
   }
 
   get(path: string): RegisteredMethod | undefined {
@@ -198,16 +208,6 @@ function splitPath(path: string): { service: string; method: string } | undefine
 
 function grpcFailure(code: StatusCode, message: string): HeadFailure {
   return { httpStatus: 200, code, message };
-}
-
-/** True for the content types whose messages are protobuf over gRPC. */
-export function isGrpcContentType(contentType: string): boolean {
-  return (
-    contentType === "application/grpc" ||
-    contentType === "application/grpc+proto" ||
-    contentType.startsWith("application/grpc;") ||
-    contentType.startsWith("application/grpc+proto;")
-  );
 }
 
 function checkTransport(httpMethod: string, contentType: string): HeadFailure | undefined {

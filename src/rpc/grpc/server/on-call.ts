@@ -3,10 +3,13 @@
 // bytes have `ServerInterceptor.begin`.
 
 import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
+import { Kind } from "../../../base/option-rules.ts";
 import { orAborted } from "../../../base/or-aborted.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageQueue } from "../message-queue.ts";
+import { checkArgument } from "../option-kinds.ts";
 import type { CallContext, MethodInfo, ServerInterceptor } from "../types.ts";
+import { abandon, repliesOf } from "./replies.ts";
 
 /** What is done with the messages of a call; each function returns the message that goes on. */
 export interface MessageHooks {
@@ -30,6 +33,7 @@ export type CallInterceptor = (context: CallContext, next: NextHandler) => Promi
 
 /** For `interceptors` of the server. */
 export function onCall(intercept: CallInterceptor): ServerInterceptor {
+  checkArgument("What onCall() is given", Kind.function, intercept);
   return {
     wrap(method, handler) {
       const streamsRequests = method.kind === "client-stream" || method.kind === "bidi";
@@ -99,7 +103,7 @@ function interceptReplies(
     onAbandoned() {},
   });
   const next = async (hooks: MessageHooks | undefined) => {
-    const iterator = (run(hooks) as AsyncIterable<unknown>)[Symbol.asyncIterator]();
+    const iterator = repliesOf(run(hooks));
     try {
       for (;;) {
         const result = await orAborted(iterator.next(), signal);
@@ -108,12 +112,11 @@ function interceptReplies(
         if (whenWanted !== undefined) await orAborted(whenWanted, signal);
       }
     } catch (error) {
-      // Not awaited: a generator that hangs in its own wait would hold this up for ever.
-      iterator.return?.()?.catch(() => undefined);
+      abandon(iterator);
       throw error;
     }
   };
-  intercept(context, (hooks) => mayBeIgnored(next(hooks))).then(
+  Promise.resolve(intercept(context, (hooks) => mayBeIgnored(next(hooks)))).then(
     () => replies.finish(),
     (error: unknown) => replies.finish(error),
   );

@@ -3,19 +3,19 @@
 // and the other is ignored. What only some calls need lives in `extras`, made when first needed.
 
 import { AsyncResource } from "node:async_hooks";
-import { assert } from "../../../base/assert.ts";
 import type { ByteBudget } from "../../../base/byte-budget.ts";
 import { callAbortController } from "../../../base/call-signal.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/clock.ts";
+import { headerListBytes } from "../../http2/header-rules.ts";
 import { prepareHeaders } from "../../http2/prepared-headers.ts";
 import type { HeaderList, Http2Session, Http2Stream, StreamReceiver } from "../../http2/types.ts";
-import { acceptsGzip, compressMessage, expandMessage } from "../compression.ts";
+import { acceptsEncoding, compressedFrame, expandMessage, parseEncoding } from "../compression.ts";
 import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
 import { causeTrailer } from "../failure-cause.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
-import { unexpectedErrorMessage } from "../rpc-error.ts";
-import { encodeStatusMessage } from "../status-text.ts";
+import { peerOf } from "../peer.ts";
+import { statusOfError, unexpectedErrorMessage } from "../rpc-error.ts";
 import type {
   CallAccount,
   CallAdmission,
@@ -27,6 +27,7 @@ import type {
 } from "../types.ts";
 import type { CallHead, MethodStats, RegisteredMethod } from "./method-table.ts";
 import type { SlowCalls } from "./slow-calls.ts";
+import { statusHeaders, tooMuchMetadataText } from "./status-headers.ts";
 
 /** What all calls of one server share. */
 export interface ServerCore {
@@ -116,7 +117,13 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   }
 
   get peer(): Peer {
-    return peerOf(this.core, this.stream.session);
+    const { session } = this.stream;
+    let peer = this.core.peers.get(session);
+    if (peer === undefined) {
+      peer = peerOf(session);
+      this.core.peers.set(session, peer);
+    }
+    return peer;
   }
 
   get cancelled(): boolean {
@@ -146,8 +153,9 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     if (!this.isOpen) return;
     if (this.headersSent)
       throw new StatusError(Status.INTERNAL, "response headers are already sent");
-    const isGzip = encoding === "gzip" && acceptsGzip(this.head.acceptEncoding);
-    this.#ensureExtras().encoding = isGzip ? "gzip" : "identity";
+    const isUsable =
+      parseEncoding(encoding) === encoding && acceptsEncoding(this.head.acceptEncoding, encoding);
+    this.#ensureExtras().encoding = isUsable ? encoding : "identity";
   }
 
   get compress(): boolean {
@@ -198,7 +206,11 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     const list = okHeaders.list.slice();
     if (extras.encoding !== "identity") list.push("grpc-encoding", extras.encoding);
     extras.responseHeaders?.appendTo(list);
-    this.stream.sendHeaders(list, false);
+    const bytes = headerListBytes(list);
+    const limitBytes = this.stream.session.peerHeaderListBytesMax;
+    if (bytes <= limitBytes || !this.isOpen) return this.stream.sendHeaders(list, false);
+    this.headersSent = false;
+    this.failCall(Status.RESOURCE_EXHAUSTED, tooMuchMetadataText(bytes, limitBytes));
   }
 
   protected countSent(messages: number, bytes: number): void {
@@ -223,7 +235,8 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
       this.stream.sendMessage(source, start, end, false);
       return;
     }
-    sendCompressed(this.stream, source, start, end, false);
+    const frame = compressedFrame(extras.encoding, source.subarray(start, end));
+    this.stream.sendData(frame, 0, frame.length, false);
   }
 
   /** True when nothing but the fixed headers, one message and the fixed trailers is to be sent. */
@@ -235,10 +248,13 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     );
   }
 
-  /** Marks the call as answered. False when it has been cancelled. To answer twice is a bug. */
+  /** Marks the call as answered. False when it has ended; a second answer is told as the handler's error. */
   protected beginAnswer(code: StatusCode, message: string): boolean {
     if (this.#phase === "cancelled") return false;
-    assert(this.#phase === "open", "a call was answered twice");
+    if (this.#phase === "answered") {
+      this.failUnexpected(new Error("a call was answered twice"));
+      return false;
+    }
     this.#phase = "answered";
     this.#settle(code, message);
     if (this.startedMs < 0) return true;
@@ -257,14 +273,13 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
       this.flushHeaders();
       this.stream.sendTrailers(okTrailers);
     } else {
-      const list = this.headersSent ? [] : okHeaders.list.slice();
-      list.push("grpc-status", String(code));
-      if (code !== Status.OK && message !== "")
-        list.push("grpc-message", encodeStatusMessage(message));
       const cause = code === Status.OK ? undefined : this.core.causeOfFailure?.(message);
-      if (cause !== undefined) list.push(causeTrailer, cause);
-      common?.appendTo(list);
-      trailers?.appendTo(list);
+      const metadata = cause === undefined ? [] : [causeTrailer, cause];
+      common?.appendTo(metadata);
+      trailers?.appendTo(metadata);
+      const before = this.headersSent ? [] : okHeaders.list;
+      const limitBytes = this.stream.session.peerHeaderListBytesMax;
+      const list = statusHeaders(before, code, message, metadata, limitBytes);
       if (this.headersSent) this.stream.sendTrailers(list);
       else this.stream.sendHeaders(list, true);
       this.headersSent = true;
@@ -273,11 +288,13 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
 
   /** Expands a compressed request message, or ends the call with the reason why not. */
   protected expand(source: Buffer, start: number, end: number): Buffer | undefined {
-    if (this.head.encoding === "identity") {
-      this.failCall(Status.INTERNAL, "grpc: compressed flag set with identity or empty encoding");
-      return undefined;
-    }
-    const expanded = expandMessage(source, start, end, this.core.maxReceiveMessageBytes);
+    const expanded = expandMessage(
+      this.head.encoding,
+      source,
+      start,
+      end,
+      this.core.maxReceiveMessageBytes,
+    );
     if (Buffer.isBuffer(expanded)) return expanded;
     this.failCall(expanded.code, expanded.message);
     return undefined;
@@ -335,6 +352,22 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     }
   }
 
+  /** Ends the call by what a handler or an interceptor has thrown. */
+  failWith(error: unknown): void {
+    const status = statusOfError(error);
+    // To stop when the client has left is what the call's signal asks for.
+    const isAborted = this.cancelled && error instanceof Error && error.name === "AbortError";
+    if (status.unexpected && !isAborted) this.failUnexpected(error);
+    this.failCall(status.code, status.message, status.metadata);
+  }
+
+  /** What a user's function has returned where nothing is expected: an async one must not fail unheard. */
+  protected guard(result: unknown): void {
+    if (result instanceof Promise) {
+      result.catch((error) => this.failWith(error));
+    }
+  }
+
   /** An exception out of the handler. */
   protected failUnexpected(error: unknown): void {
     this.core.onHandlerError(error, this.method);
@@ -366,7 +399,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     if (extras.observers === undefined) return;
     for (const observer of extras.observers) {
       try {
-        observer.onEnd(code, message);
+        this.guard(observer.onEnd(code, message));
       } catch (error) {
         this.failUnexpected(error);
       }
@@ -386,34 +419,4 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     };
     return this.#extras;
   }
-}
-
-/** Sends one gzip message in a frame of its own. */
-export function sendCompressed(
-  stream: Http2Stream,
-  source: Uint8Array,
-  start: number,
-  end: number,
-  endStream: boolean,
-): void {
-  const payload = compressMessage(source, start, end);
-  const frame = Buffer.allocUnsafe(5 + payload.length);
-  frame[0] = 1;
-  frame.writeUInt32BE(payload.length, 1);
-  payload.copy(frame, 5);
-  stream.sendData(frame, 0, frame.length, endStream);
-}
-
-/** The same object for all calls of a connection. */
-function peerOf(core: ServerCore, session: Http2Session): Peer {
-  let peer = core.peers.get(session);
-  if (peer === undefined) {
-    peer = {
-      address: session.remoteAddress,
-      secure: session.secure,
-      certificate: session.peerCertificate(),
-    };
-    core.peers.set(session, peer);
-  }
-  return peer;
 }

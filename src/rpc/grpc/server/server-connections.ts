@@ -1,6 +1,7 @@
 // The connections of a gRPC server: pings to silent clients, clients that ping too much, the end of old and unused
 // connections, and what there is to tell about each.
 
+import { givenOptions } from "../../../base/option-rules.ts";
 import { type Clock, systemClock } from "../../../io/clock.ts";
 import type { Http2Session, SessionEvents } from "../../http2/types.ts";
 import {
@@ -9,6 +10,7 @@ import {
   connectionStatistics,
 } from "../connection-statistics.ts";
 import {
+  completeKeepalive,
   Keepalive,
   type KeepaliveOptions,
   PingEnforcement,
@@ -48,7 +50,8 @@ export class ServerConnections implements SessionEvents {
 
   /** Watches over a new connection. */
   add(session: Http2Session): void {
-    const { keepalive = defaultKeepalive, pingPolicy = defaultPingPolicy } = this.#options;
+    const keepalive = completeKeepalive(this.#options.keepalive ?? { permitWithoutStream: true });
+    const pingPolicy = { ...defaultPingPolicy, ...givenOptions(this.#options.pingPolicy) };
     const clock = this.#clock;
     this.#lastId++;
     const state: ConnectionState = {
@@ -78,11 +81,5 @@ export class ServerConnections implements SessionEvents {
     );
   }
 }
-
-const defaultKeepalive: KeepaliveOptions = {
-  timeMs: 2 * 60 * 60 * 1000,
-  timeoutMs: 20_000,
-  permitWithoutStream: true,
-};
 
 const defaultPingPolicy: PingPolicy = { minTimeMs: 5 * 60 * 1000, permitWithoutStream: false };

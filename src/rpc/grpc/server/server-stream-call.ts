@@ -4,9 +4,8 @@
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HeaderList, Http2Stream } from "../../http2/types.ts";
-import { MessageReader, writeFrameHeader } from "../message-reader.ts";
+import { MessageReader, tooLongToSendText, writeFrameHeader } from "../message-reader.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
-import { statusOfError } from "../rpc-error.ts";
 import type { RawStreamCall, RawStreamHandler, RawStreamOpener } from "../types.ts";
 import type { CallHead, RegisteredMethod } from "./method-table.ts";
 import { ServerCallBase, type ServerCore } from "./server-call.ts";
@@ -16,6 +15,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
   readonly #reader: MessageReader;
   /** The only request of a method that takes one; it is delivered when the client has ended. */
   #single: Buffer | undefined;
+  #isQuiet = false;
   #paused = false;
   #reading = false;
   #inputEnded = false;
@@ -36,9 +36,15 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
   #open(): void {
     const method = this.head.method as RegisteredMethod;
     try {
-      this.#handler = (method.stream as RawStreamOpener)(this);
+      const handler = (method.stream as RawStreamOpener)(this);
+      if (this.isOpen && (typeof handler !== "object" || handler instanceof Promise)) {
+        this.guard(handler);
+        throw new TypeError("The opener of a stream must return its handler, and no promise");
+      }
+      this.#handler = handler;
+      this.#isQuiet = handler?.isQuiet === true;
     } catch (error) {
-      this.#onHandlerError(error);
+      this.failWith(error);
     }
   }
 
@@ -67,9 +73,9 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
 
   #tellDrained(): void {
     try {
-      this.#handler?.onDrain();
+      this.guard(this.#handler?.onDrain());
     } catch (error) {
-      this.#onHandlerError(error);
+      this.failWith(error);
     }
   }
 
@@ -137,7 +143,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
     this.#reader.release();
     this.#single = undefined;
     try {
-      this.#handler?.onCancel();
+      this.guard(this.#handler?.onCancel());
     } catch (error) {
       this.failUnexpected(error);
     }
@@ -146,7 +152,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
   /** Delivers what is complete, unless paused. Not entered twice: handlers may call `resume`. */
   #read(): void {
     if (this.#reading || this.#handler === undefined) return;
-    if (this.core.sharesContext) this.#deliver();
+    if (this.core.sharesContext || this.#isQuiet) this.#deliver();
     else this.inContext(this.#deliver, this);
     if (this.isOpen) this.stream.consume(this.#reader.takeCredit());
   }
@@ -157,7 +163,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
       while (this.isOpen && !this.#paused && this.#reader.next()) this.#onMessage();
       if (this.isOpen) this.#afterRead();
     } catch (error) {
-      this.#onHandlerError(error);
+      this.failWith(error);
     } finally {
       this.#reading = false;
     }
@@ -176,7 +182,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
     }
     if (this.method.kind !== "server-stream") {
       this.countReceived(end - start);
-      this.#handler?.onMessage(message, start, end);
+      this.guard(this.#handler?.onMessage(message, start, end));
     } else if (this.#single === undefined) {
       this.#single = Buffer.from(message.subarray(start, end));
     } else {
@@ -197,7 +203,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
     }
     this.#halfCloseTold = true;
     if (this.method.kind === "server-stream") this.#deliverSingle();
-    if (this.isOpen) this.#handler?.onHalfClose();
+    if (this.isOpen) this.guard(this.#handler?.onHalfClose());
   }
 
   #deliverSingle(): void {
@@ -208,14 +214,13 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
       return;
     }
     this.countReceived(message.length);
-    this.#handler?.onMessage(message, 0, message.length);
+    this.guard(this.#handler?.onMessage(message, 0, message.length));
   }
 
   #checkLength(length: number): boolean {
     const limit = this.core.maxSendMessageBytes;
     if (length <= limit) return true;
-    const text = `trying to send message larger than max (${length} vs. ${limit})`;
-    this.failCall(Status.RESOURCE_EXHAUSTED, text);
+    this.failCall(Status.RESOURCE_EXHAUSTED, tooLongToSendText(length, limit));
     return false;
   }
 
@@ -223,11 +228,5 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
     if (this.stream.bufferedBytes <= this.core.streamHighWaterBytes) return true;
     this.#drainOwed = true;
     return false;
-  }
-
-  #onHandlerError(error: unknown): void {
-    const status = statusOfError(error);
-    if (status.unexpected) this.failUnexpected(error);
-    this.failCall(status.code, status.message, status.metadata);
   }
 }

@@ -3,7 +3,7 @@
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HeaderList } from "../../http2/types.ts";
-import { MessageReader, readLength } from "../message-reader.ts";
+import { MessageReader, readLength, tooLongToSendText } from "../message-reader.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
 import { statusOfError } from "../rpc-error.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../types.ts";
@@ -41,8 +41,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
 
   reply(source: Uint8Array, start: number, end: number): void {
     if (end - start > this.core.maxSendMessageBytes) {
-      const limit = this.core.maxSendMessageBytes;
-      const text = `trying to send message larger than max (${end - start} vs. ${limit})`;
+      const text = tooLongToSendText(end - start, this.core.maxSendMessageBytes);
       this.fail(Status.RESOURCE_EXHAUSTED, text);
       return;
     }
@@ -84,8 +83,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
   beginReply(length: number): boolean {
     const limit = this.core.maxSendMessageBytes;
     if (length > limit) {
-      const text = `trying to send message larger than max (${length} vs. ${limit})`;
-      this.fail(Status.RESOURCE_EXHAUSTED, text);
+      this.fail(Status.RESOURCE_EXHAUSTED, tooLongToSendText(length, limit));
     } else if (this.stream.session.overLimit) {
       this.fail(Status.RESOURCE_EXHAUSTED, tooMuchUnread);
     }
@@ -125,7 +123,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     this.#message = undefined;
     const onCancel = this.onCancel;
     this.onCancel = undefined;
-    onCancel?.();
+    this.guard(onCancel?.());
   }
 
   /** One uncompressed message within the limit, and nothing else. */
@@ -146,14 +144,14 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     reader.push(source, start, end);
     while (reader.next()) {
       if (this.#message !== undefined) {
-        this.#refuse(Status.UNIMPLEMENTED, "received more than one message for a unary call");
+        this.failCall(Status.UNIMPLEMENTED, "received more than one message for a unary call");
         return;
       }
       this.#message = this.#keep(reader);
       if (this.#message === undefined) return;
     }
     if (reader.failure !== undefined) {
-      this.#refuse(reader.failure.code, reader.failure.message);
+      this.failCall(reader.failure.code, reader.failure.message);
       return;
     }
     if (!endStream) {
@@ -161,9 +159,9 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
       this.stream.consume(reader.takeCredit());
       return;
     }
-    if (reader.isMidMessage) this.#refuse(Status.INTERNAL, "unexpected EOF in a request message");
+    if (reader.isMidMessage) this.failCall(Status.INTERNAL, "unexpected EOF in a request message");
     else if (this.#message === undefined) {
-      this.#refuse(Status.UNIMPLEMENTED, "received no message for a unary call");
+      this.failCall(Status.UNIMPLEMENTED, "received no message for a unary call");
     } else {
       const message = this.#message;
       this.#message = undefined;
@@ -180,20 +178,16 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     return Buffer.from(message.subarray(start, end));
   }
 
-  #refuse(code: StatusCode, message: string): void {
-    this.failCall(code, message);
-  }
-
   #deliver(message: Buffer, start: number, end: number): void {
     this.countReceived(end - start);
     // Requests that came in one read were all let in before the first of them was answered.
     if (this.stream.session.overLimit) {
-      this.#refuse(Status.RESOURCE_EXHAUSTED, tooMuchUnread);
+      this.failCall(Status.RESOURCE_EXHAUSTED, tooMuchUnread);
       return;
     }
     if (this.account !== undefined) {
       const refusal = this.account.receive(end - start);
-      if (refusal !== undefined) return this.#refuse(Status.RESOURCE_EXHAUSTED, refusal);
+      if (refusal !== undefined) return this.failCall(Status.RESOURCE_EXHAUSTED, refusal);
       this.countedBytes = end - start;
     }
     if (this.core.slow !== undefined) this.startedMs = this.core.slow.now();
@@ -204,7 +198,9 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
 
   #handle(message: Buffer, start: number, end: number): void {
     try {
-      ((this.head.method as RegisteredMethod).unary as RawUnaryHandler)(this, message, start, end);
+      const handler = (this.head.method as RegisteredMethod).unary as RawUnaryHandler;
+      const result = handler(this, message, start, end);
+      if (result !== undefined) this.guard(result);
     } catch (error) {
       const status = statusOfError(error);
       if (status.unexpected) this.failUnexpected(error);

@@ -5,15 +5,21 @@
 import type { SecureContextOptions } from "node:tls";
 import { ByteBudget } from "../../../base/byte-budget.ts";
 import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
+import { givenOptions, Kind } from "../../../base/option-rules.ts";
 import { Status } from "../../../base/status.ts";
 import { tell } from "../../../base/tell.ts";
-import { type Clock, systemClock } from "../../../io/clock.ts";
-import type { Network } from "../../../io/network.ts";
+import { systemClock } from "../../../io/clock.ts";
 import type { HttpHandler } from "../../http2/http-handler.ts";
-import { type Listener, type ListenOptions, listen } from "../../http2/listener.ts";
+import {
+  type Acceptor,
+  acceptor,
+  type Listener,
+  type ListenOptions,
+  listen,
+} from "../../http2/listener.ts";
+import { withHighWater } from "../../http2/options.ts";
 import type {
   HeaderList,
-  Http2Options,
   Http2Session,
   Http2Stream,
   SessionEvents,
@@ -21,12 +27,10 @@ import type {
 } from "../../http2/types.ts";
 import { acceptEncoding } from "../compression.ts";
 import { DeadlineWheel } from "../deadline-wheel.ts";
-import { statusOfError } from "../rpc-error.ts";
-import { encodeStatusMessage } from "../status-text.ts";
-import { kindOf, typedStream, typedUnary, unimplementedHandler } from "../typed-service.ts";
+import { describeMethod, methodInfoOf } from "../method-info.ts";
+import { checkArgument, serviceKind } from "../option-kinds.ts";
 import type {
   AnyHandler,
-  CallAdmission,
   CallObserver,
   MethodInfo,
   MethodKind,
@@ -44,49 +48,28 @@ import {
   MethodTable,
   type RegisteredMethod,
 } from "./method-table.ts";
-import type { ServerCallBase, ServerCore } from "./server-call.ts";
-import { type ConnectionOptions, ServerConnections } from "./server-connections.ts";
+import type { ServerCore } from "./server-call.ts";
+import { ServerConnections } from "./server-connections.ts";
+import {
+  type GrpcListenOptions,
+  type GrpcServerDependencies,
+  type GrpcServerOptions,
+  listenRules,
+  serverRules,
+} from "./server-options.ts";
 import { methodStatistics, type ServerStatistics, sumOf } from "./server-statistics.ts";
 import { ServerStreamCall } from "./server-stream-call.ts";
 import { ServerUnaryCall } from "./server-unary-call.ts";
-import { type SlowCallOptions, SlowCalls } from "./slow-calls.ts";
+import { SlowCalls } from "./slow-calls.ts";
+import { statusHeaders } from "./status-headers.ts";
+import {
+  type EndWithError,
+  typedStream,
+  typedUnary,
+  unimplementedHandler,
+} from "./typed-service.ts";
 
-export interface GrpcServerOptions extends ConnectionOptions {
-  /** Default 4 MiB. */
-  readonly maxReceiveMessageBytes?: number;
-  /** Default 2 GiB - 1. */
-  readonly maxSendMessageBytes?: number;
-  /** What partly received messages of all calls may hold together. Default 256 MiB. */
-  readonly partialMessageBytesMax?: number;
-  /** Buffered output of one stream above which `write` returns false. Default 64 KiB. */
-  readonly streamHighWaterBytes?: number;
-  /** Counts calls, and refuses those beyond a limit before anything else looks at them. */
-  readonly admission?: CallAdmission | undefined;
-  /** The first is the outermost. */
-  readonly interceptors?: readonly ServerInterceptor[];
-  /** Calls that one connection may have open; more wait at the client. Default 10,000. */
-  readonly maxConcurrentStreams?: number;
-  /** Told of unary calls that took longer than a threshold. */
-  readonly slowCalls?: SlowCallOptions;
-  /** Asked when a call fails with this message; what it returns, printable ASCII, is the trailer `portal-cause`. Must not throw. */
-  readonly causeOfFailure?: (message: string) => string | undefined;
-  /** Told of exceptions out of handlers that are no StatusError. Default: a process warning, at most one a second. */
-  readonly onHandlerError?: (error: unknown, method: MethodInfo) => void;
-  /**
-   * True for a server whose handlers and interceptors enter no AsyncLocalStorage: its calls then go without an asynchronous
-   * context of their own, which saves a little of each. Default false.
-   */
-  readonly sharesContext?: boolean;
-}
-
-export interface GrpcServerDependencies {
-  readonly clock?: Clock;
-  readonly network?: Network;
-  /** For the jitter of connections' age. */
-  readonly random?: () => number;
-}
-
-export type GrpcListenOptions = Omit<ListenOptions, "onGrpcStream" | "sessionEvents">;
+export type { GrpcListenOptions, GrpcServerDependencies, GrpcServerOptions };
 
 export class GrpcServer {
   readonly #methods = new MethodTable();
@@ -97,11 +80,14 @@ export class GrpcServer {
   readonly #options: GrpcServerOptions;
   readonly #dependencies: GrpcServerDependencies;
   readonly #listeners = new Set<Listener>();
+  readonly #acceptors = new Set<Acceptor>();
   readonly #connections: ServerConnections;
   /** The head of the last request: the next one usually has the same list. */
   #lastHead: CallHead | undefined;
 
-  constructor(options: GrpcServerOptions = {}, dependencies: GrpcServerDependencies = {}) {
+  constructor(given: GrpcServerOptions = {}, dependencies: GrpcServerDependencies = {}) {
+    serverRules.check(given);
+    const options = givenOptions(given);
     const clock = dependencies.clock ?? systemClock;
     const onHandlerError = options.onHandlerError ?? new HandlerErrors(clock).tell;
     this.#options = options;
@@ -134,6 +120,8 @@ export class GrpcServer {
     service: Service,
     handlers: ServiceHandlers<Service>,
   ): void {
+    checkArgument("The service to register", serviceKind, service);
+    checkArgument(`The handlers of ${service.fullName}`, handlersKind, handlers);
     if (this.#services.has(service.fullName)) {
       throw new Error(`Cannot register service ${service.fullName}: it is registered`);
     }
@@ -141,17 +129,14 @@ export class GrpcServer {
     refuseStrayHandlers(service, byName);
     this.#services.set(service.fullName, service);
     for (const [key, method] of Object.entries(service.methods)) {
-      const path = `/${service.fullName}/${method.name}`;
+      const info = describeMethod(service, method);
+      const { path, kind } = info;
       // A method that was registered raw keeps its raw handler.
       if (byName[key] === undefined && this.#methods.get(path) !== undefined) continue;
-      const kind = kindOf(method);
-      const info = { path, service: service.fullName, name: method.name, kind };
       let handler = byName[key]?.bind(handlers) ?? unimplementedHandler(info);
       for (const interceptor of this.#interceptors.toReversed()) {
         handler = interceptor.wrap?.(info, handler) ?? handler;
       }
-      const endWithError = (call: unknown, error: unknown) =>
-        this.#endWithError(call as ServerCallBase, error);
       if (kind === "unary") {
         this.#add(path, kind, typedUnary(method, handler, endWithError), undefined);
       } else {
@@ -181,6 +166,7 @@ export class GrpcServer {
     unary: RawUnaryHandler | undefined,
     stream: RawStreamOpener | undefined,
   ): void {
+    checkArgument(`The handler of ${path}`, Kind.function, unary ?? stream);
     const method = methodInfoOf(path, kind);
     let handler = unary;
     let opener = stream;
@@ -189,6 +175,16 @@ export class GrpcServer {
       if (opener) opener = interceptor.wrapStream?.(method, opener) ?? opener;
     }
     this.#methods.add(path, kind, handler, opener);
+    this.#lastHead = undefined;
+  }
+
+  /** Calls under way go on, new ones get UNIMPLEMENTED. A service goes with its last method. False when there is none. */
+  removeMethod(path: string): boolean {
+    this.#lastHead = undefined;
+    if (!this.#methods.remove(path)) return false;
+    const { service } = methodInfoOf(path, "unary");
+    if (!this.#methods.services.has(service)) this.#services.delete(service);
+    return true;
   }
 
   /** What was given to `addService`. */
@@ -225,33 +221,36 @@ export class GrpcServer {
 
   /** Serves on one more address. */
   async listen(options: GrpcListenOptions): Promise<Listener> {
-    const listener = await listen(
-      {
-        httpHandler: refuseHttp,
-        ...options,
-        http2Options: this.#http2Options(options.http2Options),
-        onGrpcStream: this.onStream,
-        sessionEvents: this.sessionEvents,
-        onSession: (session) => {
-          if (options.onSession?.(session) === false) return false;
-          this.onSession(session);
-          return true;
-        },
-      },
-      this.#dependencies,
-    );
+    const listener = await listen(this.#listenOptions(options), this.#dependencies);
     this.#listeners.add(listener);
     return listener;
   }
 
-  #http2Options(options: Http2Options | undefined): Http2Options {
-    // The mark above which `write` says to wait must be the one below which the session tells to go on.
-    const { streamHighWaterBytes } = this.#core;
-    const streamLowWaterBytes = Math.min(16_384, streamHighWaterBytes >> 2);
+  /** Serves connections that others have accepted. `shutdown` ends them too. */
+  acceptor(options: Pick<GrpcListenOptions, "http2Options"> = {}): Acceptor {
+    const made = acceptor(this.#listenOptions(options), this.#dependencies);
+    this.#acceptors.add(made);
+    return made;
+  }
+
+  #listenOptions(given: GrpcListenOptions): ListenOptions {
+    listenRules.check(given);
+    const options = givenOptions(given);
     const { maxConcurrentStreams } = this.#options;
     return {
-      ...(maxConcurrentStreams !== undefined && { maxConcurrentStreams }),
-      ...{ streamLowWaterBytes, ...options, streamHighWaterBytes },
+      httpHandler: refuseHttp,
+      ...options,
+      http2Options: {
+        ...(maxConcurrentStreams !== undefined && { maxConcurrentStreams }),
+        ...withHighWater(options.http2Options, this.#core.streamHighWaterBytes),
+      },
+      onGrpcStream: this.onStream,
+      sessionEvents: this.#connections,
+      onSession: (session) => {
+        if (options.onSession?.(session) === false) return false;
+        this.#connections.add(session);
+        return true;
+      },
     };
   }
 
@@ -265,11 +264,19 @@ export class GrpcServer {
    * they are cancelled. Called again meanwhile, it can only shorten that.
    */
   async shutdown(graceMs = 10_000): Promise<void> {
-    const closeOne = async (listener: Listener) => {
-      await listener.close(graceMs);
-      this.#listeners.delete(listener);
-    };
-    await Promise.all([...this.#listeners].map(closeOne));
+    checkArgument("graceMs", Kind.timeout, graceMs);
+    const closeAll = (open: Set<Listener | Acceptor>) =>
+      [...open].map((one) => one.close(graceMs).then(() => open.delete(one)));
+    await Promise.all([this.#listeners, this.#acceptors].flatMap(closeAll));
+  }
+
+  /** `shutdown`, by the name that everything else of this package ends by. */
+  close(graceMs?: number): Promise<void> {
+    return this.shutdown(graceMs);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.shutdown();
   }
 
   /** Watches over a new connection. For sessions that `listen` did not make. */
@@ -323,18 +330,10 @@ export class GrpcServer {
         const observer = interceptor.begin?.(call);
         if (observer) call.observe(checkedObserver(observer));
       } catch (error) {
-        this.#endWithError(call, error);
+        call.failWith(error);
       }
       if (!call.isOpen) return;
     }
-  }
-
-  #endWithError(call: ServerCallBase, error: unknown): void {
-    const status = statusOfError(error);
-    // To stop when the client has left is what the call's signal asks for.
-    const isAborted = call.cancelled && error instanceof Error && error.name === "AbortError";
-    if (status.unexpected && !isAborted) this.#core.onHandlerError(error, call.method);
-    call.failCall(status.code, status.message, status.metadata);
   }
 }
 
@@ -352,6 +351,9 @@ function refuseStrayHandlers(
   service: ServiceDefinition,
   handlers: Readonly<Record<string, AnyHandler | undefined>>,
 ): void {
+  for (const name of Object.keys(service.methods)) {
+    if (handlers[name]) checkArgument(`The handler ${name}`, Kind.function, handlers[name]);
+  }
   if (Object.getPrototypeOf(handlers) !== Object.prototype) return;
   const stray = Object.keys(handlers).find((name) => !Object.hasOwn(service.methods, name));
   if (stray === undefined) return;
@@ -360,10 +362,11 @@ function refuseStrayHandlers(
   throw new Error(`Cannot register service ${name}: it has no method ${stray}, only ${known}`);
 }
 
-function methodInfoOf(path: string, kind: MethodKind): MethodInfo {
-  const [, service = "", name = ""] = path.split("/");
-  return { path, service, name, kind };
-}
+/** A class with static methods is one too. */
+const handlersKind = Kind.either(Kind.object, Kind.function);
+
+const endWithError: EndWithError = (call, error) =>
+  (call as ServerUnaryCall | ServerStreamCall).failWith(error);
 
 /** For servers that serve nothing but gRPC. */
 const refuseHttp: HttpHandler = (_request, reply) => {
@@ -373,19 +376,11 @@ const refuseHttp: HttpHandler = (_request, reply) => {
 /** Answers a request that has no call. */
 function refuse(stream: Http2Stream, head: CallHead): StreamReceiver {
   const failure = head.failure as NonNullable<CallHead["failure"]>;
-  if (failure.httpStatus === 200) {
-    const list = [":status", "200", "content-type", "application/grpc"];
-    list.push("grpc-status", String(failure.code));
-    list.push("grpc-message", encodeStatusMessage(failure.message));
-    if (failure.code === Status.UNIMPLEMENTED) list.push("grpc-accept-encoding", acceptEncoding);
-    stream.sendHeaders(list, true);
-  } else {
-    const status = String(failure.httpStatus);
-    const list = [":status", status, "content-type", "application/grpc"];
-    list.push("grpc-status", String(failure.code));
-    list.push("grpc-message", encodeStatusMessage(failure.message));
-    stream.sendHeaders(list, true);
-  }
+  const { httpStatus, code, message } = failure;
+  const before = [":status", String(httpStatus), "content-type", "application/grpc"];
+  const more = code === Status.UNIMPLEMENTED ? ["grpc-accept-encoding", acceptEncoding] : [];
+  const limitBytes = stream.session.peerHeaderListBytesMax;
+  stream.sendHeaders(statusHeaders(before, code, message, more, limitBytes), true);
   return discard(stream);
 }
 

@@ -1,32 +1,26 @@
 // Typed handlers on top of raw calls: decoding, encoding, promises and async iteration. Errors out of
 // a handler become the status of the call; a StatusError leaves as it is, anything else as INTERNAL.
 
-import { Status, StatusError } from "../../base/status.ts";
-import { MessageQueue } from "./message-queue.ts";
-import { RpcError } from "./rpc-error.ts";
+import { Status, StatusError } from "../../../base/status.ts";
+import { MessageQueue } from "../message-queue.ts";
+import { decodeMessage, encodeMessage, isPromise } from "../typed-messages.ts";
 import type {
   AnyHandler,
   CallContext,
-  MessageType,
   MethodDefinition,
   MethodInfo,
-  MethodKind,
   RawStreamCall,
   RawStreamHandler,
   RawStreamOpener,
   RawUnaryHandler,
-} from "./types.ts";
+} from "../types.ts";
+import { abandon, repliesOf } from "./replies.ts";
 
 /** Ends a call by an exception; the server decides what it says. */
 export type EndWithError = (
   call: RawStreamCall | Parameters<RawUnaryHandler>[0],
   error: unknown,
 ) => void;
-
-export function kindOf(method: MethodDefinition): MethodKind {
-  if (method.requestStream) return method.responseStream ? "bidi" : "client-stream";
-  return method.responseStream ? "server-stream" : "unary";
-}
 
 export function unimplementedHandler(info: MethodInfo): AnyHandler {
   return () => {
@@ -73,7 +67,8 @@ class TypedStream implements RawStreamHandler {
   /** Undefined for a method that takes one request. */
   readonly #requests: MessageQueue<unknown> | undefined;
   #onDrained: (() => void) | undefined;
-  #onCancelled: (() => void) | undefined;
+  /** While they are being sent. */
+  #replies: AsyncIterator<unknown> | undefined;
   #cancelled = false;
 
   constructor(
@@ -97,6 +92,11 @@ class TypedStream implements RawStreamHandler {
     queueMicrotask(() => void this.#run(this.#requests));
   }
 
+  /** A handler that takes a stream runs beside the queue, in the context in which it began. */
+  get isQuiet(): boolean {
+    return this.#requests !== undefined;
+  }
+
   onMessage(message: Buffer, start: number, end: number): void {
     const request = decodeMessage(this.#definition.requestType, message, start, end);
     if (this.#requests === undefined) void this.#run(request);
@@ -110,7 +110,8 @@ class TypedStream implements RawStreamHandler {
   onCancel(): void {
     this.#cancelled = true;
     this.#requests?.finish(new StatusError(Status.CANCELLED, "the call was cancelled"));
-    this.#onCancelled?.();
+    // After the error above has reached the handler, if that waits for a request.
+    queueMicrotask(() => this.#leaveReplies());
     this.#onDrained?.();
   }
 
@@ -123,82 +124,42 @@ class TypedStream implements RawStreamHandler {
     const call = this.#call;
     try {
       const result = this.#handler(request, call as unknown as CallContext);
-      if (this.#definition.responseStream) await this.#sendAll(result as AsyncIterable<unknown>);
-      else await this.#send(await result);
+      if (this.#definition.responseStream) await this.#sendAll(repliesOf(result));
+      else this.#send(await result);
       if (!this.#cancelled) call.end(Status.OK, "");
     } catch (error) {
+      this.#leaveReplies();
       this.#endWithError(call, error);
     }
   }
 
-  async #sendAll(responses: AsyncIterable<unknown>): Promise<void> {
-    const iterator = responses[Symbol.asyncIterator]();
-    for (;;) {
-      const result = await this.#nextOf(iterator);
-      if (result === undefined || this.#cancelled) {
-        // Not awaited: a generator that hangs in its own wait would hold this up for ever.
-        iterator.return?.()?.catch(() => undefined);
-        return;
+  /** One wait for each reply, and no more: that is most of what a small message costs here. */
+  async #sendAll(replies: AsyncIterator<unknown>): Promise<void> {
+    this.#replies = replies;
+    try {
+      while (!this.#cancelled) {
+        const { done, value } = await replies.next();
+        if (done) return;
+        if (this.#send(value)) continue;
+        await new Promise<void>((resolve) => {
+          this.#onDrained = resolve;
+        });
       }
-      if (result.done) return;
-      try {
-        await this.#send(result.value);
-      } catch (error) {
-        iterator.return?.()?.catch(() => undefined);
-        throw error;
-      }
+    } catch (error) {
+      // How a handler stops that nobody listens to is of no interest.
+      if (!this.#cancelled) throw error;
     }
   }
 
-  /**
-   * Undefined when the call is cancelled first. No race with one promise for the whole call: that would keep every
-   * response until the call ends.
-   */
-  #nextOf(iterator: AsyncIterator<unknown>): Promise<IteratorResult<unknown> | undefined> {
-    return new Promise((resolve, reject) => {
-      this.#onCancelled = () => resolve(undefined);
-      if (this.#cancelled) resolve(undefined);
-      else iterator.next().then(resolve, reject);
-    });
+  #leaveReplies(): void {
+    if (this.#replies !== undefined) abandon(this.#replies);
+    this.#replies = undefined;
   }
 
-  async #send(response: unknown): Promise<void> {
-    if (this.#cancelled) return;
+  /** False when the next one has to wait. */
+  #send(response: unknown): boolean {
+    if (this.#cancelled) return true;
     const bytes = encodeMessage(this.#definition.responseType, response);
-    if (this.#call.write(bytes, 0, bytes.length)) return;
-    await new Promise<void>((resolve) => {
-      this.#onDrained = resolve;
-    });
-    this.#onDrained = undefined;
+    return this.#call.write(bytes, 0, bytes.length);
   }
-}
-
-/** Throws a StatusError INTERNAL on malformed bytes. */
-export function decodeMessage<Message>(
-  type: MessageType<Message>,
-  source: Uint8Array,
-  start: number,
-  end: number,
-): Message {
-  try {
-    return type.decode(source.subarray(start, end));
-  } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new RpcError(
-      Status.INTERNAL,
-      `grpc: failed to unmarshal the received message: ${reason}`,
-      undefined,
-      { cause: error },
-    );
-  }
-}
-
-/** Throws for a promise, of which codecs make an empty message. */
-export function encodeMessage<Message>(type: MessageType<Message>, partial: unknown): Uint8Array {
-  if (isPromise(partial)) throw new TypeError("A message can not be a promise: wait for it first");
-  return type.encode(type.fromPartial(partial ?? {})).finish();
-}
-
-function isPromise(value: unknown): value is Promise<unknown> {
-  return typeof (value as { then?: unknown } | null | undefined)?.then === "function";
 }

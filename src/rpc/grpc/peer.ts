@@ -1,0 +1,13 @@
+// Who is at the other end of a connection, as calls on both sides tell it.
+
+import type { Http2Session } from "../http2/types.ts";
+import type { Peer } from "./types.ts";
+
+export function peerOf(session: Http2Session): Peer {
+  return {
+    address: session.remoteAddress,
+    localAddress: session.localAddress,
+    secure: session.secure,
+    certificate: session.peerCertificate(),
+  };
+}
