@@ -1,9 +1,12 @@
 // The proxy between real clients and a real member: what it answers by itself, shares, and passes on.
+
 import { afterEach, expect, test } from "vitest";
 import { silentLogger } from "../src/base/log.ts";
 import { Client } from "../src/client/client.ts";
 import { Portal } from "../src/portal.ts";
 import { GrpcProxy, type GrpcProxyOptions } from "../src/proxy/grpc-proxy.ts";
+import { GrpcServer } from "../src/rpc/grpc/server/server.ts";
+import { EtcdErrors } from "../src/wire/errors.ts";
 
 const closing: (() => unknown)[] = [];
 afterEach(async () => {
@@ -152,4 +155,18 @@ test("tells clients of itself, and members' leases pass", async () => {
   expect(await portal.client.get("leased")).toBeUndefined();
   const health = await fetch(`${url}/health`);
   expect(await health.json()).toEqual({ health: "true", reason: "" });
+});
+
+test("passes on what a member says of the cause of a failure", async () => {
+  const { code, message } = EtcdErrors.noSpace;
+  const member = new GrpcServer({ causeOfFailure: () => "the disk is full" });
+  for (const method of ["KV/Put", "Lease/LeaseGrant"]) {
+    member.addRawUnary(`/etcdserverpb.${method}`, (call) => call.fail(code, message));
+  }
+  const { port } = await member.listen({ host: "127.0.0.1", port: 0 });
+  closing.push(() => member.close());
+  const client = (await start({ endpoints: [`127.0.0.1:${port}`] })).clientOf();
+  const told = { reason: "noSpace", message: `${message} (the disk is full)` };
+  await expect(client.put("k", "v")).rejects.toMatchObject(told);
+  await expect(client.lease({ ttlMs: 9_000 })).rejects.toMatchObject(told);
 });

@@ -2,6 +2,7 @@
 // pace handed on in both directions.
 
 import { Status, StatusError } from "../base/status.ts";
+import { causeOf, causeTrailer } from "../rpc/grpc/failure-cause.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type {
   ClientCallHandle,
@@ -27,8 +28,9 @@ export function optionsFor(call: RawUnaryCall, isRead = false): UnaryOptions {
 
 /** Ends a call as the one that was made for it did. */
 export function failAs(call: RawUnaryCall, error: unknown): void {
-  if (error instanceof StatusError) call.fail(error.code, error.message);
-  else call.fail(Status.INTERNAL, "internal error");
+  if (!(error instanceof StatusError)) return call.fail(Status.INTERNAL, "internal error");
+  const cause = causeOf(error);
+  call.fail(error.code, error.message, cause === undefined ? undefined : { [causeTrailer]: cause });
 }
 
 /** Answers a call with what `answer` resolves to, a message's bytes. */
