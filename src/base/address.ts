@@ -36,6 +36,11 @@ export function hostOf(text: string): string {
   return match?.[1] ?? match?.[2] ?? text;
 }
 
+/** Not an IP address. Only a name may be asked for in a TLS handshake. */
+export function isHostName(host: string): boolean {
+  return !/^[0-9.]*$|:/.test(host);
+}
+
 /** Whether to listen on `host` is to listen on every address of the machine. */
 export function isWildcardHost(host: string): boolean {
   return host === "" || host === "0.0.0.0" || host === "::";

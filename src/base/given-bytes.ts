@@ -4,6 +4,9 @@
 import { types } from "node:util";
 import { Status, StatusError } from "./status.ts";
 
+/** A key or a value. Strings are sent as UTF-8. */
+export type Bytes = string | Uint8Array;
+
 /** Text stands for its UTF-8. */
 export type GivenBytes = string | ArrayBufferView | ArrayBuffer;
 

@@ -11,6 +11,8 @@ export interface CallOwner {
   readonly isClosed: boolean;
   /** Where to write the answer now. */
   targetOf(call: NativeCall): FrameTarget;
+  /** What to say beside this message of a failure, if anything. */
+  causeOf?(message: string): string | undefined;
   /** It is written. */
   onAnswered(call: NativeCall): void;
 }
@@ -82,7 +84,9 @@ export class NativeCall implements Answered {
 
   fail(code: StatusCode, message: string): void {
     const owner = this.#owner;
-    if (!owner.isClosed) writeError(owner.targetOf(this), this, code, message);
+    if (!owner.isClosed) {
+      writeError(owner.targetOf(this), this, code, message, owner.causeOf?.(message));
+    }
     owner.onAnswered(this);
   }
 }

@@ -1,299 +1,270 @@
 // The native protocol's client: one connection, any number of requests under way on it. Requests made in one turn of the
-// event loop leave in one write. It does not connect again by itself: when the connection is lost, what is under way
-// rejects with UNAVAILABLE, and a new client is the way on.
+// event loop leave in one write. When the connection is lost, what is under way rejects with UNAVAILABLE and is not sent
+// again; the next request connects and logs in anew.
 
 import type { ConnectionOptions } from "node:tls";
-import { ByteBudget } from "../base/byte-budget.ts";
-import { bytesOf } from "../base/given-bytes.ts";
+import { type HostPort, isHostName, parseRemoteAddress, splitScheme } from "../base/address.ts";
+import { outsideOfCalls } from "../base/call-context.ts";
+import { type Bytes, bytesOf } from "../base/given-bytes.ts";
 import { mayBeIgnored } from "../base/may-be-ignored.ts";
-import { Status, type StatusCode, StatusError } from "../base/status.ts";
-import { FieldReader } from "../base/varint.ts";
-import { FrameReader } from "../frames/frame-reader.ts";
-import { writeFrame } from "../frames/write-frame.ts";
-import { systemClock } from "../io/clock.ts";
-import { type Connection, type ConnectionHandler, systemNetwork } from "../io/network.ts";
-import { Output, OutputHost } from "../io/output.ts";
-import * as portal from "../wire/generated/portal.ts";
-import { NativeWatch } from "./native-watch.ts";
-
-const { MessageType } = portal;
-type Bytes = string | Uint8Array;
-type Partial<Message> = portal.DeepPartial<Message>;
+import { Kind, OptionRules } from "../base/option-rules.ts";
+import { orAborted } from "../base/or-aborted.ts";
+import { Status, StatusError } from "../base/status.ts";
+import { leaseSecondsOf } from "../base/ttl.ts";
+import { dial } from "../frames/dial.ts";
+import type * as Native from "../wire/generated/portal.ts";
+import type { DeepPartial } from "../wire/generated/portal.ts";
+import { ClientConnection, closedError } from "./client-connection.ts";
+import { type Exchange, exchanges } from "./exchanges.ts";
+import { givenFields } from "./given-fields.ts";
+import type { NativeWatch } from "./native-watch.ts";
 
 export interface NativeClientOptions {
-  /** "host:port". */
+  /** "host:port", "tcp://host:port" or "tls://host:port". The port is 2378 when none is given. */
   readonly address: string;
   readonly tls?: ConnectionOptions;
   /** Whose connection it is, where the server knows users. */
+  readonly auth?: { readonly name: string; readonly password: string } | { readonly token: string };
+  /** @deprecated Use `auth`. */
   readonly user?: { readonly name: string; readonly password: string } | { readonly token: string };
-  /** Gives up connecting. */
+  /** For each reply. Default Infinity. */
+  readonly timeoutMs?: number;
+  /** For each connection that is made. Default: `timeoutMs`. */
+  readonly connectTimeoutMs?: number;
+  /** Gives up `connect`. */
   readonly signal?: AbortSignal;
 }
 
-/** A generated codec. */
-interface Codec<Message> {
-  encode(message: Message): { finish(): Uint8Array };
-  decode(bytes: Uint8Array): Message;
-  fromPartial(partial: Partial<Message>): Message;
-}
+const rules = new OptionRules<NativeClientOptions>("NativeClient", {
+  address: Kind.text,
+  tls: Kind.either(Kind.object, Kind.boolean),
+  auth: Kind.object,
+  user: Kind.object,
+  timeoutMs: Kind.duration,
+  connectTimeoutMs: Kind.duration,
+  signal: Kind.signal,
+});
+const leaseRules = new OptionRules<{ readonly ttlMs: number }>("grantLease", {
+  ttlMs: Kind.duration,
+});
+const usualPort = 2378;
 
-interface PendingReply {
-  readonly resolve: (payload: Buffer) => void;
-  readonly reject: (error: Error) => void;
-}
+/** Failures of requests are StatusErrors. */
+export class NativeClient implements AsyncDisposable {
+  readonly #options: NativeClientOptions;
+  readonly #place: Place;
+  #login: Native.AuthRequest | undefined;
+  #connection: ClientConnection | undefined;
+  #connecting: Promise<ClientConnection> | undefined;
+  #isClosed = false;
 
-/** Replies may be as long as their length can say. */
-const replyBytesMax = 0xffff_ffff;
-
-export class NativeClient implements ConnectionHandler, AsyncDisposable {
-  readonly #connection: Connection;
-  readonly #output: Output;
-  readonly #reader = new FrameReader(replyBytesMax, new ByteBudget(Number.POSITIVE_INFINITY));
-  readonly #pending = new Map<bigint, PendingReply>();
-  readonly #watches = new Map<number, NativeWatch>();
-  #lastId = 0n;
-  #lastWatchId = 0;
-  #failure: StatusError | undefined;
-  readonly #closed: Promise<void>;
-  #onClosed: () => void = () => undefined;
-
-  private constructor(connection: Connection) {
-    this.#connection = connection;
-    this.#output = new Output(connection, new OutputHost(systemClock));
-    this.#closed = new Promise((resolve) => {
-      this.#onClosed = resolve;
-    });
-    connection.handler = this;
+  private constructor(options: NativeClientOptions) {
+    rules.check(options);
+    this.#options = options;
+    this.#place = placeOf(options);
+    const auth = options.auth ?? options.user;
+    this.#login = auth && givenFields(exchanges.authenticate, auth);
   }
 
-  /** Resolves when connected, and logged in where a user is given. */
+  /** Resolves when connected, and logged in where a user is given. Without a connection it rejects with the system's error. */
   static async connect(options: NativeClientOptions): Promise<NativeClient> {
-    const { hostname, port } = new URL(`http://${options.address}`);
-    const host = hostname.replace(/^\[|\]$/g, "");
-    // Certificates name hosts, and TLS wants no address there.
-    const names = /^[0-9.]+$|:/.test(host) ? {} : { servername: host };
-    const connection = await systemNetwork.connect({
-      host,
-      port: Number(port || 80),
-      tls: options.tls && { ...names, ...options.tls },
-      signal: options.signal,
-    });
-    const client = new NativeClient(connection);
-    if (options.user === undefined) return client;
+    const client = new NativeClient(options);
     try {
-      await client.authenticate(options.user);
+      client.#connection = await client.#open(options.signal);
+      return client;
     } catch (error) {
-      connection.destroy();
-      throw error;
+      throw error instanceof StatusError && error.notExecuted ? error.cause : error;
     }
-    return client;
   }
 
   async set(
     key: Bytes,
     value: Bytes,
-    more: Partial<portal.SetRequest> = {},
-  ): Promise<portal.SetResponse> {
-    const request = {
-      ...more,
-      key: bytesOf(key, "Cannot use a key"),
+    more?: DeepPartial<Native.SetRequest>,
+  ): Promise<Native.SetResponse> {
+    const fields = more && givenFields(exchanges.set, more);
+    return this.#ask(exchanges.set, {
+      ...fields,
+      key: keyOf(key),
       value: bytesOf(value, "Cannot set a key"),
-    };
-    return this.#ask(MessageType.MsgSetReq, portal.SetRequest, request, portal.SetResponse);
+    });
   }
 
   /** Undefined when there is no such key. */
   async get(
     key: Bytes,
-    more: Partial<portal.GetRequest> = {},
-  ): Promise<portal.GetResponse | undefined> {
-    const request = { ...more, key: bytesOf(key, "Cannot use a key") };
-    const { MsgGetReq } = MessageType;
-    const reply = await this.#ask(MsgGetReq, portal.GetRequest, request, portal.GetResponse);
+    more?: DeepPartial<Native.GetRequest>,
+  ): Promise<Native.GetResponse | undefined> {
+    const fields = more && givenFields(exchanges.get, more);
+    const reply = await this.#ask(exchanges.get, { ...fields, key: keyOf(key) });
     return reply.found ? reply : undefined;
   }
 
   /** One key, or [key, rangeEnd). */
   async delete(
     key: Bytes,
-    more: Partial<portal.DeleteRequest> = {},
-  ): Promise<portal.DeleteResponse> {
-    const request = { ...more, key: bytesOf(key, "Cannot use a key") };
-    return this.#ask(
-      MessageType.MsgDeleteReq,
-      portal.DeleteRequest,
-      request,
-      portal.DeleteResponse,
-    );
+    more?: DeepPartial<Native.DeleteRequest>,
+  ): Promise<Native.DeleteResponse> {
+    const fields = more && givenFields(exchanges.delete, more);
+    return this.#ask(exchanges.delete, { ...fields, key: keyOf(key) });
   }
 
-  range(request: Partial<portal.RangeRequest>): Promise<portal.RangeResponse> {
-    return this.#ask(MessageType.MsgRangeReq, portal.RangeRequest, request, portal.RangeResponse);
+  async range(request: DeepPartial<Native.RangeRequest>): Promise<Native.RangeResponse> {
+    return this.#ask(exchanges.range, givenFields(exchanges.range, request));
   }
 
-  txn(request: Partial<portal.TxnRequest>): Promise<portal.TxnResponse> {
-    return this.#ask(MessageType.MsgTxnReq, portal.TxnRequest, request, portal.TxnResponse);
+  async txn(request: DeepPartial<Native.TxnRequest>): Promise<Native.TxnResponse> {
+    return this.#ask(exchanges.txn, givenFields(exchanges.txn, request));
   }
 
-  /** `ttl` in seconds. */
-  grantLease(ttl: number): Promise<portal.LeaseGrantResponse> {
-    const { MsgLeaseGrantReq: type } = MessageType;
-    return this.#ask(type, portal.LeaseGrantRequest, { ttl }, portal.LeaseGrantResponse);
+  /** Rounded up to whole seconds, in which the protocol's messages count. */
+  grantLease(options: { readonly ttlMs: number }): Promise<Native.LeaseGrantResponse>;
+  /** @deprecated Use `grantLease({ ttlMs })`. */
+  grantLease(ttlSeconds: number): Promise<Native.LeaseGrantResponse>;
+  async grantLease(given: { readonly ttlMs: number } | number): Promise<Native.LeaseGrantResponse> {
+    if (typeof given === "object") leaseRules.check(given);
+    const ttl =
+      typeof given === "object" ? leaseSecondsOf(given, Number.NaN) : Math.ceil(Number(given));
+    if (Number.isSafeInteger(ttl)) return this.#ask(exchanges.grantLease, { ttl });
+    throw new StatusError(Status.INVALID_ARGUMENT, "Cannot grant a lease: give a number as ttlMs");
   }
 
   /** Once; to be repeated well within the lease's time. */
-  keepLeaseAlive(lease: bigint): Promise<portal.LeaseKeepAliveResponse> {
-    const { MsgLeaseKeepAliveReq: type } = MessageType;
-    const reply = portal.LeaseKeepAliveResponse;
-    return mayBeIgnored(this.#ask(type, portal.LeaseKeepAliveRequest, { lease }, reply));
+  keepLeaseAlive(lease: bigint): Promise<Native.LeaseKeepAliveResponse> {
+    return mayBeIgnored(this.#ask(exchanges.keepLeaseAlive, { lease }));
   }
 
-  revokeLease(lease: bigint): Promise<portal.LeaseRevokeResponse> {
-    const { MsgLeaseRevokeReq: type } = MessageType;
-    const reply = portal.LeaseRevokeResponse;
-    return mayBeIgnored(this.#ask(type, portal.LeaseRevokeRequest, { lease }, reply));
+  revokeLease(lease: bigint): Promise<Native.LeaseRevokeResponse> {
+    return mayBeIgnored(this.#ask(exchanges.revokeLease, { lease }));
   }
 
-  leaseTimeToLive(lease: bigint, keys = false): Promise<portal.LeaseTimeToLiveResponse> {
-    const { MsgLeaseTimeToLiveReq: type } = MessageType;
-    const request = { lease, keys };
-    return this.#ask(type, portal.LeaseTimeToLiveRequest, request, portal.LeaseTimeToLiveResponse);
+  leaseTimeToLive(lease: bigint, keys = false): Promise<Native.LeaseTimeToLiveResponse> {
+    return this.#ask(exchanges.leaseTimeToLive, { lease, keys });
   }
 
-  /** From now on the connection is this user's. The token is good for other connections, too. */
-  authenticate(user: Partial<portal.AuthRequest>): Promise<portal.AuthResponse> {
-    return this.#ask(MessageType.MsgAuthReq, portal.AuthRequest, user, portal.AuthResponse);
+  /** From now on the client is this user's. The token is good for other clients, too. */
+  async authenticate(user: DeepPartial<Native.AuthRequest>): Promise<Native.AuthResponse> {
+    const login = givenFields(exchanges.authenticate, user);
+    // A new connection must not fail on the old login, which may be why there is a new one.
+    if (!this.#connection?.isUsable) this.#login = login;
+    const reply = await this.#ask(exchanges.authenticate, login);
+    this.#login = login;
+    return reply;
   }
 
-  hello(): Promise<portal.HelloResponse> {
-    const hello = { version: 1, client: "portal-kv" };
-    return this.#ask(MessageType.MsgHelloReq, portal.HelloRequest, hello, portal.HelloResponse);
+  hello(): Promise<Native.HelloResponse> {
+    return this.#ask(exchanges.hello, { version: 1, client: "portal-kv" });
   }
 
   /**
-   * Resolves when the server has created the watch: an async iterator of events, ended by leaving its loop. One that is
-   * not read holds up the whole connection in the end; a watch that is read slowly wants a client of its own.
+   * Resolves when the server has created the watch: an async iterator of events, ended by leaving its loop, which throws
+   * when the connection is lost. One that is not read holds up the whole connection in the end; a watch that is read
+   * slowly wants a client of its own.
    */
-  async watch(key: Bytes, more: Partial<portal.WatchCreateRequest> = {}): Promise<NativeWatch> {
-    const watchId = ++this.#lastWatchId;
-    const request = { ...more, key: bytesOf(key, "Cannot use a key"), watchId };
-    const watch = new NativeWatch({
-      onFull: (isFull) => (isFull ? this.#connection.pause() : this.#connection.resume()),
-      cancel: () => this.#cancel(watchId),
-    });
-    this.#watches.set(watchId, watch);
-    const { MsgWatchCreateReq: type } = MessageType;
-    try {
-      await this.#ask(type, portal.WatchCreateRequest, request, portal.WatchCreateResponse);
-      return watch;
-    } catch (error) {
-      this.#watches.delete(watchId);
-      throw error;
-    }
+  async watch(key: Bytes, more: DeepPartial<Native.WatchCreateRequest> = {}): Promise<NativeWatch> {
+    const request = { ...givenFields(exchanges.watch, more), key: keyOf(key) };
+    const connection = this.#connection?.isUsable ? this.#connection : await this.#reconnect();
+    return connection.watch(request);
   }
 
   /** Waits for what is under way, then closes the connection. */
   async close(): Promise<void> {
-    for (const watch of this.#watches.values()) watch.end(undefined);
-    this.#watches.clear();
-    this.#connection.resume();
-    this.#output.end();
-    await this.#closed;
+    this.#isClosed = true;
+    if (this.#connecting) await this.#connecting.catch(() => undefined);
+    await this.#connection?.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
+  /** @deprecated Not for programs: the connection looks after itself. */
   onData(chunk: Buffer): void {
-    const reader = this.#reader;
-    reader.push(chunk);
-    while (reader.next() === "frame") {
-      this.#onFrame(reader.type, reader.source.subarray(reader.start, reader.end));
-    }
+    this.#connection?.link.onData(chunk);
   }
 
+  /** @deprecated Not for programs: the connection looks after itself. */
   onWritable(): void {
-    this.#output.onWritable();
+    this.#connection?.link.onWritable();
   }
 
+  /** @deprecated Not for programs: the connection looks after itself. */
   onEnd(): void {
-    this.#output.end();
+    this.#connection?.link.onEnd();
   }
 
+  /** @deprecated Not for programs: the connection looks after itself. */
   onClose(error: Error | undefined): void {
-    this.#output.discard();
-    const text = `the connection was lost${error === undefined ? "" : `: ${error.message}`}`;
-    this.#fail(new StatusError(Status.UNAVAILABLE, text, { cause: error }));
-    this.#onClosed();
+    this.#connection?.link.onClose(error);
   }
 
-  async #cancel(watchId: number): Promise<void> {
-    if (!this.#watches.delete(watchId) || this.#failure !== undefined) return;
-    const { MsgWatchCancelReq: type } = MessageType;
-    try {
-      await this.#ask(type, portal.WatchCancelRequest, { watchId }, portal.WatchCancelResponse);
-    } catch (error) {
-      // With the connection the watch has ended, too.
-      if (this.#failure === undefined) throw error;
-    }
-  }
-
-  async #ask<Request extends object, Reply>(
-    type: number,
-    requests: Codec<Request>,
-    request: Partial<Request>,
-    replies: Codec<Reply>,
+  #ask<Request, Reply>(
+    exchange: Exchange<Request, Reply>,
+    request: DeepPartial<Request>,
   ): Promise<Reply> {
-    if (this.#failure !== undefined) throw this.#failure;
-    const requestId = ++this.#lastId;
-    const payload = requests
-      .encode(requests.fromPartial({ ...request, requestId } as object as Partial<Request>))
-      .finish();
-    writeFrame(this.#output, type, payload, 0, payload.length);
-    const reply = await new Promise<Buffer>((resolve, reject) => {
-      this.#pending.set(requestId, { resolve, reject });
-    });
-    return replies.decode(reply);
+    if (this.#connection?.isUsable) return this.#connection.ask(exchange, request);
+    return this.#askAnew(exchange, request);
   }
 
-  #onFrame(type: number, payload: Buffer): void {
-    if (type === MessageType.MsgWatchEvent) {
-      const event = portal.WatchEvent.decode(payload);
-      this.#watches.get(event.watchId)?.push(event);
-      return;
+  async #askAnew<Request, Reply>(
+    exchange: Exchange<Request, Reply>,
+    request: DeepPartial<Request>,
+  ): Promise<Reply> {
+    // A copy: the caller may fill its buffers anew while we connect.
+    const { requests } = exchange;
+    const copy = requests.decode(requests.encode(requests.fromPartial(request)).finish());
+    return (await this.#reconnect()).ask(exchange, copy as DeepPartial<Request>);
+  }
+
+  /** All who ask meanwhile share one attempt, and go on in their order before anybody else can. */
+  #reconnect(): Promise<ClientConnection> {
+    if (this.#isClosed) return Promise.reject(closedError());
+    if (this.#connecting === undefined) {
+      const settle = (connection?: ClientConnection) => {
+        this.#connection = connection;
+        this.#connecting = undefined;
+      };
+      this.#connecting = this.#open();
+      this.#connecting.then(settle, () => settle());
     }
-    if (type === MessageType.MsgErrorRsp) {
-      const { code, message, requestId } = portal.ErrorResponse.decode(payload);
-      const error = new StatusError(code as StatusCode, message);
-      // Without an id it concerns the connection, which the server then ends.
-      if (requestId === 0n) this.#fail(error);
-      else this.#take(requestId)?.reject(error);
-      return;
+    return this.#connecting;
+  }
+
+  async #open(signal?: AbortSignal): Promise<ClientConnection> {
+    const timeoutMs = this.#options.timeoutMs ?? Number.POSITIVE_INFINITY;
+    const socket = await outsideOfCalls(() =>
+      dial({ ...this.#place, signal }, this.#options.connectTimeoutMs ?? timeoutMs),
+    );
+    const connection = new ClientConnection(socket, timeoutMs);
+    if (!this.#login) return connection;
+    try {
+      const login = connection.ask(exchanges.authenticate, this.#login);
+      await (signal ? orAborted(login, signal) : login);
+      return connection;
+    } catch (error) {
+      connection.link.destroy();
+      throw error;
     }
-    this.#take(requestIdOf(payload))?.resolve(payload);
-  }
-
-  #take(requestId: bigint): PendingReply | undefined {
-    const pending = this.#pending.get(requestId);
-    this.#pending.delete(requestId);
-    return pending;
-  }
-
-  #fail(error: StatusError): void {
-    this.#failure ??= error;
-    for (const { reject } of this.#pending.values()) reject(this.#failure);
-    this.#pending.clear();
-    for (const watch of this.#watches.values()) watch.end(this.#failure);
-    this.#watches.clear();
   }
 }
 
-/** It is the same field in every reply, and the last one: found from the end, without a look at the rest. */
-function requestIdOf(payload: Buffer): bigint {
-  let at = payload.length - 2;
-  // All bytes of a number but the last are 128 or more; the tag before it is not.
-  while (at > 0 && (payload[at] as number) >= 0x80) at--;
-  const reader = new FieldReader(payload, Math.max(at, 0));
-  return reader.next() ? reader.uint64Big() : 0n;
+interface Place extends HostPort {
+  readonly tls?: ConnectionOptions;
+}
+
+function placeOf({ address = "", tls }: NativeClientOptions): Place {
+  const { scheme, rest } = splitScheme(address.trim());
+  const isKnown = ["", "tcp", "tls"].includes(scheme);
+  const place = isKnown
+    ? parseRemoteAddress(rest.replace(/\/$/, ""), usualPort)
+    : "its scheme is neither tcp nor tls";
+  if (typeof place === "string") {
+    throw new StatusError(Status.INVALID_ARGUMENT, `Cannot use the address "${address}": ${place}`);
+  }
+  if (!tls && scheme !== "tls") return place;
+  return { ...place, tls: { ...(isHostName(place.host) && { servername: place.host }), ...tls } };
+}
+
+function keyOf(key: Bytes): Uint8Array {
+  return bytesOf(key, "Cannot use a key");
 }

@@ -129,6 +129,10 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
     return call.held;
   }
 
+  causeOf(message: string): string | undefined {
+    return this.#session.causeOf?.(message);
+  }
+
   onAnswered(call: NativeCall): void {
     this.#calls--;
     this.#requestBytes -= call.idEnd - call.start;

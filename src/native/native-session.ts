@@ -24,6 +24,8 @@ export interface NativeSession {
   get(call: NativeCall): void;
   /** All other types. */
   request(call: NativeCall): void;
+  /** What to say beside this message of a failure, as gRPC's trailer `portal-cause` does. */
+  causeOf?(message: string): string | undefined;
   /** A call with `isCounted` has its answer. */
   onAnswered(call: NativeCall): void;
   /** The client has taken everything that waited for it. */

@@ -2,6 +2,7 @@
 // too much.
 
 import { Status, StatusError } from "../base/status.ts";
+import { Wakeup } from "../base/wakeup.ts";
 import type { Event, WatchEvent } from "../wire/generated/portal.ts";
 
 export interface NativeWatchParts {
@@ -19,13 +20,14 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
   #isFull = false;
   #hasEnded = false;
   #failure: Error | undefined;
-  #wake: (() => void) | undefined;
+  readonly #news = new Wakeup();
 
+  /** @internal */
   constructor(parts: NativeWatchParts) {
     this.#parts = parts;
   }
 
-  /** From the server. */
+  /** @internal From the server. */
   push(event: WatchEvent): void {
     if (this.#hasEnded) return;
     for (const one of event.events) this.#events.push(one);
@@ -40,16 +42,16 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
       this.#isFull = true;
       this.#parts.onFull(true);
     }
-    this.#wake?.();
+    this.#news.wake();
   }
 
-  /** What has come is still read; then the loop ends, or throws. */
+  /** @internal What has come is still read; then the loop ends, or throws. */
   end(failure: Error | undefined): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#failure = failure;
     this.#goOn();
-    this.#wake?.();
+    this.#news.wake();
   }
 
   async next(): Promise<IteratorResult<Event, undefined>> {
@@ -61,9 +63,7 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
         throw this.#failure;
       }
       this.#goOn();
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+      await this.#news.wait();
     }
     return { done: false, value: this.#events[this.#at++] as Event };
   }

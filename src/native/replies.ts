@@ -128,13 +128,18 @@ export function writeError(
   call: Pick<Answered, "type" | "source" | "end" | "idEnd">,
   code: StatusCode,
   message: string,
+  cause = "",
 ): void {
   const text = Buffer.from(message);
-  const from = target.reserve(frameHeaderBytes + 5 * fieldHeadBytes + text.length);
+  const causeText = Buffer.from(cause);
+  const from = target.reserve(
+    frameHeaderBytes + 6 * fieldHeadBytes + text.length + causeText.length,
+  );
   const { bytes } = target;
   let at = writeNumber(bytes, from + frameHeaderBytes, 0x08, code);
   at = writeBytes(bytes, at, 0x12, text, 0, text.length);
   at = writeNumber(bytes, at, 0x18, call.type);
+  if (cause !== "") at = writeBytes(bytes, at, 0x22, causeText, 0, causeText.length);
   at = copyId(bytes, at, call);
   finish(target, from, MessageType.MsgErrorRsp, at);
 }

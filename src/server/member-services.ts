@@ -68,6 +68,8 @@ export function memberServices(
   const limits = memberLimits(config.limits);
   const rules = limitsFile && fileLimits(limitsFile, replica, callers, log);
   const tracing = memberTracing(config.tracing, log);
+  const causeOfFailure = (text: string) =>
+    text === EtcdErrors.noSpace.message ? replica.fullDisk : undefined;
   const grpc = new GrpcServer({
     sharesContext: true,
     admission: limits.inFlight,
@@ -83,7 +85,7 @@ export function memberServices(
       () => systemClock.wallNow(),
       times.observe,
     ),
-    causeOfFailure: (text) => (text === EtcdErrors.noSpace.message ? replica.fullDisk : undefined),
+    causeOfFailure,
     onHandlerError: (error, method) =>
       log.named("api/services").error("a handler failed", { method: method.path, error }),
   });
@@ -109,7 +111,7 @@ export function memberServices(
   const payloadBytesMax = maxRequestBytes + messageOverheadBytes;
   const { inFlight } = limits;
   const kv = new NativeKv({ replica, callers, limits: rules?.guard });
-  const native = { grpc, kv, callers, inFlight, replica, payloadBytesMax };
+  const native = { grpc, kv, callers, inFlight, replica, payloadBytesMax, causeOfFailure };
   return {
     grpc,
     native: { payloadBytesMax, open: (peer) => new MemberSession(native, peer) },

@@ -11,6 +11,7 @@ import type { FlagName } from "../../src/config/flag-table.ts";
 import { buildServerConfig } from "../../src/config/server-config.ts";
 import { systemDisk } from "../../src/io/disk.ts";
 import { systemError } from "../../src/io/disk-memory.ts";
+import { NativeClient } from "../../src/native/native-client.ts";
 import { startServer } from "../../src/server/start-server.ts";
 import { freePorts } from "../support/free-ports.mjs";
 
@@ -25,7 +26,7 @@ test("a member's full disk is called so, stops no other, and is forgotten when t
     0,
     statuses.findIndex(({ leader, header }) => leader === header.memberId),
   );
-  const { client, url, dataDir } = members[at]!;
+  const { client, url, dataDir, address } = members[at]!;
   const other = members[(at + 1) % 3]!.client;
   const ask = async (path: string, init?: RequestInit) => (await fetch(url + path, init)).json();
 
@@ -44,6 +45,12 @@ test("a member's full disk is called so, stops no other, and is forgotten when t
   await expect
     .poll(() => ask("/v3/kv/put", { method: "POST", body: '{"key":"aw=="}' }))
     .toEqual({ code: 8, message, cause });
+  await using native = await NativeClient.connect({ address });
+  for (const write of [() => native.set("k", "v"), () => native.grantLease({ ttlMs: 9_000 })]) {
+    await expect
+      .poll(() => write().catch((error: Error) => error.message))
+      .toBe(`${message} (${cause})`);
+  }
 
   disk.fullFolder = undefined;
   await expect.poll(() => ask("/health")).toMatchObject({ health: "true" });
@@ -78,7 +85,7 @@ async function startMembers() {
       ["name", `m${index}`],
       ["data-dir", dataDir],
       ["listen-client-urls", "http://127.0.0.1:0"],
-      ["listen-native-urls", ""],
+      ["listen-native-urls", "127.0.0.1:0"],
       ["listen-peer-urls", peerUrl],
       ["initial-advertise-peer-urls", peerUrl],
       ["initial-cluster", peerUrls.map((one, at) => `m${at}=${one}`).join(",")],
@@ -87,7 +94,7 @@ async function startMembers() {
     const url = server.clientUrls[0]!;
     const client = new Client({ endpoints: url, timeoutMs: 120_000 });
     onTestFinished(() => client.close().then(() => server.close()));
-    return { client, url, dataDir };
+    return { client, url, dataDir, address: server.nativeUrls[0]! };
   };
   return Promise.all(peerUrls.map(start));
 }

@@ -176,3 +176,20 @@ test("over TLS with the member's certificate", async () => {
     await rm(folder, { recursive: true });
   }
 });
+
+test("fields that a request does not have are refused with their path; texts are their bytes", async () => {
+  await expect(client.set("f/1", "1", { ttl: 5 } as never)).rejects.toThrow(
+    "request.ttl: there are only",
+  );
+  await expect(client.set("f/1", "1", { lease: Promise.resolve() } as never)).rejects.toThrow(
+    "are bigints",
+  );
+  await expect(client.txn({ compare: [{ key: "f/1", version: 3 }] } as never)).rejects.toThrow(
+    "request.compare.0.version",
+  );
+  await client.txn({
+    success: [{ operation: { $case: "set", value: { key: "f/1", value: "7" } } }],
+  } as never);
+  const { kvs } = await client.range({ key: "f/", rangeEnd: "f0" } as never);
+  expect(kvs.map(({ value }) => text(value))).toEqual(["7"]);
+});

@@ -35,6 +35,7 @@ export interface NativeServices {
   readonly inFlight: InFlight;
   readonly replica: Replica;
   readonly payloadBytesMax: number;
+  readonly causeOfFailure: (message: string) => string | undefined;
 }
 
 const protocolVersion = 1;
@@ -127,6 +128,10 @@ export class MemberSession implements NativeSession, KvSession {
     }
     call.isCounted = true;
     return undefined;
+  }
+
+  causeOf(message: string): string | undefined {
+    return this.#services.causeOfFailure(message);
   }
 
   onReadable(call: NativeCall): void {

@@ -1,0 +1,58 @@
+// The fields of a request as a program hands them over. The generated codecs drop the names that they do not know, and make
+// zeros of a text where bytes belong: a transaction would then do something else than was written.
+
+import { bytesOf, typeName } from "../base/given-bytes.ts";
+import { Status, StatusError } from "../base/status.ts";
+import type { DeepPartial } from "../wire/generated/portal.ts";
+import type { Exchange } from "./exchanges.ts";
+
+type Fields = Record<string, unknown>;
+
+/** The whole request, with texts as their bytes. Throws INVALID_ARGUMENT with the path of what can not be sent. */
+export function givenFields<Request>(
+  { requests }: Exchange<Request, unknown>,
+  given: NoInfer<DeepPartial<Request>>,
+): Request {
+  let request: Request;
+  try {
+    request = requests.fromPartial(given);
+  } catch (error) {
+    throw refusal(
+      "the request",
+      `leases and compared numbers are bigints, lists are arrays (${(error as Error).message})`,
+    );
+  }
+  takeOver(given, request as Fields, "request");
+  return request;
+}
+
+/** `taken` is what the codec has made of `given`: it has every field that there is. */
+function takeOver(given: unknown, taken: Fields, path: string): void {
+  if (typeof given !== "object" || given === null || given instanceof Promise) {
+    throw refusal(path, `it is ${typeName(given)}; give an object`);
+  }
+  for (const [name, value] of Object.entries(given)) {
+    if (value === undefined || value === null) continue;
+    const here = `${path}.${name}`;
+    if (!(name in taken)) throw refusal(here, `there are only ${Object.keys(taken).join(", ")}`);
+    if (taken[name] === undefined)
+      throw refusal(here, "give { $case, value }, with a $case that portal.proto has");
+    if (isBytesField(taken, name)) taken[name] = bytesOf(value, `Cannot send ${here}`);
+    else if (typeof taken[name] !== "object") continue;
+    // Messages and lists are copied by the codec, single values are not.
+    else if (taken[name] === value)
+      throw refusal(here, `it is ${typeName(value)}; give a single value`);
+    else takeOver(value, taken[name] as Fields, here);
+  }
+}
+
+function isBytesField(message: Fields, name: string): boolean {
+  const field = name === "value" ? (message.$case ?? name) : name;
+  return field === "key" || field === "rangeEnd" || field === "value";
+}
+
+function refusal(path: string, why: string): StatusError {
+  return new StatusError(Status.INVALID_ARGUMENT, `Cannot send ${path}: ${why}`, {
+    notExecuted: true,
+  });
+}
