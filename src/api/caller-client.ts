@@ -4,23 +4,24 @@
 
 import type { PeerCertificate } from "node:tls";
 import { Status, StatusError } from "../base/status.ts";
+import { Wakeup } from "../base/wakeup.ts";
+import type { QueueChange, QueueKeys, QueueStore } from "../recipes/key-queue.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { CallContext, MessageType } from "../rpc/grpc/types.ts";
 import { EtcdErrors } from "../wire/errors.ts";
-import type { ResponseHeader, WatchResponse } from "../wire/generated/rpc.ts";
+import { Event_EventType } from "../wire/generated/kv.ts";
+import type { ResponseHeader } from "../wire/generated/rpc.ts";
 import {
   DeleteRangeRequest,
   DeleteRangeResponse,
   LeaseGrantRequest,
   LeaseGrantResponse,
   RangeRequest,
-  RangeRequest_SortOrder,
-  RangeRequest_SortTarget,
   RangeResponse,
   TxnRequest,
   TxnResponse,
   WatchRequest,
-  WatchResponse as WatchResponseType,
+  WatchResponse,
 } from "../wire/generated/rpc.ts";
 import { LocalCall, LocalSession } from "./gateway/local-call.ts";
 
@@ -34,21 +35,18 @@ const passedOn: ReadonlySet<string> = new Set([
   "grpcgateway-accept",
 ]);
 
-/** What a lock's or an election's oldest or newest key is asked for with. */
-export const byCreation = {
-  oldest: { sortOrder: RangeRequest_SortOrder.ASCEND, sortTarget: RangeRequest_SortTarget.CREATE },
-  newest: { sortOrder: RangeRequest_SortOrder.DESCEND, sortTarget: RangeRequest_SortTarget.CREATE },
-} as const;
+/** Changes that wait for a slow reader; with more it looks anew at what is there. */
+const waitingMax = 1024;
 
 type Init<Type> = Type extends { fromPartial(partial: infer Partial): unknown } ? Partial : never;
 
-export class CallerClient {
+export class CallerClient implements QueueStore {
   readonly #server: LocalServer;
   readonly #session: LocalSession;
   readonly #metadata: readonly string[];
   readonly #signal: AbortSignal | undefined;
 
-  /** `call`: on whose behalf. Inner calls end with it, unless they are `detached`. */
+  /** `call`: on whose behalf. Inner calls end with it, unless another signal is given. */
   constructor(
     server: LocalServer,
     call: CallContext,
@@ -83,35 +81,45 @@ export class CallerClient {
     return this.#unary(path, LeaseGrantRequest, LeaseGrantResponse, request);
   }
 
-  /** Every response from `startRevision` on, until the watch ends, `stop` aborts or the outer call does. */
-  watch(
-    create: {
-      readonly key: Uint8Array;
-      readonly rangeEnd?: Uint8Array;
-      readonly startRevision: number;
-    },
-    onResponse: (response: WatchResponse) => void,
-    stop: AbortSignal,
-  ): Promise<void> {
-    const request = { requestUnion: { $case: "createRequest" as const, value: create } };
-    return new Promise((resolve, reject) => {
-      const call = this.#begin("/etcdserverpb.Watch/Watch", {
-        onMessage: (source, start, end) => {
-          const response = WatchResponseType.decode(source.subarray(start, end));
-          if (response.canceled) reject(unknown(reasonOf(response)));
-          else onResponse(response);
-        },
-        onEnd: (_code, message) => reject(unknown(message)),
-      });
-      const end = () => {
-        call.cancel("the watch is not needed any more");
-        resolve();
-      };
-      stop.addEventListener("abort", end, { once: true });
-      this.#whenCancelled(call, reject);
-      call.write(WatchRequest.encode(WatchRequest.fromPartial(request)).finish(), false);
-      if (stop.aborted) end();
+  throwIfCancelled(): void {
+    if (this.#signal?.aborted) throw cancelled();
+  }
+
+  async *changes(keys: QueueKeys, startRevision: number): AsyncGenerator<QueueChange, void> {
+    const waiting: QueueChange[] = [];
+    const news = new Wakeup();
+    let end: StatusError | "missed" | undefined;
+    const endWith = (how: StatusError | "missed") => {
+      end ??= how;
+      news.wake();
+    };
+    const call = this.#begin("/etcdserverpb.Watch/Watch", {
+      onMessage: (source, from, to) => {
+        if (end !== undefined || waiting.length >= waitingMax) return endWith("missed");
+        const response = WatchResponse.decode(source.subarray(from, to));
+        if (response.compactRevision > 0) return endWith("missed");
+        if (response.canceled)
+          return endWith(unknown(response.cancelReason || EtcdErrors.futureRevision.message));
+        const header = headerOf(response);
+        for (const { type, kv } of response.events) {
+          if (kv) waiting.push({ header, kv, isDelete: type === Event_EventType.DELETE });
+        }
+        news.wake();
+      },
+      onEnd: (_code, message) => endWith(unknown(message)),
     });
+    this.#whenCancelled(call, endWith);
+    const requestUnion = { $case: "createRequest", value: { ...keys, startRevision } } as const;
+    call.write(WatchRequest.encode(WatchRequest.fromPartial({ requestUnion })).finish(), false);
+    try {
+      while (waiting.length > 0 || end === undefined) {
+        if (waiting.length > 0) yield* waiting.splice(0);
+        else await news.wait();
+      }
+      if (end !== "missed") throw end;
+    } finally {
+      call.cancel("the watch is not needed any more");
+    }
   }
 
   #unary<Request, Response>(
@@ -166,9 +174,4 @@ export function unknown(text: string): StatusError {
 
 function cancelled(): StatusError {
   return new StatusError(Status.CANCELLED, "context canceled");
-}
-
-function reasonOf({ compactRevision, cancelReason }: WatchResponse): string {
-  if (compactRevision !== 0) return EtcdErrors.compacted.message;
-  return cancelReason === "" ? EtcdErrors.futureRevision.message : cancelReason;
 }
