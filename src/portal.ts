@@ -1,8 +1,10 @@
 // A member inside this process: the same server as `portal server`, started and stopped by a program.
 
 import { type Logger, silentLogger } from "./base/log.ts";
+import { Kind, OptionRules } from "./base/option-rules.ts";
 import { Client } from "./client/client.ts";
 import type { FlagTexts } from "./config/arguments.ts";
+import { ConfigError } from "./config/config-error.ts";
 import type { FlagName } from "./config/flag-table.ts";
 import type { RunningServer } from "./server/start-server.ts";
 
@@ -20,6 +22,19 @@ export interface PortalOptions {
   /** Receives what the member reports. Default: nothing is written. */
   readonly log?: Logger;
 }
+
+const rules = new OptionRules<PortalOptions>(
+  "Portal.start",
+  {
+    dataDir: Kind.text,
+    memory: Kind.boolean,
+    listen: Kind.text,
+    name: Kind.text,
+    flags: Kind.object,
+    log: Kind.object,
+  },
+  { port: 'give listen: "127.0.0.1:2379"' },
+);
 
 /**
  * ```ts
@@ -49,6 +64,8 @@ export class Portal implements AsyncDisposable {
 
   /** Resolves when the member serves. Rejects with a ConfigError or StatusError that says what to do. */
   static async start(options: PortalOptions = {}): Promise<Portal> {
+    const fault = rules.faultIn(options);
+    if (fault !== undefined) throw new ConfigError(fault);
     const url = `http://${options.listen ?? "127.0.0.1:0"}`;
     const texts = new Map<FlagName, string>([
       ["listen-client-urls", url],
@@ -58,14 +75,18 @@ export class Portal implements AsyncDisposable {
       ["data-dir", options.dataDir ?? "./portal-data"],
     ]);
     if (options.name !== undefined) texts.set("name", options.name);
-    for (const [flag, text] of Object.entries(options.flags ?? {})) {
-      texts.set(flag as FlagName, text);
-    }
     // Loaded here: who imports the client alone does not wait for the server.
-    const [{ buildServerConfig }, { startServer }] = await Promise.all([
-      import("./config/server-config.ts"),
-      import("./server/start-server.ts"),
-    ]);
+    const [{ buildServerConfig }, { startServer }, { unknownFlag }, { isFlagName }] =
+      await Promise.all([
+        import("./config/server-config.ts"),
+        import("./server/start-server.ts"),
+        import("./config/arguments.ts"),
+        import("./config/flag-table.ts"),
+      ]);
+    for (const [flag, text] of Object.entries(options.flags ?? {})) {
+      if (!isFlagName(flag)) throw unknownFlag(flag);
+      if (text !== undefined) texts.set(flag, String(text));
+    }
     const { config } = buildServerConfig("portal", texts satisfies FlagTexts);
     const server = await startServer(config, options.log ?? silentLogger, {
       memory: options.memory === true,

@@ -1,8 +1,12 @@
 // Users, roles and what they may do. Administrative: all of it needs the root role once authentication is on.
 
+import { Kind } from "../base/option-rules.ts";
 import type { Permission as WirePermission } from "../wire/generated/auth.ts";
 import { Permission_Type as WireType } from "../wire/generated/auth.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import type { CallOptions } from "./call-options.ts";
+import { ClientRules } from "./call-options.ts";
+import type { Caller } from "./caller.ts";
+import { chosen } from "./choices.ts";
 import { type KeySelector, toWireRange, type WireRange } from "./key-range.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
 
@@ -49,6 +53,11 @@ const WIRE_TYPES = {
   readwrite: WireType.READWRITE,
 } as const satisfies Record<PermissionType, number>;
 
+const newUserRules = new ClientRules("a new user", {
+  password: Kind.text,
+  noPassword: Kind.boolean,
+});
+
 type AuthCalls = Caller["transport"]["auth"];
 type RpcOptions = Parameters<AuthCalls["authStatus"]>[1];
 type WithHeader = Parameters<typeof headerOf>[0];
@@ -56,6 +65,7 @@ type WithHeader = Parameters<typeof headerOf>[0];
 export class Auth {
   readonly #caller: Caller;
 
+  /** @internal */
   constructor(caller: Caller) {
     this.#caller = caller;
   }
@@ -86,8 +96,9 @@ export class Auth {
     return response.token;
   }
 
-  userAdd(name: string, user: NewUser, options: CallOptions = {}): Promise<ResponseHeader> {
-    const noPassword = "noPassword" in user;
+  async userAdd(name: string, user: NewUser, options: CallOptions = {}): Promise<ResponseHeader> {
+    newUserRules.check(user);
+    const noPassword = "noPassword" in user && user.noPassword === true;
     const password = "password" in user ? user.password : "";
     const request = { name, password, options: { noPassword } };
     return this.#change((auth, rpc) => auth.userAdd(request, rpc), options);
@@ -144,13 +155,13 @@ export class Auth {
   }
 
   /** Lets a role read or write a key or a range; replaces what it was given for the same range before. */
-  roleGrantPermission(
+  async roleGrantPermission(
     name: string,
     type: PermissionType,
     keys: KeySelector | WireRange,
     options: CallOptions = {},
   ): Promise<ResponseHeader> {
-    const request = { name, perm: { permType: WIRE_TYPES[type], ...wireRange(keys) } };
+    const request = { name, perm: { permType: chosen(WIRE_TYPES, type), ...wireRange(keys) } };
     return this.#change((auth, rpc) => auth.roleGrantPermission(request, rpc), options);
   }
 

@@ -1,11 +1,9 @@
 // Keys and values as callers give them: text or bytes. Text is UTF-8.
 
-import { bytesIn, typeName } from "../base/given-bytes.ts";
-import { Status } from "../base/status.ts";
-import { PortalError } from "./errors.ts";
+import { type Bytes, bytesIn, typeName } from "../base/given-bytes.ts";
+import { invalidArgument } from "./errors.ts";
 
-/** A key or a value. Strings are sent as UTF-8. */
-export type Bytes = string | Uint8Array;
+export type { Bytes };
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -19,7 +17,7 @@ export function toBytes(input: Bytes): Uint8Array {
   const bytes = bytesIn(input);
   if (bytes !== undefined) return new Uint8Array(bytes);
   const text = `Cannot use ${typeName(input)} as a key or a value: give text, or bytes such as a Uint8Array`;
-  throw new PortalError(Status.INVALID_ARGUMENT, text);
+  throw invalidArgument(text);
 }
 
 /** `bytes` as UTF-8; what is not UTF-8 becomes U+FFFD. */

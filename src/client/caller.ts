@@ -1,27 +1,18 @@
 // Every unary call goes through here: its deadline, its token, its retries, and the typed error at
 // the end. Invariant: a write is sent again only when it is certain that it was not executed.
 
+import { orAborted } from "../base/or-aborted.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/clock.ts";
+import { atMost } from "../io/delay.ts";
 import { Metadata } from "../rpc/grpc/metadata.ts";
 import type { CallOptions as RpcCallOptions } from "../rpc/grpc/types.ts";
 import { Retries } from "../rpc/retry/retries.ts";
 import { EtcdErrors } from "../wire/errors.ts";
+import { type CallOptions, callRules, limitMsOf } from "./call-options.ts";
 import type { TokenSource } from "./credentials.ts";
-import { ClosedError, PortalError, toPortalError } from "./errors.ts";
+import { ClosedError, cancelled, timedOut, toPortalError } from "./errors.ts";
 import type { Transport } from "./transport.ts";
-
-/** What every call of the client takes. */
-export interface CallOptions {
-  /** Ends the call with CANCELLED when it aborts. */
-  readonly signal?: AbortSignal;
-  /** For the whole call, retries included. 0 waits for ever. Default: the client's `timeoutMs`. */
-  readonly timeoutMs?: number;
-  /** Makes the call as somebody else than the client: a token of `auth.authenticate`, "" for nobody. */
-  readonly token?: string;
-  /** Doing it twice is the same as once: also tried again when it may have been executed. */
-  readonly repeatable?: boolean;
-}
 
 export interface RetryOptions {
   /** How often a call is tried in all. 1 never retries. */
@@ -51,6 +42,8 @@ const STALE_TOKEN_TEXTS: ReadonlySet<string> = new Set([
   EtcdErrors.userEmpty.message,
 ]);
 
+const LOGIN_GRACE_MS = 50;
+
 /** As a gateway says it, so that the certificate of the connection does not count: it is not the asker's. */
 const asNobody = { "grpcgateway-accept": "*/*" };
 
@@ -78,15 +71,15 @@ export class Caller {
     this.#closed = true;
   }
 
-  /** Runs `call`, again where that is safe and helps. Rejects with a PortalError. */
+  /** Runs `call`, again where that is safe and helps. `rules` are for calls with more options. Rejects with a PortalError. */
   async unary<Response>(
     call: (options: RpcCallOptions) => Promise<Response>,
     safety: Safety,
     options: CallOptions = {},
+    rules: { check(options: unknown): void } = callRules,
   ): Promise<Response> {
-    const { clock } = this;
-    const timeoutMs = options.timeoutMs ?? this.#options.timeoutMs;
-    const deadlineMs = timeoutMs > 0 ? clock.now() + timeoutMs : Number.POSITIVE_INFINITY;
+    rules.check(options);
+    const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
     const repeatable = safety === "read" || (options.repeatable ?? false);
     let retries: Retries | undefined;
     let tokenRefreshes = 0;
@@ -94,10 +87,14 @@ export class Caller {
       if (this.#closed) throw new ClosedError("Client");
       let token: string | undefined;
       try {
-        token = options.token ?? (await this.#tokens?.get());
-        return await call(this.rpcOptions(options.signal, deadlineMs, token));
+        token = options.token ?? this.#tokens?.current;
+        if (token === undefined && this.#tokens)
+          token = await this.#logIn(this.#tokens, options.signal, deadlineMs);
+        return await call(this.#rpcOptions(options.signal, deadlineMs, token));
       } catch (error) {
         if (!(error instanceof StatusError)) throw error;
+        if (this.#closed && error.code === Status.CANCELLED)
+          throw new ClosedError("Client", { cause: error, notExecuted: error.notExecuted });
         const ownToken = options.token === undefined ? token : undefined;
         if (ownToken !== undefined && this.isStaleToken(error) && tokenRefreshes++ === 0) {
           this.#tokens?.invalidate(ownToken);
@@ -112,29 +109,27 @@ export class Caller {
     }
   }
 
-  /** Options for one attempt. An infinite deadline sends none; the token "" is nobody's. */
-  rpcOptions(
-    signal: AbortSignal | undefined,
-    deadlineMs: number,
-    token: string | undefined,
-    metadata: Readonly<Record<string, string>> = {},
-  ): RpcCallOptions {
-    const who = token === "" ? asNobody : token !== undefined && { token };
-    const withToken = { ...metadata, ...who };
-    return {
-      ...(signal && { signal }),
-      // A deadline in the past still makes a call that ends with DEADLINE_EXCEEDED.
-      ...(deadlineMs !== Number.POSITIVE_INFINITY && {
-        timeoutMs: Math.max(1, deadlineMs - this.clock.now()),
-      }),
-      ...(Object.keys(withToken).length > 0 && { metadata: new Metadata(withToken) }),
-    };
+  /** The replies of a call that has many. It has no time limit but the given one, and is not repeated. */
+  async *stream<Response>(
+    call: (options: RpcCallOptions) => AsyncIterable<Response>,
+    options: CallOptions,
+  ): AsyncGenerator<Response, void> {
+    if (this.#closed) throw new ClosedError("Client");
+    try {
+      yield* call(await this.streamOptions(options));
+    } catch (error) {
+      this.noteStreamFailure(error);
+      throw toPortalError(error);
+    }
   }
 
   /** Options for a long-lived stream, which should fail rather than hang on a member without a leader. */
-  async streamOptions(signal?: AbortSignal, asToken?: string): Promise<RpcCallOptions> {
-    const token = asToken ?? (await this.#tokens?.get());
-    return this.rpcOptions(signal, Number.POSITIVE_INFINITY, token, { hasleader: "true" });
+  async streamOptions(options: CallOptions): Promise<RpcCallOptions> {
+    const { signal, token } = options;
+    const deadlineMs = this.#deadlineOf(options, Number.POSITIVE_INFINITY);
+    const tokens = this.#tokens;
+    const who = token ?? (tokens && (await this.#logIn(tokens, signal, deadlineMs)));
+    return this.#rpcOptions(signal, deadlineMs, who, { hasleader: "true" });
   }
 
   /** Tells that a stream failed, so that a token which went stale is asked for anew. */
@@ -148,6 +143,49 @@ export class Caller {
     return STALE_TOKEN_TEXTS.has(error.message);
   }
 
+  /** On our clock. Throws when it is past. */
+  #deadlineOf({ timeoutMs, deadline }: CallOptions, defaultMs: number): number {
+    if (!deadline) return this.clock.now() + limitMsOf(timeoutMs ?? defaultMs);
+    const leftMs = Math.min(limitMsOf(timeoutMs), deadline.getTime() - this.clock.wallNow());
+    if (leftMs <= 0) throw timedOut("before the call");
+    return this.clock.now() + leftMs;
+  }
+
+  /** Options for one attempt. An infinite deadline sends none; the token "" is nobody's. */
+  #rpcOptions(
+    signal: AbortSignal | undefined,
+    deadlineMs: number,
+    token: string | undefined,
+    metadata: Readonly<Record<string, string>> = {},
+  ): RpcCallOptions {
+    const who = token === "" ? asNobody : token !== undefined && { token };
+    const withToken = { ...metadata, ...who };
+    return {
+      ...(signal && { signal }),
+      ...(deadlineMs !== Number.POSITIVE_INFINITY && {
+        timeoutMs: Math.max(1, deadlineMs - this.clock.now()),
+      }),
+      ...(Object.keys(withToken).length > 0 && { metadata: new Metadata(withToken) }),
+    };
+  }
+
+  /** The login goes on for other callers when this one gives up. */
+  async #logIn(
+    tokens: TokenSource,
+    signal: AbortSignal | undefined,
+    deadlineMs: number,
+  ): Promise<string> {
+    const login = signal ? orAborted(tokens.get(), signal) : tokens.get();
+    try {
+      // The login's own limit may be the same, and its failure tells more: it gets the moment to come first.
+      const token = await atMost(this.clock, deadlineMs + LOGIN_GRACE_MS - this.clock.now(), login);
+      if (token !== undefined) return token;
+    } catch (error) {
+      throw signal?.aborted ? cancelled(signal) : error;
+    }
+    throw timedOut("while waiting for the login");
+  }
+
   #newRetries(): Retries {
     const { attempts, minDelayMs, maxDelayMs } = this.#options.retry;
     const backoff = { initialMs: minDelayMs, maxMs: maxDelayMs, jitter: "half" } as const;
@@ -156,10 +194,4 @@ export class Caller {
       this,
     );
   }
-}
-
-function cancelled(signal: AbortSignal): PortalError {
-  return new PortalError(Status.CANCELLED, "Call was cancelled by its signal", {
-    cause: signal.reason,
-  });
 }

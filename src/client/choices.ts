@@ -1,7 +1,6 @@
 // Names that callers choose from, such as relations and orders.
 
-import { Status } from "../base/status.ts";
-import { PortalError } from "./errors.ts";
+import { invalidArgument } from "./errors.ts";
 
 /** What `choices` has under `name`. Throws for other names: a message without the field would mean the first choice. */
 export function chosen<Name extends string, Choice>(
@@ -10,5 +9,5 @@ export function chosen<Name extends string, Choice>(
 ): Choice {
   if (Object.hasOwn(choices, name)) return choices[name];
   const text = `There is no choice ${JSON.stringify(name)}; give one of ${Object.keys(choices).join(", ")}`;
-  throw new PortalError(Status.INVALID_ARGUMENT, text);
+  throw invalidArgument(text);
 }

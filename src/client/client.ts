@@ -1,16 +1,20 @@
 // The client: calls to Portal or etcd, grouped by feature. It owns its connections and its two shared
 // streams (watches, lease renewals), and closes them.
 
+import { Kind } from "../base/option-rules.ts";
 import { StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/clock.ts";
+import { wakefulClock } from "../io/wakeful-clock.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import { Auth } from "./auth.ts";
 import type { Bytes } from "./bytes.ts";
+import { ClientRules, limitMsOf } from "./call-options.ts";
 import { Caller, type RetryOptions } from "./caller.ts";
 import { Cluster } from "./cluster.ts";
 import { type Credentials, TokenSource } from "./credentials.ts";
 import { toPortalError } from "./errors.ts";
 import { connectTransport, type TlsOptions } from "./grpc-transport.ts";
+import { KeepAlive } from "./keep-alive.ts";
 import { Keyspace } from "./keyspace.ts";
 import { KeyspaceClient } from "./keyspace-client.ts";
 import { Leases } from "./leases.ts";
@@ -27,7 +31,7 @@ export interface ClientOptions {
   /** Certificates. TLS is used when this is given or an endpoint says https. */
   readonly tls?: TlsOptions;
   readonly auth?: Credentials;
-  /** For a call that gives none, retries included. 0 waits for ever. Default 10,000. */
+  /** For a call that gives none, retries included. Default 10,000; `Infinity` is no limit (0, deprecated, too). */
   readonly timeoutMs?: number;
   /** How long to try one endpoint before the next. Default 5,000. */
   readonly connectTimeoutMs?: number;
@@ -41,7 +45,9 @@ export interface ClientOptions {
 
 /** What a test puts in the place of the world. */
 export interface ClientDependencies {
+  /** @internal */
   readonly transport?: Transport;
+  /** Leases count by it as it is: it should go on while the machine sleeps. */
   readonly clock?: Clock;
   /** A number in [0, 1). */
   readonly random?: () => number;
@@ -52,7 +58,30 @@ export const DEFAULT_ENDPOINT = "127.0.0.1:2379";
 const DEFAULT_TIMEOUT_MS = 10_000;
 const DEFAULT_CONNECT_TIMEOUT_MS = 5_000;
 const DEFAULT_MAX_RECEIVE_MESSAGE_BYTES = 256 * 1024 * 1024;
-const DEFAULT_RETRY: RetryOptions = { attempts: 12, minDelayMs: 25, maxDelayMs: 1_000 };
+
+const credentialRules = new ClientRules("auth", {
+  name: Kind.text,
+  password: Kind.text,
+  token: Kind.text,
+});
+const clientRules = new ClientRules<ClientOptions>(
+  "Client",
+  {
+    endpoints: Kind.either(Kind.text, Kind.listOf(Kind.text)),
+    tls: Kind.either(Kind.object, Kind.boolean),
+    auth: Kind.any,
+    timeoutMs: Kind.timeout,
+    connectTimeoutMs: Kind.duration,
+    retry: new ClientRules<RetryOptions>("retry", {
+      attempts: Kind.count,
+      minDelayMs: Kind.duration,
+      maxDelayMs: Kind.duration,
+    }),
+    maxReceiveMessageBytes: Kind.count,
+    namespace: Kind.any,
+  },
+  { hosts: "give endpoints", credentials: "give tls for certificates, auth for a user" },
+);
 
 /**
  * ```ts
@@ -75,6 +104,7 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
   readonly #dependencies: ClientDependencies;
 
   constructor(options: ClientOptions = {}, dependencies: ClientDependencies = {}) {
+    clientRules.check(options);
     const connections = connect(options, dependencies);
     super(new Keyspace(options.namespace), connections);
     this.#connections = connections;
@@ -103,10 +133,10 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
 
   /** Ends watches and lease renewals (the leases live on until they expire), and the connections. */
   async close(): Promise<void> {
-    const { caller, multiplexer, leases, transport } = this.#connections;
+    const { caller, multiplexer, keepAlive, transport } = this.#connections;
     if (caller.closed) return;
     caller.close();
-    await Promise.all([multiplexer.close(), leases.close()]);
+    await Promise.all([multiplexer.close(), keepAlive.close()]);
     await transport.close();
   }
 
@@ -121,6 +151,7 @@ interface Connections {
   readonly caller: Caller;
   readonly multiplexer: WatchMultiplexer;
   readonly leases: Leases;
+  readonly keepAlive: KeepAlive;
 }
 
 function connect(options: ClientOptions, dependencies: ClientDependencies): Connections {
@@ -130,29 +161,32 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
     dependencies.transport ??
     connectTransport({
       endpoints,
-      tls: options.tls,
+      tls: options.tls ? { ...options.tls } : undefined,
       connectTimeoutMs: options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
       maxReceiveMessageBytes: options.maxReceiveMessageBytes ?? DEFAULT_MAX_RECEIVE_MESSAGE_BYTES,
     });
-  const timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
+  const timeoutMs = limitMsOf(options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
+  const { attempts = 12, minDelayMs = 25, maxDelayMs = 1_000 } = options.retry ?? {};
   const caller = new Caller(
     {
       timeoutMs,
-      retry: { ...DEFAULT_RETRY, ...options.retry },
+      retry: { attempts, minDelayMs, maxDelayMs },
     },
     {
       transport,
       clock: dependencies.clock ?? systemClock,
       random: dependencies.random ?? Math.random,
-      tokens: auth && tokenSource(transport, auth, timeoutMs),
+      tokens: auth ? tokenSource(transport, auth, timeoutMs) : undefined,
     },
   );
+  const keepAlive = new KeepAlive(caller, dependencies.clock ?? wakefulClock());
   return {
     endpoints,
     transport,
     caller,
     multiplexer: new WatchMultiplexer(caller),
-    leases: new Leases(caller, new Keyspace()),
+    leases: new Leases(caller, new Keyspace(), keepAlive),
+    keepAlive,
   };
 }
 
@@ -161,13 +195,11 @@ function tokenSource(
   credentials: Credentials,
   timeoutMs: number,
 ): TokenSource {
+  credentialRules.check(credentials);
   if ("token" in credentials) return new TokenSource(async () => credentials.token);
   return new TokenSource(async () => {
     try {
-      const response = await transport.auth.authenticate(
-        credentials,
-        timeoutMs > 0 ? { timeoutMs } : {},
-      );
+      const response = await transport.auth.authenticate(credentials, { timeoutMs });
       return response.token;
     } catch (error) {
       const isOff =

@@ -1,7 +1,10 @@
 // The members of the cluster.
 
+import { Kind } from "../base/option-rules.ts";
 import type { Member as WireMember } from "../wire/generated/rpc.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import type { CallOptions } from "./call-options.ts";
+import { ClientRules, callKinds } from "./call-options.ts";
+import type { Caller } from "./caller.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
 
 export interface Member {
@@ -22,9 +25,13 @@ export interface MemberAdded extends MemberList {
   readonly member: Member;
 }
 
+const listRules = new ClientRules("memberList", { ...callKinds, serializable: Kind.boolean });
+const addRules = new ClientRules("memberAdd", { ...callKinds, learner: Kind.boolean });
+
 export class Cluster {
   readonly #caller: Caller;
 
+  /** @internal */
   constructor(caller: Caller) {
     this.#caller = caller;
   }
@@ -37,6 +44,7 @@ export class Cluster {
       (rpc) => this.#caller.transport.cluster.memberList(request, rpc),
       "read",
       options,
+      listRules,
     );
     return memberList(response);
   }
@@ -50,6 +58,7 @@ export class Cluster {
       (rpc) => this.#caller.transport.cluster.memberAdd(request, rpc),
       "write",
       options,
+      addRules,
     );
     const added = response.member ?? { ID: 0n, name: "", ...request, clientURLs: [] };
     return { ...memberList(response), member: member(added) };

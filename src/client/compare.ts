@@ -15,6 +15,7 @@ export type Relation = "=" | "!=" | ">" | "<";
 
 /** One condition. Make them with `compare`. With a range it must hold for every key in it. */
 export interface Comparison {
+  /** @deprecated Not for programs: `Txn.commit` calls it. */
   toWire(keyspace: Keyspace): DeepPartial<WireCompare>;
 }
 

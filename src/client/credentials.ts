@@ -2,6 +2,8 @@
 // again when the server calls it stale; callers that wait at the same time share one request. A server
 // without authentication gives none; then calls go without until one is refused for that.
 
+import { outsideOfCalls } from "../base/call-context.ts";
+
 export type Credentials =
   | { readonly name: string; readonly password: string }
   /** Made elsewhere, e.g. a signed JWT. It is not renewed. */
@@ -17,10 +19,15 @@ export class TokenSource {
     this.#authenticate = authenticate;
   }
 
+  /** Undefined: `get` has to ask for one. */
+  get current(): string | undefined {
+    return this.#token;
+  }
+
   /** Not cancelled with one caller's signal: others may wait for the same token. */
   async get(): Promise<string> {
     if (this.#token !== undefined) return this.#token;
-    this.#pending ??= this.#authenticate().finally(() => {
+    this.#pending ??= outsideOfCalls(this.#authenticate).finally(() => {
       this.#pending = undefined;
     });
     this.#token = await this.#pending;

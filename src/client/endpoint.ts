@@ -1,7 +1,7 @@
 // Endpoints as people write them: `host`, `host:port`, `http://…`, `https://…`, `unix:/path`.
 
-import { Status } from "../base/status.ts";
-import { PortalError } from "./errors.ts";
+import { formatAddress, parseRemoteAddress, splitScheme } from "../base/address.ts";
+import { invalidArgument, type PortalError } from "./errors.ts";
 
 export const DEFAULT_PORT = 2379;
 
@@ -11,29 +11,26 @@ export type Endpoint =
 
 /** Throws a PortalError (INVALID_ARGUMENT) for what is not an endpoint. */
 export function parseEndpoint(text: string): Endpoint {
-  const trimmed = text.trim();
-  const unix = /^unix(s?):(?:\/\/)?(.+)$/.exec(trimmed);
-  if (unix) return { kind: "unix", path: unix[2] as string, secure: unix[1] === "s" };
-  const scheme = /^([a-z][a-z0-9+.-]*):\/\//i.exec(trimmed)?.[1]?.toLowerCase();
-  if (scheme !== undefined && scheme !== "http" && scheme !== "https") {
+  const { scheme, rest } = splitScheme(text.trim());
+  const secure = scheme.endsWith("s");
+  if (scheme === "unix" || scheme === "unixs") {
+    if (rest === "") throw invalid(text, "the socket's path is missing");
+    return { kind: "unix", path: rest, secure };
+  }
+  if (!["", "http", "https"].includes(scheme)) {
     throw invalid(text, `its scheme "${scheme}" is none of http, https, unix`);
   }
-  const rest = scheme === undefined ? trimmed : trimmed.slice(scheme.length + 3);
-  const match = /^(\[[0-9a-f:.%]+\]|[^:/?#[\]\s]+)(?::(\d+))?\/?$/i.exec(rest);
-  if (!match) throw invalid(text, "expected host:port");
-  const port = match[2] === undefined ? DEFAULT_PORT : Number(match[2]);
-  if (port < 1 || port > 65_535) throw invalid(text, `port ${match[2]} is not between 1 and 65535`);
-  const host = (match[1] as string).replace(/^\[|\]$/g, "");
-  return { kind: "tcp", host, port, secure: scheme === "https" };
+  const address = parseRemoteAddress(rest.replace(/\/$/, ""), DEFAULT_PORT);
+  if (typeof address === "string") throw invalid(text, address);
+  return { kind: "tcp", ...address, secure };
 }
 
 /** `host:port` or the socket's path, for messages. */
 export function formatEndpoint(endpoint: Endpoint): string {
   if (endpoint.kind === "unix") return endpoint.path;
-  const host = endpoint.host.includes(":") ? `[${endpoint.host}]` : endpoint.host;
-  return `${host}:${endpoint.port}`;
+  return formatAddress(endpoint.host, endpoint.port);
 }
 
 function invalid(text: string, why: string): PortalError {
-  return new PortalError(Status.INVALID_ARGUMENT, `Cannot use endpoint "${text}": ${why}`);
+  return invalidArgument(`Cannot use endpoint "${text}": ${why}`);
 }

@@ -26,7 +26,7 @@ const REASONS_BY_CODE = {
   [Status.UNAUTHENTICATED]: "unauthenticated",
 } as const satisfies Record<StatusCode, string>;
 
-type CodeReason = (typeof REASONS_BY_CODE)[StatusCode];
+export type CodeReason = (typeof REASONS_BY_CODE)[StatusCode];
 
 /** Why a call failed, e.g. "compacted", "leaseNotFound", "unavailable". Stable: branch on this. */
 export type ErrorReason = EtcdErrorName | CodeReason | "leaseLost" | "closed";
@@ -80,8 +80,12 @@ export class LeaseLostError extends PortalError {
 export class ClosedError extends PortalError {
   override readonly name = "ClosedError";
 
-  constructor(what: string) {
-    super(Status.CANCELLED, `${what} is closed`, { reason: "closed", notExecuted: true });
+  constructor(what: string, options?: StatusErrorOptions) {
+    super(Status.CANCELLED, `${what} is closed`, {
+      reason: "closed",
+      notExecuted: true,
+      ...options,
+    });
   }
 }
 
@@ -101,7 +105,36 @@ export function hasReason(error: unknown, reason: ErrorReason): boolean {
   return error instanceof PortalError && error.reason === reason;
 }
 
-/** Any failure of the transport as a PortalError; what is not a StatusError is a bug and is left alone. */
+export function invalidArgument(text: string): PortalError {
+  return new PortalError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+}
+
+export function cancelled(signal: AbortSignal): PortalError {
+  return new PortalError(Status.CANCELLED, "Call was cancelled by its signal", {
+    cause: signal.reason,
+  });
+}
+
+/** For a call that has had no effect. */
+export function timedOut(when: string): PortalError {
+  return new PortalError(Status.DEADLINE_EXCEEDED, `context deadline exceeded ${when}`, {
+    notExecuted: true,
+  });
+}
+
+/** Cleans up after a failure, which is what must be told: what fails here a lease ends sooner or later. */
+export async function quietly(clean: () => Promise<unknown>): Promise<void> {
+  try {
+    await clean();
+  } catch (error) {
+    if (!(error instanceof PortalError)) throw error;
+  }
+}
+
+/**
+ * Any failure of the transport as a PortalError; what is not a StatusError is a bug and is left alone. `isUnsent`: what
+ * failed came before the call itself.
+ */
 export function toPortalError(error: unknown, isUnsent = false): unknown {
   if (error instanceof PortalError || !(error instanceof StatusError)) return error;
   if (error.message === EtcdErrors.compacted.message) {

@@ -44,5 +44,5 @@ test("nor for that of a lease of the native client", async () => {
   client.keepLeaseAlive(lease);
   client.revokeLease(lease);
   for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
-  await expect(client.revokeLease(lease)).rejects.toThrow("the connection was lost");
+  await expect(client.revokeLease(lease)).rejects.toThrow("the client is closed");
 });

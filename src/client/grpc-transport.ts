@@ -1,6 +1,7 @@
 // The transport in production: one gRPC channel for all endpoints, which goes on to the next endpoint when
 // a connection is lost.
 
+import { formatAddress } from "../base/address.ts";
 import { Channel, type ChannelOptions } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
 import { onlyGrpcProxy } from "../rpc/grpc/client/proxy-choice.ts";
@@ -57,6 +58,5 @@ export function connectTransport(options: TransportOptions): Transport {
 
 function channelTarget(endpoint: ReturnType<typeof parseEndpoint>): string {
   if (endpoint.kind === "unix") return `unix:${endpoint.path}`;
-  const host = endpoint.host.includes(":") ? `[${endpoint.host}]` : endpoint.host;
-  return `${host}:${endpoint.port}`;
+  return formatAddress(endpoint.host, endpoint.port);
 }

@@ -12,11 +12,13 @@ export type {
   UserRoles,
 } from "./auth.ts";
 export type { Bytes } from "./bytes.ts";
-export type { CallOptions, RetryOptions } from "./caller.ts";
+export type { CallOptions } from "./call-options.ts";
+export type { RetryOptions } from "./caller.ts";
 export { Client, type ClientOptions, DEFAULT_ENDPOINT } from "./client.ts";
 export type { Cluster, Member, MemberAdded, MemberList } from "./cluster.ts";
 export { type Comparison, compare, type Relation } from "./compare.ts";
 export type { Credentials } from "./credentials.ts";
+export type { DeleteOptions } from "./delete-options.ts";
 export type { CampaignOptions, Election, Leadership } from "./election.ts";
 export {
   ClosedError,
@@ -32,20 +34,14 @@ export {
 export type { TlsOptions } from "./grpc-transport.ts";
 export { KeptKeys, type KeptKeysDependencies, type KeptKeysOptions } from "./kept-keys.ts";
 export { allKeys, type KeyRange, type KeySelector, prefix, range } from "./key-range.ts";
-export {
-  ClientKeySource,
-  type Entry,
-  type KeyChange,
-  type KeySource,
-  type Snapshot,
-} from "./key-source.ts";
+export { ClientKeySource, type Entry, type KeyChange } from "./key-source.ts";
 export type { KeyValue } from "./key-value.ts";
 export type { KeyspaceClient } from "./keyspace-client.ts";
-export type { DeleteOptions, Kv, ScanOptions } from "./kv.ts";
-export type { Lease, LeaseRenewal } from "./lease.ts";
-export type { GrantOptions, LeaseList, Leases, LeaseTimeToLive } from "./leases.ts";
+export type { Kv, ScanOptions } from "./kv.ts";
+export type { Lease, LeaseRenewal, LeaseTimeToLive } from "./lease.ts";
+export type { GrantOptions, LeaseList, LeaseOptions, Leases } from "./leases.ts";
 export { LiveView, type LiveViewDependencies, type LiveViewOptions } from "./live-view.ts";
-export type { Lock, LockOptions } from "./lock.ts";
+export type { Lock } from "./lock.ts";
 export type {
   Alarm,
   AlarmList,
@@ -54,12 +50,15 @@ export type {
   KvHash,
   Maintenance,
   MemberStatus,
+  SnapshotPart,
 } from "./maintenance.ts";
 export { channelResolvers, registerEndpoint, type ServiceEndpoint } from "./naming/index.ts";
 export { type Operation, type OperationResults, op } from "./operation.ts";
 export type { PutOptions } from "./put-request.ts";
+export type { LockOptions } from "./queues.ts";
 export type { RangeOptions, ReadOptions, SortOrder, SortTarget } from "./range-request.ts";
 export type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "./results.ts";
+export type { Turn } from "./turn.ts";
 export type { Txn, TxnResult } from "./txn.ts";
 export type { WatchBatch, WatchEvent } from "./watch-event.ts";
 export type { Watcher, WatchOptions } from "./watcher.ts";

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { Status, StatusError } from "../base/status.ts";
 import { ManualClock } from "../io/testing/manual-clock.ts";
+import { wakefulClock } from "../io/wakeful-clock.ts";
 import type { CallOptions } from "../rpc/grpc/types.ts";
 import {
   type DeepPartial,
@@ -19,8 +20,9 @@ async function settle(): Promise<void> {
   for (let turn = 0; turn < 20; turn++) await Promise.resolve();
 }
 
-function leaseServer(ttl = 9) {
+function leaseServer(ttl = 9, { isSleepTold = true } = {}) {
   const clock = new ManualClock();
+  const leaseClock = wakefulClock(clock, () => (isSleepTold ? clock.wallNow() : clock.now()));
   const streams: Stream[] = [];
   const revoked: unknown[] = [];
   let nextId = 1n;
@@ -38,7 +40,7 @@ function leaseServer(ttl = 9) {
       }) as never,
     },
   });
-  return { clock, streams, revoked, ...testClient(transport, { clock }) };
+  return { clock, streams, revoked, ...testClient(transport, { clock, leaseClock }) };
 }
 
 const renewed = (ID: bigint, TTL: number) => LeaseKeepAliveResponse.fromPartial({ ID, TTL });
@@ -138,5 +140,40 @@ test("a lease that lasts for centuries takes no timer that long", async () => {
   await clock.pass(1_000);
   expect(lease.held).toBe(true);
   lease.release();
+  await close();
+});
+
+test("a lease that ended while the machine slept is not held at the first look, and its signal follows", async () => {
+  const { client, clock, close } = leaseServer(600);
+  const lease = await client.lease({ ttlMs: 600_000 });
+  expect(lease.held).toBe(true);
+  clock.suspend(700_000);
+  expect([lease.held, lease.expiresAtMs - clock.now()]).toEqual([false, -100_000]);
+  await clock.pass(250);
+  expect(lease.signal.reason).toBeInstanceOf(LeaseLostError);
+  await close();
+});
+
+test.each([
+  ["a shorter sleep", true, 500_000],
+  ["a step of the wall clock alone", false, 700_000],
+])("after %s it is still held, and renewed at once", async (_what, isSleepTold, sleptMs) => {
+  const { client, clock, streams, close } = leaseServer(600, { isSleepTold });
+  const lease = await client.lease({ ttlMs: 600_000 });
+  await clock.pass(10);
+  clock.suspend(sleptMs);
+  await clock.pass(250);
+  expect([lease.held, streams[0]?.requests.length]).toEqual([true, 1]);
+  await close();
+});
+
+test("leases that are due at about the same time are renewed together", async () => {
+  const { client, clock, streams, close } = leaseServer(9);
+  for (let count = 0; count < 200; count++) {
+    await client.lease({ ttlMs: 9_000 });
+    clock.advance(1);
+  }
+  await clock.pass(2_800);
+  expect(streams[0]?.requests).toHaveLength(200);
   await close();
 });

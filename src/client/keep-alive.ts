@@ -1,23 +1,21 @@
 // Keeps all leases of a client alive on one stream. Each is renewed every third of its TTL, counted from
-// when the renewal was sent, so that the client gives a lease up no later than the server does.
+// when the renewal was sent, so that the client gives a lease up no later than the server does. The time in
+// which the machine slept counts: the server's clock went on.
 
-import { Backoff } from "../base/backoff.ts";
 import { outsideOfCalls } from "../base/call-context.ts";
-import type { Timer } from "../io/clock.ts";
-import { delay } from "../io/delay.ts";
-import type { BidiStream } from "../rpc/grpc/types.ts";
+import type { Clock, Timer } from "../io/clock.ts";
 import type {
   DeepPartial,
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
 } from "../wire/generated/rpc.ts";
 import type { Caller } from "./caller.ts";
-import { toPortalError } from "./errors.ts";
+import { StandingStream } from "./standing-stream.ts";
 
 /** Who is told about one lease. */
 export interface Renewable {
   readonly id: bigint;
-  /** `expiresAtMs`: by the client's clock, the lease lasts until then at least. */
+  /** `expiresAtMs`: by the clock of the KeepAlive, the lease lasts until then at least. */
   onRenewed(response: LeaseKeepAliveResponse, expiresAtMs: number): void;
   onLost(why: string, cause?: unknown): void;
 }
@@ -32,92 +30,74 @@ interface Entry {
   unansweredMs: number[];
 }
 
-type Stream = BidiStream<DeepPartial<LeaseKeepAliveRequest>, LeaseKeepAliveResponse>;
-
-const RECONNECT = { initialMs: 20, maxMs: 1_000, jitter: "half" } as const;
 /** While an answer is awaited, the question is not repeated sooner. */
 const REPEAT_MIN_MS = 500;
-/** A lease may last for centuries; timers that overflow go off at once, again and again. */
-const TIMER_MAX_MS = 3_600_000;
+/** Timers stand still while the machine sleeps. So soon after it wakes up, a holder hears that its lease is over. */
+const LOOK_MS = 250;
+/** What is due within this share of its TTL is renewed along, so that many leases take few passes. */
+const EARLY_SHARE = 1 / 30;
+/** A step of the wall clock that may have been a pause of a virtual machine, which no other clock shows. */
+const WALL_STEP_MS = 1_000;
 
 export class KeepAlive {
-  readonly #caller: Caller;
+  readonly clock: Clock;
   readonly #entries = new Map<bigint, Entry>();
-  #stream: Stream | undefined;
-  #abort: AbortController | undefined;
-  #running: Promise<void> | undefined;
+  readonly #stream: StandingStream<DeepPartial<LeaseKeepAliveRequest>, LeaseKeepAliveResponse>;
   #timer: Timer | undefined;
+  /** No lease needs anything before then. */
+  #dueAtMs = Number.POSITIVE_INFINITY;
   #lastFailure: unknown;
 
-  constructor(caller: Caller) {
-    this.#caller = caller;
+  /** `clock` goes on while the machine sleeps. */
+  constructor(caller: Caller, clock: Clock) {
+    this.clock = clock;
+    this.#stream = new StandingStream(caller, {
+      pauseMsMax: 1_000,
+      isWanted: () => this.#entries.size > 0,
+      open: (options) => caller.transport.lease.leaseKeepAlive(options),
+      onOpen: () => this.#pass(),
+      onResponse: (response) => this.#renewed(response),
+      onEnd: (failure) => this.#interrupted(failure),
+    });
   }
 
   /** `askedAtMs`: when the lease was asked for. */
   add(lease: Renewable, ttlSeconds: number, askedAtMs: number): void {
     const ttlMs = ttlSeconds * 1000;
-    this.#entries.set(lease.id, {
+    const entry: Entry = {
       lease,
       ttlMs,
       expiresAtMs: askedAtMs + ttlMs,
       renewAtMs: askedAtMs + ttlMs / 3,
       sentAtMs: askedAtMs,
       unansweredMs: [],
-    });
-    this.#schedule();
-    this.#start();
+    };
+    this.#entries.set(lease.id, entry);
+    this.#plan(entry);
+    this.#stream.update();
   }
 
   /** Stops renewing. The lease itself lives on until it expires. */
   remove(id: bigint): void {
     this.#entries.delete(id);
-    if (this.#entries.size === 0) this.#abort?.abort();
+    if (this.#entries.size > 0) return;
+    this.#timer?.cancel();
+    this.#dueAtMs = Number.POSITIVE_INFINITY;
+    this.#stream.update();
   }
 
   async close(): Promise<void> {
-    this.#entries.clear();
-    this.#timer?.cancel();
-    this.#abort?.abort();
-    await this.#running;
+    for (const id of this.#entries.keys()) this.remove(id);
+    await this.#stream.ended;
   }
 
-  #start(): void {
-    this.#running ??= outsideOfCalls(() => this.#run()).finally(() => {
-      this.#running = undefined;
-      if (this.#entries.size > 0 && !this.#caller.closed) this.#start();
-    });
-  }
-
-  async #run(): Promise<void> {
-    const backoff = new Backoff(RECONNECT, this.#caller.random);
-    while (this.#entries.size > 0) {
-      const abort = new AbortController();
-      this.#abort = abort;
-      try {
-        const options = await this.#caller.streamOptions(abort.signal);
-        this.#stream = this.#caller.transport.lease.leaseKeepAlive(options);
-        this.#tick();
-        for await (const response of this.#stream) {
-          backoff.reset();
-          this.#renewed(response);
-        }
-      } catch (error) {
-        this.#lastFailure = toPortalError(error);
-        this.#caller.noteStreamFailure(error);
-      }
-      this.#stream?.cancel();
-      this.#stream = undefined;
-      if (this.#entries.size === 0) break;
-      // What was asked on the broken stream may be lost: ask again on the next.
-      for (const entry of this.#entries.values()) {
-        if (entry.sentAtMs > entry.expiresAtMs - entry.ttlMs) entry.renewAtMs = entry.sentAtMs;
-        entry.unansweredMs = [];
-      }
-      if (!abort.signal.aborted) {
-        await delay(this.#caller.clock, backoff.nextDelayMs(), abort.signal);
-      }
+  /** What was asked on the broken stream may be lost: it is asked again on the next. */
+  #interrupted(failure: unknown): void {
+    this.#lastFailure = failure;
+    for (const entry of this.#entries.values()) {
+      if (entry.unansweredMs.length > 0) entry.renewAtMs = entry.sentAtMs;
+      entry.unansweredMs = [];
     }
-    this.#timer?.cancel();
   }
 
   #renewed(response: LeaseKeepAliveResponse): void {
@@ -132,40 +112,50 @@ export class KeepAlive {
     entry.ttlMs = response.TTL * 1000;
     entry.expiresAtMs = sentAtMs + entry.ttlMs;
     entry.renewAtMs = entry.sentAtMs + entry.ttlMs / 3;
-    this.#schedule();
+    this.#plan(entry);
     entry.lease.onRenewed(response, entry.expiresAtMs);
   }
 
   /** Renews what is due, gives up what is over, and sets the timer for the next. */
-  #tick(): void {
-    const now = this.#caller.clock.now();
-    for (const entry of [...this.#entries.values()]) {
+  #pass(): void {
+    const now = this.clock.now();
+    this.#dueAtMs = Number.POSITIVE_INFINITY;
+    for (const entry of this.#entries.values()) {
       if (now >= entry.expiresAtMs) {
         this.#lose(entry, "it could not be renewed in time", this.#lastFailure);
-      } else if (this.#stream && now >= entry.renewAtMs) {
+        continue;
+      }
+      if (this.#stream.isOpen && now >= entry.renewAtMs - entry.ttlMs * EARLY_SHARE) {
         entry.sentAtMs = now;
         entry.unansweredMs.push(now);
         entry.renewAtMs = now + Math.max(REPEAT_MIN_MS, entry.ttlMs / 3);
-        // A write fails only with the stream, which the reading loop sees as well.
-        this.#stream.write({ ID: entry.lease.id }).catch(() => {});
+        this.#stream.send({ ID: entry.lease.id });
       }
+      this.#plan(entry);
     }
-    this.#schedule();
   }
 
-  #schedule(): void {
+  #plan({ renewAtMs, expiresAtMs }: Entry): void {
+    // Without a stream only the expiry matters; opening one makes a pass.
+    const dueAtMs = this.#stream.isOpen ? Math.min(renewAtMs, expiresAtMs) : expiresAtMs;
+    if (dueAtMs >= this.#dueAtMs) return;
+    this.#dueAtMs = dueAtMs;
+    outsideOfCalls(() => this.#setTimer());
+  }
+
+  #setTimer(): void {
+    const { clock } = this;
+    const wallAheadMs = clock.wallNow() - clock.now();
+    const delayMs = Math.min(LOOK_MS, Math.max(0, this.#dueAtMs - clock.now()));
     this.#timer?.cancel();
-    this.#timer = undefined;
-    let dueAtMs = Number.POSITIVE_INFINITY;
-    for (const entry of this.#entries.values()) {
-      // Without a stream only the expiry matters; opening one ticks.
-      const next = this.#stream ? Math.min(entry.renewAtMs, entry.expiresAtMs) : entry.expiresAtMs;
-      if (next < dueAtMs) dueAtMs = next;
-    }
-    if (dueAtMs === Number.POSITIVE_INFINITY) return;
-    const { clock } = this.#caller;
-    const delayMs = Math.min(TIMER_MAX_MS, Math.max(0, dueAtMs - clock.now()));
-    this.#timer = clock.setTimer(delayMs, () => this.#tick());
+    this.#timer = clock.setTimer(delayMs, () => {
+      const now = clock.now();
+      // It may as well have been set, so nothing is given up for it: the server is asked.
+      const hasStepped = clock.wallNow() - now > wallAheadMs + WALL_STEP_MS;
+      if (hasStepped) for (const entry of this.#entries.values()) entry.renewAtMs = now;
+      if (hasStepped || now >= this.#dueAtMs) this.#pass();
+      else this.#setTimer();
+    });
   }
 
   #lose(entry: Entry, why: string, cause?: unknown): void {

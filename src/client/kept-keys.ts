@@ -6,44 +6,59 @@ import { Backoff } from "../base/backoff.ts";
 import { typeName } from "../base/given-bytes.ts";
 import { type Logger, silentLogger } from "../base/log.ts";
 import { mayBeIgnored } from "../base/may-be-ignored.ts";
-import { Status } from "../base/status.ts";
+import { Kind } from "../base/option-rules.ts";
+import { leaseSecondsOf } from "../base/ttl.ts";
 import { type Clock, systemClock, type Timer } from "../io/clock.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
+import { ClientRules } from "./call-options.ts";
 import { compare } from "./compare.ts";
-import { ClosedError, hasReason, PortalError } from "./errors.ts";
+import { ClosedError, hasReason, invalidArgument, quietly } from "./errors.ts";
 import type { KeyspaceClient } from "./keyspace-client.ts";
 import type { Lease } from "./lease.ts";
 import { op } from "./operation.ts";
-import { quietly } from "./queue-place.ts";
 
 export interface KeptKeysOptions {
-  /** How long the keys outlive a process that dies. Default 10. */
+  /** How long the keys outlive a process that dies. Rounded up to whole seconds; default 10,000. */
+  readonly ttlMs?: number;
+  /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
   /** How often it is looked whether all keys are still there. Default 30,000. */
   readonly checkMs?: number;
+  /** Hears of failures that are mended in the background. */
+  readonly log?: Logger;
+  readonly clock?: Clock;
 }
 
+/** @deprecated Use `new KeptKeys(client, options)`. */
 export interface KeptKeysDependencies {
   readonly client: KeyspaceClient;
   readonly clock?: Clock;
   readonly log?: Logger;
 }
 
+const rules = new ClientRules<KeptKeysOptions>("KeptKeys", {
+  ttlMs: Kind.duration,
+  ttlSeconds: Kind.any,
+  checkMs: Kind.duration,
+  log: Kind.object,
+  clock: Kind.object,
+});
+
 /** etcd takes 128 steps in a transaction. */
 const stepsMax = 100;
 
 /**
  * ```ts
- * const keys = new KeptKeys({ ttlSeconds: 5 }, { client });
+ * const keys = new KeptKeys(client, { ttlMs: 5_000 });
  * await keys.put("peers/a", "127.0.0.1:9000");
  * await keys.close(); // the key goes at once
  * ```
  */
-export class KeptKeys {
+export class KeptKeys implements AsyncDisposable {
   readonly #client: KeyspaceClient;
   readonly #clock: Clock;
   readonly #log: Logger;
-  readonly #ttlSeconds: number;
+  readonly #ttlMs: number;
   readonly #checkMs: number;
   readonly #backoff = new Backoff({ initialMs: 100, maxMs: 5_000, jitter: "half" });
   readonly #wanted = new Map<string, Uint8Array>();
@@ -57,11 +72,19 @@ export class KeptKeys {
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(options: KeptKeysOptions, dependencies: KeptKeysDependencies) {
-    this.#client = dependencies.client;
-    this.#clock = dependencies.clock ?? systemClock;
-    this.#log = (dependencies.log ?? silentLogger).named("kept-keys");
-    this.#ttlSeconds = options.ttlSeconds ?? 10;
+  constructor(client: KeyspaceClient, options?: KeptKeysOptions);
+  /** @deprecated Use `new KeptKeys(client, options)`. */
+  constructor(options: KeptKeysOptions, dependencies: KeptKeysDependencies);
+  constructor(
+    first: KeyspaceClient | KeptKeysOptions,
+    second: KeptKeysOptions | KeptKeysDependencies = {},
+  ) {
+    const [client, options] = argumentsOf(first, second);
+    rules.check(options);
+    this.#client = client;
+    this.#clock = options.clock ?? systemClock;
+    this.#log = (options.log ?? silentLogger).named("kept-keys");
+    this.#ttlMs = 1000 * leaseSecondsOf(options, 10);
     this.#checkMs = options.checkMs ?? 30_000;
   }
 
@@ -107,6 +130,10 @@ export class KeptKeys {
       this.#lease = undefined;
       if (lease !== undefined) await quietly(() => lease.revoke());
     });
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   #then(work: () => Promise<void>): Promise<void> {
@@ -171,7 +198,7 @@ export class KeptKeys {
   }
 
   async #takeLease(): Promise<Lease> {
-    const lease = await this.#client.lease(this.#ttlSeconds);
+    const lease = await this.#client.lease({ ttlMs: this.#ttlMs });
     this.#lease = lease;
     lease.onLost((error) => {
       if (this.#lease !== lease) return;
@@ -221,5 +248,17 @@ export class KeptKeys {
 function checkedKey(key: string): string {
   if (typeof key === "string" && key !== "") return key;
   const what = key === "" ? "an empty text" : typeName(key);
-  throw new PortalError(Status.INVALID_ARGUMENT, `Cannot keep a key: it is ${what}`);
+  throw invalidArgument(`Cannot keep a key: it is ${what}`);
+}
+
+function argumentsOf(
+  first: KeyspaceClient | KeptKeysOptions,
+  second: KeptKeysOptions | KeptKeysDependencies,
+): [KeyspaceClient, KeptKeysOptions] {
+  if ("client" in second) {
+    const { client, clock = systemClock, log = silentLogger } = second;
+    return [client, { clock, log, ...first }];
+  }
+  if (first && "txn" in first) return [first, second];
+  throw invalidArgument(`Cannot keep keys with ${typeName(first)}: give a client first`);
 }

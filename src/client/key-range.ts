@@ -1,10 +1,12 @@
 // Which keys a call is about: one key, a prefix, an interval, or all of them, and the `key` and
 // `range_end` bytes that say so on the wire.
 
+import { prefixEnd as endOfPrefix } from "../base/bytes.ts";
 import { bytesIn, typeName } from "../base/given-bytes.ts";
-import { Status } from "../base/status.ts";
+import { Kind } from "../base/option-rules.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
-import { PortalError } from "./errors.ts";
+import { ClientRules } from "./call-options.ts";
+import { invalidArgument } from "./errors.ts";
 
 /** Several keys. `to` is exclusive. */
 export type KeyRange =
@@ -20,6 +22,20 @@ export interface WireRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
 }
+
+/** For options by which other clients of etcd say which keys are meant. */
+export const rangeAdvice = {
+  prefix: "give { prefix } in the place of the key",
+  rangeEnd: "give { from, to } in the place of the key",
+} as const;
+
+/** An end under another name would be no end, and a delete would take all keys behind. */
+const selectorRules = new ClientRules("a range of keys", {
+  prefix: Kind.any,
+  from: Kind.any,
+  to: Kind.any,
+  all: Kind.any,
+});
 
 const NOTHING = new Uint8Array(0);
 const ZERO = Uint8Array.of(0);
@@ -43,6 +59,12 @@ export function isKeyRange(selector: KeySelector): selector is KeyRange {
 
 export function toWireRange(selector: KeySelector): WireRange {
   if (!isKeyRange(selector)) return { key: toBytes(selector), rangeEnd: NOTHING };
+  const range = rangeOf(selector);
+  selectorRules.check(selector);
+  return range;
+}
+
+function rangeOf(selector: KeyRange): WireRange {
   if ("all" in selector && selector.all) return { key: ZERO, rangeEnd: ZERO };
   if ("prefix" in selector) {
     const key = toBytes(selector.prefix);
@@ -50,7 +72,7 @@ export function toWireRange(selector: KeySelector): WireRange {
   }
   if (!("from" in selector)) {
     const text = `Cannot tell which keys are meant by ${typeName(selector)}: give a key, or { prefix }, { from, to } or { all: true }`;
-    throw new PortalError(Status.INVALID_ARGUMENT, text);
+    throw invalidArgument(text);
   }
   const from = toBytes(selector.from);
   const key = from.length === 0 ? ZERO : from;
@@ -59,16 +81,7 @@ export function toWireRange(selector: KeySelector): WireRange {
 
 /** The first key after every key that begins with `prefix`; a single zero byte when there is none. */
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
-  for (let index = prefix.length - 1; index >= 0; index--) {
-    const byte = prefix[index] as number;
-    if (byte < 0xff) {
-      // Not `slice`: a Buffer's would be the same memory, and change the prefix itself.
-      const end = new Uint8Array(prefix.subarray(0, index + 1));
-      end[index] = byte + 1;
-      return end;
-    }
-  }
-  return ZERO;
+  return endOfPrefix(prefix) ?? ZERO;
 }
 
 /** The first key after `key`. */

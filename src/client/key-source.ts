@@ -1,6 +1,8 @@
 // What it takes to follow keys: reading them as of one revision, and the changes after it. Keys are texts; values
 // are bytes, JSON by convention. `LiveView` keeps a picture up to date from it.
 
+import { Kind } from "../base/option-rules.ts";
+import { ClientRules } from "./call-options.ts";
 import { isCompacted } from "./errors.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { KeyspaceClient } from "./keyspace-client.ts";
@@ -38,6 +40,8 @@ export interface KeySource {
 /** How often a read begins again whose revision was compacted away while it went from page to page. */
 const readAttempts = 5;
 
+const rules = new ClientRules("ClientKeySource", { keysOnly: Kind.boolean });
+
 const noValue = new Uint8Array(0);
 
 /** The keys of Portal or etcd, in the client's namespace. */
@@ -46,9 +50,10 @@ export class ClientKeySource implements KeySource {
   readonly #keysOnly: boolean;
 
   /** `keysOnly`: entries have no values, for a view that stays small however large the values are. */
-  constructor(client: KeyspaceClient, { keysOnly = false }: { readonly keysOnly?: boolean } = {}) {
+  constructor(client: KeyspaceClient, options: { readonly keysOnly?: boolean } = {}) {
+    rules.check(options);
     this.#client = client;
-    this.#keysOnly = keysOnly;
+    this.#keysOnly = options.keysOnly ?? false;
   }
 
   async read(prefixes: readonly string[]): Promise<Snapshot> {

@@ -15,6 +15,7 @@ export class KeyValue {
   /** The lease that it is attached to; 0n for none. */
   readonly lease: bigint;
 
+  /** @internal */
   constructor(wire: WireKeyValue) {
     this.key = wire.key;
     this.value = wire.value;

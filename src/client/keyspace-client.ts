@@ -2,39 +2,35 @@
 // lies under the namespace's prefix, which the caller does not see.
 
 import type { Bytes } from "./bytes.ts";
-import type { Caller } from "./caller.ts";
+import type { DeleteOptions } from "./delete-options.ts";
 import { Election } from "./election.ts";
 import type { KeySelector } from "./key-range.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { type DeleteOptions, Kv } from "./kv.ts";
+import { Kv } from "./kv.ts";
 import type { Lease } from "./lease.ts";
-import type { GrantOptions, Leases } from "./leases.ts";
-import { Lock, type LockOptions } from "./lock.ts";
+import type { GrantOptions, LeaseOptions, Leases } from "./leases.ts";
+import { Lock } from "./lock.ts";
 import type { PutOptions } from "./put-request.ts";
+import { type LockOptions, Queues, type SharedConnections } from "./queues.ts";
 import type { RangeOptions, ReadOptions } from "./range-request.ts";
 import type { DeleteResult, PutResult, RangeResult } from "./results.ts";
 import type { Txn } from "./txn.ts";
-import type { WatchMultiplexer } from "./watch-multiplexer.ts";
 import { Watcher, type WatchOptions } from "./watcher.ts";
-
-/** What all namespaces of a client share. */
-export interface SharedConnections {
-  readonly caller: Caller;
-  readonly multiplexer: WatchMultiplexer;
-  readonly leases: Leases;
-}
 
 export class KeyspaceClient {
   /** All calls about keys; the common ones are also methods of the client. */
   readonly kv: Kv;
   readonly leases: Leases;
   readonly #keyspace: Keyspace;
+  readonly #queues: Queues;
   readonly #shared: SharedConnections;
 
+  /** @internal */
   constructor(keyspace: Keyspace, shared: SharedConnections) {
     this.#keyspace = keyspace;
     this.#shared = shared;
+    this.#queues = new Queues(keyspace, shared);
     this.kv = new Kv(shared.caller, keyspace);
     this.leases = shared.leases.under(keyspace);
   }
@@ -89,7 +85,7 @@ export class KeyspaceClient {
    * Waits for a lock that one holder in the whole cluster has at a time.
    *
    * ```ts
-   * const lock = await client.lock("reports/nightly", { ttlSeconds: 10 });
+   * const lock = await client.lock("reports/nightly", { ttlMs: 10_000 });
    * try {
    *   await work(lock.signal);
    * } finally {
@@ -97,22 +93,26 @@ export class KeyspaceClient {
    * }
    * ```
    */
-  lock(name: string, options?: LockOptions): Promise<Lock> {
-    return Lock.acquire(this, name, options);
+  async lock(name: string, options?: LockOptions): Promise<Lock> {
+    return new Lock(name, await this.#queues.take({ name, waits: true }, options));
   }
 
   /** The lock, or undefined at once when somebody else has it. */
-  tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
-    return Lock.tryAcquire(this, name, options);
+  async tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
+    const turn = await this.#queues.take({ name, waits: false }, options);
+    return turn && new Lock(name, turn);
   }
 
   /** The election with this name: to stand in it, to see who leads, to watch it. */
   election(name: string): Election {
-    return new Election(this, name);
+    return new Election(this.#queues, name);
   }
 
   /** A new lease that is kept alive: short for `leases.grant`. */
-  lease(ttlSeconds: number, options?: GrantOptions): Promise<Lease> {
-    return this.leases.grant(ttlSeconds, options);
+  lease(options: LeaseOptions): Promise<Lease>;
+  /** @deprecated Use `lease({ ttlMs })`. */
+  lease(ttlSeconds: number, options?: GrantOptions): Promise<Lease>;
+  lease(first: LeaseOptions | number, options?: GrantOptions): Promise<Lease> {
+    return typeof first === "object" ? this.leases.grant(first) : this.leases.grant(first, options);
   }
 }

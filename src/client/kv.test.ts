@@ -180,3 +180,11 @@ test("a call ends with its signal even while it waits to try again", async () =>
   const signal = AbortSignal.abort(new Error("enough"));
   await expect(client.get("a", { signal })).rejects.toMatchObject({ reason: "canceled" });
 });
+
+test("a call's time limit and signal also end its wait for the login", async () => {
+  const { client } = testClient(fakeTransport({}), { token: () => new Promise(() => {}) });
+  await expect(client.get("a", { timeoutMs: 1 })).rejects.toThrow("waiting for the login");
+  await expect(client.get("a", { signal: AbortSignal.abort() })).rejects.toMatchObject({
+    reason: "canceled",
+  });
+});

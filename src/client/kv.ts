@@ -1,14 +1,17 @@
 // Keys and values: get, put, delete, ranges, transactions, compaction.
 
+import { Kind } from "../base/option-rules.ts";
 import type { Bytes } from "./bytes.ts";
-import type { Caller, CallOptions } from "./caller.ts";
-import { toPortalError } from "./errors.ts";
+import type { CallOptions } from "./call-options.ts";
+import { ClientRules, callKinds } from "./call-options.ts";
+import type { Caller } from "./caller.ts";
+import { type DeleteOptions, deleteRules } from "./delete-options.ts";
 import { type KeyRange, type KeySelector, keyAfter, toWireRange } from "./key-range.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { PageSize } from "./page-size.ts";
-import { type PutOptions, putRequest } from "./put-request.ts";
-import { type RangeOptions, type ReadOptions, rangeRequest } from "./range-request.ts";
+import { type PutOptions, putRequest, putRules } from "./put-request.ts";
+import { type RangeOptions, type ReadOptions, rangeRequest, rangeRules } from "./range-request.ts";
 import {
   type DeleteResult,
   deleteResult,
@@ -21,17 +24,15 @@ import {
 } from "./results.ts";
 import { Txn } from "./txn.ts";
 
-export interface DeleteOptions extends CallOptions {
-  /** Return what the deleted keys held. */
-  readonly prevKv?: boolean;
-}
-
 export type ScanOptions = Omit<RangeOptions, "limit" | "sortBy" | "order">;
+
+const compactRules = new ClientRules("compact", { ...callKinds, physical: Kind.boolean });
 
 export class Kv {
   readonly #caller: Caller;
   readonly #keyspace: Keyspace;
 
+  /** @internal */
   constructor(caller: Caller, keyspace: Keyspace) {
     this.#caller = caller;
     this.#keyspace = keyspace;
@@ -60,6 +61,7 @@ export class Kv {
       (rpc) => transport.kv.put(request, rpc),
       "write",
       options,
+      putRules,
     );
     return putResult(response, this.#keyspace);
   }
@@ -72,6 +74,7 @@ export class Kv {
       (rpc) => transport.kv.deleteRange(request, rpc),
       "write",
       options,
+      deleteRules,
     );
     return deleteResult(response, this.#keyspace);
   }
@@ -96,6 +99,7 @@ export class Kv {
         (rpc) => this.#caller.transport.kv.range(request, rpc),
         "read",
         options,
+        rangeRules,
       );
       const last = response.kvs.at(-1);
       yield rangeResult(response, this.#keyspace);
@@ -114,18 +118,11 @@ export class Kv {
   /** A range in chunks that the server chooses, in one call (RangeStream; etcd 3.7, Portal). */
   async *stream(selector: KeySelector, options: RangeOptions = {}): AsyncGenerator<RangeResult> {
     const request = rangeRequest(this.#keyspace.range(toWireRange(selector)), options);
-    const rpc = await this.#caller.streamOptions(options.signal, options.token);
-    const { timeoutMs } = options;
-    try {
-      const call = this.#caller.transport.kv.rangeStream(
-        request,
-        timeoutMs ? { ...rpc, timeoutMs } : rpc,
-      );
-      for await (const { rangeResponse } of call) {
-        if (rangeResponse) yield rangeResult(rangeResponse, this.#keyspace);
-      }
-    } catch (error) {
-      throw toPortalError(error);
+    rangeRules.check(options);
+    const { kv } = this.#caller.transport;
+    const replies = this.#caller.stream((rpc) => kv.rangeStream(request, rpc), options);
+    for await (const { rangeResponse } of replies) {
+      if (rangeResponse) yield rangeResult(rangeResponse, this.#keyspace);
     }
   }
 
@@ -142,6 +139,7 @@ export class Kv {
       (rpc) => this.#caller.transport.kv.compact(request, rpc),
       "write",
       options,
+      compactRules,
     );
     return headerOf(response);
   }
@@ -156,6 +154,7 @@ export class Kv {
       (rpc) => transport.kv.range(request, rpc),
       "read",
       options,
+      rangeRules,
     );
     return rangeResult(response, this.#keyspace);
   }

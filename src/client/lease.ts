@@ -4,35 +4,61 @@ import { callAbortController } from "../base/call-signal.ts";
 import { mayBeIgnored } from "../base/may-be-ignored.ts";
 import { tell } from "../base/tell.ts";
 import type { LeaseKeepAliveResponse } from "../wire/generated/rpc.ts";
-import type { CallOptions } from "./caller.ts";
+import type { CallOptions } from "./call-options.ts";
 import { hasReason, LeaseLostError } from "./errors.ts";
-import type { Leases, LeaseTimeToLive } from "./leases.ts";
 import type { ResponseHeader } from "./results.ts";
 
 export interface LeaseRenewal {
   readonly header: ResponseHeader;
   readonly id: bigint;
   /** From now. */
+  readonly ttlMs: number;
+  /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds: number;
+}
+
+export interface LeaseTimeToLive {
+  readonly header: ResponseHeader;
+  readonly id: bigint;
+  /** What is left; less than 0 when there is no such lease. */
+  readonly ttlMs: number;
+  /** @deprecated Use `ttlMs`. */
+  readonly ttlSeconds: number;
+  readonly grantedTtlMs: number;
+  /** @deprecated Use `grantedTtlMs`. */
+  readonly grantedTtlSeconds: number;
+  /** Attached keys; only with `keys`. */
+  readonly keys: readonly Uint8Array[];
+}
+
+/** The calls that a lease makes about itself. */
+interface LeaseCalls {
+  timeToLive(id: bigint, options?: CallOptions): Promise<LeaseTimeToLive>;
+  keepAliveOnce(id: bigint, options?: CallOptions): Promise<LeaseRenewal>;
+  revoke(id: bigint, options?: CallOptions): Promise<unknown>;
 }
 
 export class Lease implements AsyncDisposable {
   readonly id: bigint;
   /** What the server granted, which may be more than was asked for. */
+  readonly grantedTtlMs: number;
+  /** @deprecated Use `grantedTtlMs`. */
   readonly grantedTtlSeconds: number;
   /** Of the reply that granted it. */
   readonly header: ResponseHeader;
   /** Resolves when the lease is lost; never when it is revoked or released by its holder. */
   readonly lost: Promise<LeaseLostError>;
 
-  readonly #leases: Leases;
+  readonly #leases: LeaseCalls;
   readonly #abort = callAbortController();
   readonly #stopRenewing: () => void;
-  readonly #isOver: () => boolean;
+  readonly #isOver: (expiresAtMs: number) => boolean;
+  readonly #sleptMs: () => number;
   #resolveLost!: (error: LeaseLostError) => void;
   #held = true;
   #expiresAtMs: number;
 
+  /** @internal */
   constructor(
     grant: {
       readonly id: bigint;
@@ -41,19 +67,23 @@ export class Lease implements AsyncDisposable {
       readonly expiresAtMs: number;
     },
     dependencies: {
-      readonly leases: Leases;
+      readonly leases: LeaseCalls;
       readonly stopRenewing: () => void;
       /** It is kept alive, and was not renewed in time. */
-      readonly isOver: () => boolean;
+      readonly isOver: (expiresAtMs: number) => boolean;
+      /** How far the clock that leases count by is ahead of the client's. */
+      readonly sleptMs: () => number;
     },
   ) {
     this.id = grant.id;
     this.grantedTtlSeconds = grant.grantedTtlSeconds;
+    this.grantedTtlMs = grant.grantedTtlSeconds * 1000;
     this.header = grant.header;
     this.#expiresAtMs = grant.expiresAtMs;
     this.#leases = dependencies.leases;
     this.#stopRenewing = dependencies.stopRenewing;
     this.#isOver = dependencies.isOver;
+    this.#sleptMs = dependencies.sleptMs;
     this.lost = new Promise((resolve) => {
       this.#resolveLost = resolve;
     });
@@ -64,17 +94,18 @@ export class Lease implements AsyncDisposable {
     return this.#abort.signal;
   }
 
-  /** False once it was lost, revoked or released; after a pause of the process already before `signal` aborts. */
+  /** False once it was lost, revoked or released; after a pause of the process or a sleep of the machine already before `signal` aborts. */
   get held(): boolean {
-    return this.#held && !this.#isOver();
+    return this.#held && !this.#isOver(this.#expiresAtMs);
   }
 
   /**
    * By the client's clock (`performance.now()`): the lease lasts until then at least, whatever happens, unless somebody
-   * revokes it. Counted from when the last renewal that was answered had been sent.
+   * revokes it. Counted from when the last renewal that was answered had been sent. That clock stands still while the
+   * machine sleeps, so a sleep makes this earlier.
    */
   get expiresAtMs(): number {
-    return this.#expiresAtMs;
+    return this.#expiresAtMs - this.#sleptMs();
   }
 
   onLost(callback: (error: LeaseLostError) => void): void {
@@ -115,12 +146,12 @@ export class Lease implements AsyncDisposable {
     if (this.#held) await this.revoke();
   }
 
-  /** For the one who keeps it alive. */
+  /** @deprecated Not for programs: use `renew`. */
   noteRenewed(expiresAtMs: number): void {
     this.#expiresAtMs = expiresAtMs;
   }
 
-  /** For the one who keeps it alive. */
+  /** @deprecated Not for programs: use `release` or `revoke`. */
   noteLost(why: string, cause: unknown): void {
     if (!this.#held) return;
     this.#held = false;
@@ -131,5 +162,5 @@ export class Lease implements AsyncDisposable {
 }
 
 export function renewal(response: LeaseKeepAliveResponse, header: ResponseHeader): LeaseRenewal {
-  return { header, id: response.ID, ttlSeconds: response.TTL };
+  return { header, id: response.ID, ttlMs: response.TTL * 1000, ttlSeconds: response.TTL };
 }

@@ -2,14 +2,18 @@
 
 import { AsyncResource } from "node:async_hooks";
 import { mayBeIgnored } from "../base/may-be-ignored.ts";
+import { Kind } from "../base/option-rules.ts";
 import { Status } from "../base/status.ts";
 import { tell } from "../base/tell.ts";
+import { leaseSecondsOf } from "../base/ttl.ts";
 import { EtcdErrors } from "../wire/errors.ts";
-import type { Caller, CallOptions } from "./caller.ts";
-import { PortalError } from "./errors.ts";
-import { KeepAlive } from "./keep-alive.ts";
+import type { CallOptions } from "./call-options.ts";
+import { ClientRules, callKinds, callRules, wholeNumber } from "./call-options.ts";
+import type { Caller } from "./caller.ts";
+import { invalidArgument, PortalError } from "./errors.ts";
+import type { KeepAlive } from "./keep-alive.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { Lease, type LeaseRenewal, renewal } from "./lease.ts";
+import { Lease, type LeaseRenewal, type LeaseTimeToLive, renewal } from "./lease.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
 
 export interface GrantOptions extends CallOptions {
@@ -20,14 +24,9 @@ export interface GrantOptions extends CallOptions {
   readonly onRenewed?: (renewal: LeaseRenewal) => void;
 }
 
-export interface LeaseTimeToLive {
-  readonly header: ResponseHeader;
-  readonly id: bigint;
-  /** What is left; -1 when there is no such lease. */
-  readonly ttlSeconds: number;
-  readonly grantedTtlSeconds: number;
-  /** Attached keys; only with `keys`. */
-  readonly keys: readonly Uint8Array[];
+export interface LeaseOptions extends GrantOptions {
+  /** How long it lasts without a renewal. Rounded up to whole seconds. */
+  readonly ttlMs: number;
 }
 
 export interface LeaseList {
@@ -35,31 +34,53 @@ export interface LeaseList {
   readonly ids: readonly bigint[];
 }
 
+const grantRules = new ClientRules<LeaseOptions>("a lease", {
+  ...callKinds,
+  ttlMs: Kind.number,
+  id: wholeNumber,
+  keepAlive: Kind.boolean,
+  onRenewed: Kind.function,
+});
+const timeToLiveRules = new ClientRules("timeToLive", { ...callKinds, keys: Kind.boolean });
+
 export class Leases {
   readonly #caller: Caller;
   readonly #keyspace: Keyspace;
   readonly #keepAlive: KeepAlive;
 
-  constructor(caller: Caller, keyspace: Keyspace, keepAlive: KeepAlive = new KeepAlive(caller)) {
+  /** @internal */
+  constructor(caller: Caller, keyspace: Keyspace, keepAlive: KeepAlive) {
     this.#caller = caller;
     this.#keyspace = keyspace;
     this.#keepAlive = keepAlive;
   }
 
-  /** The same leases, seen from another namespace. */
+  /** @deprecated Not for programs: use `client.namespace(prefix).leases`. */
   under(keyspace: Keyspace): Leases {
     return new Leases(this.#caller, keyspace, this.#keepAlive);
   }
 
   /** A new lease, kept alive until it is released, revoked or lost. */
-  async grant(ttlSeconds: number, options: GrantOptions = {}): Promise<Lease> {
-    const { clock, transport } = this.#caller;
-    const TTL = wholeSeconds(ttlSeconds);
-    const startedMs = clock.now();
+  grant(options: LeaseOptions): Promise<Lease>;
+  /** @deprecated Use `grant({ ttlMs })`. */
+  grant(ttlSeconds: number, options?: GrantOptions): Promise<Lease>;
+  async grant(first: LeaseOptions | number, second: GrantOptions = {}): Promise<Lease> {
+    if (typeof first !== "object" || first === null)
+      return this.#grant(wholeSeconds(first), second);
+    grantRules.check(first);
+    if (!Number.isFinite(first.ttlMs))
+      throw invalidArgument("Cannot grant a lease without an end: give a number as ttlMs");
+    return this.#grant(leaseSecondsOf(first, 0), first);
+  }
+
+  async #grant(TTL: number, options: GrantOptions): Promise<Lease> {
+    const { transport } = this.#caller;
+    const startedMs = this.#keepAlive.clock.now();
     const response = await this.#caller.unary(
       (rpc) => transport.lease.leaseGrant({ TTL, ID: options.id ?? 0n }, rpc),
       "write",
       options,
+      grantRules,
     );
     if (response.error !== "") throw new PortalError(Status.UNKNOWN, response.error);
     const grant = {
@@ -75,8 +96,8 @@ export class Leases {
     id: bigint,
     options: CallOptions & Pick<GrantOptions, "onRenewed"> = {},
   ): Promise<Lease> {
-    const startedMs = this.#caller.clock.now();
-    const first = await this.keepAliveOnce(id, options);
+    const startedMs = this.#keepAlive.clock.now();
+    const first = await this.#keepAliveOnce(id, options, grantRules);
     tell(options.onRenewed, first);
     const grant = { id, grantedTtlSeconds: first.ttlSeconds, header: first.header };
     return this.#hold(grant, startedMs, options);
@@ -87,7 +108,7 @@ export class Leases {
     return mayBeIgnored(this.#keepAliveOnce(id, options));
   }
 
-  async #keepAliveOnce(id: bigint, options: CallOptions): Promise<LeaseRenewal> {
+  async #keepAliveOnce(id: bigint, options: CallOptions, rules = callRules): Promise<LeaseRenewal> {
     const response = await this.#caller.unary(
       async (rpc) => {
         const stream = this.#caller.transport.lease.leaseKeepAlive(rpc);
@@ -97,6 +118,7 @@ export class Leases {
       },
       "read", // Renewing twice does no harm.
       options,
+      rules,
     );
     if (response.TTL <= 0) {
       throw new PortalError(EtcdErrors.leaseNotFound.code, EtcdErrors.leaseNotFound.message);
@@ -126,10 +148,13 @@ export class Leases {
       (rpc) => this.#caller.transport.lease.leaseTimeToLive(request, rpc),
       "read",
       options,
+      timeToLiveRules,
     );
     return {
       header: headerOf(response),
       id: response.ID,
+      ttlMs: response.TTL * 1000,
+      grantedTtlMs: response.grantedTTL * 1000,
       ttlSeconds: response.TTL,
       grantedTtlSeconds: response.grantedTTL,
       keys: this.#keyspace.strip(response.keys),
@@ -145,6 +170,7 @@ export class Leases {
     return { header: headerOf(response), ids: response.leases.map((lease) => lease.ID) };
   }
 
+  /** @deprecated Use `Client.close`, or `release` of each lease. */
   close(): Promise<void> {
     return this.#keepAlive.close();
   }
@@ -156,16 +182,17 @@ export class Leases {
   ): Lease {
     const expiresAtMs = askedAtMs + grant.grantedTtlSeconds * 1000;
     const { keepAlive: isKept = true } = options;
-    const { clock } = this.#caller;
+    const { clock } = this.#keepAlive;
     const lease: Lease = new Lease(
       { ...grant, expiresAtMs },
       {
         leases: this,
         stopRenewing: () => this.#keepAlive.remove(grant.id),
-        isOver: () => isKept && clock.now() >= lease.expiresAtMs,
+        isOver: (endMs) => isKept && clock.now() >= endMs,
+        sleptMs: () => Math.max(0, Math.round(clock.now() - this.#caller.clock.now())),
       },
     );
-    if (isKept) {
+    if (isKept && !this.#caller.closed) {
       const tellRenewed = AsyncResource.bind((one: LeaseRenewal) => tell(options.onRenewed, one));
       this.#keepAlive.add(
         {
@@ -189,5 +216,5 @@ function wholeSeconds(ttlSeconds: number): number {
   const seconds = Math.ceil(Number(String(ttlSeconds)));
   if (Number.isSafeInteger(seconds)) return seconds;
   const text = `Cannot grant a lease for ${ttlSeconds} seconds: give a number`;
-  throw new PortalError(Status.INVALID_ARGUMENT, text);
+  throw invalidArgument(text);
 }

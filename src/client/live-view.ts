@@ -2,9 +2,12 @@
 // all of one transaction at a time. When the watch fails, or history that it needs is gone, it reads again; while
 // watches keep failing that amounts to polling, at growing intervals up to five seconds.
 
+import { Backoff } from "../base/backoff.ts";
 import { type Logger, silentLogger } from "../base/log.ts";
+import { Kind } from "../base/option-rules.ts";
 import { type Clock, systemClock, type Timer } from "../io/clock.ts";
-import { isCompacted } from "./errors.ts";
+import { ClientRules } from "./call-options.ts";
+import { hasReason, invalidArgument, isCompacted } from "./errors.ts";
 import type { Entry, KeyChange, KeySource, Snapshot } from "./key-source.ts";
 
 export interface LiveViewOptions {
@@ -25,7 +28,11 @@ export interface LiveViewDependencies {
   readonly log?: Logger;
 }
 
-const retry = { minMs: 100, maxMs: 5_000 } as const;
+const rules = new ClientRules<LiveViewOptions>("LiveView", {
+  prefixes: Kind.listOf(Kind.text),
+  bytesMax: Kind.count,
+  onChange: Kind.function,
+});
 
 /**
  * ```ts
@@ -35,7 +42,7 @@ const retry = { minMs: 100, maxMs: 5_000 } as const;
  * await view.close();
  * ```
  */
-export class LiveView {
+export class LiveView implements AsyncDisposable {
   /** Resolves when everything has been read for the first time; also when the view is closed before that. */
   readonly ready: Promise<void>;
   readonly #options: LiveViewOptions;
@@ -52,6 +59,12 @@ export class LiveView {
   #settleReady!: () => void;
 
   constructor(options: LiveViewOptions, dependencies: LiveViewDependencies) {
+    rules.check(options);
+    if (typeof dependencies?.store?.read !== "function") {
+      throw invalidArgument(
+        "Cannot make a LiveView: give { store: new ClientKeySource(client) } after its options",
+      );
+    }
     this.#options = options;
     this.#store = dependencies.store;
     this.#clock = dependencies.clock ?? systemClock;
@@ -106,9 +119,13 @@ export class LiveView {
     await this.#running;
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   async #run(): Promise<void> {
     const { signal } = this.#abort;
-    let delayMs: number = retry.minMs;
+    const backoff = new Backoff({ initialMs: 100, maxMs: 5_000 });
     while (!signal.aborted) {
       try {
         const snapshot = await this.#store.read(this.#options.prefixes);
@@ -118,18 +135,17 @@ export class LiveView {
         this.#settleReady();
         const prefix = commonPrefix(this.#options.prefixes);
         for await (const events of this.#store.watch(prefix, snapshot.revision, signal)) {
-          delayMs = retry.minMs;
+          backoff.reset();
           this.#apply(events);
         }
       } catch (error) {
         if (signal.aborted) return;
         if (!isCompacted(error)) {
-          this.#log.warn("cannot follow the store, reading again", { error, delayMs });
+          this.#log.warn("cannot follow the store, reading again", { error });
           this.#failure = error;
         }
       }
-      await this.#changed(delayMs);
-      delayMs = Math.min(retry.maxMs, delayMs * 2);
+      await this.#changed(backoff.nextDelayMs());
     }
   }
 
@@ -162,7 +178,7 @@ export class LiveView {
 
   #change(changes: readonly KeyChange[], revision: number): void {
     const bytes = this.#bytes + this.#growth(changes);
-    const { bytesMax = 256 * 1024 * 1024, prefixes, onChange } = this.#options;
+    const { bytesMax = 256 * 1024 * 1024, prefixes } = this.#options;
     if (bytes > bytesMax) {
       const what = `${prefixes.join(", ")}: ${bytes} bytes, at most ${bytesMax} are kept`;
       throw new RangeError(`There is too much under ${what}. Delete what is not needed any more`);
@@ -174,14 +190,16 @@ export class LiveView {
       else map?.delete(entry.key);
     }
     this.#revision = revision;
-    if (changes.length > 0) {
-      try {
-        onChange?.(changes);
-      } catch (error) {
-        this.#log.error("who follows the view failed", { error });
-      }
-    }
+    if (changes.length > 0) void this.#tell(changes);
     this.#wake();
+  }
+
+  async #tell(changes: readonly KeyChange[]): Promise<void> {
+    try {
+      await this.#options.onChange?.(changes);
+    } catch (error) {
+      this.#log.error("who follows the view failed", { error });
+    }
   }
 
   #growth(changes: readonly KeyChange[]): number {
@@ -207,7 +225,8 @@ export class LiveView {
         resolve();
       };
       this.#waiting.add(done);
-      timer = this.#clock.setTimer(timeoutMs, done, { unref: true });
+      // As its watch does, a pause keeps the process alive, unless the client is closed.
+      timer = this.#clock.setTimer(timeoutMs, done, { unref: hasReason(this.#failure, "closed") });
     });
   }
 

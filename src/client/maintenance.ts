@@ -8,8 +8,10 @@ import {
   DowngradeRequest_DowngradeAction as DowngradeAction,
   type StatusResponse,
 } from "../wire/generated/rpc.ts";
-import type { Caller, CallOptions } from "./caller.ts";
-import { toPortalError } from "./errors.ts";
+import type { CallOptions } from "./call-options.ts";
+import { callRules } from "./call-options.ts";
+import type { Caller } from "./caller.ts";
+import { chosen } from "./choices.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
 
 export type AlarmName = "none" | "nospace" | "corrupt" | "unknown";
@@ -84,6 +86,7 @@ const DOWNGRADE_ACTIONS = {
 export class Maintenance {
   readonly #caller: Caller;
 
+  /** @internal */
   constructor(caller: Caller) {
     this.#caller = caller;
   }
@@ -126,16 +129,11 @@ export class Maintenance {
    * long as it does.
    */
   async *snapshot(options: CallOptions = {}): AsyncGenerator<SnapshotPart, void> {
-    const rpc = await this.#caller.streamOptions(options.signal, options.token);
-    const { timeoutMs } = options;
+    callRules.check(options);
     const { maintenance } = this.#caller.transport;
-    try {
-      const call = maintenance.snapshot({}, timeoutMs ? { ...rpc, timeoutMs } : rpc);
-      for await (const { blob, remainingBytes, version } of call) {
-        yield { bytes: blob, remainingBytes, version };
-      }
-    } catch (error) {
-      throw toPortalError(error);
+    const parts = this.#caller.stream((rpc) => maintenance.snapshot({}, rpc), options);
+    for await (const { blob, remainingBytes, version } of parts) {
+      yield { bytes: blob, remainingBytes, version };
     }
   }
 
@@ -167,7 +165,7 @@ export class Maintenance {
     const request = {
       action: AlarmAction.DEACTIVATE,
       memberID: alarm.memberId,
-      alarm: ALARM_TYPES[alarm.alarm],
+      alarm: chosen(ALARM_TYPES, alarm.alarm),
     };
     const response = await this.#caller.unary(
       (rpc) => maintenance.alarm(request, rpc),
@@ -195,7 +193,7 @@ export class Maintenance {
     options: CallOptions = {},
   ): Promise<{ readonly header: ResponseHeader; readonly version: string }> {
     const { maintenance } = this.#caller.transport;
-    const request = { action: DOWNGRADE_ACTIONS[action], version: targetVersion };
+    const request = { action: chosen(DOWNGRADE_ACTIONS, action), version: targetVersion };
     const response = await this.#caller.unary(
       (rpc) => maintenance.downgrade(request, rpc),
       action === "validate" ? "read" : "write",

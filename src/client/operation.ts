@@ -2,11 +2,12 @@
 
 import type { DeepPartial, RequestOp, ResponseOp } from "../wire/generated/rpc.ts";
 import type { Bytes } from "./bytes.ts";
+import { deleteRules } from "./delete-options.ts";
 import { type KeySelector, toWireRange } from "./key-range.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { type PutOptions, putRequest } from "./put-request.ts";
-import { type RangeOptions, rangeRequest } from "./range-request.ts";
+import { type PutOptions, putRequest, putRules } from "./put-request.ts";
+import { type RangeOptions, rangeRequest, rangeRules } from "./range-request.ts";
 import {
   type DeleteResult,
   deleteResult,
@@ -19,7 +20,9 @@ import {
 /** One step of a transaction. Make them with `op`. */
 export interface Operation<Result> {
   readonly writes: boolean;
+  /** @deprecated Not for programs: `Txn.commit` calls it. */
   toWire(keyspace: Keyspace): DeepPartial<RequestOp>;
+  /** @deprecated Not for programs: `Txn.commit` calls it. */
   fromWire(response: ResponseOp, keyspace: Keyspace): Result;
 }
 
@@ -28,10 +31,12 @@ export type OperationResults<Operations extends readonly Operation<unknown>[]> =
   [Index in keyof Operations]: Operations[Index] extends Operation<infer Result> ? Result : never;
 };
 
-type Without<Options> = Omit<Options, "signal" | "timeoutMs">;
+/** The options of a call, without what only the whole transaction has. */
+export type StepOptions<Options> = Omit<Options, "signal" | "timeoutMs" | "deadline">;
 
 export const op = {
-  put(key: Bytes, value: Bytes, options: Without<PutOptions> = {}): Operation<PutResult> {
+  put(key: Bytes, value: Bytes, options: StepOptions<PutOptions> = {}): Operation<PutResult> {
+    putRules.check(options);
     const given = putRequest(key, value, options);
     return {
       writes: true,
@@ -46,7 +51,7 @@ export const op = {
   },
 
   /** One key; undefined when it does not exist. */
-  get(key: Bytes, options: Without<RangeOptions> = {}): Operation<KeyValue | undefined> {
+  get(key: Bytes, options: StepOptions<RangeOptions> = {}): Operation<KeyValue | undefined> {
     const all = op.getAll(key, options);
     return {
       ...all,
@@ -56,8 +61,9 @@ export const op = {
 
   getAll(
     selector: KeySelector,
-    options: Without<RangeOptions> & { readonly countOnly?: boolean } = {},
+    options: StepOptions<RangeOptions> & { readonly countOnly?: boolean } = {},
   ): Operation<RangeResult> {
+    rangeRules.check(options);
     const range = toWireRange(selector);
     return {
       writes: false,
@@ -75,6 +81,7 @@ export const op = {
     selector: KeySelector,
     options: { readonly prevKv?: boolean } = {},
   ): Operation<DeleteResult> {
+    deleteRules.check(options);
     const range = toWireRange(selector);
     return {
       writes: true,

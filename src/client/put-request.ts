@@ -1,11 +1,12 @@
 // The options of a write, and the PutRequest they make.
 
 import { typeName } from "../base/given-bytes.ts";
-import { Status } from "../base/status.ts";
+import { Kind } from "../base/option-rules.ts";
 import type { PutRequest } from "../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
-import type { CallOptions } from "./caller.ts";
-import { PortalError } from "./errors.ts";
+import type { CallOptions } from "./call-options.ts";
+import { ClientRules, callKinds } from "./call-options.ts";
+import { invalidArgument } from "./errors.ts";
 
 export interface PutOptions extends CallOptions {
   /** Attach the key to this lease: it is deleted when the lease ends. */
@@ -17,6 +18,20 @@ export interface PutOptions extends CallOptions {
   /** Keep the lease; fails when the key does not exist. */
   readonly ignoreLease?: boolean;
 }
+
+const leaseAdvice = "give a lease, which client.lease({ ttlMs }) makes";
+
+export const putRules = new ClientRules<PutOptions>(
+  "put",
+  {
+    ...callKinds,
+    lease: Kind.any,
+    prevKv: Kind.boolean,
+    ignoreValue: Kind.boolean,
+    ignoreLease: Kind.boolean,
+  },
+  { ttl: leaseAdvice, ttlMs: leaseAdvice },
+);
 
 /** With the key as the caller knows it. */
 export function putRequest(key: Bytes, value: Bytes, options: PutOptions): PutRequest {
@@ -36,5 +51,5 @@ function leaseId(lease: PutOptions["lease"] = 0n): bigint {
   const id = typeof lease === "bigint" ? lease : lease?.id;
   if (typeof id === "bigint") return id;
   const text = `Cannot attach a key to ${typeName(lease)}: give a lease, or its id as a bigint`;
-  throw new PortalError(Status.INVALID_ARGUMENT, text);
+  throw invalidArgument(text);
 }

@@ -1,9 +1,12 @@
 // The options of a read, and the RangeRequest they make.
 
+import { Kind } from "../base/option-rules.ts";
 import type { DeepPartial, RangeRequest } from "../wire/generated/rpc.ts";
-import type { CallOptions } from "./caller.ts";
+import type { CallOptions } from "./call-options.ts";
+import { ClientRules, callKinds, wholeNumber } from "./call-options.ts";
 import { chosen } from "./choices.ts";
 import type { WireRange } from "./key-range.ts";
+import { rangeAdvice } from "./key-range.ts";
 
 export interface ReadOptions extends CallOptions {
   /** Read as of this revision instead of now. */
@@ -28,6 +31,25 @@ export interface RangeOptions extends ReadOptions {
   readonly minCreateRevision?: number;
   readonly maxCreateRevision?: number;
 }
+
+export const rangeRules = new ClientRules<RangeOptions & { readonly countOnly?: boolean }>(
+  "a read",
+  {
+    ...callKinds,
+    revision: wholeNumber,
+    serializable: Kind.boolean,
+    limit: wholeNumber,
+    sortBy: Kind.text,
+    order: Kind.text,
+    keysOnly: Kind.boolean,
+    countOnly: Kind.boolean,
+    minModRevision: wholeNumber,
+    maxModRevision: wholeNumber,
+    minCreateRevision: wholeNumber,
+    maxCreateRevision: wholeNumber,
+  },
+  rangeAdvice,
+);
 
 const SORT_TARGETS = { key: 0, version: 1, createRevision: 2, modRevision: 3, value: 4 } as const;
 const SORT_ORDERS = { ascending: 1, descending: 2 } as const;

@@ -10,7 +10,12 @@ import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
 
 /** Who answered, and at which revision of the store. */
-export type ResponseHeader = Readonly<WireHeader>;
+export interface ResponseHeader {
+  readonly clusterId: bigint;
+  readonly memberId: bigint;
+  readonly revision: number;
+  readonly raftTerm: number;
+}
 
 export interface PutResult {
   readonly header: ResponseHeader;

@@ -3,6 +3,7 @@
 import { type Clock, systemClock } from "../io/clock.ts";
 import { Caller, type CallerOptions } from "./caller.ts";
 import { TokenSource } from "./credentials.ts";
+import { KeepAlive } from "./keep-alive.ts";
 import { Keyspace } from "./keyspace.ts";
 import { KeyspaceClient } from "./keyspace-client.ts";
 import { Leases } from "./leases.ts";
@@ -16,7 +17,12 @@ const QUICK: CallerOptions = {
 
 export function testClient(
   transport: Transport,
-  options: { clock?: Clock; namespace?: string; token?: () => Promise<string> } = {},
+  options: {
+    clock?: Clock;
+    leaseClock?: Clock;
+    namespace?: string;
+    token?: () => Promise<string>;
+  } = {},
 ) {
   const caller = new Caller(QUICK, {
     transport,
@@ -25,7 +31,8 @@ export function testClient(
     tokens: options.token && new TokenSource(options.token),
   });
   const multiplexer = new WatchMultiplexer(caller);
-  const leases = new Leases(caller, new Keyspace());
+  const keepAlive = new KeepAlive(caller, options.leaseClock ?? caller.clock);
+  const leases = new Leases(caller, new Keyspace(), keepAlive);
   const client = new KeyspaceClient(new Keyspace(options.namespace), {
     caller,
     multiplexer,
@@ -33,7 +40,7 @@ export function testClient(
   });
   const close = async () => {
     caller.close();
-    await Promise.all([multiplexer.close(), leases.close()]);
+    await Promise.all([multiplexer.close(), keepAlive.close()]);
   };
   return { client, caller, close };
 }

@@ -2,14 +2,23 @@
 // builder is immutable and carries the types of its results. (Its methods are not called `then`:
 // a thing with a `then` would be taken for a promise.)
 
-import type { DeepPartial, ResponseOp, TxnRequest, TxnResponse } from "../wire/generated/rpc.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import { typeName } from "../base/given-bytes.ts";
+import type {
+  DeepPartial,
+  RequestOp,
+  ResponseOp,
+  TxnRequest,
+  TxnResponse,
+} from "../wire/generated/rpc.ts";
+import type { CallOptions } from "./call-options.ts";
+import type { Caller } from "./caller.ts";
 import type { Comparison } from "./compare.ts";
+import { invalidArgument } from "./errors.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { type Operation, type OperationResults, take } from "./operation.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
 
-type Operations = readonly Operation<unknown>[];
+export type Operations = readonly Operation<unknown>[];
 
 /** `succeeded` tells whether the conditions held, and with it which results these are. */
 export type TxnResult<Success extends Operations, Failure extends Operations> = {
@@ -44,6 +53,7 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
   readonly #keyspace: Keyspace;
   readonly #parts: TxnParts<Success, Failure>;
 
+  /** @internal */
   constructor(caller: Caller, keyspace: Keyspace, parts: TxnParts<Success, Failure>) {
     this.#caller = caller;
     this.#keyspace = keyspace;
@@ -82,16 +92,20 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
     return this.#result(response, this.#keyspace);
   }
 
-  toWire(keyspace: Keyspace) {
+  /** @deprecated Not for programs: `Txn.commit` calls it. */
+  toWire(keyspace: Keyspace): DeepPartial<RequestOp> {
     return { request: { $case: "requestTxn", value: this.#request(keyspace) } } as const;
   }
 
+  /** @deprecated Not for programs: `Txn.commit` calls it. */
   fromWire(response: ResponseOp, keyspace: Keyspace): TxnResult<Success, Failure> {
     return this.#result(take(response, "responseTxn"), keyspace);
   }
 
   #request(keyspace: Keyspace): DeepPartial<TxnRequest> {
     const { conditions, success, failure } = this.#parts;
+    for (const condition of conditions) checkPart(condition, "condition");
+    for (const step of [...success, ...failure]) checkPart(step, "step");
     return {
       compare: conditions.map((condition) => condition.toWire(keyspace)),
       success: success.map((step) => step.toWire(keyspace)),
@@ -108,4 +122,15 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
     );
     return { header, revision: header.revision, succeeded, results } as TxnResult<Success, Failure>;
   }
+}
+
+/** A step in the place of a condition would be sent as an empty one. */
+function checkPart(part: Comparison | Operation<unknown>, wanted: "condition" | "step"): void {
+  const kind =
+    typeof part?.toWire !== "function" ? undefined : "fromWire" in part ? "step" : "condition";
+  if (kind === wanted) return;
+  const maker = wanted === "step" ? "op.put, op.get or op.delete" : "compare";
+  throw invalidArgument(
+    `Cannot use ${kind ? `a ${kind}` : typeName(part)} as a ${wanted} of a transaction: make each with ${maker}`,
+  );
 }

@@ -1,12 +1,8 @@
-// All watches of a client on one stream. Keeps the stream open while there are watches, opens it again
-// when it breaks, and sorts what arrives. A watch's state on the stream is: awaiting creation
+// All watches of a client on one stream. Creates them anew on each
+// stream that is opened, and sorts what arrives. A watch's state on the stream is: awaiting creation
 // (in #pending, first in first out, as servers answer in order), or live (in #live by its id).
 
-import { Backoff } from "../base/backoff.ts";
-import { outsideOfCalls } from "../base/call-context.ts";
 import { Status, StatusError } from "../base/status.ts";
-import { delay } from "../io/delay.ts";
-import type { BidiStream } from "../rpc/grpc/types.ts";
 import type {
   DeepPartial,
   WatchCreateRequest,
@@ -14,13 +10,8 @@ import type {
   WatchResponse,
 } from "../wire/generated/rpc.ts";
 import type { Caller } from "./caller.ts";
-import {
-  ClosedError,
-  CompactedError,
-  errorFromText,
-  PortalError,
-  toPortalError,
-} from "./errors.ts";
+import { ClosedError, CompactedError, errorFromText } from "./errors.ts";
+import { StandingStream } from "./standing-stream.ts";
 
 /** One watch, as the multiplexer needs it. */
 export interface Subscription {
@@ -34,22 +25,26 @@ export interface Subscription {
   onFailed(error: unknown): void;
 }
 
-type Stream = BidiStream<DeepPartial<WatchRequest>, WatchResponse>;
-
-const RECONNECT = { initialMs: 20, maxMs: 2_000, jitter: "half" } as const;
-
 export class WatchMultiplexer {
   readonly #caller: Caller;
   readonly #subscriptions = new Set<Subscription>();
   readonly #live = new Map<number, Subscription>();
   readonly #ids = new Map<Subscription, number>();
   #pending: Subscription[] = [];
-  #stream: Stream | undefined;
-  #abort: AbortController | undefined;
-  #running: Promise<void> | undefined;
+  readonly #stream: StandingStream<DeepPartial<WatchRequest>, WatchResponse>;
 
   constructor(caller: Caller) {
     this.#caller = caller;
+    this.#stream = new StandingStream(caller, {
+      pauseMsMax: 2_000,
+      isWanted: () => this.#subscriptions.size > 0,
+      open: (options) => caller.transport.watch.watch(options),
+      onOpen: () => {
+        for (const subscription of this.#subscriptions) this.#create(subscription);
+      },
+      onResponse: (response) => this.#dispatch(response),
+      onEnd: (failure) => this.#interrupt(failure),
+    });
   }
 
   add(subscription: Subscription): void {
@@ -58,13 +53,8 @@ export class WatchMultiplexer {
       return;
     }
     this.#subscriptions.add(subscription);
-    if (this.#stream) this.#create(subscription);
-    this.#running ??= outsideOfCalls(() => this.#run()).finally(() => {
-      this.#running = undefined;
-      // A watch that was added while the loop was on its way out.
-      const [first] = this.#subscriptions;
-      if (first) this.add(first);
-    });
+    if (this.#stream.isOpen) this.#create(subscription);
+    this.#stream.update();
   }
 
   /** Nothing is delivered to `subscription` from now on. */
@@ -75,63 +65,25 @@ export class WatchMultiplexer {
       this.#forget(id);
       this.#sendCancel(id);
     }
-    if (this.#subscriptions.size === 0) this.#abort?.abort();
+    this.#stream.update();
   }
 
   /** Asks the server how far all watches of this stream have come; it answers when they are up to date. */
   requestProgress(): void {
-    this.#send({ requestUnion: { $case: "progressRequest", value: {} } });
+    this.#stream.send({ requestUnion: { $case: "progressRequest", value: {} } });
   }
 
   async close(): Promise<void> {
     const error = new ClosedError("Client");
     for (const subscription of [...this.#subscriptions]) this.#fail(subscription, error);
-    this.#abort?.abort();
-    await this.#running;
-  }
-
-  async #run(): Promise<void> {
-    const backoff = new Backoff(RECONNECT, this.#caller.random);
-    while (this.#subscriptions.size > 0) {
-      const abort = new AbortController();
-      this.#abort = abort;
-      let failure: unknown;
-      try {
-        const stream = this.#caller.transport.watch.watch(
-          await this.#caller.streamOptions(abort.signal),
-        );
-        if (!abort.signal.aborted) this.#open(stream);
-        for await (const response of stream) {
-          backoff.reset();
-          this.#dispatch(response);
-        }
-        failure = new PortalError(Status.UNAVAILABLE, "Watch stream was ended by the server");
-      } catch (error) {
-        failure = toPortalError(error);
-      }
-      this.#reset();
-      this.#caller.noteStreamFailure(failure);
-      if (this.#subscriptions.size === 0) return;
-      if (abort.signal.aborted) continue; // Everyone left, and someone came since.
-      this.#interrupt(failure);
-      await delay(this.#caller.clock, backoff.nextDelayMs(), abort.signal);
-    }
-  }
-
-  #open(stream: Stream): void {
-    this.#stream = stream;
-    for (const subscription of this.#subscriptions) this.#create(subscription);
-  }
-
-  #reset(): void {
-    this.#stream?.cancel();
-    this.#stream = undefined;
-    this.#live.clear();
-    this.#ids.clear();
-    this.#pending = [];
+    await this.#stream.ended;
   }
 
   #interrupt(failure: unknown): void {
+    this.#live.clear();
+    this.#ids.clear();
+    this.#pending = [];
+    if (failure === undefined) return;
     const isFinal = !isPassing(failure) && !this.#caller.isStaleToken(failure);
     for (const subscription of [...this.#subscriptions]) {
       if (isFinal) this.#fail(subscription, failure);
@@ -141,18 +93,13 @@ export class WatchMultiplexer {
 
   #create(subscription: Subscription): void {
     this.#pending.push(subscription);
-    this.#send({
+    this.#stream.send({
       requestUnion: { $case: "createRequest", value: subscription.createRequest() },
     });
   }
 
   #sendCancel(watchId: number): void {
-    this.#send({ requestUnion: { $case: "cancelRequest", value: { watchId } } });
-  }
-
-  #send(request: DeepPartial<WatchRequest>): void {
-    // A write fails only with the stream, which the reading loop sees as well.
-    this.#stream?.write(request).catch(() => {});
+    this.#stream.send({ requestUnion: { $case: "cancelRequest", value: { watchId } } });
   }
 
   #dispatch(response: WatchResponse): void {
@@ -202,13 +149,13 @@ export class WatchMultiplexer {
     // The token belongs to the stream: open another.
     subscription.onInterrupted(error);
     this.#caller.noteStreamFailure(error);
-    this.#stream?.cancel();
+    this.#stream.replace();
   }
 
   #fail(subscription: Subscription, error: unknown): void {
     this.#subscriptions.delete(subscription);
     subscription.onFailed(error);
-    if (this.#subscriptions.size === 0) this.#abort?.abort();
+    this.#stream.update();
   }
 
   #forget(id: number): void {

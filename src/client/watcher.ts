@@ -3,13 +3,17 @@
 // again at the same place once the reader has caught up.
 
 import { AsyncResource } from "node:async_hooks";
+import { listenForAbort } from "../base/listen-for-abort.ts";
+import { Kind } from "../base/option-rules.ts";
 import { Status } from "../base/status.ts";
 import { tell } from "../base/tell.ts";
+import { Wakeup } from "../base/wakeup.ts";
 import type { DeepPartial, WatchCreateRequest, WatchResponse } from "../wire/generated/rpc.ts";
 import { WatchCreateRequest_FilterType as FilterType } from "../wire/generated/rpc.ts";
+import { ClientRules, wholeNumber } from "./call-options.ts";
 import { chosen } from "./choices.ts";
 import { ClosedError, PortalError } from "./errors.ts";
-import { type KeySelector, toWireRange } from "./key-range.ts";
+import { type KeySelector, rangeAdvice, toWireRange } from "./key-range.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { headerOf } from "./results.ts";
 import { WatchCursor } from "./watch-cursor.ts";
@@ -33,6 +37,24 @@ export interface WatchOptions {
   readonly bufferedEventsMax?: number;
 }
 
+const watchRules = new ClientRules<WatchOptions>(
+  "watch",
+  {
+    startRevision: wholeNumber,
+    prevKv: Kind.boolean,
+    progressNotify: Kind.boolean,
+    ignore: Kind.text,
+    signal: Kind.signal,
+    onInterrupted: Kind.function,
+    bufferedEventsMax: Kind.count,
+  },
+  {
+    ...rangeAdvice,
+    revision: "give startRevision",
+    timeoutMs: "give signal: AbortSignal.timeout(ms)",
+  },
+);
+
 const BUFFERED_EVENTS_MAX = 10_000;
 const FILTERS = { puts: [FilterType.NOPUT], deletes: [FilterType.NODELETE], none: [] };
 
@@ -52,20 +74,22 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   #queuedEvents = 0;
   #state: "open" | "paused" | "ended" = "open";
   #failure: unknown;
-  #wake: (() => void) | undefined;
+  readonly #news = new Wakeup();
   #taken = false;
   #settleReady: { resolve: () => void; reject: (error: unknown) => void };
 
+  /** @internal */
   constructor(
     selector: KeySelector,
     options: WatchOptions,
     dependencies: { readonly multiplexer: WatchMultiplexer; readonly keyspace: Keyspace },
   ) {
+    watchRules.check(options);
     this.#options = options;
     this.#tellInterrupted = AsyncResource.bind((error) => tell(options.onInterrupted, error));
     this.#multiplexer = dependencies.multiplexer;
     this.#keyspace = dependencies.keyspace;
-    this.#cursor = new WatchCursor(options.startRevision ?? 0);
+    this.#cursor = new WatchCursor(Number(options.startRevision ?? 0));
     this.#request = createRequest(dependencies.keyspace.range(toWireRange(selector)), options);
     const { promise, resolve, reject } = withResolvers();
     this.ready = promise;
@@ -86,7 +110,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     if (signal?.aborted) {
       this.#onAbort();
     } else {
-      signal?.addEventListener("abort", this.#onAbort, { once: true });
+      if (signal) listenForAbort(signal, this.#onAbort);
       this.#multiplexer.add(this.#subscription);
     }
   }
@@ -116,9 +140,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
           if (this.#failure !== undefined) throw this.#failure;
           return;
         } else {
-          await new Promise<void>((resolve) => {
-            this.#wake = resolve;
-          });
+          await this.#news.wait();
         }
       }
     } finally {
@@ -157,7 +179,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
       progress,
     });
     this.#queuedEvents += events.length;
-    this.#notify();
+    this.#news.wake();
     if (this.#queuedEvents > (this.#options.bufferedEventsMax ?? BUFFERED_EVENTS_MAX)) {
       this.#state = "paused";
       this.#cursor.interrupted();
@@ -183,12 +205,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     this.#options.signal?.removeEventListener("abort", this.#onAbort);
     this.#multiplexer.remove(this.#subscription);
     this.#settleReady.reject(failure ?? new ClosedError("Watcher"));
-    this.#notify();
-  }
-
-  #notify(): void {
-    this.#wake?.();
-    this.#wake = undefined;
+    this.#news.wake();
   }
 }
 

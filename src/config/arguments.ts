@@ -59,7 +59,7 @@ export function parseArguments(argv: readonly string[]): ParsedArguments {
   return { texts, configFile, asksFor: undefined, warnings };
 }
 
-function unknownFlag(name: string): ConfigError {
+export function unknownFlag(name: string): ConfigError {
   const near = nearest(name, [...flagNames, "config-file", "version", "help"]);
   return new ConfigError(`flag provided but not defined: --${name}`, {
     hint: near ? `Did you mean --${near}?` : "See --help for the flags there are.",

@@ -18,14 +18,17 @@ export function machineNow(): number {
   return Number.parseFloat(readFileSync("/proc/uptime", "latin1")) * 1000;
 }
 
-/** `clock`, and what the machine has slept since this was called. */
+/** `clock`, and what the machine has slept since the time was first asked for. Where the machine does not tell, `clock` alone. */
 export function wakefulClock(clock: Clock = systemClock, machineMs = machineNow): Clock {
-  const aheadAtFirst = machineMs() - clock.now();
+  let aheadAtFirstMs: number | undefined;
   let sleptMs = 0;
-  let lookedAtMs = clock.now();
+  let lookedAtMs = Number.NEGATIVE_INFINITY;
+  let lookedAtWallMs = 0;
   const look = (): void => {
     try {
-      const grownMs = machineMs() - clock.now() - aheadAtFirst;
+      const aheadMs = machineMs() - clock.now();
+      aheadAtFirstMs ??= aheadMs;
+      const grownMs = aheadMs - aheadAtFirstMs;
       if (grownMs > sleptMs + SLEEP_MIN_MS) sleptMs = grownMs;
     } catch {
       // The next look tells.
@@ -34,8 +37,11 @@ export function wakefulClock(clock: Clock = systemClock, machineMs = machineNow)
   return {
     now() {
       const now = clock.now();
-      if (now - lookedAtMs >= LOOK_MS) {
+      const wallNow = clock.wallNow();
+      // The wall clock goes on during a sleep, so the very first answer after one is right.
+      if (now - lookedAtMs >= LOOK_MS || wallNow - lookedAtWallMs >= LOOK_MS) {
         lookedAtMs = now;
+        lookedAtWallMs = wallNow;
         look();
       }
       return now + sleptMs;

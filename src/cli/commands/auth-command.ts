@@ -2,7 +2,7 @@
 
 import type { Command } from "commander";
 import type { Auth } from "../../client/auth.ts";
-import type { CallOptions } from "../../client/caller.ts";
+import type { CallOptions } from "../../client/call-options.ts";
 import type { Client } from "../../client/client.ts";
 import { hasReason, isDeadlineExceeded, isUnavailable } from "../../client/errors.ts";
 import type { ResponseHeader } from "../../client/results.ts";

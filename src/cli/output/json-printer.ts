@@ -3,8 +3,8 @@
 import type { AuthStatus, PermissionType, RolePermissions, UserRoles } from "../../client/auth.ts";
 import type { Member, MemberList } from "../../client/cluster.ts";
 import type { KeyValue } from "../../client/key-value.ts";
-import type { LeaseRenewal } from "../../client/lease.ts";
-import type { LeaseList, LeaseTimeToLive } from "../../client/leases.ts";
+import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease.ts";
+import type { LeaseList } from "../../client/leases.ts";
 import type { AlarmName } from "../../client/maintenance.ts";
 import type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "../../client/results.ts";
 import type { WatchBatch, WatchEvent } from "../../client/watch-event.ts";

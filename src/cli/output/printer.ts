@@ -2,8 +2,8 @@
 
 import type { AuthStatus, RolePermissions, UserRoles } from "../../client/auth.ts";
 import type { Member, MemberAdded, MemberList } from "../../client/cluster.ts";
-import type { LeaseRenewal } from "../../client/lease.ts";
-import type { LeaseList, LeaseTimeToLive } from "../../client/leases.ts";
+import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease.ts";
+import type { LeaseList } from "../../client/leases.ts";
 import type { Alarm, KvHash, MemberStatus } from "../../client/maintenance.ts";
 import type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "../../client/results.ts";
 import type { WatchBatch } from "../../client/watch-event.ts";

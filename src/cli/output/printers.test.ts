@@ -64,12 +64,26 @@ describe("simple", () => {
   });
 
   test("leases", async () => {
-    const result = { header, id: 0x123n, ttlSeconds: 99, grantedTtlSeconds: 100 };
+    const result = {
+      header,
+      id: 0x123n,
+      ttlMs: 99000,
+      ttlSeconds: 99,
+      grantedTtlMs: 100000,
+      grantedTtlSeconds: 100,
+    };
     const keys = [Buffer.from("x"), Buffer.from("y")];
     expect(
       await printed("simple", (p) => p.leaseTimeToLive({ ...result, keys }, { keys: true })),
     ).toBe("lease 0000000000000123 granted with TTL(100s), remaining(99s), attached keys([x y])\n");
-    const gone = { ...result, ttlSeconds: -1, grantedTtlSeconds: 0, keys: [] };
+    const gone = {
+      ...result,
+      ttlMs: -1000,
+      ttlSeconds: -1,
+      grantedTtlMs: 0,
+      grantedTtlSeconds: 0,
+      keys: [],
+    };
     expect(await printed("simple", (p) => p.leaseTimeToLive(gone, { keys: false }))).toBe(
       "lease 0000000000000123 already expired\n",
     );

@@ -2,9 +2,9 @@
 // writes it, so that Go programs and ours find each other: under `<service>/<anything>`, in JSON with the
 // fields Op (0: it is there), Addr and Metadata.
 
-import { Status } from "../../base/status.ts";
+import { hostOf, isWildcardHost, parseRemoteAddress } from "../../base/address.ts";
 import { toText } from "../bytes.ts";
-import { PortalError } from "../errors.ts";
+import { invalidArgument } from "../errors.ts";
 
 export interface ServiceEndpoint {
   /** `host:port`, as clients reach it. */
@@ -17,22 +17,22 @@ export interface ServiceEndpoint {
  * Only this form is written and believed: other targets of channels could lead clients to their own machine's sockets, or
  * past TLS, if somebody wrote them here.
  */
-const addressForm = /^(?:\[[0-9a-f:.%a-z]+\]|[^\s:/[\]]+):\d{1,5}$/i;
-/** A server listens there; nobody can go there. */
-const everywhere = /^(?:0\.0\.0\.0|\[::\]):/;
+function isHostPort(address: unknown): address is string {
+  return typeof address === "string" && typeof parseRemoteAddress(address) !== "string";
+}
 
 /** What all endpoints of a service begin with. Throws a PortalError (INVALID_ARGUMENT) for a service without a name. */
 export function endpointPrefix(service: string): string {
   const name = service.replace(/^\/+|\/+$/g, "");
   if (name !== "") return `${name}/`;
-  throw new PortalError(Status.INVALID_ARGUMENT, "Cannot find a service: its name is empty");
+  throw invalidArgument("Cannot find a service: its name is empty");
 }
 
 /** Throws a PortalError (INVALID_ARGUMENT) for an address that clients could not use. */
 export function encodeEndpoint({ address, metadata = null }: ServiceEndpoint): string {
-  if (!addressForm.test(address) || everywhere.test(address)) {
+  if (!isHostPort(address) || isWildcardHost(hostOf(address))) {
     const text = `Cannot register ${JSON.stringify(address)}: give host:port, as clients reach it`;
-    throw new PortalError(Status.INVALID_ARGUMENT, text);
+    throw invalidArgument(text);
   }
   return JSON.stringify({ Op: 0, Addr: address, Metadata: metadata });
 }
@@ -47,7 +47,7 @@ export function decodeEndpoint(value: Uint8Array): ServiceEndpoint | undefined {
   }
   if (typeof record !== "object" || record === null) return undefined;
   const { Op = 0, Addr, Metadata } = record as Record<string, unknown>;
-  if (Op !== 0 || typeof Addr !== "string" || !addressForm.test(Addr)) return undefined;
+  if (Op !== 0 || !isHostPort(Addr)) return undefined;
   return { address: Addr, metadata: Metadata ?? undefined };
 }
 

@@ -8,7 +8,7 @@ import { encodeEndpoint, endpointPrefix, type ServiceEndpoint } from "./endpoint
  * the key's end, so a server that starts again replaces what it left.
  *
  * ```ts
- * const keys = new KeptKeys({}, { client });
+ * const keys = new KeptKeys(client);
  * const leave = await registerEndpoint(keys, "shop/orders", { address: "10.0.0.5:9000" });
  * ...
  * await leave(); // no new calls; then wait for those under way, and close the server

@@ -1,0 +1,54 @@
+// What every call of the client takes, and how options are made sure of before anything is sent.
+
+import { types } from "node:util";
+import { Kind, type OptionKind, OptionRules } from "../base/option-rules.ts";
+import { invalidArgument } from "./errors.ts";
+
+/** What every call of the client takes. */
+export interface CallOptions {
+  /** Ends the call with CANCELLED when it aborts. */
+  readonly signal?: AbortSignal;
+  /**
+   * For the whole call, login and retries included. Default: the client's `timeoutMs`. `Infinity` is no limit; 0 or less
+   * is a deprecated way to say the same, so give what is left of a time as `deadline`.
+   */
+  readonly timeoutMs?: number;
+  /** The same as a point in time, in the place of the client's `timeoutMs`. Once it is past, nothing is sent. */
+  readonly deadline?: Date;
+  /** Makes the call as somebody else than the client: a token of `auth.authenticate`, "" for nobody. */
+  readonly token?: string;
+  /** Doing it twice is the same as once: also tried again when it may have been executed. */
+  readonly repeatable?: boolean;
+}
+
+/** Rules whose refusals are PortalErrors. */
+export class ClientRules<Options> extends OptionRules<Options> {
+  override check(options: unknown): void {
+    const fault = this.faultIn(options);
+    if (fault !== undefined) throw invalidArgument(fault);
+  }
+}
+
+export const callKinds = {
+  signal: Kind.signal,
+  timeoutMs: Kind.timeout,
+  deadline: {
+    wanted: "a valid Date",
+    accepts: (value: unknown) => types.isDate(value) && !Number.isNaN(value.getTime()),
+  },
+  token: Kind.text,
+  repeatable: Kind.boolean,
+} as const;
+
+export const callRules = new ClientRules<CallOptions>("this call", callKinds);
+
+/** Messages take them as bigints and as digits, too, which is how other clients of etcd hand revisions out. */
+export const wholeNumber: OptionKind = {
+  wanted: "a whole number",
+  accepts: (value) => Number.isInteger(value) || /^-?\d+$/.test(String(value)),
+};
+
+/** The limit that a given `timeoutMs` stands for. */
+export function limitMsOf(timeoutMs = 0): number {
+  return timeoutMs > 0 ? timeoutMs : Number.POSITIVE_INFINITY;
+}

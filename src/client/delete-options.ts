@@ -1,0 +1,17 @@
+// The options of a delete, alone or in a transaction.
+
+import { Kind } from "../base/option-rules.ts";
+import type { CallOptions } from "./call-options.ts";
+import { ClientRules, callKinds } from "./call-options.ts";
+import { rangeAdvice } from "./key-range.ts";
+
+export interface DeleteOptions extends CallOptions {
+  /** Return what the deleted keys held. */
+  readonly prevKv?: boolean;
+}
+
+export const deleteRules = new ClientRules<DeleteOptions>(
+  "delete",
+  { ...callKinds, prevKv: Kind.boolean },
+  rangeAdvice,
+);

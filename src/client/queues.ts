@@ -1,0 +1,171 @@
+// How the client reaches the queues that locks and elections are (src/recipes/key-queue.ts), and takes a seat in one: with a
+// lease, for as long as the caller wants to wait, and so that nothing is left behind by who does not get its turn.
+
+import { anySignal } from "../base/any-signal.ts";
+import { typeName } from "../base/given-bytes.ts";
+import { Kind } from "../base/option-rules.ts";
+import { leaseSecondsOf } from "../base/ttl.ts";
+import {
+  KeyQueue,
+  leave,
+  proclaim,
+  type QueueStore,
+  type Seat,
+  sessionTtlSeconds,
+} from "../recipes/key-queue.ts";
+import { toBytes } from "./bytes.ts";
+import type { CallOptions } from "./call-options.ts";
+import { ClientRules } from "./call-options.ts";
+import type { Caller } from "./caller.ts";
+import {
+  cancelled,
+  hasReason,
+  invalidArgument,
+  isCompacted,
+  LeaseLostError,
+  quietly,
+  timedOut,
+} from "./errors.ts";
+import { Keyspace } from "./keyspace.ts";
+import type { Lease } from "./lease.ts";
+import type { Leases } from "./leases.ts";
+import type { TurnParts } from "./turn.ts";
+import type { WatchMultiplexer } from "./watch-multiplexer.ts";
+import { Watcher } from "./watcher.ts";
+
+export interface LockOptions {
+  /** Hang the lock on this lease. Default: a lease of its own, revoked when the lock is given back. */
+  readonly lease?: Lease;
+  /** Of the lock's own lease. Rounded up to whole seconds; default 60,000. */
+  readonly ttlMs?: number;
+  /** @deprecated Use `ttlMs`. */
+  readonly ttlSeconds?: number;
+  /** Stops waiting, with DEADLINE_EXCEEDED. Default: no limit. */
+  readonly timeoutMs?: number;
+  /** Stops waiting, with CANCELLED. */
+  readonly signal?: AbortSignal;
+}
+
+/** What all namespaces of a client share. */
+export interface SharedConnections {
+  readonly caller: Caller;
+  readonly multiplexer: WatchMultiplexer;
+  readonly leases: Leases;
+}
+
+interface Wish {
+  readonly name: string;
+  readonly value?: Uint8Array;
+  readonly waits: boolean;
+}
+
+const lockRules = new ClientRules<LockOptions>("a lock or a campaign", {
+  lease: { wanted: "a Lease", accepts: (value) => typeof (value as Lease).id === "bigint" },
+  ttlMs: Kind.number,
+  ttlSeconds: Kind.any,
+  timeoutMs: Kind.timeout,
+  signal: Kind.signal,
+});
+
+export class Queues {
+  readonly keyspace: Keyspace;
+  readonly #shared: SharedConnections;
+
+  constructor(keyspace: Keyspace, shared: SharedConnections) {
+    this.keyspace = keyspace;
+    this.#shared = shared;
+  }
+
+  /** Its keys are as the server knows them. Throws for what is no name: all who give such a thing would wait for each other. */
+  named(name: string, options: CallOptions): KeyQueue {
+    if (!["string", "number", "bigint"].includes(typeof name)) {
+      throw invalidArgument(
+        `Cannot use ${typeName(name)} as the name of a lock or an election: give text`,
+      );
+    }
+    return new KeyQueue(this.keyspace.key(toBytes(`${name}`)), this.#store(options));
+  }
+
+  /** Resolves when it is our turn; to undefined for who does not wait for that. */
+  take(wish: Wish & { readonly waits: true }, options?: LockOptions): Promise<TurnParts>;
+  take(wish: Wish, options?: LockOptions): Promise<TurnParts | undefined>;
+  async take(wish: Wish, options: LockOptions = {}): Promise<TurnParts | undefined> {
+    lockRules.check(options);
+    const late = new AbortController();
+    const limitMs = Math.max(0, options.timeoutMs ?? Number.POSITIVE_INFINITY);
+    const timer = Number.isFinite(limitMs)
+      ? this.#shared.caller.clock.setTimer(limitMs, () => late.abort())
+      : undefined;
+    const { signal, dispose } = anySignal([late.signal, options.signal]);
+    try {
+      if (signal.aborted) throw cancelled(signal);
+      const ttlMs = 1000 * leaseSecondsOf(options, sessionTtlSeconds);
+      const lease = options.lease ?? (await this.#shared.leases.grant({ ttlMs, signal }));
+      return await this.#takeWith(lease, lease !== options.lease, wish, signal);
+    } catch (error) {
+      throw late.signal.aborted && hasReason(error, "canceled")
+        ? timedOut(`while waiting for ${wish.name}`)
+        : error;
+    } finally {
+      timer?.cancel();
+      dispose();
+    }
+  }
+
+  async #takeWith(
+    lease: Lease,
+    ownsLease: boolean,
+    { name, value, waits }: Wish,
+    givenUp: AbortSignal,
+  ): Promise<TurnParts | undefined> {
+    let taken: Seat | undefined;
+    const giveBack = async () => {
+      if (ownsLease) await lease.revoke();
+      else if (taken) await leave(this.#store({}), taken);
+    };
+    const { signal, dispose } = anySignal([lease.signal, givenUp]);
+    try {
+      // On a lease that lives on, a seat that we had not heard of would hold everybody up: its answer is awaited.
+      const seat = await this.named(name, ownsLease ? { signal } : {}).enter(lease.id, value);
+      taken = seat;
+      if (seat.isNew && signal.aborted) throw cancelled(signal);
+      if (!seat.isFirst && !waits) return giveBack().then(() => undefined);
+      const key = `${name}/${lease.id.toString(16)}`;
+      const header = await this.named(name, { signal }).untilFirst(seat);
+      if (header === undefined) throw new LeaseLostError(lease.id, `its key ${key} is gone`);
+      const say = (news: Uint8Array, options: CallOptions) =>
+        proclaim(this.#store(options), seat, news);
+      return { key, revision: seat.revision, header, lease, giveBack, say };
+    } catch (error) {
+      await quietly(giveBack);
+      throw lease.signal.aborted ? lease.signal.reason : error;
+    } finally {
+      dispose();
+    }
+  }
+
+  #store(options: CallOptions): QueueStore {
+    const { caller, multiplexer } = this.#shared;
+    const { kv } = caller.transport;
+    const { signal } = options;
+    return {
+      range: (request) => caller.unary((rpc) => kv.range(request, rpc), "read", options),
+      txn: (request) =>
+        caller.unary((rpc) => kv.txn(request, rpc), "write", { ...options, repeatable: true }),
+      async *changes({ key, rangeEnd }, startRevision) {
+        const watcher = new Watcher(
+          rangeEnd ? { from: key, to: rangeEnd } : key,
+          { startRevision, ...(signal && { signal }) },
+          { multiplexer, keyspace: new Keyspace() },
+        );
+        try {
+          for await (const { header, events } of watcher.batches()) {
+            for (const { type, kv } of events) yield { header, kv, isDelete: type === "delete" };
+          }
+        } catch (error) {
+          if (!isCompacted(error)) throw error;
+        }
+      },
+    };
+  }
+}

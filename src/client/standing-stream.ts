@@ -1,0 +1,97 @@
+// A stream that all of a client's watches, or all of its leases, share: open for as long as it is wanted, and opened again
+// after a pause when it breaks. It belongs to no caller, and runs in nobody's asynchronous context.
+
+import { Backoff } from "../base/backoff.ts";
+import { outsideOfCalls } from "../base/call-context.ts";
+import { Status } from "../base/status.ts";
+import { delay } from "../io/delay.ts";
+import type { BidiStream, CallOptions } from "../rpc/grpc/types.ts";
+import type { Caller } from "./caller.ts";
+import { PortalError, toPortalError } from "./errors.ts";
+
+export interface StreamOwner<Request, Response> {
+  /** The longest pause between two attempts. */
+  readonly pauseMsMax: number;
+  isWanted(): boolean;
+  open(options: CallOptions): BidiStream<Request, Response>;
+  onOpen(): void;
+  onResponse(response: Response): void;
+  /** What was sent may be lost. `failure` is undefined when the stream was only not wanted any more. */
+  onEnd(failure: unknown): void;
+}
+
+export class StandingStream<Request, Response> {
+  readonly #caller: Caller;
+  readonly #owner: StreamOwner<Request, Response>;
+  #stream: BidiStream<Request, Response> | undefined;
+  #abort: AbortController | undefined;
+  #running: Promise<void> | undefined;
+
+  constructor(caller: Caller, owner: StreamOwner<Request, Response>) {
+    this.#caller = caller;
+    this.#owner = owner;
+  }
+
+  get isOpen(): boolean {
+    return this.#stream !== undefined;
+  }
+
+  /** Resolves when nothing of it goes on any more. */
+  get ended(): Promise<void> {
+    return this.#running ?? Promise.resolve();
+  }
+
+  /** To be called when `isWanted` may have changed. */
+  update(): void {
+    if (!this.#isWanted) return this.#abort?.abort();
+    this.#running ??= outsideOfCalls(() => this.#run()).finally(() => {
+      this.#running = undefined;
+      // Somebody may have come while the loop was on its way out.
+      this.update();
+    });
+  }
+
+  send(request: Request): void {
+    // A write fails only with the stream, which the reading loop sees as well.
+    this.#stream?.write(request).catch(() => {});
+  }
+
+  /** Breaks it, so that another is opened. */
+  replace(): void {
+    this.#stream?.cancel();
+  }
+
+  get #isWanted(): boolean {
+    return !this.#caller.closed && this.#owner.isWanted();
+  }
+
+  async #run(): Promise<void> {
+    const { clock, random } = this.#caller;
+    const backoff = new Backoff(
+      { initialMs: 20, maxMs: this.#owner.pauseMsMax, jitter: "half" },
+      random,
+    );
+    while (this.#isWanted) {
+      this.#abort = new AbortController();
+      const { signal } = this.#abort;
+      const failure = await this.#readOne(signal, backoff).catch(toPortalError);
+      this.#stream?.cancel();
+      this.#stream = undefined;
+      this.#caller.noteStreamFailure(failure);
+      this.#owner.onEnd(signal.aborted ? undefined : failure);
+      await delay(clock, backoff.nextDelayMs(), signal);
+    }
+  }
+
+  async #readOne(signal: AbortSignal, backoff: Backoff): Promise<never> {
+    const options = await this.#caller.streamOptions({ signal });
+    signal.throwIfAborted();
+    this.#stream = this.#owner.open(options);
+    this.#owner.onOpen();
+    for await (const response of this.#stream) {
+      backoff.reset();
+      this.#owner.onResponse(response);
+    }
+    throw new PortalError(Status.UNAVAILABLE, "The stream was ended by the server");
+  }
+}
