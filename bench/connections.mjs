@@ -56,7 +56,8 @@ async function main() {
     });
     try {
       const url = `http://${server.endpoint}`;
-      await prepare?.(url);
+      // The flush of what was filled in is not what is measured.
+      await prepare?.(url).then(() => sleep(1500));
       console.log(`| ${name} | ${(await measure(server.pid, url, work)).join(" | ")} |`);
     } finally {
       await server.kill();

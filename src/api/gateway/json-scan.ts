@@ -41,7 +41,7 @@ export function scanScalar(source: Buffer, at: number): number {
 }
 
 /** Passes over ASCII that needs no escape in a string. Megabytes of base64 are left to the regular expression. */
-export function skipPlain(source: Buffer, start: number): number {
+function skipPlain(source: Buffer, start: number): number {
   let at = start;
   for (const end = Math.min(source.length, start + 1024); at < end; at++) {
     const byte = source[at] as number;
@@ -69,10 +69,6 @@ class Scanner {
     const source = this.#source;
     let at = start;
     for (let restedAt = at; ; ) {
-      if (at - restedAt > stepBytes) {
-        restedAt = at;
-        yield;
-      }
       at = skipSpace(source, at);
       const byte = this.#byte(at);
       if (byte === openBrace || byte === openBracket) {
@@ -91,6 +87,10 @@ class Scanner {
         }
       } else {
         at = this.scalar(byte, at);
+      }
+      if (at - restedAt > stepBytes) {
+        restedAt = at;
+        yield;
       }
       const next = this.#afterValue(at);
       if (next < 0) return at + (-next - 1);

@@ -2,10 +2,11 @@
 // as in the .proto file, null for "not set", 64-bit integers as numbers or strings, bytes in either base64, names
 // that nobody knows are passed over. Errors carry the texts that Go's protojson has.
 
+import { isAscii } from "node:buffer";
 import { unreachable } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
 import { integerRanges, parseInteger } from "./json-number.ts";
-import { JsonError, scanScalar, scanValue, skipPlain, skipSpace, stepBytes } from "./json-scan.ts";
+import { JsonError, scanScalar, scanValue, skipSpace, stepBytes } from "./json-scan.ts";
 import { type Field, type MessageTable, messageTable } from "./message-table.ts";
 import { MessageWriter } from "./message-writer.ts";
 
@@ -184,20 +185,11 @@ class Reader {
   #string(): string {
     const source = this.#source;
     const start = this.#at;
-    let at = skipPlain(source, start + 1);
-    let plain = true;
-    for (; source[at] !== quote; at++) {
-      const byte = source[at] as number;
-      if (byte === 0x5c) {
-        plain = false;
-        at++;
-      } else if (byte >= 0x80) {
-        plain = false;
-      }
-    }
-    this.#at = at + 1;
-    if (plain) return source.latin1Slice(start + 1, at);
-    return this.#decodeString(start, at + 1);
+    const end = source.indexOf(quote, start + 1);
+    const text = source.latin1Slice(start + 1, end);
+    const isPlain = !text.includes("\\") && isAscii(source.subarray(start, end));
+    this.#at = isPlain ? end + 1 : scanScalar(source, start);
+    return isPlain ? text : this.#decodeString(start, this.#at);
   }
 
   /** Escapes and anything beyond ASCII. */
