@@ -145,7 +145,9 @@ function readClientOptions(source: PeerTlsSource, rules: CertificateRules): Conn
   }
   // Each member made its own certificate: they can not know each other's, only encrypt.
   if (isSelfMade) options.rejectUnauthorized = false;
-  checkContext(options, clientCertFile || certFile || settings.trustedCaFile);
+  const file = clientCertFile || certFile || settings.trustedCaFile;
+  // Without a file there is nothing to check, and a context would have each start load Node's own authorities.
+  if (file !== "") checkContext(options, file);
   return options;
 }
 
