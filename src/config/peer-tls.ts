@@ -15,7 +15,7 @@ import { type CertificateRules, matchesName, refusal } from "./certificate-names
 import { fingerprintOf } from "./certificate-watch.ts";
 import { isWildcard } from "./listen-url.ts";
 import { passesForSelfSigned, readPair } from "./pem-files.ts";
-import type { PeerTlsSettings, ServerConfig } from "./server-config.ts";
+import type { PeerTlsSettings, ServerConfig } from "./server-settings.ts";
 import {
   authorities,
   checkContext,

@@ -17,7 +17,7 @@ import { cipherList } from "./cipher-suites.ts";
 import { ConfigError } from "./config-error.ts";
 import { isWildcard } from "./listen-url.ts";
 import { readAuthorities, readPair, readRevocations, readSystemAuthorities } from "./pem-files.ts";
-import type { ServerConfig, TlsSettings } from "./server-config.ts";
+import type { ServerConfig, TlsSettings } from "./server-settings.ts";
 
 /** Settings with the certificate's files as they are, given or self-made. */
 export interface TlsSource {

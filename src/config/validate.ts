@@ -5,7 +5,7 @@ import { cipherSuiteNames, unavailableCipherSuites, unknownCipherSuite } from ".
 import { ConfigError } from "./config-error.ts";
 import type { FlagValues } from "./flag-table.ts";
 import { isIpAddress, type ListenUrl } from "./listen-url.ts";
-import type { ServerConfig, TlsSettings } from "./server-config.ts";
+import type { ServerConfig, TlsSettings } from "./server-settings.ts";
 
 const maxElectionTimeoutMs = 50_000;
 

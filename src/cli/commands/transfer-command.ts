@@ -1,20 +1,8 @@
 // portal transfer: the scheduler's REST calls and the dashboard, until a signal comes
 
 import { type Command, Option } from "commander";
+import type { TransferFlags } from "../server/transfer-run.ts";
 import { type Cli, clientCommand } from "./command-run.ts";
-
-export interface TransferFlags {
-  readonly listen: string;
-  readonly hostName?: readonly string[];
-  readonly tlsCert?: string;
-  readonly tlsKey?: string;
-  readonly tlsClientCa?: string;
-  readonly dashboard: boolean;
-  readonly plan: boolean;
-  readonly http: boolean;
-  readonly agentDir?: string;
-  readonly quiet?: boolean;
-}
 
 export function transferCommand(cli: Cli, program: Command): Command {
   return clientCommand<TransferFlags>(

@@ -2,13 +2,7 @@
 
 import { unreachable } from "../../base/assert.ts";
 import type { OutputFormat } from "../commands/global-options.ts";
-import type { Colors } from "./colors.ts";
-import type { Printer } from "./printer.ts";
-
-export interface PrinterOptions {
-  readonly hex: boolean;
-  readonly colors: Colors;
-}
+import type { Printer, PrinterOptions } from "./printer.ts";
 
 export async function createPrinter(
   format: OutputFormat,

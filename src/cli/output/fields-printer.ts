@@ -11,7 +11,7 @@ import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
 import { formatDuration } from "../duration.ts";
 import { goQuote } from "../go-quote.ts";
 import { CLUSTER_COLUMNS, clusterRows } from "./cluster-rows.ts";
-import type { PrinterOptions } from "./create-printer.ts";
+import type { PrinterOptions } from "./printer.ts";
 import {
   type AlarmReport,
   type Downgraded,

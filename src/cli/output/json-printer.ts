@@ -11,7 +11,6 @@ import type { WatchBatch, WatchEvent } from "../../client/watch-event.ts";
 import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
 import { formatDuration } from "../duration.ts";
 import { clusterStatusJson } from "./cluster-rows.ts";
-import type { PrinterOptions } from "./create-printer.ts";
 import { type GoJson, goJson, nonEmpty } from "./go-json.ts";
 import type {
   AlarmReport,
@@ -24,6 +23,7 @@ import type {
   NameList,
   Output,
   Printer,
+  PrinterOptions,
   SnapshotStatus,
   TxnReport,
   TxnStep,

@@ -9,6 +9,7 @@ import type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "../..
 import type { WatchBatch } from "../../client/watch-event.ts";
 import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
 import type { OutputFormat } from "../commands/global-options.ts";
+import type { Colors } from "./colors.ts";
 
 export type Output = string | Uint8Array;
 
@@ -136,4 +137,9 @@ export function hexBytes(bytes: Uint8Array): string {
   let text = "";
   for (const byte of bytes) text += `\\x${byte.toString(16).padStart(2, "0")}`;
   return text;
+}
+
+export interface PrinterOptions {
+  readonly hex: boolean;
+  readonly colors: Colors;
 }

@@ -13,8 +13,8 @@ import { formatDuration } from "../duration.ts";
 import { goQuote } from "../go-quote.ts";
 import { ByteLines } from "./byte-lines.ts";
 import { clusterHealthText, clusterStatusText } from "./cluster-rows.ts";
-import type { PrinterOptions } from "./create-printer.ts";
 import { permissionLines } from "./permissions.ts";
+import type { PrinterOptions } from "./printer.ts";
 import {
   type AlarmReport,
   type Downgraded,

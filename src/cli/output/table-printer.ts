@@ -17,8 +17,8 @@ import {
   clusterTitle,
   paintRole,
 } from "./cluster-rows.ts";
-import type { PrinterOptions } from "./create-printer.ts";
 import { isOpenRange, isWholeKeyspace, prefixOf } from "./permissions.ts";
+import type { PrinterOptions } from "./printer.ts";
 import {
   type AlarmReport,
   type Downgraded,

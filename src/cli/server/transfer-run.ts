@@ -11,13 +11,25 @@ import { openAgent } from "../../scheduler/agent/open-agent.ts";
 import { PlannerDuty } from "../../scheduler/planner/planner-duty.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import type { TransferFlags } from "../commands/transfer-command.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { aborted, onInterrupt } from "../interrupt.ts";
 import { loadTlsFiles } from "../tls-files.ts";
 import { PORTAL_VERSION } from "../versions.ts";
 import { accessOf } from "../worker/agent-access.ts";
 import { openTransferServer, type RunningTransfer } from "./transfer-server.ts";
+
+export interface TransferFlags {
+  readonly listen: string;
+  readonly hostName?: readonly string[];
+  readonly tlsCert?: string;
+  readonly tlsKey?: string;
+  readonly tlsClientCa?: string;
+  readonly dashboard: boolean;
+  readonly plan: boolean;
+  readonly http: boolean;
+  readonly agentDir?: string;
+  readonly quiet?: boolean;
+}
 
 interface Part {
   end(): Promise<void>;
