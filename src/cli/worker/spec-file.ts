@@ -35,6 +35,7 @@ export function readForeignFile(
   return read(file, io, (text) => {
     const imported = importText(file, text, io, options);
     if (imported) return imported;
+    if (text.trim() === "") throw badArguments(`${file} is empty`);
     // Throws where the syntax is what hides it.
     if (/\.(json|ya?ml)$/i.test(file)) parseData(text);
     throw badArguments(

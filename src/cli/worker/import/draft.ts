@@ -137,7 +137,7 @@ export class Draft {
     const byReason = new Map<string, string[]>();
     for (const [name, value] of this.#settings) {
       if (this.#seen.has(name) || !isGiven(value) || value === false) continue;
-      const [, why = "Portal has no such setting"] = leftovers.find(([it]) => it.test(name)) ?? [];
+      const [, why = "no counterpart here"] = leftovers.find(([it]) => it.test(name)) ?? [];
       if (why !== null) byReason.set(why, [...(byReason.get(why) ?? []), name]);
     }
     for (const [why, names] of byReason) this.leave(names.join(", "), why);

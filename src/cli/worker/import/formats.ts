@@ -30,7 +30,7 @@ export function formatOf({ path, text }: Pick<Source, "path" | "text">): Format 
   if (first.apps || first.pm2 || first.script) return "pm2";
   if (/^[ \t]*\[(Service|Timer)\]/im.test(text)) return "systemd";
   if (/^[ \t]*\[(program:.+|supervisord|include)\]/im.test(text)) return "supervisord";
-  return undefined;
+  return /^\[Unit\]/m.test(text) ? "systemd" : undefined;
 }
 
 function firstItem(text: string) {

@@ -114,7 +114,8 @@ function runOf(draft: Draft, path: string, environment: Variables, steps: string
   const umask = draft.text("UMask");
   if (umask) steps.push(`umask ${quote(umask)}`);
   const files = draft.text("LimitNOFILE")?.split(":")[0];
-  if (files) steps.push(`ulimit -n ${files === "infinity" ? '"$(ulimit -Hn)"' : quote(files)}`);
+  // Or as many as the agent may give.
+  if (files) steps.push(`ulimit -n ${quote(files)} 2>/dev/null || ulimit -n "$(ulimit -Hn)"`);
   for (const { words } of commands("ExecCondition")) steps.push(`${joinCommand(words)} || exit 0`);
   for (const { words, mayFail } of [...commands("ExecStartPre"), ...starts]) {
     steps.push(`${joinCommand(words)}${mayFail ? "" : " || exit"}`);
