@@ -60,9 +60,9 @@ export class MetricRegistry {
     this.#add({ name, help, type: "histogram", read });
   }
 
-  /** The whole page, families by name. */
-  expose(): string {
-    const names = [...this.#families.keys()].sort();
+  /** The whole page, or `only` these families; by name. */
+  expose(only?: readonly string[]): string {
+    const names = [...this.#families.keys()].filter((name) => only?.includes(name) ?? true).sort();
     return names.map((name) => exposeFamily(this.#families.get(name)!)).join("");
   }
 

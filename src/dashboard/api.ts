@@ -1,6 +1,8 @@
 // What the dashboard's server and its page say to each other, as JSON. Keys are texts as key-text.ts writes them, lease
 // and member ids hexadecimal, times milliseconds since 1970.
 
+import type { MetricSample } from "../base/metric-samples.ts";
+
 /** Every reply with a status from 400 on. */
 export interface ErrorReply {
   readonly code: string;
@@ -25,9 +27,11 @@ export interface SignInRequest {
   readonly password: string;
 }
 
-/** GET /api/own-prefixes?name=USER: what the signed-in user, whose name that is, may read. */
+/** GET /api/own-prefixes?name=USER: what the signed-in user, whose name that is, may read and write. */
 export interface OwnPrefixesView {
   readonly prefixes: readonly string[];
+  /** Ranges of keys in hexadecimal, which sorts as keys do. `to` is not in it; without one it has no end. */
+  readonly writable: readonly { readonly from: string; readonly to?: string }[];
 }
 
 // The cluster.
@@ -55,24 +59,9 @@ export interface MemberView {
   readonly problem?: string;
 }
 
-/** What one member did in one tick, by its metrics. Rates are per second; null where it did not tell. */
-export interface MemberSample {
-  readonly reads: number | null;
-  readonly writes: number | null;
-  readonly readMs99: number | null;
-  readonly writeMs50: number | null;
-  readonly writeMs99: number | null;
-  readonly fsyncMs99: number | null;
-  readonly watchEvents: number | null;
-  readonly receivedBytes: number | null;
-  readonly sentBytes: number | null;
+export interface MemberSample extends MetricSample {
+  /** How many entries it was behind the one that was furthest. */
   readonly lag: number | null;
-  readonly dbBytes: number | null;
-  readonly memoryBytes: number | null;
-  /** Cores. */
-  readonly cpu: number | null;
-  readonly keys: number | null;
-  readonly watchers: number | null;
 }
 
 /** All members at one moment. */
@@ -88,6 +77,11 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   readonly alarms: readonly { readonly member: string; readonly alarm: string }[];
   readonly intervalMs: number;
+  readonly ticks: readonly ClusterTick[];
+}
+
+/** GET /api/cluster/history?after=TIME: a tick a minute of what members have kept, oldest first. */
+export interface ClusterHistoryView {
   readonly ticks: readonly ClusterTick[];
 }
 

@@ -8,6 +8,7 @@ import { healthSourceOf } from "../api/health-source.ts";
 import { HttpPages, type Versions } from "../api/http.ts";
 import { logLevelPage, logLevelPath } from "../api/log-level-page.ts";
 import type { MetricRegistry } from "../api/metrics.ts";
+import type { MetricsHistory } from "../api/metrics-history.ts";
 import { profilePages } from "../api/profile-pages.ts";
 import type { Logger } from "../base/log.ts";
 import type { ServerConfig } from "../config/server-config.ts";
@@ -21,6 +22,7 @@ export interface PagesParts {
   readonly config: ServerConfig;
   readonly log: Logger;
   readonly registry: MetricRegistry;
+  readonly history: MetricsHistory;
   readonly grpc: GrpcServer;
   readonly callers: Callers;
   readonly versions: () => Versions;
@@ -41,6 +43,7 @@ export function memberPages(parts: PagesParts): HttpPages {
     morePages: new Map([
       [logLevelPath, logLevelPage(log, callers)],
       [debugVarsPath, debugVarsPage({ commandLine: process.argv, facts: readProcessFacts, raft })],
+      ["/metrics/history", parts.history.page],
       ...profiles,
     ]),
     log,

@@ -11,6 +11,7 @@ import { LeaseService } from "../api/lease.ts";
 import { LockService } from "../api/lock.ts";
 import { MaintenanceService } from "../api/maintenance.ts";
 import type { MetricRegistry } from "../api/metrics.ts";
+import { MetricsHistory } from "../api/metrics-history.ts";
 import { slowCallLog } from "../api/slow-call-log.ts";
 import { WatchService } from "../api/watch.ts";
 import type { Logger } from "../base/log.ts";
@@ -107,6 +108,7 @@ export function memberServices(
   const health = new HealthService();
   health.register(grpc);
   const registry = memberRegistry(replica, grpc, watch, times);
+  const history = new MetricsHistory({ registry, clock: systemClock });
   const versions = () => versionsOf(replica);
   const payloadBytesMax = maxRequestBytes + messageOverheadBytes;
   const { inFlight } = limits;
@@ -118,12 +120,13 @@ export function memberServices(
     versions,
     registry,
     callers,
-    pages: memberPages({ replica, config, log, registry, grpc, callers, versions }),
+    pages: memberPages({ replica, config, log, registry, history, grpc, callers, versions }),
     endStreams: () => {
       watch.close();
       lease.close();
       health.shutdown();
       guard.close();
+      history.close();
       auth.close();
       rules?.close();
     },

@@ -60,6 +60,8 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.getByRole("button", { name: "History" }).click();
     await page.getByRole("button", { name: "Put back" }).click();
     await expect.poll(() => value(key)).toBe('{"perSecond":100}');
+    await page.locator(".toast", { hasText: "holds again" }).getByText("Undo").click();
+    await expect.poll(() => value(key)).toBe('{"perSecond":250}');
     await page.context().close();
   });
 
@@ -228,6 +230,8 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.getByText("There is no agent to run it").first().waitFor();
     await page.getByRole("button", { name: "One more" }).click();
     await page.getByText("0 of 2 ready").waitFor();
+    await page.locator(".toast", { hasText: "from 1 to 2" }).getByText("Undo").click();
+    await page.getByText("0 of 1 ready").waitFor();
     await page.getByRole("button", { name: "Delete" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
     await page.getByText("This worker has been deleted").waitFor();
@@ -243,12 +247,17 @@ test.skipIf(!chromium || isStoreShared)(
     const { auth } = dashboard.client;
     await auth.userAdd("root", { password: "secret" });
     await auth.userGrantRole("root", "root");
+    await auth.userAdd("guest", { password: "open" });
+    await auth.roleAdd("reader");
+    await auth.roleGrantPermission("reader", "read", { prefix: "public/" });
+    await auth.userGrantRole("guest", "reader");
+    await dashboard.client.put("public/word", "hello");
     await auth.enable();
     const address = await dashboard.listen();
     await using browser = await TestBrowser.start(chromium as string);
     const page = await browser.open(address);
-    const signIn = async (password: string) => {
-      await page.getByLabel("Name").fill("root");
+    const signIn = async (password: string, name = "root") => {
+      await page.getByLabel("Name").fill(name);
       await page.getByLabel("Password").fill(password);
       await page.getByRole("button", { name: "Sign in" }).click();
     };
@@ -258,8 +267,23 @@ test.skipIf(!chromium || isStoreShared)(
     await page.getByText("1 member").waitFor();
     await page.reload();
     await page.getByText("1 member").waitFor();
+    await page.getByRole("link", { name: "Workers" }).click();
+    await page.getByRole("button", { name: "New worker" }).waitFor();
     await page.getByRole("button", { name: "Sign out" }).click();
     await page.getByText("Sign in with a user").waitFor();
+
+    await signIn("open", "guest");
+    await page.getByText("Your user may not see the scheduler").waitFor();
+    const changes = page.getByRole("button", { name: /^(New|Edit|Delete)/ });
+    expect(await changes.count()).toBe(0);
+    await page.getByRole("link", { name: "Keys", exact: true }).click();
+    await page.getByText("Your user may read what begins with").waitFor();
+    await page.getByText("Changes as they happen").waitFor({ state: "detached" });
+    expect(await page.locator(".notice").count()).toBe(0);
+    await page.getByRole("link", { name: "public/" }).click();
+    await page.getByRole("link", { name: "word" }).click();
+    await page.getByText("hello").waitFor();
+    expect(await changes.count()).toBe(0);
     expect(browser.offences).toEqual([]);
   },
 );

@@ -11,7 +11,12 @@ import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
 
 let scheduler: Scheduler;
 beforeAll(async () => {
-  scheduler = await startScheduler({ kinds: ["portal"], agents: 1, transfers: 1, leaseTtlMs: 300_000 });
+  scheduler = await startScheduler({
+    kinds: ["portal"],
+    agents: 1,
+    transfers: 1,
+    leaseTtlMs: 300_000,
+  });
 });
 afterAll(() => scheduler.stop());
 
@@ -34,7 +39,13 @@ test("the processes of a pm2 cluster share a port, come back alone, and end by S
     require("node:http").createServer((_, reply) => reply.end(String(process.pid)))
       .listen(PORT, "127.0.0.1", () => process.send("ready"));`,
   );
-  const app = { script: "shop.cjs", instances: 2, wait_ready: true, kill_timeout: 60_000, env: { PORT: port } };
+  const app = {
+    script: "shop.cjs",
+    instances: 2,
+    wait_ready: true,
+    kill_timeout: 60_000,
+    env: { PORT: port },
+  };
   await scheduler.portal("worker", "import", write("pm2.json", JSON.stringify(app)));
   await scheduler.running("shop");
   const pids = new Set<string>();
@@ -50,7 +61,9 @@ test("the processes of a pm2 cluster share a port, come back alone, and end by S
   await expect.poll(async () => pids.add(await ask()).size).toBe(3);
   expect((await scheduler.running("shop")).instances[0]?.restarts).toBe(0);
   await scheduler.call("POST", "/manage/workers/shop/stop");
-  await expect.poll(async () => (await logOf("shop")).match(/goodbye from \d/g)?.sort()).toEqual(["goodbye from 0", "goodbye from 1"]);
+  await expect
+    .poll(async () => (await logOf("shop")).match(/goodbye from \d/g)?.sort())
+    .toEqual(["goodbye from 0", "goodbye from 1"]);
 });
 
 test("what the files say reaches the programs word for word", async () => {
@@ -58,8 +71,14 @@ test("what the files say reaches the programs word for word", async () => {
   write(".env", "PORT=7000\nWORD=a b");
   await scheduler.portal(
     ...["worker", "import", write("Procfile", "web: sh say $PORT\nrelease: true")],
-    write("queue.conf", `[program:queue]\ncommand=sh say 80%(process_num)02d "it's $(id)"\nnumprocs=2\nnumprocs_start=8\nenvironment=WORD="* %(process_num)s"`),
-    write("unit.service", `[Service]\nWorkingDirectory=${scheduler.folder}\nExecStartPre=-false\nExecStartPre=echo before\nExecStart=sh say "a b" | \`id\``),
+    write(
+      "queue.conf",
+      `[program:queue]\ncommand=sh say 80%(process_num)02d "it's $(id)"\nnumprocs=2\nnumprocs_start=8\nenvironment=WORD="* %(process_num)s"`,
+    ),
+    write(
+      "unit.service",
+      `[Service]\nWorkingDirectory=${scheduler.folder}\nExecStartPre=-false\nExecStartPre=echo before\nExecStart=sh say "a b" | \`id\``,
+    ),
   );
   await expect.poll(() => logOf("web")).toContain("<7000><a b>");
   await expect.poll(() => logOf("queue")).toContain("<8009><it's $(id)><* 9>");
@@ -69,12 +88,22 @@ test("what the files say reaches the programs word for word", async () => {
 test("exec has a worker's variables, secrets and folder, here and on an agent", async () => {
   await scheduler.portal("put", "word", "hush");
   await scheduler.call("POST", "/manage/create", {
-    name: "idle", count: 0, run: { shell: "true" }, directory: "/usr", environment: { A: "1" }, secrets: { B: "word" },
+    name: "idle",
+    count: 0,
+    run: { shell: "true" },
+    directory: "/usr",
+    environment: { A: "1" },
+    secrets: { B: "word" },
   });
   for (const where of [[], ["--remote"]]) {
-    const exec = (line: string) => scheduler.portal("worker", "exec", "idle/2", "--shell", ...where, "--", line);
-    expect(await exec("test $B = hush && echo $A $PORTAL_WORKER/$PORTAL_SLOT $(pwd)")).toContain("1 idle/2 /usr");
+    const exec = (line: string) =>
+      scheduler.portal("worker", "exec", "idle/2", "--shell", ...where, "--", line);
+    expect(await exec("test $B = hush && echo $A $PORTAL_WORKER/$PORTAL_SLOT $(pwd)")).toContain(
+      "1 idle/2 /usr",
+    );
     await expect(exec("echo so $((1 + 1)); exit 7")).rejects.toThrow("so 2");
   }
-  await scheduler.until<{ workers: WorkerView[] }>("/manage/workers", ({ workers }) => workers.every(({ name }) => !name.includes("exec")));
+  await scheduler.until<{ workers: WorkerView[] }>("/manage/workers", ({ workers }) =>
+    workers.every(({ name }) => !name.includes("exec")),
+  );
 });

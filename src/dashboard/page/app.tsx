@@ -87,7 +87,7 @@ function Page({ route: { path, query } }: { readonly route: Route }) {
       return <KeysPage prefix={query.prefix ?? ""} selected={query.key} />;
     case "workers":
       if (name === undefined) return <WorkersPage />;
-      return <WorkerPage key={name} name={name} tab={query.tab} slot={query.slot} />;
+      return <WorkerPage key={name} name={name} query={query} />;
     case "agents":
       return name === undefined ? <AgentsPage /> : <AgentPage key={name} name={name} />;
     case "deployments":

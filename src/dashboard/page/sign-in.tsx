@@ -3,10 +3,9 @@
 import { useState } from "preact/hooks";
 import type { SessionView } from "../api.ts";
 import { RequestFailure, request, session } from "./lib/request.ts";
+import { userKey } from "./lib/use-rights.ts";
 import { Mark } from "./parts/mark.tsx";
 import { FailureNotice } from "./parts/notice.tsx";
-
-export const userKey = "portal-user";
 
 export function SignIn() {
   const [failure, setFailure] = useState<RequestFailure>();

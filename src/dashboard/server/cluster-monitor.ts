@@ -2,10 +2,11 @@
 // plots are full when the page opens. Asks the members as the last person who looked: it keeps no name of its own.
 
 import { outsideOfCalls } from "../../base/call-context.ts";
+import { type Reading, readMetrics, sampleBetween } from "../../base/metric-samples.ts";
 import type { Client, Member, MemberStatus } from "../../client/index.ts";
 import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
 import type { ClusterTick, ClusterView, MemberSample, MemberView } from "../api.ts";
-import { type Reading, readMetrics, sampleBetween } from "./metrics-text.ts";
+import { keptTicks } from "./kept-ticks.ts";
 import { leaseText as idText } from "./values.ts";
 
 const INTERVAL_MS = 2_000;
@@ -89,6 +90,16 @@ export class ClusterMonitor {
     };
   }
 
+  /** What the members have kept themselves. Rejects as `view` does. */
+  async history(token: string, after: number): Promise<ClusterTick[]> {
+    await this.view(token, after);
+    const pages = [...this.#members].map(async ([id, { client }]) => {
+      const url = `${metricsUrl(client.endpoints[0] ?? "")}/history`;
+      return [id, await this.#fetchText(url, 2 * PATIENCE_MS).catch(() => "")] as const;
+    });
+    return keptTicks(await Promise.all(pages), after);
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.cancel();
@@ -124,6 +135,10 @@ export class ClusterMonitor {
     this.#round ??= outsideOfCalls(() => this.#lookAtAll()).finally(() => {
       this.#round = undefined;
       const isWanted = this.#clock.now() - this.#lastAskedMs < GOES_ON_MS && !this.#isClosed;
+      if (!isWanted) {
+        // The next rate would be the mean of all the time in which nobody looked.
+        for (const watched of this.#members.values()) watched.reading = undefined;
+      }
       this.#timer = isWanted
         ? this.#clock.setTimer(
             this.#ticks.length < 2 ? FIRST_INTERVAL_MS : INTERVAL_MS,

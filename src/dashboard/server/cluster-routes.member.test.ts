@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { patience } from "../../base/testing/patience.ts";
+import { Client } from "../../client/index.ts";
 import { Portal } from "../../portal.ts";
 import type { ClusterView, LeasesView, LocksView } from "../api.ts";
 import { startTestDashboard, type TestDashboard } from "../testing/dashboard.ts";
@@ -80,4 +81,27 @@ test("finds locks and elections by the leases they hang on", async () => {
   await (await waiting).unlock();
   controller.abort();
   await leader.resign();
+});
+
+test("asks each member for what it has kept, and does without where there is none", async () => {
+  await using portal = await Portal.start({ memory: true });
+  let page = JSON.stringify({
+    samples: [
+      { at: 60_000, cpu: 1 },
+      { at: 120_000, cpu: 2 },
+    ],
+  });
+  const served: unknown[] = [];
+  const fetchText = async (url: string) => {
+    if (url.endsWith("/history")) served.push(await (await fetch(url)).json());
+    return page;
+  };
+  await using client = new Client({ endpoints: portal.endpoints });
+  const monitor = new ClusterMonitor({ client, fetchText });
+  const ticks = await monitor.history("", 60_000);
+  expect(ticks.map(({ members }) => Object.values(members))).toEqual([[{ cpu: 2, lag: null }]]);
+  expect(served).toEqual([{ samples: expect.any(Array) }]);
+  page = "404 page not found";
+  expect(await monitor.history("", 0)).toEqual([]);
+  await monitor.close();
 });

@@ -2,10 +2,16 @@
 
 import type { FastifyInstance } from "fastify";
 import { z } from "zod";
-import type { ChangeReply, ClusterView, LeasesView, LocksView } from "../api.ts";
+import type {
+  ChangeReply,
+  ClusterHistoryView,
+  ClusterView,
+  LeasesView,
+  LocksView,
+} from "../api.ts";
 import { checked } from "./checked.ts";
 import { readLeases, readLocks } from "./leases.ts";
-import type { RouteContext } from "./plugin.ts";
+import type { RouteContext } from "./route-context.ts";
 
 const clusterQuery = z.strictObject({ after: z.coerce.number().min(0).default(0) });
 const leaseBody = z.strictObject({ id: z.string().regex(/^[0-9a-f]{1,16}$/, "not a lease") });
@@ -14,6 +20,11 @@ export async function clusterRoutes(server: FastifyInstance, context: RouteConte
   server.get("/api/cluster", async (request): Promise<ClusterView> => {
     const { after } = checked(clusterQuery, request.query);
     return context.monitor.view(await context.tokenOf(request), after);
+  });
+
+  server.get("/api/cluster/history", async (request): Promise<ClusterHistoryView> => {
+    const { after } = checked(clusterQuery, request.query);
+    return { ticks: await context.monitor.history(await context.tokenOf(request), after) };
   });
 
   server.get("/api/leases", async (request): Promise<LeasesView> => {

@@ -19,8 +19,8 @@ import { deleteKey, deletePrefix, putKey, restore } from "./change-keys.ts";
 import { checked } from "./checked.ts";
 import { EventStream } from "./event-stream.ts";
 import { readEarlier, readVersions } from "./key-history.ts";
-import type { RouteContext } from "./plugin.ts";
 import { RequestError } from "./request-error.ts";
+import type { RouteContext } from "./route-context.ts";
 import { keyOf, keyVersion } from "./values.ts";
 import { watchKeys } from "./watch-keys.ts";
 

@@ -13,6 +13,7 @@ import { fetchText } from "./fetch-text.ts";
 import { keyRoutes } from "./key-routes.ts";
 import { pageRoutes } from "./page-routes.ts";
 import { RequestError, toRequestError } from "./request-error.ts";
+import type { RouteContext } from "./route-context.ts";
 import { sessionRoutes } from "./session-routes.ts";
 
 export interface DashboardOptions {
@@ -28,18 +29,6 @@ export interface DashboardOptions {
   readonly tool?: string | undefined;
   /** For what nobody expected. */
   readonly log?: Logger;
-}
-
-/** What routes are given. */
-export interface RouteContext {
-  readonly client: Client;
-  readonly tokens: RequestTokens;
-  readonly hasScheduler: boolean;
-  readonly tool: string | undefined;
-  readonly monitor: ClusterMonitor;
-  tokenOf(request: FastifyRequest): Promise<string>;
-  /** The store as the person sees it who sent the request. */
-  clientOf(request: FastifyRequest): Promise<Client>;
 }
 
 const HEADERS = {

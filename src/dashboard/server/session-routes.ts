@@ -7,8 +7,8 @@ import { sessionCookie } from "../../scheduler/transfer/session.ts";
 import type { OwnPrefixesView, SessionView, SignInRequest } from "../api.ts";
 import { checked } from "./checked.ts";
 import { readOwnPrefixes } from "./own-prefixes.ts";
-import type { RouteContext } from "./plugin.ts";
 import { RequestError, toRequestError } from "./request-error.ts";
+import type { RouteContext } from "./route-context.ts";
 
 const signInSchema = z.strictObject({
   name: z.string().min(1).max(1024),

@@ -5,21 +5,27 @@ import type { AgentView, DrainRequest } from "../../../scheduler/transfer/api.ts
 import { formatAgo, formatBytes, formatDuration, formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
-import { attempt, tell } from "../lib/toasts.ts";
+import { attempt, tellWithUndo } from "../lib/toasts.ts";
+import { useNow } from "../lib/use-now.ts";
+import { useRights } from "../lib/use-rights.ts";
 import { Confirm } from "../parts/confirm.tsx";
 import { Empty } from "../parts/empty.tsx";
 import { Header } from "../parts/header.tsx";
 import { Notice } from "../parts/notice.tsx";
 import { Pill } from "../parts/pill.tsx";
+import { Sentence } from "../parts/sentence.tsx";
 import { InstanceTable } from "../scheduler/instance-table.tsx";
 import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { agentTone } from "../scheduler/phases.ts";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";
-import { Labels, Used } from "./agents-page.tsx";
+import { UsagePlots } from "../scheduler/usage-plots.tsx";
+import { Labels, Used, whyLost } from "./agents-page.tsx";
 
 export function AgentPage({ name }: { readonly name: string }) {
   const { state, line } = useScheduler();
   const agent = state?.agents.get(name);
+  const mayDrain = useRights().mayWrite(`scheduler/drains/${name}`);
+  useNow();
   if (!agent) {
     return (
       <>
@@ -44,19 +50,18 @@ export function AgentPage({ name }: { readonly name: string }) {
           </>
         }
       >
-        <DrainButton agent={agent} />
+        {mayDrain && <DrainButton agent={agent} />}
       </Header>
       <SchedulerNotice state={state} line={line} />
       {agent.drain && (
         <Notice>
-          {agent.drain.by || "Somebody"} takes its work elsewhere since{" "}
-          {formatAgo(agent.drain.since)}
+          {agent.drain.by || "Somebody"} drained it {formatAgo(agent.drain.since)}
           {agent.drain.reason !== "" && `: ${agent.drain.reason}`}
         </Notice>
       )}
       {agent.state === "lost" && (
         <Notice tone="bad">
-          Nothing is heard of this machine. Its work moves elsewhere when its lease has ended.
+          <Sentence text={whyLost(agent)} />
         </Notice>
       )}
       <Machine agent={agent} />
@@ -67,6 +72,7 @@ export function AgentPage({ name }: { readonly name: string }) {
           <InstanceTable instances={agent.instances} of="agent" />
         )}
       </section>
+      {agent.state !== "lost" && <UsagePlots of="agents" name={name} />}
     </>
   );
 }
@@ -89,7 +95,7 @@ function Machine({ agent }: { readonly agent: AgentView }) {
     ["Load", load?.map((value) => value.toFixed(2)).join("  "), "1, 5, 15 minutes"],
     [
       "Set aside",
-      `${agent.reservedCpu} ${agent.reservedCpu === 1 ? "core" : "cores"}`,
+      `${Number(agent.reservedCpu.toFixed(2))} ${agent.reservedCpu === 1 ? "core" : "cores"}`,
       formatBytes(agent.reservedMemoryBytes),
     ],
     ["Agent", agent.version, startedAt && `up ${formatDuration(Date.now() - startedAt)}`],
@@ -113,8 +119,11 @@ function DrainButton({ agent }: { readonly agent: AgentView }) {
   const { name, instances } = agent;
   const drain = (body: DrainRequest, done: string) =>
     attempt(async () => {
-      await request("POST", `/manage/agents/${encodeURIComponent(name)}/drain`, body);
-      tell(done);
+      const address = `/manage/agents/${encodeURIComponent(name)}/drain`;
+      await request("POST", address, body);
+      const back = { off: !body.off, reason: agent.drain?.reason };
+      const undone = body.off ? `${name} is drained again` : `${name} takes work again`;
+      tellWithUndo(done, undone, () => request("POST", address, back), address);
     });
   if (agent.drain) {
     return (

@@ -11,15 +11,18 @@ import { Pill } from "../parts/pill.tsx";
 import { SearchField } from "../parts/search-field.tsx";
 import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { agentTone } from "../scheduler/phases.ts";
+import { ReasonRow } from "../scheduler/reason-row.tsx";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";
 
 export function AgentsPage() {
   const { state, line } = useScheduler();
   const [search, setSearch] = useState("");
   const all = [...(state?.agents.values() ?? [])];
-  const agents = all.filter(({ name, labels = {} }) =>
-    `${name} ${labelTexts(labels).join(" ")}`.includes(search),
-  );
+  const agents = all
+    .filter(({ name, labels = {} }) =>
+      `${name} ${labelTexts(labels).join(" ")}`.toLowerCase().includes(search.toLowerCase()),
+    )
+    .sort((a, b) => Number(b.state === "lost") - Number(a.state === "lost"));
   return (
     <>
       <Header title="Agents" lead={state && formatNumberOf(all.length, "machine")}>
@@ -30,6 +33,9 @@ export function AgentsPage() {
         <Empty title="No machine has an agent yet" command="portal agent --endpoints HOST:2379">
           An agent runs workers on its machine. Start one on each machine that is to take part:
         </Empty>
+      )}
+      {all.length > 0 && agents.length === 0 && (
+        <p class="hint">No agent has “{search}” in its name or labels.</p>
       )}
       {agents.length > 0 && (
         <section class="card table-box">
@@ -60,31 +66,40 @@ export function AgentsPage() {
 function AgentRow({ agent }: { readonly agent: AgentView }) {
   const { name, state, instances, labels = {} } = agent;
   return (
-    <tr>
-      <th scope="row">
-        <a data-row href={linkTo(["agents", name])}>
-          {name}
-        </a>
-      </th>
-      <td data-label="State" class="state">
-        <Pill tone={agentTone(state)}>{state}</Pill>
-      </td>
-      <td data-label="Instances" class="number">
-        {instances.length}
-      </td>
-      <td data-label="Processor">
-        <Used used={agent.cpuUsed} of={1} />
-      </td>
-      <td data-label="Memory">
-        <Used used={agent.memoryUsedBytes} of={agent.memoryBytes} />
-      </td>
-      <td data-label="Disk">
-        <Used used={agent.diskUsedBytes} of={agent.diskBytes} />
-      </td>
-      <td data-label="Labels" class="wide">
-        <Labels labels={labels} />
-      </td>
-    </tr>
+    <>
+      <tr class={state === "lost" ? "troubled" : undefined}>
+        <th scope="row" class="cut" title={name}>
+          <a data-row href={linkTo(["agents", name])}>
+            {name}
+          </a>
+        </th>
+        <td data-label="State" class="state">
+          <Pill tone={agentTone(state)}>{state}</Pill>
+        </td>
+        <td data-label="Instances" class="number">
+          {instances.length}
+        </td>
+        <td data-label="Processor">
+          <Used used={agent.cpuUsed} of={1} />
+        </td>
+        <td data-label="Memory">
+          <Used used={agent.memoryUsedBytes} of={agent.memoryBytes} />
+        </td>
+        <td data-label="Disk">
+          <Used used={agent.diskUsedBytes} of={agent.diskBytes} />
+        </td>
+        <td data-label="Labels" class={Object.keys(labels).length > 0 ? "wide" : "aside"}>
+          <Labels labels={labels} />
+        </td>
+      </tr>
+      {state === "lost" && <ReasonRow columns={7} reasons={[whyLost(agent)]} />}
+    </>
+  );
+}
+
+export function whyLost({ advice }: AgentView): string {
+  return (
+    advice ?? "Nothing is heard of this machine. Its work moves elsewhere when its lease has ended."
   );
 }
 

@@ -1,4 +1,4 @@
-// How the cluster fares: in one line, in plots of the last ten minutes, and member by member.
+// How the cluster fares: in one line, in plots, and member by member.
 
 import type { ClusterView } from "../../api.ts";
 import { formatCount, formatNumberOf } from "../lib/format.ts";

@@ -1,7 +1,7 @@
-// The last minutes of the cluster: what clients ask for, all members together, and how each member bears it.
+// The cluster over time: what clients ask for, all members together, and how each member bears it.
 
-import { useMemo } from "preact/hooks";
-import type { ClusterTick, MemberSample, MemberView } from "../../api.ts";
+import { useMemo, useState } from "preact/hooks";
+import type { ClusterHistoryView, ClusterTick, MemberSample, MemberView } from "../../api.ts";
 import {
   formatByteRate,
   formatBytes,
@@ -10,7 +10,10 @@ import {
   formatRate,
   formatShare,
 } from "../lib/format.ts";
+import { type Growing, useResource } from "../lib/use-resource.ts";
+import { Choice } from "../parts/choice.tsx";
 import { Plot, type PlotLine } from "../parts/plot.tsx";
+import { plottedTicks } from "./plotted-ticks.ts";
 
 interface ClusterPlotsProps {
   readonly ticks: readonly ClusterTick[];
@@ -19,75 +22,54 @@ interface ClusterPlotsProps {
 
 type Field = keyof MemberSample;
 
-export function ClusterPlots({ ticks, members }: ClusterPlotsProps) {
+const SPANS = { live: "10 minutes", hour: "Hour", day: "Day" } as const;
+const SPANS_MS = { live: 600_000, hour: 3_600_000, day: 86_400_000 } as const;
+const MINUTES_MAX = 24 * 60;
+const NONE: readonly ClusterTick[] = [];
+
+/** The last minutes are asked for again: not every member may have had them yet. */
+const growing: Growing<ClusterHistoryView> = {
+  addressAfter: ({ ticks }) => `/api/cluster/history?after=${ticks.at(-5)?.at ?? 0}`,
+  add: (known, news) => {
+    const older = known.ticks.filter(
+      ({ at }) => at < (news.ticks[0]?.at ?? Number.POSITIVE_INFINITY),
+    );
+    return { ticks: [...older, ...news.ticks].slice(-MINUTES_MAX) };
+  },
+};
+
+export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
+  const [span, setSpan] = useState<keyof typeof SPANS>("live");
+  const kept = useResource("/api/cluster/history", 60_000, growing).value?.ticks ?? NONE;
+  const live = span === "live" ? newest : NONE;
+  const ticks = useMemo(() => plottedTicks(live, kept, SPANS_MS[span]), [live, kept, span]);
   const times = useMemo(() => ticks.map(({ at }) => at), [ticks]);
   // Members change rarely; their names are what the lines depend on.
   const names = members.map(({ id, name }) => `${id} ${name || id}`).join("\n");
-  const plots = useMemo(() => plotLines(ticks, names), [ticks, names]);
+  const plots = useMemo(() => plotsOf(ticks, names, span === "live"), [ticks, names, span]);
   return (
-    <section class="plots" aria-label="The last ten minutes">
-      <Plot
-        title="Requests"
-        times={times}
-        lines={plots.requests}
-        format={formatRate}
-        atLeast={10}
-      />
-      <Plot
-        title="Write latency"
-        times={times}
-        lines={plots.latency}
-        format={formatMs}
-        atLeast={2}
-      />
-      <Plot
-        title="Disk sync, 99 of 100"
-        times={times}
-        lines={plots.fsync}
-        format={formatMs}
-        atLeast={2}
-      />
-      <Plot
-        title="Entries behind"
-        times={times}
-        lines={plots.lag}
-        format={formatCount}
-        atLeast={10}
-      />
-      <Plot
-        title="Database"
-        times={times}
-        lines={plots.database}
-        format={formatBytes}
-        atLeast={1e6}
-      />
-      <Plot title="Memory" times={times} lines={plots.memory} format={formatBytes} atLeast={1e8} />
-      <Plot
-        title="Processor, of one core"
-        times={times}
-        lines={plots.cpu}
-        format={formatShare}
-        atLeast={0.1}
-      />
-      <Plot
-        title="Clients' traffic"
-        times={times}
-        lines={plots.traffic}
-        format={formatByteRate}
-        atLeast={1000}
-      />
-      <Plot
-        title="Watch events"
-        times={times}
-        lines={plots.events}
-        format={formatRate}
-        atLeast={10}
-      />
+    <section aria-label="Activity">
+      <header class="section-head">
+        <h2>Activity</h2>
+        {kept.length > 0 && (
+          <Choice label="Time shown" options={SPANS} value={span} onChange={setSpan} />
+        )}
+      </header>
+      <div class="plots">
+        {plots.map(([title, lines, format, atLeast]) => (
+          <Plot
+            key={title}
+            {...{ title, times, lines, format, atLeast }}
+            leastSpanMs={SPANS_MS[span] / 10}
+          />
+        ))}
+      </div>
     </section>
   );
 }
 
-function plotLines(ticks: readonly ClusterTick[], names: string) {
+/** Title, lines, how values are written, and how high the scale goes at least. */
+function plotsOf(ticks: readonly ClusterTick[], names: string, isLive: boolean) {
   const members = names.split("\n").map((line) => {
     const space = line.indexOf(" ");
     return { id: line.slice(0, space), name: line.slice(space + 1) };
@@ -101,17 +83,20 @@ function plotLines(ticks: readonly ClusterTick[], names: string) {
     label,
     values: ticks.map((tick) => combine(Object.values(tick.members).map((one) => one[field]))),
   });
-  return {
-    requests: [together("reads", "reads"), together("writes", "writes")],
-    latency: [together("half", "writeMs50", worst), together("99 of 100", "writeMs99", worst)],
-    fsync: eachMember("fsyncMs99"),
-    lag: eachMember("lag"),
-    database: eachMember("dbBytes"),
-    memory: eachMember("memoryBytes"),
-    cpu: eachMember("cpu"),
-    traffic: [together("in", "receivedBytes"), together("out", "sentBytes")],
-    events: [together("", "watchEvents")],
-  };
+  const latency = [together("half", "writeMs50", worst), together("99 of 100", "writeMs99", worst)];
+  const traffic = [together("in", "receivedBytes"), together("out", "sentBytes")];
+  return [
+    ["Requests", [together("reads", "reads"), together("writes", "writes")], formatRate, 10],
+    ["Write latency", latency, formatMs, 2],
+    ["Disk sync, 99 of 100", eachMember("fsyncMs99"), formatMs, 2],
+    // How far one is behind shows only to somebody who asks all at once.
+    [isLive ? "Entries behind" : "Keys", eachMember(isLive ? "lag" : "keys"), formatCount, 10],
+    ["Database", eachMember("dbBytes"), formatBytes, 1e6],
+    ["Memory", eachMember("memoryBytes"), formatBytes, 1e8],
+    ["Processor, of one core", eachMember("cpu"), formatShare, 0.1],
+    ["Clients' traffic", traffic, formatByteRate, 1000],
+    ["Watch events", [together("", "watchEvents")], formatRate, 10],
+  ] as const;
 }
 
 function sum(values: readonly (number | null)[]): number | null {

@@ -1,23 +1,25 @@
 // What a key held before, newest first, each with a way back to it.
 
 import { useState } from "preact/hooks";
-import type { ChangeReply, HistoryEntry, HistoryView, KeyVersion, KeyView } from "../../api.ts";
+import type { HistoryEntry, HistoryView, KeyVersion, KeyView } from "../../api.ts";
 import { formatBytes, formatCount } from "../lib/format.ts";
 import { request, withQuery } from "../lib/request.ts";
 import { attempt, tell } from "../lib/toasts.ts";
 import { useResource } from "../lib/use-resource.ts";
 import { Loading } from "../parts/loading.tsx";
 import { FailureNotice } from "../parts/notice.tsx";
+import { putKey } from "./put-key.ts";
 import { valuePreview } from "./value-text.ts";
 import { ValueViewer } from "./value-viewer.tsx";
 
 interface KeyHistoryProps {
   readonly name: string;
   readonly current: KeyVersion | undefined;
+  readonly mayWrite: boolean;
   readonly onChanged: () => void;
 }
 
-export function KeyHistory({ name, current, onChanged }: KeyHistoryProps) {
+export function KeyHistory({ name, current, mayWrite, onChanged }: KeyHistoryProps) {
   // Of a key that is gone there is only what was before.
   const isGone = current === undefined;
   const first = useResource<HistoryView>(
@@ -53,7 +55,7 @@ export function KeyHistory({ name, current, onChanged }: KeyHistoryProps) {
         {entries.map((entry) => (
           <Version
             key={`${entry.type}${entry.modRevision}`}
-            {...{ name, entry, current, onChanged }}
+            {...{ name, entry, current, mayWrite, onChanged }}
           />
         ))}
       </ol>
@@ -77,7 +79,7 @@ export function KeyHistory({ name, current, onChanged }: KeyHistoryProps) {
 }
 
 function Version(props: KeyHistoryProps & { readonly entry: HistoryEntry }) {
-  const { name, entry, current, onChanged } = props;
+  const { name, entry, current, mayWrite, onChanged } = props;
   const [isOpen, setOpen] = useState(false);
   if (entry.type === "delete") {
     return (
@@ -97,11 +99,8 @@ function Version(props: KeyHistoryProps & { readonly entry: HistoryEntry }) {
         tell("That value is too large to be put back from here", { kind: "problem" });
         return;
       }
-      const value = "text" in old.value ? { text: old.value.text } : { base64: old.value.base64 };
-      const expected = current?.modRevision ?? 0;
-      await request<ChangeReply>("PUT", "/api/key", { key: name, expected, ...value });
-      onChanged();
-      tell(`${name} holds again what it held at revision ${formatCount(entry.modRevision)}`);
+      const done = `${name} holds again what it held at revision ${formatCount(entry.modRevision)}`;
+      await putKey({ key: name, value: old.value, seen: current, mayWrite, onChanged }, done);
     });
   return (
     <li>
@@ -121,9 +120,11 @@ function Version(props: KeyHistoryProps & { readonly entry: HistoryEntry }) {
       {isCurrent ? (
         <span class="tag">now</span>
       ) : (
-        <button type="button" class="link" onClick={putBack}>
-          Put back
-        </button>
+        mayWrite && (
+          <button type="button" class="link" onClick={putBack}>
+            Put back
+          </button>
+        )
       )}
       {isOpen && <ValueViewer value={entry.value} />}
     </li>

@@ -8,6 +8,7 @@ import { linkTo } from "../lib/route.ts";
 import { attempt } from "../lib/toasts.ts";
 import { useEvents } from "../lib/use-events.ts";
 import { useResource } from "../lib/use-resource.ts";
+import { useRights } from "../lib/use-rights.ts";
 import { Confirm } from "../parts/confirm.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { FailureNotice } from "../parts/notice.tsx";
@@ -31,6 +32,7 @@ export function KeyPanel({ name, prefix, onChanged }: KeyPanelProps) {
   } = useResource<KeyView>(withQuery("/api/key", { key: name }));
   const [mode, setMode] = useState<"value" | "edit" | "history" | "delete">("value");
   useEvents(withQuery("/api/watch", { key: name }), { changes: reload });
+  const mayWrite = useRights().mayWrite(name);
   const current = view?.current;
   const changed = () => {
     reload();
@@ -59,7 +61,7 @@ export function KeyPanel({ name, prefix, onChanged }: KeyPanelProps) {
         <button type="button" aria-pressed={mode === "history"} onClick={() => setMode("history")}>
           History
         </button>
-        {current && (
+        {current && mayWrite && (
           <>
             <button
               type="button"
@@ -75,7 +77,7 @@ export function KeyPanel({ name, prefix, onChanged }: KeyPanelProps) {
           </>
         )}
       </fieldset>
-      {mode === "history" && <KeyHistory name={name} current={current} onChanged={changed} />}
+      {mode === "history" && <KeyHistory {...{ name, current, mayWrite }} onChanged={changed} />}
       {mode === "edit" && current && (
         <ValueEditor
           name={name}

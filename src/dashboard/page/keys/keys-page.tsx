@@ -4,6 +4,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { goTo, linkTo } from "../lib/route.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
+import { useRights } from "../lib/use-rights.ts";
 import { Header } from "../parts/header.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { KeyPanel } from "./key-panel.tsx";
@@ -19,6 +20,7 @@ interface KeysPageProps {
 
 export function KeysPage({ prefix, selected }: KeysPageProps) {
   const [isNewOpen, setNewOpen] = useState(false);
+  const { mayWriteSome } = useRights();
   const [changes, setChanges] = useState({ own: 0, others: 0 });
   useLayoutEffect(
     () =>
@@ -33,9 +35,11 @@ export function KeysPage({ prefix, selected }: KeysPageProps) {
   return (
     <>
       <Header title="Keys">
-        <button type="button" class="primary" onClick={() => setNewOpen(true)}>
-          <Icon name="plus" /> New key
-        </button>
+        {mayWriteSome && (
+          <button type="button" class="primary" onClick={() => setNewOpen(true)}>
+            <Icon name="plus" /> New key
+          </button>
+        )}
       </Header>
       <div class={`keys-page${selected === undefined ? "" : " has-key"}`}>
         <section class="card level" aria-label="Names">
@@ -48,7 +52,7 @@ export function KeysPage({ prefix, selected }: KeysPageProps) {
           <KeyPanel key={selected} name={selected} prefix={prefix} onChanged={changed} />
         )}
       </div>
-      {isNewOpen && (
+      {isNewOpen && mayWriteSome && (
         <NewKey prefix={prefix} onClose={() => setNewOpen(false)} onChanged={changed} />
       )}
     </>

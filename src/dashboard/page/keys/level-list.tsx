@@ -7,6 +7,7 @@ import { request, withQuery } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
 import { attempt } from "../lib/toasts.ts";
 import { useResource } from "../lib/use-resource.ts";
+import { useRights } from "../lib/use-rights.ts";
 import { Confirm } from "../parts/confirm.tsx";
 import { Empty } from "../parts/empty.tsx";
 import { Icon } from "../parts/icon.tsx";
@@ -31,6 +32,7 @@ export function LevelList(props: LevelListProps) {
     withQuery("/api/keys", { prefix: props.prefix, limit: PAGE }),
   );
   const [more, setMore] = useState<readonly LevelView[]>([]);
+  const { mayWrite } = useRights();
   const [isDeleting, setDeleting] = useState(false);
   useEffect(() => {
     setMore([]);
@@ -46,11 +48,10 @@ export function LevelList(props: LevelListProps) {
   const level = last.current;
   if (!level) {
     if (!first.failure) return <Loading />;
-    return (
-      <>
-        <FailureNotice failure={first.failure} />
-        {first.failure.code === "forbidden" && <OwnPrefixes />}
-      </>
+    return first.failure.code === "forbidden" ? (
+      <OwnPrefixes />
+    ) : (
+      <FailureNotice failure={first.failure} />
     );
   }
   const { prefix } = level;
@@ -84,7 +85,7 @@ export function LevelList(props: LevelListProps) {
       )}
       <footer class="level-foot">
         <span>{formatNumberOf(level.count, "key")} in all</span>
-        {prefix !== "" && (
+        {prefix !== "" && mayWrite(prefix) && (
           <button type="button" class="link danger" onClick={() => setDeleting(true)}>
             Delete all of them
           </button>

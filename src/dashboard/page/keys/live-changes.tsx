@@ -28,6 +28,7 @@ export function LiveChanges({ prefix, onChanged }: LiveChangesProps) {
   const [shown, setShown] = useState<readonly Shown[]>([]);
   const [isPaused, setPaused] = useState(false);
   const [problem, setProblem] = useState<ErrorReply>();
+  const isForbidden = problem?.code === "forbidden";
   const waiting = useRef<Shown[]>([]);
   const lastId = useRef(0);
   const draw = () => {
@@ -36,15 +37,20 @@ export function LiveChanges({ prefix, onChanged }: LiveChangesProps) {
     setShown((before) => [...news, ...before].slice(0, SHOWN_MAX));
     onChanged();
   };
-  const line = useEvents(isPaused ? undefined : withQuery("/api/watch", { prefix }), {
-    changes: ({ changes }: ChangesEvent) => {
-      const at = Date.now();
-      if (waiting.current.length === 0) setTimeout(draw, DRAW_MS);
-      waiting.current.push(...changes.map((change) => ({ ...change, at, id: ++lastId.current })));
-      waiting.current = waiting.current.slice(-SHOWN_MAX);
+  const line = useEvents(
+    isPaused || isForbidden ? undefined : withQuery("/api/watch", { prefix }),
+    {
+      changes: ({ changes }: ChangesEvent) => {
+        const at = Date.now();
+        if (waiting.current.length === 0) setTimeout(draw, DRAW_MS);
+        waiting.current.push(...changes.map((change) => ({ ...change, at, id: ++lastId.current })));
+        waiting.current = waiting.current.slice(-SHOWN_MAX);
+      },
+      problem: (reply: ErrorReply) => setProblem(reply),
     },
-    problem: (reply: ErrorReply) => setProblem(reply),
-  });
+  );
+  // The list beside it says where one may look.
+  if (isForbidden || line === "forbidden") return null;
   return (
     <section class="card live" aria-label="Changes as they happen">
       <header>

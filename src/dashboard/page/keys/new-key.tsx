@@ -1,10 +1,8 @@
 // A new key. Never writes over one that is there.
 
-import type { ChangeReply } from "../../api.ts";
-import { request } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
-import { tell } from "../lib/toasts.ts";
 import { CreateDialog } from "../parts/create-dialog.tsx";
+import { putKey } from "./put-key.ts";
 
 interface NewKeyProps {
   readonly prefix: string;
@@ -17,9 +15,7 @@ export function NewKey({ prefix, onClose, onChanged }: NewKeyProps) {
     const key = field("key");
     // Forms send line ends as on paper: two characters.
     const text = field("value").replaceAll("\r\n", "\n");
-    await request<ChangeReply>("PUT", "/api/key", { key, expected: 0, text });
-    onChanged();
-    tell(`${key} created`);
+    await putKey({ key, value: { text }, seen: undefined, onChanged }, `${key} created`);
     goTo(linkTo(["keys"], { prefix, key }));
   };
   return (

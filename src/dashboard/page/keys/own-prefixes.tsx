@@ -1,21 +1,18 @@
 // Where one may look, for somebody who may not look everywhere.
 
-import type { OwnPrefixesView } from "../../api.ts";
-import { withQuery } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
-import { useResource } from "../lib/use-resource.ts";
+import { useRights } from "../lib/use-rights.ts";
+import { Empty } from "../parts/empty.tsx";
 import { Icon } from "../parts/icon.tsx";
-import { userKey } from "../sign-in.tsx";
 
 export function OwnPrefixes() {
-  const name = localStorage.getItem(userKey) ?? undefined;
-  const { value } = useResource<OwnPrefixesView>(name && withQuery("/api/own-prefixes", { name }));
-  if (!value || value.prefixes.length === 0) return null;
+  const { prefixes = [] } = useRights();
+  if (prefixes.length === 0) return <Empty title="Your user may not read these keys" />;
   return (
     <>
-      <p class="hint level-hint">You may read what begins with:</p>
+      <p class="hint level-hint">Your user may read what begins with:</p>
       <ul class="names">
-        {value.prefixes.map((prefix) => (
+        {prefixes.map((prefix) => (
           <li key={prefix}>
             <a data-row href={linkTo(["keys"], { prefix })}>
               <Icon name="folder" />

@@ -2,11 +2,11 @@
 // compact as it was, and what has stopped being JSON is pointed out before it is saved.
 
 import { useState } from "preact/hooks";
-import type { ChangeReply, KeyVersion } from "../../api.ts";
-import { RequestFailure, request } from "../lib/request.ts";
-import { tell } from "../lib/toasts.ts";
+import type { KeyVersion } from "../../api.ts";
+import { RequestFailure } from "../lib/request.ts";
 import { FailureNotice, Notice } from "../parts/notice.tsx";
 import { editable, problemOfJson, written } from "./edited-text.ts";
+import { putKey } from "./put-key.ts";
 import { jsonText } from "./value-text.ts";
 
 interface ValueEditorProps {
@@ -31,13 +31,7 @@ export function ValueEditor({ name, current, onChanged, onClose }: ValueEditorPr
     setBusy(true);
     try {
       const value = isBinary ? { base64: fromHex(text) } : { text: written(text, seen.value) };
-      await request<ChangeReply>("PUT", "/api/key", {
-        key: name,
-        expected: seen.modRevision,
-        ...value,
-      });
-      onChanged();
-      tell(`${name} saved`);
+      await putKey({ key: name, value, seen, onChanged }, `${name} saved`);
       onClose();
     } catch (error) {
       if (!(error instanceof RequestFailure)) throw error;

@@ -21,7 +21,9 @@ export function LocksPage() {
     <>
       <Header
         title="Locks"
-        lead={value && `${formatNumberOf(value.locks.length, "lock")} and elections`}
+        lead={
+          value && formatNumberOf(value.locks.length, "lock or election", "locks and elections")
+        }
       >
         <SearchField value={search} onInput={setSearch} label="Name" />
       </Header>

@@ -3,6 +3,8 @@
 const THIN = "\u202f";
 const BYTE_UNITS = ["B", "KB", "MB", "GB", "TB"];
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const date = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
 export function formatCount(count: number): string {
   return whole.format(count);
@@ -60,11 +62,11 @@ export function formatAgo(at: number, now = Date.now()): string {
 }
 
 export function formatClock(at: number): string {
-  return new Date(at).toLocaleTimeString("en-GB");
+  return clock.format(at);
 }
 
 export function formatDate(at: number): string {
-  return new Date(at).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+  return date.format(at);
 }
 
 function twoUnits(large: number, largeUnit: string, small: number, smallUnit: string): string {

@@ -4,7 +4,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { askSession } from "./request.ts";
 
-export type LineState = "connecting" | "open" | "broken";
+export type LineState = "connecting" | "open" | "broken" | "forbidden";
 
 const AGAIN_MS = 3_000;
 
@@ -33,11 +33,13 @@ export function useEvents(
       const opened = new EventSource(url);
       source = opened;
       opened.onopen = () => setState("open");
-      opened.onerror = () => {
-        setState("broken");
-        if (opened.readyState !== EventSource.CLOSED) return;
+      opened.onerror = async () => {
+        if (opened.readyState !== EventSource.CLOSED) return setState("broken");
         // The browser gives up after a refusal: the server may be starting, or somebody has been signed out.
         void askSession();
+        const refusal = await refusalOf(url);
+        if (source !== opened) return;
+        setState(refusal);
         timer = setTimeout(connect, AGAIN_MS);
       };
       for (const name of names.split(",")) {
@@ -54,4 +56,12 @@ export function useEvents(
     };
   }, [url, names]);
   return state;
+}
+
+/** An EventSource does not tell with which status it was refused. */
+async function refusalOf(url: string): Promise<LineState> {
+  const reply = await fetch(url).catch(() => undefined);
+  if (reply?.ok) void reply.body?.cancel();
+  const error = reply?.status === 403 ? await reply.json().catch(() => undefined) : undefined;
+  return error?.code === "forbidden" ? "forbidden" : "broken";
 }

@@ -8,8 +8,8 @@ import { isHelpOpen } from "../lib/shortcuts.ts";
 import { useStore } from "../lib/store.ts";
 import { switchTheme, theme } from "../lib/theme.ts";
 import { attempt } from "../lib/toasts.ts";
+import { userKey } from "../lib/use-rights.ts";
 import type { Place } from "../places.ts";
-import { userKey } from "../sign-in.tsx";
 import { Icon } from "./icon.tsx";
 import { Mark } from "./mark.tsx";
 

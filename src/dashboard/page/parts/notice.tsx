@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import type { RequestFailure } from "../lib/request.ts";
+import { Sentence } from "./sentence.tsx";
 
 interface NoticeProps {
   readonly tone?: "bad" | "warn" | "info";
@@ -24,9 +25,14 @@ export function FailureNotice(props: {
   const { failure, isOld } = props;
   if (!failure || failure.code === "signed-out") return null;
   return (
-    <Notice tone="bad">
+    <Notice tone={failure.code === "forbidden" ? "info" : "bad"}>
       <strong>{failure.message}</strong>
-      {failure.hint && <span> {failure.hint}</span>}
+      {failure.hint && (
+        <span>
+          {" "}
+          <Sentence text={failure.hint} />
+        </span>
+      )}
       {isOld && <span> What you see is from before.</span>}
     </Notice>
   );

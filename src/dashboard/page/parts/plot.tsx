@@ -20,13 +20,13 @@ interface PlotProps {
   readonly format: (value: number) => string;
   /** The scale goes at least up to here: else a flat line's noise would look like mountains. */
   readonly atLeast: number;
+  /** Likewise for the time. */
+  readonly leastSpanMs: number;
 }
 
 const HEIGHT = 118;
-const WINDOW_S = 600;
-const LEAST_WINDOW_S = 60;
 
-export function Plot({ title, times, lines, format, atLeast }: PlotProps) {
+export function Plot({ title, times, lines, format, atLeast, leastSpanMs }: PlotProps) {
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
   const [hovered, setHovered] = useState<number | null>(null);
@@ -44,7 +44,7 @@ export function Plot({ title, times, lines, format, atLeast }: PlotProps) {
     const element = box.current;
     if (!element) return;
     const names = labels.split("\n");
-    const options = plotOptions(element.clientWidth, names, atLeast, (value) =>
+    const options = plotOptions(element.clientWidth, names, { atLeast, leastSpanMs }, (value) =>
       latest.current.format(value),
     );
     const made = new uPlot(
@@ -62,7 +62,7 @@ export function Plot({ title, times, lines, format, atLeast }: PlotProps) {
       made.destroy();
       plot.current = undefined;
     };
-  }, [labels, atLeast, themeChange]);
+  }, [labels, atLeast, leastSpanMs, themeChange]);
   useEffect(() => plot.current?.setData(data), [data]);
 
   const index = hovered !== null && hovered < times.length ? hovered : times.length - 1;
@@ -93,7 +93,7 @@ export function Plot({ title, times, lines, format, atLeast }: PlotProps) {
 function plotOptions(
   width: number,
   names: readonly string[],
-  atLeast: number,
+  { atLeast, leastSpanMs }: Pick<PlotProps, "atLeast" | "leastSpanMs">,
   format: (value: number) => string,
 ): uPlot.Options {
   const [muted, grid] = [colour("muted"), colour("grid")];
@@ -101,7 +101,7 @@ function plotOptions(
   return {
     width,
     height: HEIGHT,
-    padding: [6, 16, 0, 0],
+    padding: [6, 26, 0, 0],
     legend: { show: false },
     cursor: {
       sync: { key: "portal" },
@@ -110,11 +110,7 @@ function plotOptions(
       drag: { x: false, y: false },
     },
     scales: {
-      x: {
-        range: (_, min, max) => {
-          return [Math.max(max - WINDOW_S, Math.min(min, max - LEAST_WINDOW_S)), max];
-        },
-      },
+      x: { range: (_, min, max) => [Math.min(min, max - leastSpanMs / 1000), max] },
       y: { range: (_, __, max) => [0, Math.max(max * 1.1, atLeast)] },
     },
     axes: [
@@ -128,9 +124,9 @@ function plotOptions(
       {
         ...axis,
         grid: { stroke: grid, width: 1 },
-        size: 58,
+        size: 64,
         gap: 6,
-        space: 34,
+        space: 24,
         values: (_, ticks) => ticks.map(format),
       },
     ],
@@ -141,7 +137,7 @@ function plotOptions(
         stroke: colour(`line-${line % 6}`),
         ...(names.length === 1 && { fill: colour("line-fill") }),
         width: 1.5,
-        points: { show: false },
+        points: { show: false, filter: lonePoints, size: 4, fill: colour(`line-${line % 6}`) },
         spanGaps: false,
       })),
     ],
@@ -150,4 +146,12 @@ function plotOptions(
 
 function timeLabel(seconds: number): string {
   return formatClock(seconds * 1000).replace(/:00$/, "");
+}
+
+/** A value between two gaps is on no line, and would not be seen. */
+function lonePoints({ data }: uPlot, line: number): number[] {
+  const has = (index: number) => typeof data[line]?.[index] === "number";
+  return Array.from(data[0], (_, index) => index).filter(
+    (at) => has(at) && !has(at - 1) && !has(at + 1),
+  );
 }

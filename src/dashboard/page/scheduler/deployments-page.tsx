@@ -3,11 +3,13 @@
 import type { DeploymentView, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatAgo, formatDuration } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
+import { useNow } from "../lib/use-now.ts";
 import { Empty } from "../parts/empty.tsx";
 import { Header } from "../parts/header.tsx";
 import { Meter } from "../parts/meter.tsx";
 import { Pill, type Tone } from "../parts/pill.tsx";
 import { useScheduler } from "./live-scheduler.ts";
+import { ReasonRow } from "./reason-row.tsx";
 import { SchedulerNotice } from "./scheduler-notice.tsx";
 
 type Deployed = WorkerView & { readonly deployment: DeploymentView };
@@ -22,6 +24,7 @@ const TONES: Readonly<Record<DeploymentView["state"], Tone>> = {
 
 export function DeploymentsPage() {
   const { state, line } = useScheduler();
+  useNow();
   const deployed = [...(state?.workers.values() ?? [])]
     .filter((worker): worker is Deployed => worker.deployment !== undefined)
     .sort((a, b) => rank(a) - rank(b) || b.deployment.startedAt - a.deployment.startedAt);
@@ -75,43 +78,45 @@ function DeploymentRow({ worker }: { readonly worker: Deployed }) {
   const done = instances.filter((one) => one.generation === generation && one.ready).length;
   const isRolling = state === "rolling";
   return (
-    <tr>
-      <th scope="row">
-        <a data-row href={linkTo(["workers", name])}>
-          {name}
-        </a>
-      </th>
-      <td data-label="Generation" class="number">
-        {generation}
-      </td>
-      <td data-label="State" class="state">
-        <span>
+    <>
+      <tr>
+        <th scope="row" class="named">
+          <a data-row href={linkTo(["workers", name])} title={name}>
+            {name}
+          </a>
+        </th>
+        <td data-label="Generation" class="number">
+          {generation}
+        </td>
+        <td data-label="State" class="state">
           <Pill tone={TONES[state] ?? "quiet"}>{state.replace("-", " ")}</Pill>
-          {message !== "" && <span class="row-message">{message}</span>}
-        </span>
-      </td>
-      <td data-label="Replaced">
-        {isRolling ? (
-          <Meter isGoal share={wanted === 0 ? 1 : done / wanted} text={`${done} of ${wanted}`} />
-        ) : (
-          <span class="muted">–</span>
-        )}
-      </td>
-      <td data-label="Began" class="number">
-        {formatAgo(startedAt)}
-      </td>
-      <td data-label="Took" class="number">
-        {formatDuration((isRolling ? Date.now() : progressAt) - startedAt)}
-      </td>
-      <td class="row-actions">
-        <a href={linkTo(["workers", name], { tab: "history" })} aria-label={`History of ${name}`}>
-          History
-        </a>
-      </td>
-    </tr>
+        </td>
+        <td data-label="Replaced" class={isRolling ? "wide" : "aside"}>
+          {isRolling ? (
+            <Meter isGoal share={wanted === 0 ? 1 : done / wanted} text={`${done} of ${wanted}`} />
+          ) : (
+            <span class="muted">–</span>
+          )}
+        </td>
+        <td data-label="Began" class="number">
+          {formatAgo(startedAt)}
+        </td>
+        <td data-label="Took" class="number">
+          {formatDuration((isRolling ? Date.now() : progressAt) - startedAt)}
+        </td>
+        <td class="row-actions">
+          <a href={linkTo(["workers", name], { tab: "history" })} aria-label={`History of ${name}`}>
+            History
+          </a>
+        </td>
+      </tr>
+      {state !== "succeeded" && (
+        <ReasonRow columns={7} reasons={[message]} lastLines={worker.lastWords?.lines} />
+      )}
+    </>
   );
 }
 
 function rank({ deployment: { state } }: Deployed): number {
-  return state === "rolling" ? 0 : state === "failed" ? 1 : 2;
+  return state === "rolling" ? 0 : state === "failed" || state === "rolled-back" ? 1 : 2;
 }

@@ -3,6 +3,7 @@
 import type { EventView } from "../../../scheduler/transfer/api.ts";
 import { formatClock, formatDate } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
+import { Sentence } from "../parts/sentence.tsx";
 
 interface EventListProps {
   /** In the order of time. */
@@ -21,14 +22,15 @@ export function EventList({ events }: EventListProps) {
           >
             {formatClock(event.at)}
           </time>
-          <span class="event-about">
+          <span class="event-about" title={event.worker ?? event.agent}>
             {event.worker && <a href={linkTo(["workers", event.worker])}>{event.worker}</a>}
-            {event.slot !== undefined && <span class="muted">/{event.slot}</span>}
             {!event.worker && event.agent && (
               <a href={linkTo(["agents", event.agent])}>{event.agent}</a>
             )}
           </span>
-          <span>{event.message}</span>
+          <span>
+            <Sentence text={event.message} />
+          </span>
         </li>
       ))}
     </ol>

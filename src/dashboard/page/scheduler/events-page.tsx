@@ -12,13 +12,13 @@ export function EventsPage() {
   const { state, line } = useScheduler();
   const [search, setSearch] = useState("");
   const wanted = search.toLowerCase();
-  const events = (state?.events ?? []).filter(({ worker, agent, kind, message }) =>
+  const events = (state?.events ?? []).filter(({ worker = "", agent = "", kind, message }) =>
     `${worker} ${agent} ${kind} ${message}`.toLowerCase().includes(wanted),
   );
   return (
     <>
       <Header title="Events" lead="What happened to workers and agents, newest first">
-        <SearchField value={search} onInput={setSearch} label="Worker, agent or word" />
+        {state && <SearchField value={search} onInput={setSearch} label="Worker, agent or word" />}
       </Header>
       <SchedulerNotice state={state} line={line} />
       {state && state.events.length === 0 && (
@@ -26,6 +26,7 @@ export function EventsPage() {
           Starts, ends, restarts and moves of workers are told here for a day.
         </Empty>
       )}
+      {search !== "" && events.length === 0 && <p class="hint">No event has “{search}” in it.</p>}
       {events.length > 0 && (
         <section class="card" aria-label="Events">
           <EventList events={events} />

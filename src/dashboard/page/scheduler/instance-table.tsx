@@ -1,10 +1,12 @@
 // Instances of a worker, or those on a machine: how each fares, and the way to what it prints.
 
 import type { InstanceView } from "../../../scheduler/transfer/api.ts";
-import { formatBytes, formatDuration, formatShare } from "../lib/format.ts";
+import { formatBytes, formatDate, formatDuration, formatShare } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { Pill } from "../parts/pill.tsx";
 import { phaseTone, phaseWord } from "./phases.ts";
+import { ReasonRow } from "./reason-row.tsx";
+import { countingDown } from "./troubles.ts";
 
 interface InstanceTableProps {
   readonly instances: readonly InstanceView[];
@@ -45,56 +47,68 @@ function InstanceRow(props: { readonly instance: InstanceView; readonly of: "wor
   const { id, worker, slot, agent, startedAt, restarts, cpuUsed, memoryBytes, progress } = instance;
   const isAlive = startedAt !== undefined && instance.pid !== undefined;
   return (
-    <tr>
-      <th scope="row">
-        {of === "worker" ? (
-          slotName(slot)
-        ) : (
-          <a data-row href={linkTo(["workers", worker])}>
-            {id}
-          </a>
-        )}
-      </th>
-      <td data-label="State" class="state">
-        <span>
-          <Pill tone={phaseTone(instance)}>{phaseWord(instance)}</Pill>
-          {progress !== undefined && <span class="number"> {formatShare(progress)}</span>}
-          {instance.message !== "" && <span class="row-message">{instance.message}</span>}
-        </span>
-      </td>
-      {of === "worker" && (
-        <td data-label="Agent">{agent ? <a href={linkTo(["agents", agent])}>{agent}</a> : "–"}</td>
-      )}
-      <td data-label="Up" class="number">
-        {isAlive ? formatDuration(Date.now() - startedAt) : "–"}
-      </td>
-      <td data-label="Restarts" class="number">
-        {restarts}
-      </td>
-      <td data-label="Processor" class="number">
-        {isAlive ? formatShare(cpuUsed) : "–"}
-      </td>
-      <td data-label="Memory" class="number">
-        {isAlive ? formatBytes(memoryBytes) : "–"}
-      </td>
-      <td class="row-actions">
-        {agent && (
-          <a
-            data-row={of === "worker" ? true : undefined}
-            href={linkTo(["workers", worker], { tab: "logs", slot })}
-            aria-label={`Logs of ${id}`}
-          >
-            Logs
-          </a>
-        )}
-      </td>
-    </tr>
+    <>
+      <tr>
+        <th scope="row" class={of === "agent" ? "named" : undefined}>
+          {of === "worker" ? (
+            slotName(slot)
+          ) : (
+            <a data-row href={linkTo(["workers", worker])} title={id}>
+              {id}
+            </a>
+          )}
+        </th>
+        <td data-label="State" class="state">
+          <Pill tone={phaseTone(instance)}>
+            {phaseWord(instance)}
+            {progress !== undefined && ` ${formatShare(progress)}`}
+          </Pill>
+        </td>
+        {of === "worker" && <AgentCell agent={agent} />}
+        <td data-label="Up" class="number">
+          {isAlive ? formatDuration(Date.now() - startedAt) : "–"}
+        </td>
+        <td data-label="Restarts" class="number">
+          {restarts}
+        </td>
+        <td data-label="Processor" class="number">
+          {isAlive ? formatShare(cpuUsed) : "–"}
+        </td>
+        <td data-label="Memory" class="number">
+          {isAlive ? formatBytes(memoryBytes) : "–"}
+        </td>
+        <td class="row-actions">
+          {agent && (
+            <a
+              data-row={of === "worker" ? true : undefined}
+              href={linkTo(["workers", worker], { tab: "logs", slot })}
+              aria-label={`Logs of ${id}`}
+            >
+              Logs
+            </a>
+          )}
+        </td>
+      </tr>
+      <ReasonRow
+        columns={of === "worker" ? 8 : 7}
+        reasons={[countingDown(instance.message, instance, Date.now())]}
+        lastLines={instance.ready ? undefined : instance.lastLines}
+      />
+    </>
+  );
+}
+
+export function AgentCell({ agent }: { readonly agent: string | undefined }) {
+  return (
+    <td data-label="Agent" class="cut" title={agent}>
+      {agent ? <a href={linkTo(["agents", agent])}>{agent}</a> : "–"}
+    </td>
   );
 }
 
 /** A run of a schedule is known by when it was due. */
 export function slotName(slot: string): string {
   const due = /^at-(\d+)(-\d+)?$/.exec(slot);
-  if (!due) return slot;
-  return `${new Date(Number(due[1]) * 1000).toLocaleString("en-GB")}${due[2] ?? ""}`;
+  if (!due) return `Instance ${slot}`;
+  return `${formatDate(Number(due[1]) * 1000)}${due[2] ?? ""}`;
 }

@@ -7,6 +7,7 @@ import type {
   WatchEvents,
   WorkerView,
 } from "../../../scheduler/transfer/api.ts";
+import { session } from "../lib/request.ts";
 import { Store, useStore } from "../lib/store.ts";
 import { type LineState, useEvents } from "../lib/use-events.ts";
 
@@ -21,6 +22,11 @@ export interface SchedulerState {
 
 const EVENTS_MAX = 500;
 const state = new Store<SchedulerState | undefined>(undefined);
+
+// It is one person's: the next who signs in may not be allowed to see it.
+session.listen((view) => {
+  if (view?.state === "signed-out") state.set(undefined);
+});
 
 /** Undefined until the server has told for the first time. */
 export function useScheduler(): { readonly state: SchedulerState | undefined; line: LineState } {
@@ -40,7 +46,8 @@ export function useScheduler(): { readonly state: SchedulerState | undefined; li
     store: ({ connected, message }: WatchEvents["store"]) =>
       change(() => ({ storeProblem: connected ? undefined : message })),
   });
-  return { state: useStore(state), line };
+  const known = useStore(state);
+  return { state: line === "forbidden" ? undefined : known, line };
 }
 
 function change(work: (state: SchedulerState) => Partial<SchedulerState>): void {

@@ -1,6 +1,7 @@
 // Says when what the scheduler's pages show may be old, and why.
 
 import type { LineState } from "../lib/use-events.ts";
+import { Empty } from "../parts/empty.tsx";
 import { Loading } from "../parts/loading.tsx";
 import { Notice } from "../parts/notice.tsx";
 import type { SchedulerState } from "./live-scheduler.ts";
@@ -11,11 +12,22 @@ interface SchedulerNoticeProps {
 }
 
 export function SchedulerNotice({ state, line }: SchedulerNoticeProps) {
+  if (line === "forbidden") {
+    return (
+      <Empty
+        title="Your user may not see the scheduler"
+        command="portal role grant-permission ROLE read scheduler --prefix"
+      >
+        An administrator can allow it for one of your roles. With <code>readwrite</code> you could
+        also change workers and read their logs.
+      </Empty>
+    );
+  }
   if (line === "broken") {
     return (
       <Notice tone="warn">
-        The server does not tell any news just now. What you see may be old; this page tries again
-        by itself.
+        The connection to the server is broken. What you see may be old; this page tries again by
+        itself.
       </Notice>
     );
   }

@@ -1,11 +1,12 @@
 // A new worker: a name, what it runs, and how many. Everything else has a default, and can be changed afterwards.
 
 import { useState } from "preact/hooks";
-import type { CreateRequest } from "../../../scheduler/transfer/api.ts";
+import type { CreateRequest, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { request } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
-import { tell } from "../lib/toasts.ts";
+import { tellWithUndo } from "../lib/toasts.ts";
 import { CreateDialog } from "../parts/create-dialog.tsx";
+import { addressOf } from "./change-worker.ts";
 
 export function NewWorker({ onClose }: { readonly onClose: () => void }) {
   const [when, setWhen] = useState("always");
@@ -18,8 +19,10 @@ export function NewWorker({ onClose }: { readonly onClose: () => void }) {
       ...(field("directory") !== "" && { directory: field("directory") }),
       ...(when === "schedule" && { schedule: { cron: field("cron") } }),
     };
-    await request("POST", "/manage/create", body);
-    tell(`${body.name} created`);
+    const { revision } = await request<WorkerView>("POST", "/manage/create", body);
+    const address = addressOf(field("name"));
+    const stop = () => request("POST", `${address}/stop`, { expectedRevision: revision });
+    tellWithUndo(`${body.name} created`, `${body.name} is stopped`, stop, address);
     goTo(linkTo(["workers", field("name")]));
   };
   return (

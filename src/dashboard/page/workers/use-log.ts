@@ -8,8 +8,6 @@ const LINES_KEPT = 5_000;
 const LINE_LENGTH_MAX = 10_000;
 const DRAW_MS = 100;
 const AGAIN_MS = 2_000;
-/** What programs send to terminals for colours and movement. */
-const TERMINAL = new RegExp(`${String.fromCharCode(27)}\\[[0-9;?]*[A-Za-z]`, "g");
 
 export interface LogLine {
   readonly id: number;
@@ -24,7 +22,8 @@ export interface Log {
 
 const NOTHING: Log = { lines: [], state: "connecting", problem: undefined };
 
-export function useLog(url: string): Log {
+/** `follows`: it is asked for again when it ends. */
+export function useLog(url: string, follows: boolean): Log {
   const [log, setLog] = useState<Log>(NOTHING);
   useEffect(() => {
     const controller = new AbortController();
@@ -38,14 +37,14 @@ export function useLog(url: string): Log {
         if (controller.signal.aborted) return;
         setLog((before) => ({ ...before, state: "ended", problem: (error as Error).message }));
       }
-      if (!controller.signal.aborted) timer = setTimeout(read, AGAIN_MS);
+      if (follows && !controller.signal.aborted) timer = setTimeout(read, AGAIN_MS);
     };
     void read();
     return () => {
       controller.abort();
       clearTimeout(timer);
     };
-  }, [url]);
+  }, [url, follows]);
   return log;
 }
 
@@ -62,21 +61,31 @@ async function follow(url: string, signal: AbortSignal, show: (log: Log) => void
   const draw = (state: Log["state"]) => {
     clearTimeout(timer);
     timer = undefined;
-    if (!signal.aborted) show({ lines, state, problem: undefined });
+    // A prompt or a progress bar has no line end yet.
+    const all = rest === "" ? lines : [...lines, { id: id + 1, text: rest }];
+    if (!signal.aborted) show({ lines: all, state, problem: undefined });
   };
-  draw("open");
+  // Not at once: after a new beginning the old lines stay until the new ones are here.
+  timer = setTimeout(draw, 3 * DRAW_MS, "open");
   for (;;) {
     const { value, done } = await reader.read();
     if (done) break;
     const texts = (rest + value).split("\n");
-    rest = (texts.pop() ?? "").slice(-LINE_LENGTH_MAX);
-    const news = texts.slice(-LINES_KEPT).map((text) => ({ id: ++id, text: readable(text) }));
+    rest = shortened(texts.pop() ?? "");
+    const news = texts.slice(-LINES_KEPT).map((text) => ({ id: ++id, text: shortened(text) }));
     lines = [...lines, ...news].slice(-LINES_KEPT);
     timer ??= setTimeout(draw, DRAW_MS, "open");
   }
   draw("ended");
 }
 
-function readable(line: string): string {
-  return line.replace(TERMINAL, "").replace(/\r$/, "").slice(0, LINE_LENGTH_MAX);
+/** Of a long line its beginning; of a progress bar that has written over itself for long, also its last state. */
+function shortened(line: string): string {
+  if (line.length <= LINE_LENGTH_MAX) return line;
+  const last = line.lastIndexOf("\r", line.length - 2);
+  if (last < 0) return `${line.slice(0, LINE_LENGTH_MAX)}…`;
+  return (
+    line.slice(0, Math.min(line.indexOf("\r"), LINE_LENGTH_MAX)) +
+    line.slice(last, last + LINE_LENGTH_MAX)
+  );
 }

@@ -4,33 +4,21 @@ import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
-import { attempt, tell } from "../lib/toasts.ts";
+import { attempt, tellWithUndo } from "../lib/toasts.ts";
 import { Confirm } from "../parts/confirm.tsx";
+import { addressOf, changeWorker } from "./change-worker.ts";
 
 type Question = "restart" | "stop" | "delete";
 
 export function WorkerActions({ worker }: { readonly worker: WorkerView }) {
   const [question, setQuestion] = useState<Question>();
   const { name, stopped, spec } = worker;
-  const address = `/manage/workers/${encodeURIComponent(name)}`;
-  const change = (verb: string, done: string, body: object = {}) =>
-    attempt(async () => {
-      await request("POST", `${address}/${verb}`, body);
-      tell(done);
-    });
-  const scale = (count: number) =>
-    change("scale", `${name}: ${formatNumberOf(count, "instance")} wanted`, { count });
-  const remove = () =>
-    attempt(async () => {
-      await request("DELETE", address);
-      // Creating it again from what it was is all that it takes to go back.
-      const undo = () =>
-        attempt(async () => {
-          await request("POST", "/manage/create", spec);
-          tell(`${name} is there again`);
-        });
-      tell(`${name} deleted`, { action: { label: "Undo", run: undo } });
-    });
+  const change = (verb: "restart" | "stop" | "start") =>
+    attempt(() => changeWorker(worker, verb, `${name} ${verb}s`));
+  const scale = (count: number) => {
+    const done = `${name} goes from ${spec.count} to ${formatNumberOf(count, "instance")}`;
+    return attempt(() => changeWorker(worker, "scale", done, { count }));
+  };
   return (
     <>
       <fieldset class="stepper" aria-label="Instances wanted">
@@ -48,7 +36,7 @@ export function WorkerActions({ worker }: { readonly worker: WorkerView }) {
         </button>
       </fieldset>
       {stopped ? (
-        <button type="button" onClick={() => change("start", `${name} starts`)}>
+        <button type="button" onClick={() => change("start")}>
           Start
         </button>
       ) : (
@@ -69,14 +57,26 @@ export function WorkerActions({ worker }: { readonly worker: WorkerView }) {
           worker={worker}
           question={question}
           onClose={() => setQuestion(undefined)}
-          onConfirm={() => {
-            if (question === "delete") return remove();
-            return change(question, question === "stop" ? `${name} stops` : `${name} restarts`);
-          }}
+          onConfirm={() =>
+            question === "delete" ? attempt(() => remove(worker)) : change(question)
+          }
         />
       )}
     </>
   );
+}
+
+async function remove({ name, spec, stopped }: WorkerView): Promise<void> {
+  const address = addressOf(name);
+  await request("DELETE", address);
+  const undo = async () => {
+    // One that was stopped does not run for a moment on its way back.
+    await request("POST", "/manage/create", stopped ? { ...spec, count: 0 } : spec);
+    if (!stopped) return;
+    await request("POST", `${address}/stop`, {});
+    await request("POST", `${address}/scale`, { count: spec.count });
+  };
+  tellWithUndo(`${name} deleted`, `${name} is there again`, undo, address);
 }
 
 function ActionQuestion(props: {
@@ -104,7 +104,7 @@ function ActionQuestion(props: {
     delete: [
       `Delete ${name}?`,
       "Delete",
-      `${what} will end, and its logs and its history of generations go with it.`,
+      `${what} will end, and its history of generations goes with it.`,
     ],
   }[question] as [string, string, string];
   return (

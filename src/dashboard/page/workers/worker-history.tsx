@@ -3,22 +3,26 @@
 import { useState } from "preact/hooks";
 import type { GenerationView, HistoryView, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatAgo, formatDate } from "../lib/format.ts";
-import { request } from "../lib/request.ts";
-import { attempt, tell } from "../lib/toasts.ts";
+import { attempt } from "../lib/toasts.ts";
 import { useResource } from "../lib/use-resource.ts";
+import { useMayChangeWorker } from "../lib/use-rights.ts";
 import { Confirm } from "../parts/confirm.tsx";
 import { FailureNotice } from "../parts/notice.tsx";
+import { addressOf, changeWorker } from "./change-worker.ts";
 
 export function WorkerHistory({ worker }: { readonly worker: WorkerView }) {
-  const address = `/manage/workers/${encodeURIComponent(worker.name)}`;
-  const { value, failure, reload } = useResource<HistoryView>(`${address}/history`, 5_000);
+  const mayChange = useMayChangeWorker(worker.name);
+  const { value, failure, reload } = useResource<HistoryView>(
+    `${addressOf(worker.name)}/history`,
+    5_000,
+  );
   const [target, setTarget] = useState<GenerationView>();
   if (!value) return <FailureNotice failure={failure} />;
   const rollBack = ({ generation }: GenerationView) =>
     attempt(async () => {
-      await request("POST", `${address}/roll-back`, { generation });
+      const done = `${worker.name} goes back to generation ${generation}`;
+      await changeWorker(worker, "roll-back", done, { generation });
       reload();
-      tell(`${worker.name} goes back to generation ${generation}`);
     });
   return (
     <>
@@ -27,7 +31,7 @@ export function WorkerHistory({ worker }: { readonly worker: WorkerView }) {
           <Generation
             key={generation.generation}
             generation={generation}
-            onRollBack={() => setTarget(generation)}
+            onRollBack={mayChange ? () => setTarget(generation) : undefined}
           />
         ))}
       </ol>
@@ -50,7 +54,7 @@ export function WorkerHistory({ worker }: { readonly worker: WorkerView }) {
 
 function Generation(props: {
   readonly generation: GenerationView;
-  readonly onRollBack: () => void;
+  readonly onRollBack: (() => void) | undefined;
 }) {
   const { generation, at, by, reason, isCurrent, changes } = props.generation;
   return (
@@ -66,9 +70,11 @@ function Generation(props: {
         {isCurrent ? (
           <span class="tag">now</span>
         ) : (
-          <button type="button" class="link" data-row onClick={props.onRollBack}>
-            Roll back to this
-          </button>
+          props.onRollBack && (
+            <button type="button" class="link" data-row onClick={props.onRollBack}>
+              Roll back to this
+            </button>
+          )
         )}
       </div>
       {changes.length > 0 && (

@@ -1,83 +1,120 @@
-// What a worker's instances print, live. Stays at the end, unless one scrolls up to read.
+// What a worker's instances print: live, searched in all that the agents keep, or as a file. Also of instances and
+// workers that are gone.
 
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import { useEffect, useState } from "preact/hooks";
+import type { LogSourceList, WorkerView } from "../../../scheduler/transfer/api.ts";
+import { formatNumberOf } from "../lib/format.ts";
 import { withQuery } from "../lib/request.ts";
-import { goTo, linkTo } from "../lib/route.ts";
+import { goTo, linkTo, type Route } from "../lib/route.ts";
+import { useResource } from "../lib/use-resource.ts";
+import { Choice } from "../parts/choice.tsx";
+import { Icon } from "../parts/icon.tsx";
 import { Notice } from "../parts/notice.tsx";
 import { Pill } from "../parts/pill.tsx";
 import { SearchField } from "../parts/search-field.tsx";
 import { slotName } from "../scheduler/instance-table.tsx";
-import { useLog } from "./use-log.ts";
+import { addressOf } from "./change-worker.ts";
+import { LogLines } from "./log-lines.tsx";
+import { type Log, useLog } from "./use-log.ts";
 
 interface WorkerLogsProps {
-  readonly worker: WorkerView;
-  /** Of one instance; without it those of all. */
-  readonly slot: string | undefined;
+  readonly name: string;
+  /** Undefined when it has been deleted. */
+  readonly worker: WorkerView | undefined;
+  readonly query: Route["query"];
 }
 
 const LINES = 500;
-const NEAR_END_PX = 40;
+/** Agents read all their files for a search, so it waits for a pause in the typing. */
+const TYPING_MS = 400;
+const STREAMS: Readonly<Record<string, string>> = {
+  "": "Both",
+  stdout: "Output",
+  stderr: "Errors",
+};
 
-export function WorkerLogs({ worker, slot }: WorkerLogsProps) {
-  const { name, instances } = worker;
-  const address = `/manage/workers/${encodeURIComponent(name)}/logs`;
-  const { lines, state, problem } = useLog(
-    withQuery(address, { slot, lines: LINES, follow: "true" }),
-  );
-  const [search, setSearch] = useState("");
-  const box = useRef<HTMLPreElement>(null);
-  const isAtEnd = useRef(true);
-  const wanted = search.toLowerCase();
-  const shown =
-    wanted === "" ? lines : lines.filter(({ text }) => text.toLowerCase().includes(wanted));
-  useLayoutEffect(() => {
-    const element = box.current;
-    if (element && isAtEnd.current) element.scrollTop = element.scrollHeight;
-  }, [shown]);
-  const slots = [...new Set(instances.map((instance) => instance.slot))];
+export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
+  const { slot, stream = "", search = "" } = query;
+  const show = (change: Route["query"]) =>
+    goTo(linkTo(["workers", name], { ...query, ...change }), true);
+  const [typed, setTyped] = useState(search);
+  useEffect(() => {
+    const timer = setTimeout(show, TYPING_MS, { search: typed });
+    return () => clearTimeout(timer);
+  }, [typed, query]);
+  const { value } = useResource<LogSourceList>(`${addressOf(name)}/log-sources`, 10_000);
+  const sources = value?.sources ?? [];
+  const address = `${addressOf(name)}/logs`;
+  const follows = search === "";
+  const url = withQuery(address, { slot, stream, search, lines: LINES, follow: String(follows) });
+  const log = useLog(url, follows);
+  const lost = sources.find((source) => source.isTailOnly && source.slot === (slot ?? source.slot));
+  const slots = new Set([...sources.map((source) => source.slot), ...(slot ? [slot] : [])]);
+  const isThere = (one: string) => worker?.instances.some((instance) => instance.slot === one);
+  const nothing = follows ? "Nothing printed yet." : "No line has this in it.";
   return (
     <div class="logs">
       <div class="logs-bar">
         <select
           aria-label="Instance"
           value={slot ?? ""}
-          onChange={({ currentTarget: { value } }) =>
-            goTo(linkTo(["workers", name], { tab: "logs", slot: value }), true)
-          }
+          onChange={(event) => show({ slot: event.currentTarget.value })}
         >
           <option value="">All instances</option>
-          {slots.map((one) => (
+          {[...slots].map((one) => (
             <option key={one} value={one}>
-              Instance {slotName(one)}
+              {slotName(one)}
+              {isThere(one) ? "" : " (ended)"}
             </option>
           ))}
         </select>
-        <SearchField value={search} onInput={setSearch} label="Only lines with" />
-        <Pill tone={state === "open" ? "good" : "quiet"}>
-          {state === "open" ? "Live" : "Waiting"}
-        </Pill>
-      </div>
-      {problem && <Notice tone="warn">{problem}</Notice>}
-      <pre
-        ref={box}
-        // biome-ignore lint/a11y/noNoninteractiveTabindex: logs are scrolled, also with keys.
-        tabIndex={0}
-        role="log"
-        aria-label={`Logs of ${name}`}
-        onScroll={({ currentTarget: { scrollTop, scrollHeight, clientHeight } }) => {
-          isAtEnd.current = scrollHeight - scrollTop - clientHeight < NEAR_END_PX;
-        }}
-      >
-        {shown.map(({ id, text }) => (
-          <span key={id}>{`${text}\n`}</span>
-        ))}
-        {shown.length === 0 && (
-          <span class="muted">
-            {search === "" ? "Nothing printed yet." : "No line has this in it."}
-          </span>
+        {worker?.spec.logs.stderrApart && (
+          <Choice
+            label="Stream"
+            options={STREAMS}
+            value={stream}
+            onChange={(to) => show({ stream: to })}
+          />
         )}
-      </pre>
+        <SearchField value={typed} onInput={setTyped} label="In the whole log" />
+        <State log={log} follows={follows} isRunning={slot ? isThere(slot) : !!worker?.running} />
+        <a class="button" href={withQuery(address, { slot, stream, download: "true" })} download>
+          <Icon name="download" /> <span>Download</span>
+        </a>
+      </div>
+      {log.problem && <Notice tone="warn">{log.problem}</Notice>}
+      {lost && <Notice>Nothing is heard of {lost.agent}: only its last lines are here.</Notice>}
+      <LogLines
+        key={url}
+        {...{ name, search }}
+        lines={log.lines}
+        placeholder={log.state === "connecting" || log.problem ? "" : nothing}
+      />
+      {worker && !worker.spec.logs.stderrApart && (
+        <p class="hint">
+          To see errors apart from other output:{" "}
+          <code>portal worker set {name} logs.stderrApart=true</code>
+        </p>
+      )}
     </div>
+  );
+}
+
+function State(props: {
+  readonly log: Log;
+  readonly follows: boolean;
+  readonly isRunning: boolean | undefined;
+}) {
+  const { state, lines } = props.log;
+  if (props.follows) {
+    if (!props.isRunning) return <Pill tone="quiet">Not running</Pill>;
+    return state === "open" ? <Pill tone="good">Live</Pill> : <Pill tone="quiet">Waiting</Pill>;
+  }
+  if (state !== "ended") return <Pill tone="busy">Searching</Pill>;
+  return (
+    <Pill tone="quiet">
+      {lines.length >= LINES && "Last "}
+      {formatNumberOf(lines.length, "line")}
+    </Pill>
   );
 }

@@ -2,48 +2,59 @@
 
 import { useEffect, useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
-import { formatAgo } from "../lib/format.ts";
-import { linkTo } from "../lib/route.ts";
+import { formatAgo, formatDuration } from "../lib/format.ts";
+import { linkTo, type Route } from "../lib/route.ts";
+import { useNow } from "../lib/use-now.ts";
+import { useMayChangeWorker } from "../lib/use-rights.ts";
 import { Empty } from "../parts/empty.tsx";
 import { Header } from "../parts/header.tsx";
 import { Pill } from "../parts/pill.tsx";
-import { InstanceTable } from "../scheduler/instance-table.tsx";
 import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { statusTone } from "../scheduler/phases.ts";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";
+import { UsagePlots } from "../scheduler/usage-plots.tsx";
 import { WorkerActions } from "./worker-actions.tsx";
 import { WorkerEvents } from "./worker-events.tsx";
 import { WorkerHistory } from "./worker-history.tsx";
 import { WorkerLogs } from "./worker-logs.tsx";
+import { WorkerOverview } from "./worker-overview.tsx";
 import { WorkerProblems } from "./worker-problems.tsx";
 import { WorkerSpec } from "./worker-spec.tsx";
 
 interface WorkerPageProps {
   readonly name: string;
-  readonly tab: string | undefined;
-  readonly slot: string | undefined;
+  readonly query: Route["query"];
 }
 
 const TABS = {
-  instances: "Instances",
+  instances: "Overview",
   logs: "Logs",
   history: "History",
   events: "Events",
   specification: "Specification",
 } as const;
 
-export function WorkerPage({ name, tab = "instances", slot }: WorkerPageProps) {
+export function WorkerPage({ name, query }: WorkerPageProps) {
+  const { tab = "instances" } = query;
+  const mayChange = useMayChangeWorker(name);
+  useNow();
   const { state, line } = useScheduler();
   const worker = state?.workers.get(name);
   const wasThere = useWasThere(worker);
   if (!worker) {
     return (
       <>
-        <Header title={name} />
+        <Header title={name} lead={state && tab === "logs" && "There is no such worker now"} />
         <SchedulerNotice state={state} line={line} />
-        {state && (
+        {state && tab === "logs" && (
+          <section class="card">
+            <WorkerLogs name={name} worker={undefined} query={query} />
+          </section>
+        )}
+        {state && tab !== "logs" && (
           <Empty title={wasThere ? "This worker has been deleted" : "There is no such worker"}>
-            <a href={linkTo(["workers"])}>All workers</a>
+            <a href={linkTo(["workers"])}>All workers</a> ·{" "}
+            <a href={linkTo(["workers", name], { tab: "logs" })}>What is left of its logs</a>
           </Empty>
         )}
       </>
@@ -52,10 +63,10 @@ export function WorkerPage({ name, tab = "instances", slot }: WorkerPageProps) {
   return (
     <>
       <Header title={name} lead={<Lead worker={worker} />}>
-        <WorkerActions worker={worker} />
+        {mayChange && worker.status !== "deleting" && <WorkerActions worker={worker} />}
       </Header>
       <SchedulerNotice state={state} line={line} />
-      <WorkerProblems worker={worker} />
+      <WorkerProblems worker={worker} isBrief={tab !== "instances"} />
       <section class="card" aria-label={name}>
         <nav class="tabs" aria-label="About this worker">
           {Object.entries(TABS).map(([id, label]) => (
@@ -68,21 +79,18 @@ export function WorkerPage({ name, tab = "instances", slot }: WorkerPageProps) {
             </a>
           ))}
         </nav>
-        <Tab worker={worker} tab={tab} slot={slot} />
+        <Tab worker={worker} query={query} />
       </section>
+      {tab === "instances" && <UsagePlots of="workers" name={name} />}
     </>
   );
 }
 
-function Tab(props: {
-  readonly worker: WorkerView;
-  readonly tab: string;
-  readonly slot: string | undefined;
-}) {
-  const { worker, tab, slot } = props;
-  switch (tab) {
+function Tab(props: { readonly worker: WorkerView; readonly query: Route["query"] }) {
+  const { worker, query } = props;
+  switch (query.tab) {
     case "logs":
-      return <WorkerLogs key={`${worker.name} ${slot}`} worker={worker} slot={slot} />;
+      return <WorkerLogs name={worker.name} worker={worker} query={query} />;
     case "history":
       return <WorkerHistory worker={worker} />;
     case "events":
@@ -90,24 +98,18 @@ function Tab(props: {
     case "specification":
       return <WorkerSpec worker={worker} />;
     default:
-      return worker.instances.length === 0 ? (
-        <Empty title="No instance now">
-          {worker.stopped
-            ? "It has been stopped: Start brings it back."
-            : "Its state above says why."}
-        </Empty>
-      ) : (
-        <InstanceTable instances={worker.instances} of="worker" />
-      );
+      return <WorkerOverview worker={worker} />;
   }
 }
 
 function Lead({ worker }: { readonly worker: WorkerView }) {
-  const { status, ready, wanted, generation, changedAt, changedBy } = worker;
+  const { status, ready, wanted, generation, changedAt, changedBy, nextRunAt } = worker;
   return (
     <>
-      <Pill tone={statusTone(status)}>{status}</Pill> {ready} of {wanted} ready · generation{" "}
-      {generation} · changed {formatAgo(changedAt)}
+      <Pill tone={statusTone(status)}>{status}</Pill>{" "}
+      {wanted > 0 && `${ready} of ${wanted} ready · `}
+      {nextRunAt !== undefined && `next run in ${formatDuration(nextRunAt - Date.now())} · `}
+      generation {generation} · changed {formatAgo(changedAt)}
       {changedBy !== "" && ` by ${changedBy}`}
     </>
   );

@@ -1,8 +1,12 @@
 // Why a worker is not as it should be: what its instances say, or else what the planner has to say about it.
 
 import type { WhyView, WorkerView } from "../../../scheduler/transfer/api.ts";
+import { linkTo } from "../lib/route.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { Notice } from "../parts/notice.tsx";
+import { Sentence } from "../parts/sentence.tsx";
+import { LastLines } from "../scheduler/reason-row.tsx";
+import { reasonsOf } from "../scheduler/troubles.ts";
+import { addressOf } from "./change-worker.ts";
 
 const IN_ORDER = new Set<WorkerView["status"]>([
   "running",
@@ -12,22 +16,41 @@ const IN_ORDER = new Set<WorkerView["status"]>([
   "deleting",
 ]);
 
-export function WorkerProblems({ worker }: { readonly worker: WorkerView }) {
-  const { name, problems, status } = worker;
+export function WorkerProblems({
+  worker,
+  isBrief,
+}: {
+  readonly worker: WorkerView;
+  readonly isBrief: boolean;
+}) {
+  const { name, status, lastWords } = worker;
+  const problems = reasonsOf(worker, Date.now());
   const isUnexplained = problems.length === 0 && !IN_ORDER.has(status);
-  const address = `/manage/workers/${encodeURIComponent(name)}/why`;
+  const address = `${addressOf(name)}/why`;
   const why = useResource<WhyView>(isUnexplained ? address : undefined, 3_000);
   const reasons = why.value?.status === status ? why.value.reasons : [];
+  if (problems.length + reasons.length === 0) return null;
+  // No live region: a screen reader would read it all again at each step of a countdown.
   return (
-    <>
-      {problems.map((problem) => (
-        <Notice key={problem} tone="warn">
-          {problem}
-        </Notice>
+    <div class={`notice ${problems.length === 0 ? "info" : status === "failed" ? "bad" : "warn"}`}>
+      {[...problems, ...reasons].map((text) => (
+        <p key={text}>
+          <Sentence text={text} />
+        </p>
       ))}
-      {reasons.map((reason) => (
-        <Notice key={reason}>{reason}</Notice>
-      ))}
-    </>
+      {lastWords && lastWords.lines.length > 0 && !isBrief && (
+        <>
+          <LastLines lines={lastWords.lines} />
+          <a
+            href={linkTo(["workers", name], {
+              tab: "logs",
+              slot: lastWords.instance.split("/")[1],
+            })}
+          >
+            The whole log
+          </a>
+        </>
+      )}
+    </div>
   );
 }

@@ -3,20 +3,24 @@
 import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
 import { JsonText } from "../keys/json-text.tsx";
-import { RequestFailure, request } from "../lib/request.ts";
-import { tell } from "../lib/toasts.ts";
+import { RequestFailure } from "../lib/request.ts";
+import { useMayChangeWorker } from "../lib/use-rights.ts";
 import { FailureNotice } from "../parts/notice.tsx";
+import { changeWorker } from "./change-worker.ts";
 
 export function WorkerSpec({ worker }: { readonly worker: WorkerView }) {
   const [isEditing, setEditing] = useState(false);
+  const mayChange = useMayChangeWorker(worker.name);
   const text = JSON.stringify(worker.spec, null, 2);
   if (isEditing)
     return <SpecEditor worker={worker} text={text} onClose={() => setEditing(false)} />;
   return (
     <div class="value spec">
-      <button type="button" onClick={() => setEditing(true)}>
-        Edit
-      </button>
+      {mayChange && (
+        <button type="button" onClick={() => setEditing(true)}>
+          Edit
+        </button>
+      )}
       <pre>
         <JsonText text={text} />
       </pre>
@@ -38,8 +42,7 @@ function SpecEditor(props: {
     event.preventDefault();
     try {
       const spec = { ...parsed(text), expectedRevision };
-      await request("PUT", `/manage/workers/${encodeURIComponent(worker.name)}`, spec);
-      tell(`${worker.name} saved`);
+      await changeWorker(worker, "replace", `${worker.name} saved`, spec);
       onClose();
     } catch (error) {
       if (!(error instanceof RequestFailure)) throw error;

@@ -1,7 +1,32 @@
-// Reads what the dashboard wants to know out of a member's /metrics page, by the names that etcd and Portal share, and
+// Reads the figures that are plotted out of a member's /metrics page, by the names that etcd and Portal share, and
 // makes rates and quantiles of two readings.
 
-import type { MemberSample } from "../api.ts";
+/** What one member did between two readings, by its metrics. Rates are per second; null where it did not tell. */
+export interface MetricSample {
+  readonly reads: number | null;
+  readonly writes: number | null;
+  readonly readMs99: number | null;
+  readonly writeMs50: number | null;
+  readonly writeMs99: number | null;
+  readonly fsyncMs99: number | null;
+  readonly watchEvents: number | null;
+  readonly receivedBytes: number | null;
+  readonly sentBytes: number | null;
+  readonly dbBytes: number | null;
+  readonly memoryBytes: number | null;
+  /** Cores. */
+  readonly cpu: number | null;
+  readonly keys: number | null;
+  readonly watchers: number | null;
+}
+
+/** Of a member's /metrics/history: the minute that ended at `at`. */
+export interface KeptSample extends MetricSample {
+  readonly at: number;
+}
+
+export const HISTORY_STEP_MS = 60_000;
+export const HISTORY_STEPS = 24 * 60;
 
 /** Upper bound in seconds -> how many were at most that long. */
 export type Buckets = ReadonlyMap<number, number>;
@@ -31,6 +56,11 @@ const READ_TYPES = new Set(["Range", "ReadonlyTxn"]);
 const WRITE_TYPES = new Set(["Put", "DeleteRange", "Txn"]);
 const LINE = /^([a-z_]+)(?:\{([^}]*)\})? (\S+)/;
 
+/** All that `readMetrics` looks at. */
+export const sampledFamilies = [...WANTED, REQUESTS, FSYNCS].map((name) =>
+  name.replace(/_bucket$/, ""),
+);
+
 export function readMetrics(text: string, atMs: number): Reading {
   const values = new Map<string, number>();
   const [reads, writes, fsyncs] = [
@@ -58,10 +88,7 @@ export function readMetrics(text: string, atMs: number): Reading {
  * What happened between two readings of one member; after the first one, only what it has. A counter that went back is
  * of another process: null.
  */
-export function sampleBetween(
-  before: Reading | undefined,
-  now: Reading,
-): Omit<MemberSample, "lag"> {
+export function sampleBetween(before: Reading | undefined, now: Reading): MetricSample {
   const seconds = before ? (now.atMs - before.atMs) / 1000 : 0;
   const gauge = (name: string) => now.values.get(name) ?? null;
   const rate = (name: string) => {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { quantile, readMetrics, sampleBetween } from "./metrics-text.ts";
+import { quantile, readMetrics, sampleBetween } from "./metric-samples.ts";
 
 const page = (puts: number, slow: number, cpu: number) => `# HELP x
 etcd_server_request_duration_seconds_bucket{success="true",type="Put",le="0.001"} ${puts}

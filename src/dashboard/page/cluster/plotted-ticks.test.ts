@@ -1,0 +1,19 @@
+import { expect, test } from "vitest";
+import type { MemberSample } from "../../api.ts";
+import { plottedTicks } from "./plotted-ticks.ts";
+
+function plotted(live: number[], kept: number[]) {
+  const tick = (seconds: number) => ({ at: seconds * 1000, members: { a: {} as MemberSample } });
+  return plottedTicks(live.map(tick), kept.map(tick), 600_000).map(({ at, members }) =>
+    members.a ? at / 1000 : "gap",
+  );
+}
+
+test("a time in which nobody looked is a gap, unless members have kept it", () => {
+  expect(plotted([1, 3, 200, 202], [])).toEqual([1, 3, "gap", 200, 202]);
+  expect(plotted([1, 3, 200], [0, 60, 120, 180])).toEqual([1, 3, 60, 120, 180, 200]);
+});
+
+test("minutes that are missing are a gap too, and what is too old is left out", () => {
+  expect(plotted([], [0, 120, 180, 660])).toEqual([120, 180, "gap", 660]);
+});

@@ -1,0 +1,33 @@
+// Writes a key if it still is what was seen, says so, and offers the way back on the same terms.
+
+import type { ChangeReply, KeyVersion } from "../../api.ts";
+import { request } from "../lib/request.ts";
+import { tell, tellWithUndo } from "../lib/toasts.ts";
+
+type Content = { readonly text: string } | { readonly base64: string };
+
+interface Put {
+  readonly key: string;
+  readonly value: Content;
+  /** Undefined: it must be new. */
+  readonly seen: KeyVersion | undefined;
+  readonly onChanged: () => void;
+}
+
+/** Rejects with a RequestFailure. */
+export async function putKey({ key, value, seen, onChanged }: Put, done: string): Promise<void> {
+  const put = (content: Content, expected: number) => {
+    const body = "text" in content ? { text: content.text } : { base64: content.base64 };
+    return request<ChangeReply>("PUT", "/api/key", { key, expected, ...body });
+  };
+  const { revision } = await put(value, seen?.modRevision ?? 0);
+  onChanged();
+  if (seen?.value.truncated) return tell(done);
+  const undo = async () => {
+    await (seen
+      ? put(seen.value, revision)
+      : request("DELETE", "/api/key", { key, expected: revision }));
+    onChanged();
+  };
+  tellWithUndo(done, seen ? `${key} is as it was` : `${key} is gone again`, undo, key);
+}

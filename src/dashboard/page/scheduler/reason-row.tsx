@@ -1,0 +1,43 @@
+// Why a row is as it is: one line below it, as wide as the table, and the rest on demand.
+
+import { terminalText } from "../lib/terminal-text.ts";
+import { Sentence } from "../parts/sentence.tsx";
+
+interface ReasonRowProps {
+  readonly columns: number;
+  readonly reasons: readonly string[];
+  readonly lastLines?: readonly string[] | undefined;
+}
+
+export function ReasonRow({ columns, reasons, lastLines = [] }: ReasonRowProps) {
+  const [first, ...others] = reasons;
+  if (!first) return null;
+  return (
+    <tr class="reason">
+      <td colSpan={columns}>
+        <details>
+          <summary>
+            <Sentence text={first} />
+            {lastLines.length > 0 && <samp>{tellingLine(lastLines)}</samp>}
+          </summary>
+          {others.map((reason) => (
+            <p key={reason}>
+              <Sentence text={reason} />
+            </p>
+          ))}
+          {lastLines.length > 0 && <LastLines lines={lastLines} />}
+        </details>
+      </td>
+    </tr>
+  );
+}
+
+export function LastLines({ lines }: { readonly lines: readonly string[] }) {
+  return <pre class="last-lines">{lines.map(terminalText).join("\n")}</pre>;
+}
+
+/** The very last one is often the end of a stack, or a version. */
+function tellingLine(lines: readonly string[]): string | undefined {
+  const texts = lines.map(terminalText).filter((line) => /^\S/.test(line));
+  return texts.findLast((line) => /error|exception|fatal|panic/i.test(line)) ?? texts.at(-1);
+}

@@ -1,0 +1,50 @@
+// Which workers need somebody, and what to say of them at this second.
+
+import type { InstanceView, RunView, WorkerView } from "../../../scheduler/transfer/api.ts";
+import { formatDuration, formatNumberOf } from "../lib/format.ts";
+
+/** One that crashes again and again looks well for a moment after each start, and must not jump about in a list. */
+const SETTLED_MS = 30_000;
+
+export function isTroubled(worker: WorkerView, now: number): boolean {
+  const { status, instances } = worker;
+  if (worker.stopped) return false;
+  if (status === "failed" || status === "degraded") return true;
+  return lastRunOf(worker)?.state === "failed" || instances.some((one) => isShaky(one, now));
+}
+
+/** The most important first. */
+export function reasonsOf(worker: WorkerView, now: number): string[] {
+  const { problems, instances } = worker;
+  if (problems.length > 0) {
+    const about = (problem: string) => instances.find(({ id }) => id === problem.split(/[,:]/)[0]);
+    return problems.map((problem) => countingDown(problem, about(problem), now));
+  }
+  const last = lastRunOf(worker);
+  if (last?.state === "failed" && !worker.stopped) return [`The last run failed: ${last.message}`];
+  const shaky = instances.find((one) => isShaky(one, now));
+  return shaky
+    ? [`${shaky.id}: has just started again, after ${formatNumberOf(shaky.restarts, "end")}`]
+    : [];
+}
+
+/** The agent's sentence says how long the pause was when it began. */
+export function countingDown(
+  text: string,
+  instance: InstanceView | undefined,
+  now: number,
+): string {
+  if (instance?.restartAt === undefined) return text;
+  const leftMs = instance.restartAt - now;
+  const when = leftMs < 500 ? "now" : `in ${formatDuration(leftMs)}`;
+  return text.replace(/starts again in [\d.]+ \w+/, `starts again ${when}`);
+}
+
+/** The newest that has ended. */
+export function lastRunOf({ runs }: WorkerView): RunView | undefined {
+  return runs?.find(({ state }) => state === "succeeded" || state === "failed");
+}
+
+function isShaky({ restarts, startedAt }: InstanceView, now: number): boolean {
+  return restarts > 0 && now - (startedAt ?? now) < SETTLED_MS;
+}

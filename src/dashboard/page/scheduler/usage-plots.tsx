@@ -1,0 +1,73 @@
+// Processor and memory of a worker or a machine over time, as the agents have kept them.
+
+import { useMemo, useState } from "preact/hooks";
+import type { UsageView } from "../../../scheduler/transfer/api.ts";
+import { formatBytes, formatShare } from "../lib/format.ts";
+import { useResource } from "../lib/use-resource.ts";
+import { Choice } from "../parts/choice.tsx";
+import { Loading } from "../parts/loading.tsx";
+import { FailureNotice, Notice } from "../parts/notice.tsx";
+import { Plot } from "../parts/plot.tsx";
+
+/** Each question goes through the store to the agents. */
+const INTERVAL_MS = 30_000;
+
+export function UsagePlots({
+  of,
+  name,
+}: {
+  readonly of: "workers" | "agents";
+  readonly name: string;
+}) {
+  const [span, setSpan] = useState<"hour" | "day">("hour");
+  const url = `/manage/${of}/${encodeURIComponent(name)}/usage?span=${span}`;
+  const { value, failure } = useResource<UsageView>(url, INTERVAL_MS);
+  const plots = useMemo(() => value && <Plots usage={value} />, [value]);
+  return (
+    <section aria-label="Usage">
+      <header class="section-head">
+        <h2>Usage</h2>
+        <Choice
+          label="Time shown"
+          options={{ hour: "Hour", day: "Day" }}
+          value={span}
+          onChange={setSpan}
+        />
+      </header>
+      <FailureNotice failure={failure} isOld={value !== undefined} />
+      {value && value.missing.length > 0 && (
+        <Notice tone="warn">
+          No answer from {value.missing.join(", ")}: that part is missing.
+        </Notice>
+      )}
+      {plots ?? (!failure && <Loading text="Asking the agents" />)}
+    </section>
+  );
+}
+
+function Plots({ usage: { at, cpuUsed, memoryBytes, stepMs } }: { readonly usage: UsageView }) {
+  const from = memoryBytes.findIndex((bytes) => bytes !== null);
+  if (from < 0) return <p class="hint">Nothing was measured in this time.</p>;
+  // The newest step may not have been measured yet.
+  const to = memoryBytes.at(-1) === null ? -1 : undefined;
+  const line = (values: UsageView["cpuUsed"]) => [{ label: "", values: values.slice(from, to) }];
+  const shared = { times: at.slice(from, to), leastSpanMs: 6 * stepMs };
+  return (
+    <div class="plots">
+      <Plot
+        title="Processor, of one core"
+        lines={line(cpuUsed)}
+        format={formatShare}
+        atLeast={0.1}
+        {...shared}
+      />
+      <Plot
+        title="Memory"
+        lines={line(memoryBytes)}
+        format={formatBytes}
+        atLeast={1e7}
+        {...shared}
+      />
+    </div>
+  );
+}

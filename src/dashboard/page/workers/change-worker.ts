@@ -1,0 +1,39 @@
+// Changes a worker, says what has happened, and offers the way back. That is taken only while nobody else has changed
+// the worker since.
+
+import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import { request } from "../lib/request.ts";
+import { tell, tellWithUndo } from "../lib/toasts.ts";
+
+type Verb = "scale" | "restart" | "stop" | "start" | "roll-back" | "replace";
+
+export function addressOf(name: string): string {
+  return `/manage/workers/${encodeURIComponent(name)}`;
+}
+
+/** Rejects with a RequestFailure. */
+export async function changeWorker(
+  before: WorkerView,
+  verb: Verb,
+  done: string,
+  body: object = {},
+): Promise<void> {
+  const { name, spec } = before;
+  const send = (what: Verb, fields: object) =>
+    what === "replace"
+      ? request<WorkerView>("PUT", addressOf(name), fields)
+      : request<WorkerView>("POST", `${addressOf(name)}/${what}`, fields);
+  const { revision: expectedRevision } = await send(verb, body);
+  if (verb === "restart") return tell(done);
+  tellWithUndo(
+    done,
+    `${name} is as it was`,
+    () => {
+      if (verb === "scale") return send(verb, { count: spec.count, expectedRevision });
+      if (verb === "stop") return send("start", { expectedRevision });
+      if (verb === "start") return send("stop", { expectedRevision });
+      return send("replace", { ...spec, expectedRevision });
+    },
+    addressOf(name),
+  );
+}

@@ -1,0 +1,102 @@
+// The runs of a job, newest first: when, how long, how each ended, and the way to what it printed.
+
+import type { RunView } from "../../../scheduler/transfer/api.ts";
+import { formatAgo, formatDuration, formatMs, formatShare } from "../lib/format.ts";
+import { linkTo } from "../lib/route.ts";
+import { Pill, type Tone } from "../parts/pill.tsx";
+import { AgentCell, slotName } from "../scheduler/instance-table.tsx";
+import { ReasonRow } from "../scheduler/reason-row.tsx";
+
+const TONES: Readonly<Record<RunView["state"], Tone>> = {
+  waiting: "quiet",
+  running: "busy",
+  succeeded: "good",
+  failed: "bad",
+};
+const MARKS_MAX = 10;
+
+export function RunTable({
+  name,
+  runs,
+}: {
+  readonly name: string;
+  readonly runs: readonly RunView[];
+}) {
+  return (
+    <div class="table-box">
+      <table class="stacked">
+        <thead>
+          <tr>
+            <th>Run</th>
+            <th>Result</th>
+            <th>Agent</th>
+            <th class="number">Began</th>
+            <th class="number">Took</th>
+            <th>
+              <span class="unseen">Logs</span>
+            </th>
+          </tr>
+        </thead>
+        <tbody>
+          {runs.map((run) => (
+            <RunRow key={keyOf(run)} name={name} run={run} />
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+/** The last results at a glance, the newest at the right. */
+export function RunMarks({ runs }: { readonly runs: readonly RunView[] }) {
+  const shown = runs.slice(0, MARKS_MAX).reverse();
+  const text = `${shown.filter(({ state }) => state === "succeeded").length} of the last ${shown.length} succeeded`;
+  return (
+    <span class="run-marks" role="img" aria-label={text} title={text}>
+      {shown.map((run) => (
+        <i key={keyOf(run)} class={run.state} />
+      ))}
+    </span>
+  );
+}
+
+function RunRow({ name, run }: { readonly name: string; readonly run: RunView }) {
+  const { slot, state, agent, startedAt, endedAt = Date.now(), progress, message, lastLines } = run;
+  const took = (ms: number) => (ms < 1_000 ? formatMs(Math.max(0, ms)) : formatDuration(ms));
+  return (
+    <>
+      <tr>
+        <th scope="row">{slotName(slot)}</th>
+        <td data-label="Result" class="state">
+          <Pill tone={TONES[state]}>
+            {state}
+            {progress !== undefined && ` ${formatShare(progress)}`}
+          </Pill>
+        </td>
+        <AgentCell agent={agent} />
+        <td data-label="Began" class="number">
+          {startedAt ? formatAgo(startedAt) : "–"}
+        </td>
+        <td data-label="Took" class="number">
+          {startedAt ? took(endedAt - startedAt) : "–"}
+        </td>
+        <td class="row-actions">
+          {agent && (
+            <a
+              data-row
+              href={linkTo(["workers", name], { tab: "logs", slot })}
+              aria-label={`Logs of ${slotName(slot)}`}
+            >
+              Logs
+            </a>
+          )}
+        </td>
+      </tr>
+      {state !== "succeeded" && <ReasonRow columns={6} reasons={[message]} lastLines={lastLines} />}
+    </>
+  );
+}
+
+function keyOf({ slot, generation, endedAt }: RunView): string {
+  return `${slot} ${generation} ${endedAt}`;
+}

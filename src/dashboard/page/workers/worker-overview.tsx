@@ -1,0 +1,63 @@
+// What a worker runs, and its instances or runs.
+
+import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import { formatBytes, formatDate, formatShare } from "../lib/format.ts";
+import { Empty } from "../parts/empty.tsx";
+import { InstanceTable } from "../scheduler/instance-table.tsx";
+import { RunTable } from "./run-table.tsx";
+
+export function WorkerOverview({ worker }: { readonly worker: WorkerView }) {
+  const { name, instances, runs = [], stopped, spec } = worker;
+  return (
+    <>
+      <Facts worker={worker} />
+      {runs.length > 0 && <RunTable name={name} runs={runs} />}
+      {runs.length === 0 && instances.length > 0 && (
+        <InstanceTable instances={instances} of="worker" />
+      )}
+      {runs.length + instances.length === 0 && (
+        <Empty title={spec.schedule ? "No run yet" : "No instance now"}>
+          {stopped && "It has been stopped. What it printed is still under Logs."}
+        </Empty>
+      )}
+    </>
+  );
+}
+
+function Facts({ worker: { spec, nextRunAt } }: { readonly worker: WorkerView }) {
+  const { run, directory, user, schedule, resources, dependsOn } = spec;
+  const facts = {
+    Command: <code title={commandOf(run)}>{commandOf(run)}</code>,
+    Folder: directory && <code>{directory}</code>,
+    User: user,
+    "Processes of each": "command" in run && run.cluster?.processes,
+    "Threads of each": "module" in run && run.threadCount,
+    Schedule: schedule && (
+      <code>
+        {schedule.cron} ({schedule.timeZone})
+      </code>
+    ),
+    "Next run": nextRunAt && formatDate(nextRunAt),
+    "Processor limit": resources.cpuMax && formatShare(resources.cpuMax),
+    "Memory limit": resources.memoryBytesMax && formatBytes(resources.memoryBytesMax),
+    "Starts after": dependsOn.join(", "),
+  };
+  return (
+    <dl class="facts worker-facts">
+      {Object.entries(facts)
+        .filter(([, value]) => value)
+        .map(([title, value]) => (
+          <div key={title}>
+            <dt>{title}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+    </dl>
+  );
+}
+
+function commandOf(run: WorkerView["spec"]["run"]): string {
+  if ("shell" in run) return run.shell;
+  const words = "command" in run ? run.command : [run.module, ...run.arguments];
+  return words.map((word) => (/^[^\s"']+$/.test(word) ? word : JSON.stringify(word))).join(" ");
+}

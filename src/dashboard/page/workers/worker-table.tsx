@@ -1,0 +1,152 @@
+// All workers side by side. Those in trouble come first, until somebody sorts by a column.
+
+import { useState } from "preact/hooks";
+import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import { formatAgo, formatBytes, formatDuration, formatShare } from "../lib/format.ts";
+import { linkTo } from "../lib/route.ts";
+import { Pill } from "../parts/pill.tsx";
+import { statusTone } from "../scheduler/phases.ts";
+import { ReasonRow } from "../scheduler/reason-row.tsx";
+import { isTroubled, lastRunOf, reasonsOf } from "../scheduler/troubles.ts";
+import { RunMarks } from "./run-table.tsx";
+
+const FIGURES = { restarts: "Restarts", cpuUsed: "Processor", memoryBytes: "Memory" } as const;
+type Figure = keyof typeof FIGURES;
+
+/** For so long a row shows that somebody has changed its worker. */
+const FRESH_MS = 15_000;
+
+export function WorkerTable({
+  workers,
+  now,
+}: {
+  readonly workers: readonly WorkerView[];
+  readonly now: number;
+}) {
+  const [order, setOrder] = useState<Figure>();
+  const weight = (worker: WorkerView) => (order ? sum(worker, order) : urgency(worker, now));
+  return (
+    <section class="card table-box">
+      <table class="stacked">
+        <thead>
+          <tr>
+            <th>Worker</th>
+            <th>State</th>
+            <th class="number">Ready</th>
+            {(Object.keys(FIGURES) as Figure[]).map((figure) => (
+              <th
+                key={figure}
+                class="number"
+                aria-sort={figure === order ? "descending" : undefined}
+              >
+                <button
+                  type="button"
+                  onClick={() => setOrder(figure === order ? undefined : figure)}
+                >
+                  {FIGURES[figure]}
+                </button>
+              </th>
+            ))}
+            <th>Agents</th>
+          </tr>
+        </thead>
+        <tbody>
+          {workers
+            .toSorted((a, b) => weight(b) - weight(a))
+            .map((worker) => (
+              <WorkerRow key={worker.name} worker={worker} now={now} />
+            ))}
+        </tbody>
+      </table>
+    </section>
+  );
+}
+
+interface RowProps {
+  readonly worker: WorkerView;
+  readonly now: number;
+}
+
+function WorkerRow({ worker, now }: RowProps) {
+  const { name, spec, status, changedAt, changedBy } = worker;
+  const isFresh = now - changedAt < FRESH_MS;
+  const isIdle = worker.instances.length === 0;
+  return (
+    <>
+      <tr class={isTroubled(worker, now) ? "troubled" : undefined}>
+        <th scope="row" class="named">
+          <span>
+            <a data-row href={linkTo(["workers", name])} title={name}>
+              {name}
+            </a>
+            {spec.kind === "job" && <span class="tag">job</span>}
+            {isFresh && (
+              <a
+                class="tag fresh"
+                href={linkTo(["workers", name], { tab: "events" })}
+                title={`by ${changedBy}`}
+              >
+                changed
+              </a>
+            )}
+          </span>
+        </th>
+        <td data-label="State" class="state">
+          <Pill tone={statusTone(status)}>{status}</Pill>
+        </td>
+        {isIdle ? <Idle worker={worker} now={now} /> : <Figures worker={worker} />}
+      </tr>
+      <ReasonRow columns={7} reasons={reasonsOf(worker, now)} lastLines={worker.lastWords?.lines} />
+    </>
+  );
+}
+
+function Figures({ worker }: { readonly worker: WorkerView }) {
+  const { ready, wanted, running, instances } = worker;
+  const agents = [...new Set(instances.flatMap(({ agent }) => agent ?? []))].sort();
+  return (
+    <>
+      <td data-label="Ready" class="number">
+        {ready} of {wanted}
+      </td>
+      <td data-label="Restarts" class="number">
+        {sum(worker, "restarts")}
+      </td>
+      <td data-label="Processor" class="number">
+        {running === 0 ? "–" : formatShare(sum(worker, "cpuUsed"))}
+      </td>
+      <td data-label="Memory" class="number">
+        {running === 0 ? "–" : formatBytes(sum(worker, "memoryBytes"))}
+      </td>
+      <td class="cut muted aside" title={agents.join(", ")}>
+        {agents.length > 1 ? `${agents.length} agents` : (agents[0] ?? "–")}
+      </td>
+    </>
+  );
+}
+
+/** In the place of figures that it does not have: how its runs went, and when the next one is. */
+function Idle({ worker, now }: RowProps) {
+  const { runs = [], nextRunAt, stopped, changedAt } = worker;
+  const endedAt = lastRunOf(worker)?.endedAt;
+  const parts = [
+    endedAt && `ran ${formatAgo(endedAt, now)}`,
+    nextRunAt && `next in ${formatDuration(nextRunAt - now)}`,
+    stopped && `changed ${formatAgo(changedAt, now)}`,
+  ];
+  return (
+    <td colSpan={5} class="wide idle muted">
+      {parts.filter(Boolean).join(" · ")}
+      {runs.length > 0 && <RunMarks runs={runs} />}
+    </td>
+  );
+}
+
+function urgency(worker: WorkerView, now: number): number {
+  if (isTroubled(worker, now)) return 2;
+  return worker.problems.length > 0 ? 1 : 0;
+}
+
+function sum({ instances }: WorkerView, figure: Figure): number {
+  return instances.reduce((total, instance) => total + instance[figure], 0);
+}

@@ -1,0 +1,29 @@
+// What the members have kept of their last day, put side by side minute by minute.
+
+import { HISTORY_STEPS, type KeptSample } from "../../base/metric-samples.ts";
+import type { ClusterTick, MemberSample } from "../api.ts";
+
+/** `pages`: each member's id and its /metrics/history. What is no such page counts as empty: etcd has none. */
+export function keptTicks(
+  pages: readonly (readonly [string, string])[],
+  after: number,
+): ClusterTick[] {
+  const minutes = new Map<number, Record<string, MemberSample>>();
+  for (const [id, text] of pages) {
+    for (const { at, ...sample } of samplesIn(text)) {
+      if (at > after) minutes.set(at, { ...minutes.get(at), [id]: { ...sample, lag: null } });
+    }
+  }
+  return [...minutes].map(([at, members]) => ({ at, members })).sort((a, b) => a.at - b.at);
+}
+
+function samplesIn(text: string): readonly KeptSample[] {
+  try {
+    const samples: KeptSample[] = JSON.parse(text).samples.slice(-HISTORY_STEPS);
+    return samples.filter((sample) =>
+      Object.values(sample).every((value) => value === null || typeof value === "number"),
+    );
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,17 @@
+// What the dashboard's routes are given.
+
+import type { FastifyRequest } from "fastify";
+import type { Client } from "../../client/index.ts";
+import type { RequestTokens } from "../../scheduler/transfer/session.ts";
+import type { ClusterMonitor } from "./cluster-monitor.ts";
+
+export interface RouteContext {
+  readonly client: Client;
+  readonly tokens: RequestTokens;
+  readonly hasScheduler: boolean;
+  readonly tool: string | undefined;
+  readonly monitor: ClusterMonitor;
+  tokenOf(request: FastifyRequest): Promise<string>;
+  /** The store as the person sees it who sent the request. */
+  clientOf(request: FastifyRequest): Promise<Client>;
+}
