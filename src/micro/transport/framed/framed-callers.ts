@@ -1,6 +1,7 @@
 // Stands at the door of a "tcp" listener: greets who comes, passes on who speaks HTTP/2, and serves the others itself.
 
 import { repeat } from "../../../base/repeat.ts";
+import { Wakeup } from "../../../base/wakeup.ts";
 import type { Clock, Timer } from "../../../io/clock.ts";
 import type { Connection } from "../../../io/network.ts";
 import { OutputHost } from "../../../io/output.ts";
@@ -16,7 +17,7 @@ export class FramedCallers {
   /** For each that was greeted and has said nothing: what ends the wait. */
   readonly #silent = new Set<() => void>();
   readonly #served = new Set<ServedConnection>();
-  readonly #whenEmpty: (() => void)[] = [];
+  readonly #emptied = new Wakeup();
   #looks: Timer | undefined;
   #isClosing = false;
 
@@ -50,7 +51,7 @@ export class FramedCallers {
     const cut = this.#clock.setTimer(graceMs, () => {
       for (const served of this.#served) served.cut();
     });
-    await new Promise<void>((resolve) => this.#whenEmpty.push(resolve));
+    await this.#emptied.wait();
     cut.cancel();
   }
 
@@ -71,6 +72,6 @@ export class FramedCallers {
     if (!this.#isEmpty) return;
     this.#looks?.cancel();
     this.#looks = undefined;
-    for (const resolve of this.#whenEmpty.splice(0)) resolve();
+    this.#emptied.wake();
   }
 }

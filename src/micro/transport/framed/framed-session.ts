@@ -11,7 +11,7 @@ import { notExecutedError, tooLongError } from "../calls/call-error.ts";
 import { IdleWaiters } from "../calls/idle-waiters.ts";
 import { type OutgoingCall, StreamCall, UnaryCall } from "../calls/outgoing-call.ts";
 import type { Session, SessionSettings } from "../calls/shared-connection.ts";
-import { FramedLink, type LinkOwner } from "./framed-link.ts";
+import { CallFrames, type CallFramesOwner } from "./call-frames.ts";
 import { FramedStream } from "./framed-stream.ts";
 import {
   callIdMax,
@@ -33,9 +33,9 @@ interface CarriedCall {
   readonly stream: FramedStream | undefined;
 }
 
-export class FramedSession implements Session, LinkOwner {
+export class FramedSession implements Session, CallFramesOwner {
   readonly whenClosed: Promise<void>;
-  readonly #link: FramedLink;
+  readonly #frames: CallFrames;
   readonly #messageBytesMax: number;
   readonly #calls = new Map<number, CarriedCall>();
   readonly #watch: Timer;
@@ -53,7 +53,7 @@ export class FramedSession implements Session, LinkOwner {
     this.#messageBytesMax = messageBytesMax;
     const payloadBytesMax = messageBytesMax + headBytesMax;
     const budget = new ByteBudget(2 * payloadBytesMax);
-    this.#link = new FramedLink(connection, this, host, { payloadBytesMax, budget });
+    this.#frames = new CallFrames(connection, this, { host, payloadBytesMax, budget });
     this.whenClosed = new Promise((resolve) => {
       this.#onClosed = resolve;
     });
@@ -61,7 +61,7 @@ export class FramedSession implements Session, LinkOwner {
   }
 
   get isUsable(): boolean {
-    return !this.#isLeaving && !this.#link.isClosed;
+    return !this.#isLeaving && !this.#frames.link.isClosed;
   }
 
   begin(call: OutgoingCall): void {
@@ -73,16 +73,16 @@ export class FramedSession implements Session, LinkOwner {
     const head = encodeHead(call.head, call.timeLeftMs);
     if (call instanceof UnaryCall) {
       this.#calls.set(id, { call, count, stream: undefined });
-      this.#link.send(FrameKind.call, id, head, call.body);
+      this.#frames.send(FrameKind.call, id, head, call.body);
     } else if (call instanceof StreamCall) {
       const options = { messageBytesMax: this.#messageBytesMax, isCaller: true };
-      const stream = new FramedStream(this.#link, id, call.socket, options);
+      const stream = new FramedStream(this.#frames, id, call.socket, options);
       this.#calls.set(id, { call, count, stream });
-      this.#link.send(FrameKind.open, id, head);
+      this.#frames.send(FrameKind.open, id, head);
       call.socket.attach(stream);
     }
     call.onGivenUp = () => {
-      this.#link.send(FrameKind.cancel, id);
+      this.#frames.send(FrameKind.cancel, id);
       this.#remove(id);
     };
   }
@@ -92,8 +92,10 @@ export class FramedSession implements Session, LinkOwner {
     if (this.#calls.size > 0) await this.#idleWaiters.wait(this.#host.clock, graceMs);
     const closed = new StatusError(Status.CANCELLED, "the connection was closed");
     for (const { call } of [...this.#calls.values()]) call.giveUp(closed);
-    this.#link.end();
-    const timer = this.#host.clock.setTimer(1_000, () => this.#link.destroy(), { unref: true });
+    this.#frames.end();
+    const timer = this.#host.clock.setTimer(1_000, () => this.#frames.link.destroy(), {
+      unref: true,
+    });
     await this.whenClosed;
     timer.cancel();
   }
@@ -140,7 +142,7 @@ export class FramedSession implements Session, LinkOwner {
   onClose(error: Error | undefined): void {
     const reason = error?.message ?? "the server closed it";
     this.#watch.cancel();
-    this.#failAfter(this.#link.callsWritten, `the connection was lost: ${reason}`);
+    this.#failAfter(this.#frames.callsWritten, `the connection was lost: ${reason}`);
     const lost = new StatusError(
       Status.UNAVAILABLE,
       `the connection was lost during the call: ${reason}`,
@@ -156,7 +158,7 @@ export class FramedSession implements Session, LinkOwner {
     if (payload.length !== 8) return;
     this.#isLeaving = true;
     this.#failAfter(payload.readDoubleBE(0), "the server takes no more calls");
-    if (this.#calls.size === 0) this.#link.end();
+    if (this.#calls.size === 0) this.#frames.end();
   }
 
   /** Fails the calls that came behind the first `count`: the server has not begun them. */
@@ -172,7 +174,7 @@ export class FramedSession implements Session, LinkOwner {
     this.#calls.delete(id);
     if (this.#calls.size > 0) return;
     this.#idleWaiters.tell();
-    if (this.#isLeaving) this.#link.end();
+    if (this.#isLeaving) this.#frames.end();
   }
 
   #nextId(): number {
@@ -183,14 +185,15 @@ export class FramedSession implements Session, LinkOwner {
 
   /** Finds out whether a silent server is still there. */
   #look(): void {
-    const link = this.#link;
+    const frames = this.#frames;
     const nowMs = this.#host.clock.now();
-    if (link.sentMs <= link.receivedMs || nowMs - link.receivedMs < silenceMs) return;
-    if (this.#pingedMs < link.receivedMs) {
+    if (frames.sentMs <= frames.link.receivedMs || nowMs - frames.link.receivedMs < silenceMs)
+      return;
+    if (this.#pingedMs < frames.link.receivedMs) {
       this.#pingedMs = nowMs;
-      link.send(FrameKind.ping, 0);
+      frames.send(FrameKind.ping, 0);
     } else if (nowMs - this.#pingedMs > silenceMs) {
-      link.destroy(new Error("the server does not answer"));
+      frames.link.destroy(new Error("the server does not answer"));
     }
   }
 }

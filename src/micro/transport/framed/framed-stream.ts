@@ -4,14 +4,14 @@ import { readUint32, writeUint32 } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { tooLongError } from "../calls/call-error.ts";
 import type { StreamCarrier, StreamSocket } from "../calls/stream-socket.ts";
-import type { FramedLink } from "./framed-link.ts";
+import type { CallFrames } from "./call-frames.ts";
 import { FrameKind, windowBytes } from "./frames.ts";
 
 /** What a message takes of the window besides its bytes: many empty ones need memory, too. */
 const messageCostBytes = 64;
 
 export class FramedStream implements StreamCarrier {
-  readonly #link: FramedLink;
+  readonly #frames: CallFrames;
   readonly #id: number;
   readonly #socket: StreamSocket;
   readonly #messageBytesMax: number;
@@ -25,12 +25,12 @@ export class FramedStream implements StreamCarrier {
   #onSent: (() => void) | undefined;
 
   constructor(
-    link: FramedLink,
+    frames: CallFrames,
     id: number,
     socket: StreamSocket,
     options: { readonly messageBytesMax: number; readonly isCaller: boolean },
   ) {
-    this.#link = link;
+    this.#frames = frames;
     this.#id = id;
     this.#socket = socket;
     this.#messageBytesMax = options.messageBytesMax;
@@ -48,7 +48,7 @@ export class FramedStream implements StreamCarrier {
 
   /** A server's stream ends with its handler, who may still fail. */
   end(): void {
-    if (this.#isCaller) this.finish(() => this.#link.send(FrameKind.end, this.#id));
+    if (this.#isCaller) this.finish(() => this.#frames.send(FrameKind.end, this.#id));
   }
 
   /** Calls back when everything written has been sent. */
@@ -97,12 +97,12 @@ export class FramedStream implements StreamCarrier {
   }
 
   get #hasRoom(): boolean {
-    return this.#creditBytes > 0 && !this.#link.isBusy;
+    return this.#creditBytes > 0 && !this.#frames.isBusy;
   }
 
   #send(body: Uint8Array): void {
     this.#creditBytes -= body.length + messageCostBytes;
-    this.#link.send(FrameKind.message, this.#id, body);
+    this.#frames.send(FrameKind.message, this.#id, body);
   }
 
   #giveBack(): void {
@@ -110,6 +110,6 @@ export class FramedStream implements StreamCarrier {
     const payload = Buffer.allocUnsafe(4);
     writeUint32(payload, 0, this.#owedBytes);
     this.#owedBytes = 0;
-    this.#link.send(FrameKind.window, this.#id, payload);
+    this.#frames.send(FrameKind.window, this.#id, payload);
   }
 }

@@ -19,7 +19,7 @@ import { type RunningCall, type RunningCalls, runningMax } from "../calls/runnin
 import { serveStream, serveUnary } from "../calls/serve-call.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";
 import type { CallFailure, CallHandler, CallHead } from "../transport.ts";
-import { FramedLink, type LinkOwner } from "./framed-link.ts";
+import { CallFrames, type CallFramesOwner } from "./call-frames.ts";
 import { FramedStream } from "./framed-stream.ts";
 import { encodeFailure, encodeReplyHead, FrameKind, HeadReader, headBytesMax } from "./frames.ts";
 
@@ -48,9 +48,9 @@ interface ServedCall {
   readonly stream: FramedStream | undefined;
 }
 
-export class ServedConnection implements LinkOwner {
+export class ServedConnection implements CallFramesOwner {
   readonly #parts: ServedParts;
-  readonly #link: FramedLink;
+  readonly #frames: CallFrames;
   readonly #peer: string;
   readonly #heads = new HeadReader();
   /** Those that have no answer yet. */
@@ -67,8 +67,7 @@ export class ServedConnection implements LinkOwner {
     this.#parts = parts;
     this.#peer = connection.remoteAddress;
     const payloadBytesMax = parts.messageBytesMax + headBytesMax;
-    const options = { payloadBytesMax, budget: parts.budget };
-    this.#link = new FramedLink(connection, this, parts.host, options);
+    this.#frames = new CallFrames(connection, this, { ...parts, payloadBytesMax });
   }
 
   /** Takes no more calls; ends when those under way have their answers. */
@@ -77,7 +76,7 @@ export class ServedConnection implements LinkOwner {
     this.#isLeaving = true;
     const taken = Buffer.allocUnsafe(8);
     taken.writeDoubleBE(this.#taken);
-    this.#link.send(FrameKind.leaving, 0, taken);
+    this.#frames.send(FrameKind.leaving, 0, taken);
     this.#settle();
   }
 
@@ -92,11 +91,14 @@ export class ServedConnection implements LinkOwner {
 
   /** Ends a connection that does not go on; shows a client that waits for long that somebody is there. */
   look(): void {
-    const link = this.#link;
-    const silentMs = this.#parts.host.clock.now() - link.receivedMs;
-    if (link.stalledMs > stallTimeoutMs || (link.isMidFrame && silentMs > frameTimeoutMs)) {
-      link.destroy(new Error("the client does not go on"));
-    } else if (this.#isPaused) link.send(FrameKind.ping, 0);
+    const frames = this.#frames;
+    const silentMs = this.#parts.host.clock.now() - frames.link.receivedMs;
+    if (
+      frames.stalledMs > stallTimeoutMs ||
+      (frames.link.isMidFrame && silentMs > frameTimeoutMs)
+    ) {
+      frames.link.destroy(new Error("the client does not go on"));
+    } else if (this.#isPaused) frames.send(FrameKind.ping, 0);
   }
 
   onFrame(kind: number, id: number, payload: Buffer): void {
@@ -118,10 +120,10 @@ export class ServedConnection implements LinkOwner {
         this.#calls.get(id)?.stream?.onWindow(payload);
         break;
       case FrameKind.ping:
-        this.#link.send(FrameKind.ping, id);
+        this.#frames.send(FrameKind.ping, id);
         break;
       default:
-        this.#link.destroy(new Error("the client speaks another protocol"));
+        this.#frames.link.destroy(new Error("the client speaks another protocol"));
     }
   }
 
@@ -132,7 +134,7 @@ export class ServedConnection implements LinkOwner {
       this.#sendFailure(id, error);
     } else if (kind === FrameKind.message) this.#abandon(id, error);
     else if (kind !== FrameKind.call) {
-      this.#link.destroy(new Error("the client speaks another protocol"));
+      this.#frames.link.destroy(new Error("the client speaks another protocol"));
     }
   }
 
@@ -160,7 +162,7 @@ export class ServedConnection implements LinkOwner {
         this.#sendFailure(id, otherKind(head.service, head.endpoint, !isStream));
       } else if (this.#calls.has(id) || this.#handlers >= runningMax || handler.isFull) {
         const text = encodeFailure(Status.UNAVAILABLE, "too many calls are under way");
-        this.#link.send(FrameKind.refusal, id, text);
+        this.#frames.send(FrameKind.refusal, id, text);
       } else if (body.length > messageBytesMax) {
         throw tooLongError(messageBytesMax);
       } else if (isStream) this.#open(id, head);
@@ -179,8 +181,8 @@ export class ServedConnection implements LinkOwner {
     void serveUnary(this.#parts.handler, head, body, running, {
       reply: (reply) => {
         if (!isWanted()) return;
-        if (this.#link.pendingBytes > heldBytesMax) throw tooMuchUnread();
-        this.#link.send(FrameKind.reply, id, encodeReplyHead(reply.headers), reply.body);
+        if (this.#frames.pendingBytes > heldBytesMax) throw tooMuchUnread();
+        this.#frames.send(FrameKind.reply, id, encodeReplyHead(reply.headers), reply.body);
       },
       fail: (failure) => {
         if (isWanted()) this.#sendFailure(id, failure);
@@ -202,7 +204,7 @@ export class ServedConnection implements LinkOwner {
       () => this.#abandon(id, cancelledError()),
       () => undefined,
     );
-    const stream = new FramedStream(this.#link, id, socket, { messageBytesMax, isCaller: false });
+    const stream = new FramedStream(this.#frames, id, socket, { messageBytesMax, isCaller: false });
     const served = { running, socket, stream };
     this.#calls.set(id, served);
     socket.attach(stream);
@@ -211,7 +213,7 @@ export class ServedConnection implements LinkOwner {
       // Behind what was sent before.
       stream.finish(() => {
         if (!isWanted()) return;
-        if (failure === undefined) this.#link.send(FrameKind.end, id);
+        if (failure === undefined) this.#frames.send(FrameKind.end, id);
         else this.#sendFailure(id, failure);
         this.#calls.delete(id);
         socket.finish();
@@ -239,7 +241,7 @@ export class ServedConnection implements LinkOwner {
   }
 
   #sendFailure(id: number, { code, message }: CallFailure): void {
-    this.#link.send(FrameKind.failure, id, encodeFailure(code as StatusCode, message));
+    this.#frames.send(FrameKind.failure, id, encodeFailure(code as StatusCode, message));
   }
 
   /** Ends a call that still runs, and tells its caller. */
@@ -261,15 +263,15 @@ export class ServedConnection implements LinkOwner {
 
   /** Reads on or not, and ends when everything is done. */
   #settle(): void {
-    const link = this.#link;
-    if (link.pendingBytes > unreadBytesMax) link.flush();
-    const isFull = this.#requestBytes > requestBytesMax || link.pendingBytes > unreadBytesMax;
+    const frames = this.#frames;
+    if (frames.pendingBytes > unreadBytesMax) frames.link.output.flush();
+    const isFull = this.#requestBytes > requestBytesMax || frames.pendingBytes > unreadBytesMax;
     if (isFull && !this.#hasEnded) {
       this.#isPaused = true;
-      link.pause();
+      frames.link.pause();
     } else if (this.#isPaused) {
       this.#isPaused = false;
-      link.resume();
+      frames.link.resume();
     }
     if (this.#isLeaving && this.#calls.size === 0) this.#end();
   }
@@ -279,9 +281,9 @@ export class ServedConnection implements LinkOwner {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#isPaused = false;
-    this.#link.resume();
-    this.#link.end();
-    linger(this.#link, this.#parts.host.clock, () => !this.#isCut);
+    this.#frames.link.resume();
+    this.#frames.end();
+    linger(this.#frames.link, this.#parts.host.clock, () => !this.#isCut);
   }
 }
 
