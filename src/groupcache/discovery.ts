@@ -3,6 +3,7 @@
 
 import type { Logger } from "../base/log.ts";
 import { Status, StatusError } from "../base/status.ts";
+import { leaseSecondsOf } from "../base/ttl.ts";
 import { ClientKeySource, KeptKeys, type KeyspaceClient, LiveView } from "../client/index.ts";
 import type { KeyChange } from "../client/key-source.ts";
 
@@ -28,14 +29,16 @@ export interface PeerMembership {
 export interface DiscoverOptions {
   /** The first part of the keys. All caches of one service are peers. */
   readonly service: string;
-  /** How long a process that died stays on the list. Default 5. */
+  /** How long a process that died stays on the list. Default 5,000. */
+  readonly ttlMs?: number;
+  /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
 }
 
 /** The client stays yours: close it after the cache. */
 export function discover(client: KeyspaceClient, options: DiscoverOptions): PeerDirectory {
   const { service } = options;
-  if (!/^(?!\/).*[^/]$/s.test(service)) {
+  if (typeof service !== "string" || !/^(?!\/).*[^/]$/s.test(service)) {
     const text = `Cannot discover peers of ${JSON.stringify(service)}: name a service, without "/" at its ends`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
@@ -72,12 +75,15 @@ class Registration implements PeerMembership {
 
   private constructor(
     client: KeyspaceClient,
-    { service, ttlSeconds = 5 }: DiscoverOptions,
+    options: DiscoverOptions,
     address: string,
     events: PeerDirectoryEvents,
   ) {
-    this.#keys = new KeptKeys({ ttlSeconds }, { client, log: events.log });
-    this.#prefix = `${service}/`;
+    this.#keys = new KeptKeys(
+      { ttlSeconds: leaseSecondsOf(options, 5) },
+      { client, log: events.log },
+    );
+    this.#prefix = `${options.service}/`;
     this.#ownKey = this.#prefix + address;
     this.#events = events;
   }

@@ -59,6 +59,26 @@ describe("GroupCache", () => {
     expect(sum(({ stats }) => stats.peerErrors)).toBe(0);
   });
 
+  it.each([5, 13])(
+    "gives a value of %i MiB to whoever asks, and keeps neither it nor the one before",
+    async (mebibytes) => {
+      const large = Buffer.alloc(mebibytes * 1024 * 1024, "x");
+      const peers = await startCluster(2, () => ({
+        load: () => large,
+        loadTimeoutMs: Number.POSITIVE_INFINITY,
+      }));
+      for (const { group } of peers) {
+        await group.set("k", "old");
+        await expect(group.set("k", large)).rejects.toThrow("valueBytesMax");
+        expect(large.equals((await group.get("k")) as Uint8Array)).toBe(true);
+        expect(group.stats).toMatchObject({ main: { items: 0 }, copies: { items: 0 } });
+      }
+      // What no message between peers holds is loaded once more, by who asks.
+      const oversized = peers.reduce((sum, { group }) => sum + group.stats.oversized, 0);
+      expect(oversized).toBe(mebibytes === 5 ? 2 : 3);
+    },
+  );
+
   it("answers from copies, and no peer has an old value once a change has resolved", async () => {
     let source: string | undefined = "1";
     const peers = await startCluster(3, () => ({

@@ -4,7 +4,10 @@ import { randomUUID } from "node:crypto";
 import type { ConnectionOptions, TlsOptions } from "node:tls";
 import { Registry } from "prom-client";
 import { formatAddress, isWildcardHost } from "../base/address.ts";
+import { typeName } from "../base/given-bytes.ts";
+import { LenientRules } from "../base/lenient-rules.ts";
 import { type Logger, silentLogger } from "../base/log.ts";
+import { Kind } from "../base/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/clock.ts";
 import { type Network, systemNetwork } from "../io/network.ts";
@@ -13,8 +16,9 @@ import { GrpcServer } from "../rpc/grpc/server/server.ts";
 import { parseTargets } from "../rpc/grpc/target.ts";
 import { evictions } from "./byte-cache.ts";
 import type { PeerDirectory, PeerMembership } from "./discovery.ts";
-import { defaultGroupBytesMax, Group, type GroupOptions } from "./group.ts";
+import type { Group, GroupOptions } from "./group.ts";
 import type { GroupStats } from "./group-stats.ts";
+import { defaultGroupBytesMax, LocalGroup } from "./local-group.ts";
 import { addMetrics } from "./metrics.ts";
 import type { PeerLink } from "./peer-link.ts";
 import { PeerService } from "./peer-service.ts";
@@ -32,7 +36,7 @@ export interface GroupCacheOptions {
   readonly tls?: { readonly server: TlsOptions; readonly client: ConnectionOptions };
   /** What all groups may take of this process's memory. Default 1 GiB. */
   readonly bytesMax?: number;
-  /** Default 4 MiB. */
+  /** A larger value is given to who asks, and not kept. Default 4 MiB. */
   readonly valueBytesMax?: number;
   /**
    * For how long at most a peer that can not be reached goes on giving a value that was removed meanwhile. Default
@@ -54,6 +58,37 @@ export interface GroupCacheDependencies {
 
 const groupBytesMin = 64 * 1024;
 
+const cacheRules = new LenientRules<GroupCacheOptions>(
+  "a cache",
+  {
+    listen: Kind.text,
+    advertise: Kind.text,
+    peers: Kind.either(Kind.listOf(Kind.text), Kind.object),
+    tls: Kind.object,
+    bytesMax: Kind.number,
+    valueBytesMax: Kind.number,
+    stalenessMs: Kind.timeout,
+    peerTimeoutMs: Kind.timeout,
+    registry: Kind.object,
+    log: Kind.object,
+  },
+  { ttlMs: "give it to each group" },
+);
+
+const groupRules = new LenientRules<GroupOptions>(
+  "a group",
+  {
+    load: Kind.any,
+    bytesMax: Kind.number,
+    eviction: Kind.any,
+    ttlMs: Kind.timeout,
+    notFoundTtlMs: Kind.timeout,
+    loadTimeoutMs: Kind.timeout,
+    loadsMax: Kind.number,
+  },
+  { ttl: "give ttlMs", ttlSeconds: "give ttlMs" },
+);
+
 /**
  * ```ts
  * await using cache = await GroupCache.start({ listen: "10.0.0.5:7800", peers: discover(client, { service: "web" }) });
@@ -68,7 +103,7 @@ export class GroupCache implements AsyncDisposable {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #server: GrpcServer;
-  readonly #groups = new Map<string, Group>();
+  readonly #groups = new Map<string, LocalGroup>();
   readonly #registry: Registry;
   readonly #removeMetrics: () => void;
   readonly #peers: Peers;
@@ -80,9 +115,10 @@ export class GroupCache implements AsyncDisposable {
 
   /** Resolves when the other peers know of this one. Rejects when it can not listen, or not reach the directory. */
   static async start(
-    options: GroupCacheOptions = {},
+    given: GroupCacheOptions = {},
     dependencies: GroupCacheDependencies = {},
   ): Promise<GroupCache> {
+    const options = cacheRules.read(given);
     const { host, port } = parseListen(options);
     const { network = systemNetwork } = dependencies;
     const limits = {
@@ -165,7 +201,9 @@ export class GroupCache implements AsyncDisposable {
    * Makes a group. Every peer makes the same ones, with the same options. Throws a StatusError when there is one with that
    * name, or when there is no room for what it may take.
    */
-  group(name: string, options: GroupOptions): Group {
+  group(name: string, given: GroupOptions): Group {
+    checkName(name);
+    const options = groupRules.read(given);
     const cannot = `Cannot make the group ${JSON.stringify(name)}`;
     const { bytesMax = defaultGroupBytesMax, eviction = "lru" } = options;
     if (this.#closing !== undefined) {
@@ -190,7 +228,7 @@ export class GroupCache implements AsyncDisposable {
       const text = `${cannot}: ${state}; give it a smaller bytesMax, or the cache a larger one`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
-    const group = new Group(name, options, {
+    const group = new LocalGroup(name, options, {
       clock: this.#clock,
       peers: this.#peers,
       valueBytesMax: valueBytesMax(this.#options),
@@ -246,7 +284,7 @@ export class GroupCache implements AsyncDisposable {
   }
 
   /** In the background, and as much as leaves room for what others have. */
-  #takeOver(group: Group, link: PeerLink): void {
+  #takeOver(group: LocalGroup, link: PeerLink): void {
     const share = group.store.freeBytes / Math.max(1, this.#peers.links.length);
     this.#warmUp.add(group, link, Math.min(takeOverBytesMax, Math.floor(share)));
   }
@@ -257,6 +295,14 @@ const defaultPeerTimeoutMs = 5_000;
 const takeOverBytesMax = 64 * 1024 * 1024;
 /** For calls whose answer is ready. */
 const closeGraceMs = 1_000;
+
+function checkName(name: unknown): void {
+  if (typeof name === "string") return;
+  throw new StatusError(
+    Status.INVALID_ARGUMENT,
+    `Cannot name a group by ${typeName(name)}: give text`,
+  );
+}
 
 function valueBytesMax(options: GroupCacheOptions): number {
   return options.valueBytesMax ?? 4 * 1024 * 1024;

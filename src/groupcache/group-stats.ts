@@ -20,6 +20,8 @@ export interface GroupStats {
   /** How often `load` ran here and gave a value or undefined, and how often it failed. */
   readonly localLoads: number;
   readonly localLoadErrs: number;
+  /** Loaded here and not kept, for being larger than `valueBytesMax`. */
+  readonly oversized: number;
   /** What this process owns or loaded. */
   readonly main: CacheStats;
   /** Copies of what other peers own. */
@@ -46,4 +48,5 @@ export class GroupCounters {
   peerErrors = 0;
   localLoads = 0;
   localLoadErrs = 0;
+  oversized = 0;
 }

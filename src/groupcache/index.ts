@@ -1,14 +1,18 @@
-// What programs import of "portal-kv/groupcache".
+// The entry `portal-kv/groupcache`: one cache that processes share.
 
+// For users
+
+export type { GivenBytes } from "../base/given-bytes.ts";
+export { toJson } from "../base/given-json.ts";
+export { Status, type StatusCode, StatusError } from "../base/status.ts";
 export type { CacheStats, Eviction } from "./byte-cache.ts";
-export {
-  type DiscoverOptions,
-  discover,
-  type PeerDirectory,
-  type PeerDirectoryEvents,
-  type PeerMembership,
-} from "./discovery.ts";
-export type { Group, GroupOptions } from "./group.ts";
-export { GroupCache, type GroupCacheDependencies, type GroupCacheOptions } from "./group-cache.ts";
+export { type DiscoverOptions, discover } from "./discovery.ts";
+export type { Group, GroupOptions, SetOptions } from "./group.ts";
+export { GroupCache, type GroupCacheOptions } from "./group-cache.ts";
 export type { GroupStats } from "./group-stats.ts";
 export type { Load, Loaded } from "./loader.ts";
+
+// For those who build on it
+
+export type { PeerDirectory, PeerDirectoryEvents, PeerMembership } from "./discovery.ts";
+export type { GroupCacheDependencies } from "./group-cache.ts";

@@ -25,7 +25,6 @@ export interface LoaderOptions {
   readonly load: Load;
   readonly groupName: string;
   readonly timeoutMs: number;
-  readonly valueBytesMax: number;
 }
 
 export interface LoadedValue {
@@ -73,12 +72,12 @@ export class Loader {
 
   #check(key: string, loaded: Loaded): LoadedValue {
     if (loaded === undefined || loaded === null) return { value: undefined, ttlMs: undefined };
-    const { groupName, valueBytesMax } = this.#options;
+    const { groupName } = this.#options;
     const cannot = `Cannot cache ${nameOf(groupName, key)} as load gave it`;
     const isWrapped =
       typeof loaded === "object" && "value" in loaded && bytesIn(loaded) === undefined;
     const { value, ttlMs } = isWrapped ? loaded : { value: loaded, ttlMs: undefined };
-    return { value: ownValue(value, valueBytesMax, cannot), ttlMs: checkTtl(ttlMs, cannot) };
+    return { value: ownValue(value, cannot), ttlMs: checkTtl(ttlMs, cannot) };
   }
 
   #error(code: typeof Status.DEADLINE_EXCEEDED, key: string, why: string) {
@@ -88,20 +87,14 @@ export class Loader {
 
 /**
  * The bytes of what a program gives, in memory of their own: what it does with its value afterwards changes nothing.
- * Throws INVALID_ARGUMENT for what is no value, RESOURCE_EXHAUSTED for one that is too large to go from peer to peer.
+ * Throws INVALID_ARGUMENT for what is no value.
  */
-export function ownValue(value: unknown, valueBytesMax: number, cannot: string): Uint8Array {
+export function ownValue(value: unknown, cannot: string): Uint8Array {
   if (typeof value === "string" && /\p{Surrogate}/u.test(value)) {
     const text = `${cannot}: half a character is in its value; use toWellFormed()`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
-  const bytes = bytesOf(value, cannot);
-  if (bytes.length <= valueBytesMax) return new Uint8Array(bytes);
-  const state = `its value has ${bytes.length} bytes, and ${valueBytesMax} are allowed`;
-  throw new StatusError(
-    Status.RESOURCE_EXHAUSTED,
-    `${cannot}: ${state}; see the option valueBytesMax`,
-  );
+  return new Uint8Array(bytesOf(value, cannot));
 }
 
 /** Throws INVALID_ARGUMENT for what is no time. */

@@ -20,6 +20,7 @@ const counters: readonly Row[] = [
   ],
   ["local_loads_total", "Values loaded by this process", (stats) => stats.localLoads],
   ["local_load_errs_total", "Loads by this process that failed", (stats) => stats.localLoadErrs],
+  ["oversized_total", "Values that were too large to be kept", (stats) => stats.oversized],
 ];
 
 const cacheRows = [

@@ -14,7 +14,7 @@ import {
   GroupCachePeerDefinition,
   type TakeOverResponse,
 } from "../wire/generated/groupcache.ts";
-import type { Group, Owner } from "./group.ts";
+import type { LocalGroup, Owner } from "./local-group.ts";
 
 export interface PeerLinkOptions {
   readonly address: string;
@@ -91,7 +91,11 @@ export class PeerLink implements Owner {
   }
 
   /** Entries of the peer that belong to this process now. */
-  takeOver(group: Group, bytesMax: number, signal: AbortSignal): AsyncIterable<TakeOverResponse> {
+  takeOver(
+    group: LocalGroup,
+    bytesMax: number,
+    signal: AbortSignal,
+  ): AsyncIterable<TakeOverResponse> {
     const { ownAddress: address } = this.#options;
     const { name: groupname, epoch } = group;
     const options = { signal, timeoutMs: takeOverTimeoutMs };

@@ -17,13 +17,13 @@ import {
   type TakeOverRequest,
   type TakeOverResponse,
 } from "../wire/generated/groupcache.ts";
-import type { Group } from "./group.ts";
 import { countersOf } from "./group-stats.ts";
+import type { LocalGroup } from "./local-group.ts";
 import type { Peers } from "./peers.ts";
 import type { WarmUp } from "./warm-up.ts";
 
 export interface PeerServiceDependencies {
-  readonly groups: ReadonlyMap<string, Group>;
+  readonly groups: ReadonlyMap<string, LocalGroup>;
   readonly peers: Peers;
   readonly warmUp: WarmUp;
   /** Another one for each start. */
@@ -63,7 +63,7 @@ export class PeerService {
   }
 
   /** What `load` throws is an answer too; the call itself fails only when this process can not answer. */
-  async #serve(group: Group, key: string, epoch: number): Promise<FetchResponse> {
+  async #serve(group: LocalGroup, key: string, epoch: number): Promise<FetchResponse> {
     try {
       return await group.serve(key, epoch);
     } catch (error) {
@@ -111,7 +111,10 @@ export class PeerService {
     return { groups };
   }
 
-  #groupOf(name: string, code: typeof Status.NOT_FOUND | typeof Status.FAILED_PRECONDITION): Group {
+  #groupOf(
+    name: string,
+    code: typeof Status.NOT_FOUND | typeof Status.FAILED_PRECONDITION,
+  ): LocalGroup {
     const group = this.#dependencies.groups.get(name);
     if (group !== undefined) return group;
     throw new StatusError(code, `There is no group ${JSON.stringify(name.slice(0, 100))} here`);

@@ -9,7 +9,7 @@ import type { Clock, Timer } from "../io/clock.ts";
 import type { Network } from "../io/network.ts";
 import type { ChannelOptions } from "../rpc/grpc/client/channel.ts";
 import type { Change, ExchangeRequest } from "../wire/generated/groupcache.ts";
-import type { GroupPeers } from "./group.ts";
+import type { GroupPeers } from "./local-group.ts";
 import { PeerLink } from "./peer-link.ts";
 import { PeerRing } from "./peer-ring.ts";
 

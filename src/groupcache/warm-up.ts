@@ -3,7 +3,7 @@
 
 import type { Logger } from "../base/log.ts";
 import { BoundedQueue } from "../base/queue.ts";
-import type { Group } from "./group.ts";
+import type { LocalGroup } from "./local-group.ts";
 import type { PeerLink } from "./peer-link.ts";
 
 const waitingMax = 10_000;
@@ -11,7 +11,7 @@ const waitingMax = 10_000;
 const bytesMin = 1_024;
 
 interface Job {
-  readonly group: Group;
+  readonly group: LocalGroup;
   readonly link: PeerLink;
   readonly bytesMax: number;
 }
@@ -27,13 +27,13 @@ export class WarmUp {
   }
 
   /** Later, and at most `bytesMax` of them. */
-  add(group: Group, link: PeerLink, bytesMax: number): void {
+  add(group: LocalGroup, link: PeerLink, bytesMax: number): void {
     if (this.#abort.signal.aborted || !this.#waiting.push({ group, link, bytesMax })) return;
     if (!this.#isRunning) void this.#run();
   }
 
   /** Now, from a peer that leaves. */
-  async takeAll(groups: Iterable<Group>, link: PeerLink): Promise<void> {
+  async takeAll(groups: Iterable<LocalGroup>, link: PeerLink): Promise<void> {
     for (const group of groups) await this.#take({ group, link, bytesMax: group.store.freeBytes });
   }
 

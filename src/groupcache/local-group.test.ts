@@ -6,8 +6,9 @@ import type { GivenBytes } from "../base/given-bytes.ts";
 import { Status } from "../base/status.ts";
 import { systemClock } from "../io/clock.ts";
 import { evictions } from "./byte-cache.ts";
-import { Group, type GroupOptions } from "./group.ts";
+import type { GroupOptions } from "./group.ts";
 import type { Loaded } from "./loader.ts";
+import { LocalGroup } from "./local-group.ts";
 
 function makeGroup(
   load: (key: string) => Loaded | Promise<Loaded>,
@@ -15,7 +16,7 @@ function makeGroup(
 ) {
   const time = { nowMs: 1_000 };
   const loads: string[] = [];
-  const group = new Group(
+  const group = new LocalGroup(
     "g",
     {
       load: (key) => {
@@ -40,7 +41,7 @@ function makeGroup(
 
 const one = new Uint8Array([1]);
 
-describe("Group", () => {
+describe("LocalGroup", () => {
   it("keeps values for as long as the group, the value or the setter says", async () => {
     const { group, time, loads } = makeGroup(
       (key) => (key === "short" ? { value: one, ttlMs: 10 } : one),
@@ -181,6 +182,21 @@ describe("Group", () => {
       expect(Buffer.from((await group.get(key)) ?? []).toString()).toBe(text);
       expect(Buffer.from((await set.group.get(key)) ?? []).toString()).toBe(text);
     }
+  });
+
+  it("reads and writes text and JSON, and says when a value is neither", async () => {
+    const { group } = makeGroup(() => undefined);
+    await group.setJson("k", { name: "Zoë" });
+    await expect(group.setJson("k", Promise.resolve(1))).rejects.toThrow("await it first");
+    expect([
+      await group.getJson("k"),
+      await group.getText("k"),
+      await group.getJson("none"),
+    ]).toEqual([{ name: "Zoë" }, '{"name":"Zoë"}', undefined]);
+    await group.set("k", "");
+    await expect(group.getJson("k")).rejects.toThrow('Cannot read "g/k" as JSON');
+    await group.set("k", new Uint8Array([255]));
+    await expect(group.getText("k")).rejects.toThrow("not UTF-8");
   });
 
   it("takes null for nothing, and refuses what is no value, key or time", async () => {
