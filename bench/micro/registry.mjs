@@ -36,7 +36,7 @@ const all = Array.from({ length: instances }, () => {
   });
   return {
     client,
-    registry: new CachedRegistry({}, { registry: new PortalRegistry({}, { client }) }),
+    registry: new CachedRegistry(new PortalRegistry(client)),
   };
 });
 

@@ -100,9 +100,8 @@ describe("LocalGroup", () => {
       for (let i = 0; i < 100; i++) await group.get(`${i}:${i * 10_000}`);
       within();
       expect(group.stats.main.evictions).toBeGreaterThan(2_000);
-      await expect(group.get("big:2000000")).rejects.toMatchObject({
-        code: Status.RESOURCE_EXHAUSTED,
-      });
+      expect((await group.get("big:2000000"))?.length).toBe(2_000_000);
+      within();
     },
   );
 

@@ -6,13 +6,18 @@ const TEXT_BYTES_MAX = 1024 * 1024;
 
 /** Undefined when there is none, or when it is too large to be one of ours. */
 export async function readTextFile(disk: Disk, path: string): Promise<string | undefined> {
+  return (await readSmallFile(disk, path))?.toString();
+}
+
+/** The same as bytes, for files that people have saved. */
+export async function readSmallFile(disk: Disk, path: string): Promise<Buffer | undefined> {
   try {
     const file = await disk.open(path, "read");
     try {
       const size = await file.size();
       if (size > TEXT_BYTES_MAX) return undefined;
       const bytes = Buffer.alloc(size);
-      return bytes.toString("utf8", 0, await file.read(bytes, 0));
+      return bytes.subarray(0, await file.read(bytes, 0));
     } finally {
       await file.close();
     }

@@ -24,7 +24,7 @@ function overClient(endpoints: readonly string[], end?: () => Promise<void>): Wo
   const opened: Auth[] = [];
   return {
     open: () => {
-      const auth = new PortalAuth({ key, prefix }, { client });
+      const auth = new PortalAuth(client, { key, prefix });
       opened.push(auth);
       return auth;
     },

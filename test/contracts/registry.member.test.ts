@@ -27,7 +27,7 @@ async function overClient(endpoints: readonly string[], end?: () => Promise<void
     open: () => {
       const client = new Client({ endpoints });
       clients.push(client);
-      return new PortalRegistry({}, { client });
+      return new PortalRegistry(client);
     },
     close: async () => {
       await Promise.all(clients.map((client) => client.close()));
@@ -48,7 +48,7 @@ const worlds: Record<string, () => Promise<World>> = {
   "a Portal member, cached": async () => {
     const portal = await Portal.start({ memory: true });
     const { open, close } = await overClient(portal.endpoints, () => portal.close());
-    return { open: () => new CachedRegistry({}, { registry: open() }), close };
+    return { open: () => new CachedRegistry(open()), close };
   },
   mdns: async () => {
     const options = { interface: "127.0.0.1", port: await freeUdpPort(), answerMs: 100 };

@@ -22,7 +22,7 @@ function overClient(endpoints: readonly string[], end?: () => Promise<void>): Wo
   const client = new Client({ endpoints });
   const service = `test ${process.pid}`;
   return {
-    open: () => new PortalStore({ service }, { client }),
+    open: () => new PortalStore(client, { service }),
     close: async () => {
       await client.close();
       await end?.();

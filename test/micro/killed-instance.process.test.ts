@@ -49,7 +49,7 @@ async function startInstance(): Promise<ChildProcess> {
 
 test("a killed instance is out of use within a second", async () => {
   const [first] = await Promise.all([startInstance(), startInstance(), startInstance()]);
-  const registry = new PortalRegistry({}, { client: portal.client });
+  const registry = new PortalRegistry(portal.client);
   const client = createClient(greeter, { registry });
   let isOver = false;
   const count = { calls: 0, onceFailed: 0, repeatedFailed: 0 };

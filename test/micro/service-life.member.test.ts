@@ -29,7 +29,7 @@ afterEach(async () => {
 });
 
 function openRegistry(): PortalRegistry {
-  const registry = new PortalRegistry({}, { client: portal.client });
+  const registry = new PortalRegistry(portal.client);
   endings.push(() => registry.close());
   return registry;
 }

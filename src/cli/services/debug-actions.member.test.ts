@@ -23,7 +23,7 @@ const services: { stop(): Promise<void> }[] = [];
 
 beforeAll(async () => {
   portal = await Portal.start({ memory: true });
-  registry = new PortalRegistry({}, { client: portal.client });
+  registry = new PortalRegistry(portal.client);
   const hello = (name: string) => `Hello ${name}`;
   const options = { registry, propagateMs: 1 };
   for (const [at, debug] of debugs.entries()) {

@@ -125,7 +125,7 @@ export async function withRegistry(
   use: (registry: Registry, client: NetworkClient) => Promise<void>,
 ): Promise<void> {
   await run.withClient(async (store) => {
-    const registry = new PortalRegistry({}, { client: store });
+    const registry = new PortalRegistry(store);
     const client = new NetworkClient({ registry });
     try {
       await use(registry, client);

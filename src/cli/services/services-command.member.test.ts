@@ -39,7 +39,7 @@ const startGreeter = async (id: string) => {
 
 beforeAll(async () => {
   portal = await Portal.start({ memory: true });
-  registry = new PortalRegistry({}, { client: portal.client });
+  registry = new PortalRegistry(portal.client);
   service = await startGreeter("greeter-1");
 });
 afterAll(async () => {

@@ -59,6 +59,7 @@ export class AccountAuth implements Auth {
   readonly #tokens: AccountTokens;
   readonly #secrets = new Secrets();
 
+  /** @internal */
   constructor(
     name: string,
     options: AuthOptions,
@@ -127,6 +128,10 @@ export class AccountAuth implements Auth {
 
   close(): Promise<void> {
     return this.#records.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   async #bySecret(given: { readonly id: string; readonly secret: string }): Promise<AccountRecord> {

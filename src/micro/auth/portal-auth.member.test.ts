@@ -18,7 +18,7 @@ test("a key that holds no rule does not keep others from counting", async () => 
   await client.put(`${rules}another-name`, everybody);
   await client.put(`${rules}broken`, "{");
   await client.put(`${rules}shops`, JSON.stringify({ id: "shops", scope: "shop" }));
-  const auth = new PortalAuth({ key }, { client });
+  const auth = new PortalAuth(client, { key });
   expect((await auth.rules()).map(({ id }) => id)).toEqual(["shops"]);
   await auth.verify({ id: "ann", scopes: ["shop"], metadata: {} }, resource);
   const refused = auth.verify(undefined, resource);
@@ -33,7 +33,7 @@ test("nobody is let in before the rules are known", async () => {
   const clock = new ManualClock();
   // Nobody listens on port 1.
   const client = new Client({ endpoints: "127.0.0.1:1" });
-  const auth = new PortalAuth({ key }, { client, clock });
+  const auth = new PortalAuth(client, { key, clock });
   const asked = auth.verify(undefined, resource);
   clock.advance(5_000);
   await expect(asked).rejects.toMatchObject({ code: Status.UNAVAILABLE });

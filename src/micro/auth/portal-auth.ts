@@ -9,6 +9,7 @@ import { ClientKeySource, type KeyChange } from "../../client/key-source.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
+import { requiredFirst } from "../required-first.ts";
 import {
   AccountAuth,
   type AccountRecord,
@@ -36,9 +37,20 @@ const rulesBytesMax = 16 * 1024 * 1024;
 const firstReadMs = 5_000;
 
 export class PortalAuth extends AccountAuth {
-  constructor(options: PortalAuthOptions, dependencies: PortalAuthDependencies) {
+  constructor(
+    client: KeyspaceClient,
+    options: PortalAuthOptions & Omit<PortalAuthDependencies, "client">,
+  );
+  /** @deprecated Use `new PortalAuth(client, options)`. */
+  constructor(options: PortalAuthOptions, dependencies: PortalAuthDependencies);
+  constructor(first: object, second?: object) {
+    const options = requiredFirst<PortalAuthOptions & PortalAuthDependencies>(
+      "client",
+      first,
+      second,
+    );
     const { prefix = "/micro/auth/" } = options;
-    super("portal", options, new PortalRecords(prefix, dependencies), dependencies.clock);
+    super("portal", options, new PortalRecords(prefix, options), options.clock);
   }
 }
 

@@ -9,6 +9,7 @@ import { type Clock, systemClock } from "../../io/clock.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { checkMessage, checkName } from "../events/topics.ts";
 import type { Registry } from "../registry/registry.ts";
+import { requiredFirst } from "../required-first.ts";
 import { advertised } from "../transport/calls/address.ts";
 import { HttpTransport } from "../transport/http-transport.ts";
 import type { Transport, TransportListener, TransportTls } from "../transport/transport.ts";
@@ -51,19 +52,30 @@ export class HttpBroker implements Broker {
   #listening: Promise<TransportListener> | undefined;
   #isClosed = false;
 
-  constructor(options: HttpBrokerOptions, dependencies: HttpBrokerDependencies) {
-    const { registry, clock = systemClock } = dependencies;
+  constructor(
+    registry: Registry,
+    options?: HttpBrokerOptions & Omit<HttpBrokerDependencies, "registry">,
+  );
+  /** @deprecated Use `new HttpBroker(registry, options)`. */
+  constructor(options: HttpBrokerOptions, dependencies: HttpBrokerDependencies);
+  constructor(first: object, second?: object) {
+    const options = requiredFirst<HttpBrokerOptions & HttpBrokerDependencies>(
+      "registry",
+      first,
+      second,
+    );
+    const { registry, clock = systemClock } = options;
     this.#options = options;
     this.#registry = registry;
-    this.#transport = dependencies.transport ?? new HttpTransport(clock);
-    this.#log = (dependencies.log ?? silentLogger).named("broker");
+    this.#transport = options.transport ?? new HttpTransport(clock);
+    this.#log = (options.log ?? silentLogger).named("broker");
     const { timeoutMs = 5_000, tls } = options;
     const world = { registry, transport: this.#transport, log: this.#log };
     this.#sender = new DirectSender({ timeoutMs, ...(tls && { tls }) }, world);
     this.#inbox = new DirectInbox(options, {
       sender: this.#sender,
       clock,
-      log: dependencies.log?.named("broker"),
+      log: options.log?.named("broker"),
     });
   }
 
@@ -128,6 +140,10 @@ export class HttpBroker implements Broker {
     const listener = await this.#listening?.catch(() => undefined);
     await listener?.close(1_000);
     await this.#sender.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   async #listen(): Promise<TransportListener> {

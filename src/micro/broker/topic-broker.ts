@@ -41,6 +41,7 @@ export class TopicBroker implements Broker {
   readonly #subscriptions = new Set<TopicSubscription>();
   #isClosed = false;
 
+  /** @internal */
   constructor(options: ConsumerOptions, dependencies: TopicBrokerDependencies) {
     this.#options = options;
     this.#topics = dependencies.topics;
@@ -95,6 +96,10 @@ export class TopicBroker implements Broker {
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([...this.#subscriptions].map((subscription) => subscription.close()));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 }
 

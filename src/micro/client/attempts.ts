@@ -145,7 +145,7 @@ export class Attempts {
     }
     return this.#selector.select(call.service, {
       ...(filters && { filters }),
-      ...(key !== undefined && { key }),
+      ...(key !== undefined && { key: String(key) }),
     });
   }
 

@@ -51,20 +51,22 @@ export interface Client {
   close(): Promise<void>;
 }
 
-type Arguments<Sent, Options> = undefined extends Sent
+export type CallArguments<Sent, Options> = undefined extends Sent
   ? [request?: Sent, options?: Options]
   : [request: Sent, options?: Options];
 
 /** An endpoint as a function. */
 export type ClientMethod<Types extends EndpointTypes> = Types["kind"] extends "unary"
-  ? (...call: Arguments<Types["sent"], CallOptions<Types["result"]>>) => Promise<Types["result"]>
+  ? (
+      ...call: CallArguments<Types["sent"], CallOptions<Types["result"]>>
+    ) => Promise<Types["result"]>
   : Types["kind"] extends "client-stream"
     ? (
         requests: AsyncIterable<Types["sent"]>,
         options?: CallOptions<Types["result"]>,
       ) => Promise<Types["result"]>
     : Types["kind"] extends "server-stream"
-      ? (...call: Arguments<Types["sent"], StreamOptions>) => AsyncIterable<Types["result"]>
+      ? (...call: CallArguments<Types["sent"], StreamOptions>) => AsyncIterable<Types["result"]>
       : (
           requests: AsyncIterable<Types["sent"]>,
           options?: StreamOptions,

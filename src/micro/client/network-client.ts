@@ -1,5 +1,7 @@
 // The client that finds instances by a registry and calls them over a transport.
 
+import { LenientRules } from "../../base/lenient-rules.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -14,10 +16,11 @@ import { nameOf } from "../registry/not-found.ts";
 import type { Registry } from "../registry/registry.ts";
 import { NodeSelector } from "../selector/node-selector.ts";
 import type { Selector } from "../selector/selector.ts";
-import type { StrategyName } from "../selector/strategies.ts";
+import { type StrategyName, strategies } from "../selector/strategies.ts";
 import { standardTransports } from "../transport/standard-transports.ts";
 import type { CallHead, DialOptions, Reply, Transport } from "../transport/transport.ts";
 import { type Attempt, Attempts } from "./attempts.ts";
+import { callRules } from "./call-rules.ts";
 import { type BreakerOptions, CircuitBreakers } from "./circuit-breakers.ts";
 import type { CallOptions, Client, PublishOptions, StreamOptions } from "./client.ts";
 import { Connections } from "./connections.ts";
@@ -47,6 +50,26 @@ export interface NetworkClientOptions extends OutgoingOptions {
 /** Headers that differ from call to call and say nothing about the reply. */
 const unlikeHeaders: ReadonlySet<string> = new Set(["traceparent", "tracestate"]);
 
+const clientRules = new LenientRules<NetworkClientOptions>(
+  "a client",
+  {
+    registry: Kind.object,
+    selector: Kind.either(Kind.oneOf(...Object.keys(strategies)), Kind.object),
+    transports: Kind.listOf(Kind.object),
+    codecs: Kind.object,
+    broker: Kind.object,
+    retries: Kind.number,
+    breaker: Kind.either(Kind.object, Kind.boolean),
+    dial: Kind.object,
+    clock: Kind.object,
+    timeoutMs: Kind.timeout,
+    middleware: Kind.listOf(Kind.function),
+    forwardHeaders: Kind.listOf(Kind.text),
+    checkReplies: Kind.boolean,
+  },
+  { timeout: "give timeoutMs", tls: "give dial: { tls }" },
+);
+
 export class NetworkClient implements Client {
   readonly #calls: OutgoingCalls;
   readonly #attempts: Attempts;
@@ -58,7 +81,8 @@ export class NetworkClient implements Client {
   readonly #clock: Clock;
   #isClosed = false;
 
-  constructor(options: NetworkClientOptions = {}) {
+  constructor(given: NetworkClientOptions = {}) {
+    const options = clientRules.read(given);
     const { breaker = {}, transports = standardTransports(), clock = systemClock } = options;
     this.#clock = clock;
     this.#calls = new OutgoingCalls(options, clock);
@@ -81,7 +105,8 @@ export class NetworkClient implements Client {
     this.#cache = new ReplyCache(clock);
   }
 
-  async call(endpoint: Endpoint, request: unknown, options: CallOptions = {}): Promise<unknown> {
+  async call(endpoint: Endpoint, request: unknown, given: CallOptions = {}): Promise<unknown> {
+    const options = callRules.read(given);
     this.#checkOpen();
     return this.#calls.call(endpoint, request, options, (call, time) =>
       endpoint.kind === "unary"
@@ -93,8 +118,9 @@ export class NetworkClient implements Client {
   async *stream(
     endpoint: Endpoint,
     request: unknown,
-    options: StreamOptions = {},
+    given: StreamOptions = {},
   ): AsyncGenerator<unknown> {
+    const options = callRules.read(given);
     this.#checkOpen();
     yield* this.#calls.stream(endpoint, request, options, (call, time) =>
       this.#openStream(endpoint, call, time, options),
@@ -114,6 +140,10 @@ export class NetworkClient implements Client {
     if (this.#isClosed) return;
     this.#isClosed = true;
     await Promise.all([this.#connections.close(), this.#selector?.close()]);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   async #callOnce(
@@ -203,7 +233,7 @@ export class NetworkClient implements Client {
 function selectorOf(options: NetworkClientOptions, clock: Clock): Selector | undefined {
   const { registry, selector = "leastLoaded" } = options;
   if (typeof selector !== "string") return selector;
-  return registry && new NodeSelector({ strategy: selector }, { registry, clock });
+  return registry && new NodeSelector(registry, { strategy: selector, clock });
 }
 
 async function* justOne(message: unknown): AsyncGenerator<unknown> {

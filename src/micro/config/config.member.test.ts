@@ -19,6 +19,17 @@ function gatherLog() {
 }
 
 describe("layers", () => {
+  it("reads a file however an editor has saved it, or says what is wrong", async () => {
+    const path = join(folder, "saved.json");
+    for (const encoding of ["utf8", "utf16le"] as const) {
+      writeFileSync(path, '\ufeff{"name":\r\n"Zoë"}', encoding);
+      await using config = await Config.open([fromFile(path)]);
+      expect(config.get("name")).toBe("Zoë");
+    }
+    writeFileSync(path, '{"name": "Zoë"}', "latin1");
+    await expect(Config.open([fromFile(path)])).rejects.toThrow("UTF-8");
+  });
+
   it("puts later sources over earlier ones, name by name", async () => {
     const path = join(folder, "layers.yaml");
     writeFileSync(path, "http:\n  port: 81\n  hosts: [a, b]\nname: from the file\n");
@@ -108,7 +119,7 @@ describe("live updates", () => {
     const schema = z.object({ http: z.object({ port: z.number() }) });
     const { lines, log } = gatherLog();
     const config = await Config.open(
-      [{ http: { port: 80 } }, fromKeys({ prefix: "/config/app/" }, { client })],
+      [{ http: { port: 80 } }, fromKeys(client, { prefix: "/config/app/" })],
       { schema },
       { log },
     );

@@ -12,6 +12,8 @@ import { type ConfigSource, fromObject } from "./sources.ts";
 export interface ConfigOptions {
   /** Of all of it: a change that does not pass is not taken over. */
   readonly schema?: StandardSchemaV1;
+  /** Is told of changes that are not taken over. */
+  readonly log?: Logger;
 }
 
 /** Of which the last good value is remembered. */
@@ -23,7 +25,7 @@ const pathsMax = 10_000;
  *   { http: { port: 8080 } },
  *   fromFile("greeter.yaml", { isOptional: true }),
  *   fromEnvironment("GREETER_"),
- *   fromKeys({ prefix: "/config/greeter/" }, { client }),
+ *   fromKeys(client, { prefix: "/config/greeter/" }),
  * ]);
  * const port = config.get("http.port", z.number());
  * ```
@@ -51,7 +53,7 @@ export class Config implements AsyncDisposable {
     options: ConfigOptions = {},
     dependencies: { readonly log?: Logger } = {},
   ): Promise<Config> {
-    const log = (dependencies.log ?? silentLogger).named("config");
+    const log = (options.log ?? dependencies.log ?? silentLogger).named("config");
     const config = new Config(options, log);
     try {
       await config.#read(sources.map((source) => (isSource(source) ? source : fromObject(source))));

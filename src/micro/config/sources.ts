@@ -2,13 +2,17 @@
 // source too, for defaults.
 
 import { parse as parseYaml } from "yaml";
+import { typeName } from "../../base/given-bytes.ts";
+import { isThenable } from "../../base/given-json.ts";
 import { repeat } from "../../base/repeat.ts";
+import { EncodingError, parseSavedText } from "../../base/saved-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { ClientKeySource, type KeyspaceClient, LiveView } from "../../client/index.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
 import { type Disk, systemDisk } from "../../io/disk.ts";
-import { readTextFile } from "../../io/text-file.ts";
+import { readSmallFile } from "../../io/text-file.ts";
+import { requiredFirst } from "../required-first.ts";
 import {
   type ConfigLayer,
   type ConfigTree,
@@ -46,8 +50,8 @@ export function fromFile(
 ): ConfigSource {
   const { disk = systemDisk, clock = systemClock } = dependencies;
   const read = async () => {
-    const text = await readTextFile(disk, path);
-    if (text !== undefined || options.isOptional) return text ?? "";
+    const bytes = await readSmallFile(disk, path);
+    if (bytes !== undefined || options.isOptional) return bytes ?? Buffer.alloc(0);
     const what = `Cannot read the configuration file ${path}: it is not there, or has more than 1 MiB`;
     throw new StatusError(Status.NOT_FOUND, what);
   };
@@ -60,10 +64,10 @@ export function fromFile(
       if (isLooking) return;
       isLooking = true;
       try {
-        const text = await read();
-        const isNews = text !== last && !signal.aborted;
-        last = text; // Also when it is wrong: that is told once.
-        if (isNews) listener.changed(parseFile(path, text));
+        const bytes = await read();
+        const isNews = !bytes.equals(last) && !signal.aborted;
+        last = bytes; // Also when it is wrong: that is told once.
+        if (isNews) listener.changed(parseFile(path, bytes));
         told = undefined;
       } catch (error) {
         if (told !== String(error)) listener.failed(error);
@@ -113,14 +117,23 @@ export interface KeySourceOptions {
   readonly prefix: string;
   /** How long the first reading may take. Default 10,000. */
   readonly timeoutMs?: number;
+  readonly clock?: Clock;
 }
 
 /** Keys of Portal or etcd; changes count at once. The client stays open. */
+export function fromKeys(client: KeyspaceClient, options: KeySourceOptions): ConfigSource;
+/** @deprecated Use `fromKeys(client, options)`. */
 export function fromKeys(
-  { prefix, timeoutMs = 10_000 }: KeySourceOptions,
+  options: KeySourceOptions,
   dependencies: { readonly client: KeyspaceClient; readonly clock?: Clock },
-): ConfigSource {
-  const { client, clock = systemClock } = dependencies;
+): ConfigSource;
+export function fromKeys(first: object, second: object): ConfigSource {
+  const options = requiredFirst<KeySourceOptions & { readonly client: KeyspaceClient }>(
+    "client",
+    first,
+    second,
+  );
+  const { client, prefix, timeoutMs = 10_000, clock = systemClock } = options;
   const name = `the keys under ${prefix}`;
   const open = async (listener: SourceListener, signal: AbortSignal) => {
     let isReady = false;
@@ -152,15 +165,23 @@ export function fromKeys(
 }
 
 export function fromObject(tree: ConfigTree): ConfigSource {
+  if (isThenable(tree) || typeof tree === "string") {
+    const text = `Cannot use ${typeName(tree)} as configuration: give an object, or a source such as fromFile(path)`;
+    throw new StatusError(Status.INVALID_ARGUMENT, text);
+  }
   return { name: "the defaults", open: async () => tree };
 }
 
-function parseFile(path: string, text: string): ConfigTree {
+function parseFile(path: string, bytes: Buffer): ConfigTree {
   let tree: unknown;
   try {
     // JSON is YAML as well, but its errors are told better by its own parser.
-    tree = path.endsWith(".json") && text !== "" ? JSON.parse(text) : parseYaml(text);
+    const isJson = path.endsWith(".json");
+    tree = parseSavedText(bytes, path, (text): unknown =>
+      isJson && text !== "" ? JSON.parse(text) : parseYaml(text),
+    );
   } catch (error) {
+    if (error instanceof EncodingError) throw error;
     const why = error instanceof Error ? error.message.split("\n")[0] : String(error);
     const what = `Cannot read the configuration file ${path}: ${why}`;
     throw new StatusError(Status.INVALID_ARGUMENT, what, { cause: error });

@@ -18,6 +18,14 @@ export async function checkMessage(
   return validValue(await schema["~standard"].validate(message), code, what);
 }
 
+/** Throws a TypeError for what could check no message. */
+export function checkSchema(what: string, schema: StandardSchemaV1 | undefined): void {
+  if (schema === undefined || typeof schema?.["~standard"]?.validate === "function") return;
+  throw new TypeError(
+    `${what} is no Standard Schema: give one, such as z.object({ ... }) of zod 3.24 or later`,
+  );
+}
+
 /** What a schema has found valid. Throws as `checkMessage` does. */
 export function validValue<Value>(
   result: StandardSchemaV1.Result<Value>,

@@ -10,6 +10,7 @@ import type {
   ServiceDefinition,
 } from "../../rpc/grpc/types.ts";
 import type { ProtoType } from "../codec/codec.ts";
+import { checkSchema } from "./check-message.ts";
 
 /** How an endpoint is described by schemas of zod, valibot or any library that follows Standard Schema. */
 export interface EndpointSpec {
@@ -58,7 +59,7 @@ export interface Contract<Types extends TypesByEndpoint = TypesByEndpoint> {
   readonly types?: Types;
 }
 
-type KindOf<Spec extends EndpointSpec> = Spec["stream"] extends "request"
+export type KindOf<Spec extends EndpointSpec> = Spec["stream"] extends "request"
   ? "client-stream"
   : Spec["stream"] extends "response"
     ? "server-stream"
@@ -66,10 +67,10 @@ type KindOf<Spec extends EndpointSpec> = Spec["stream"] extends "request"
       ? "bidi"
       : "unary";
 
-type InputOf<Schema> = Schema extends StandardSchemaV1
+export type InputOf<Schema> = Schema extends StandardSchemaV1
   ? StandardSchemaV1.InferInput<Schema>
   : undefined;
-type OutputOf<Schema> = Schema extends StandardSchemaV1
+export type OutputOf<Schema> = Schema extends StandardSchemaV1
   ? StandardSchemaV1.InferOutput<Schema>
   : undefined;
 
@@ -83,7 +84,7 @@ export type TypesOfSpecs<Specs extends Readonly<Record<string, EndpointSpec>>> =
   };
 };
 
-type KindOfMethod<Method extends MethodDefinition> = Method["requestStream"] extends true
+export type KindOfMethod<Method extends MethodDefinition> = Method["requestStream"] extends true
   ? Method["responseStream"] extends true
     ? "bidi"
     : "client-stream"
@@ -138,6 +139,15 @@ export function defineService(
 function fromSpec(service: string, name: string, spec: EndpointSpec): Endpoint {
   checkName("endpoint", name);
   const kinds = { request: "client-stream", response: "server-stream", both: "bidi" } as const;
+  if (spec.stream !== undefined && !Object.hasOwn(kinds, spec.stream)) {
+    throw new TypeError(`The stream of ${service}/${name} must be "request", "response" or "both"`);
+  }
+  checkSchema(`The request of ${service}/${name}`, spec.request);
+  checkSchema(`The response of ${service}/${name}`, spec.response);
+  const stranger = ["input", "output", "~standard"].find((key) => key in spec);
+  if (stranger !== undefined && !spec.request && !spec.response) {
+    throw new TypeError(`${service}/${name} would drop its messages: give { request, response }`);
+  }
   return {
     service,
     name,

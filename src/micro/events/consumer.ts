@@ -5,6 +5,7 @@
 import { backoffDelayMs } from "../../base/backoff.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { mayBeIgnored } from "../../base/may-be-ignored.ts";
+import { Wakeup } from "../../base/wakeup.ts";
 import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
 import { deadLetter, isDeadLetterTopic } from "./dead-letters.ts";
 import type { StoredMessage, TakenMessage, TopicReader, Topics } from "./topics.ts";
@@ -49,7 +50,7 @@ export class Consumer implements AsyncDisposable {
   #options: Required<ConsumerOptions>;
   readonly #stop = new AbortController();
   readonly #pending = new Map<TakenMessage, Timer>();
-  #wake: (() => void) | undefined;
+  readonly #room = new Wakeup();
   #last: Promise<unknown> = Promise.resolve();
   #closing: Promise<void> | undefined;
 
@@ -87,7 +88,7 @@ export class Consumer implements AsyncDisposable {
   /** Gives out nothing more. What was given out can still be acknowledged, until `close`. */
   stop(): void {
     this.#stop.abort();
-    this.#wake?.();
+    this.#room.wake();
   }
 
   /** What is not acknowledged comes again to others of the group at once. */
@@ -112,9 +113,7 @@ export class Consumer implements AsyncDisposable {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       if (this.#pending.size >= this.#options.pendingMax) {
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve;
-        });
+        await this.#room.wait();
         continue;
       }
       const taken = await this.#take(signal);
@@ -223,7 +222,7 @@ export class Consumer implements AsyncDisposable {
     const timer = this.#pending.get(taken);
     timer?.cancel();
     this.#pending.delete(taken);
-    this.#wake?.();
+    this.#room.wake();
     return timer !== undefined;
   }
 }

@@ -3,6 +3,7 @@
 
 import { inOwnContext } from "../../base/call-context.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
+import { Wakeup } from "../../base/wakeup.ts";
 import { hasReason } from "../../client/index.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { delay } from "../../io/delay.ts";
@@ -27,7 +28,7 @@ export class DeliveryLoop {
   readonly #log: Logger;
   readonly #stopped = new AbortController();
   #running = 0;
-  #onHandled: (() => void) | undefined;
+  readonly #handled = new Wakeup();
 
   constructor(
     consumer: Consumer,
@@ -47,7 +48,7 @@ export class DeliveryLoop {
     this.#consumer.stop();
     this.#stopped.abort();
     await this.ended;
-    while (this.#running > 0) await this.#oneHandled();
+    while (this.#running > 0) await this.#handled.wait();
   }
 
   async #run(): Promise<unknown> {
@@ -57,7 +58,7 @@ export class DeliveryLoop {
         const delivery = await this.#consumer.next();
         if (delivery === undefined) return undefined;
         void inOwnContext(this.#handle, this, delivery);
-        if (this.#running >= this.#options.handlersMax) await this.#oneHandled();
+        if (this.#running >= this.#options.handlersMax) await this.#handled.wait();
       } catch (error) {
         if (hasReason(error, "closed")) {
           this.#log.error("the client is closed, and the subscription ends", { topic });
@@ -81,12 +82,6 @@ export class DeliveryLoop {
       });
     }
     this.#running--;
-    this.#onHandled?.();
-  }
-
-  #oneHandled(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#onHandled = resolve;
-    });
+    this.#handled.wake();
   }
 }

@@ -121,9 +121,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     if (this.#stopRun !== undefined)
       throw new TypeError("This consumer has been run: make a new one");
     const stop = new AbortController();
-    const ending = untilSignal(
-      AbortSignal.any([stop.signal, ...(options.signal ? [options.signal] : [])]),
-    );
+    const ending = untilSignal(stop.signal, options.signal);
     const running = this.#runUntil(ending, handler, options).finally(() => stop.abort());
     this.#stopRun = () => {
       stop.abort();

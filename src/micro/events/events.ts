@@ -2,6 +2,8 @@
 // of groups, now or later. The topics may be in memory, Portal or etcd.
 
 import { isBytes } from "../../base/given-bytes.ts";
+import { LenientRules } from "../../base/lenient-rules.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { topicOf } from "../broker/typed-messages.ts";
 import { standardCodecs } from "../codec/codecs.ts";
 import type { Topic } from "../contract/topic.ts";
@@ -11,9 +13,23 @@ import { deadLetterTopic, replayDeadLetters } from "./dead-letters.ts";
 import { type ConsumeOptions, EventStream, type EventsDependencies } from "./event-stream.ts";
 import type { StartAt, StoredMessage } from "./topics.ts";
 
+const consumeRules = new LenientRules<ConsumeOptions>(
+  "consume",
+  {
+    group: Kind.any,
+    from: Kind.any,
+    signal: Kind.signal,
+    ackWaitMs: Kind.timeout,
+    attemptsMax: Kind.number,
+    retryDelay: Kind.object,
+    pendingMax: Kind.number,
+  },
+  { queue: "give group", groupId: "give group", fromBeginning: 'give from: "beginning"' },
+);
+
 /**
  * ```ts
- * const events = new Events({ topics: new PortalTopics({}, { client }) });
+ * const events = new Events({ topics: new PortalTopics(client) });
  * await events.publish("orders", { id: 1 });
  * for await (const event of events.consume<Order>("orders", { group: "billing", from: "beginning" })) {
  *   await bill(event.value);
@@ -48,7 +64,7 @@ export class Events {
     topic: string | Topic<Value>,
     options: ConsumeOptions = {},
   ): EventStream<Value> {
-    return new EventStream(topic, options, this.#dependencies);
+    return new EventStream(topic, consumeRules.read(options), this.#dependencies);
   }
 
   /** What is kept now, oldest first; changes nothing for those who consume. */

@@ -6,6 +6,7 @@ import { type Clock, systemClock } from "../../io/clock.ts";
 import {
   checkMessage,
   checkName,
+  checkStart,
   type PublishOptions,
   type ReaderOptions,
   type ReadPageOptions,
@@ -78,6 +79,10 @@ export class MemoryTopics implements Topics {
   }
 
   async close(): Promise<void> {}
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
 
   #topic(name: string): MemoryTopic {
     const found = this.#topics.get(name);
@@ -191,6 +196,7 @@ class MemoryTopic {
 
   /** The sequence after which reading begins. */
   #before(from: StartAt): number {
+    checkStart(from);
     if (from === "new") return this.#last;
     if (from === "beginning") return 0;
     if (!(from instanceof Date)) return Number(from.after);

@@ -1,6 +1,7 @@
 // Topics as kept logs of messages: what a store of them must do. Consumers, dead letters and brokers are built on this
 // and are the same for every store. A reader takes messages one at a time; those of a group share what there is.
 
+import { inspect } from "node:util";
 import { bytesOf, typeName } from "../../base/given-bytes.ts";
 import { checkText } from "../../base/given-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -99,4 +100,12 @@ export function checkMessage(topic: string, message: TopicMessage): TopicMessage
   const sizes = `${body.length} bytes and ${headerBytes} of headers, ${bodyBytesMax} and ${headerBytesMax} are allowed`;
   const text = `Cannot publish to ${topic}: the message has ${sizes}. Publish where its content is instead`;
   throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
+}
+
+/** Throws INVALID_ARGUMENT for what is no place to begin: a reader would get nothing, without a word. */
+export function checkStart(from: StartAt): void {
+  if (from === "new" || from === "beginning") return;
+  if (from instanceof Date ? !Number.isNaN(from.getTime()) : /^\d/.test(from?.after)) return;
+  const text = `Cannot read from ${inspect(from)}: give "new", "beginning", a Date, or { after } with the id of an event`;
+  throw new StatusError(Status.INVALID_ARGUMENT, text);
 }

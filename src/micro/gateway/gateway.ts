@@ -103,16 +103,23 @@ export class Gateway implements CallHandler {
     await Promise.all([this.#catalogue.close(), this.#client.close(), this.#pages?.close()]);
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** @deprecated Use `getService` of the registry. */
   kindOf(service: string, endpoint: string): EndpointKind | undefined {
     const kind = this.#find(service, endpoint)?.kind;
     return kind === undefined || kind === "unary" ? kind : "stream";
   }
 
+  /** @deprecated Use `call` of a NetworkClient. */
   async call(head: CallHead, body: Uint8Array, context: CallContext): Promise<Reply> {
     const endpoint = this.#endpointOf(head);
     return (await this.#client.call(endpoint, body, optionsOf(head, context))) as Reply;
   }
 
+  /** @deprecated Use `stream` of a NetworkClient. */
   async open(head: CallHead, socket: Socket, context: CallContext): Promise<void> {
     const endpoint = this.#endpointOf(head);
     const options = optionsOf(head, context);

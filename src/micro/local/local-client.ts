@@ -5,6 +5,7 @@ import type { Broker } from "../broker/broker.ts";
 import { publishTo } from "../broker/typed-messages.ts";
 import { type Call, requestsAreStreamed } from "../call/call.ts";
 import { mapEach } from "../call/message-streams.ts";
+import { callRules } from "../client/call-rules.ts";
 import type {
   CallOptions,
   Client,
@@ -18,8 +19,7 @@ import type { ProtoType } from "../codec/codec.ts";
 import { standardCodecs } from "../codec/codecs.ts";
 import type { Contract, Endpoint, TypesByEndpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
-import { type Handlers, HandlerTable } from "../server/handler-table.ts";
-import type { ServerOptions } from "../server/server.ts";
+import { type Handlers, HandlerTable, type ServerOptions } from "../server/handler-table.ts";
 import { LocalServices } from "./local-services.ts";
 
 export interface LocalClientOptions extends OutgoingOptions {
@@ -40,8 +40,8 @@ export class LocalClient implements Client {
     this.#calls = new OutgoingCalls(options);
   }
 
-  call(endpoint: Endpoint, request: unknown, options: CallOptions = {}): Promise<unknown> {
-    return this.#calls.call(endpoint, request, options, async (call) => {
+  async call(endpoint: Endpoint, request: unknown, options: CallOptions = {}): Promise<unknown> {
+    return this.#calls.call(endpoint, request, callRules.read(options), async (call) => {
       const place = this.#services.find(endpoint.service, endpoint.name);
       return carryBack(place, endpoint, await this.#run(place, endpoint, call));
     });
@@ -52,7 +52,9 @@ export class LocalClient implements Client {
     request: unknown,
     options: StreamOptions = {},
   ): AsyncIterable<unknown> {
-    return this.#calls.stream(endpoint, request, options, (call) => this.#stream(endpoint, call));
+    return this.#calls.stream(endpoint, request, callRules.read(options), (call) =>
+      this.#stream(endpoint, call),
+    );
   }
 
   publish<Value>(
@@ -64,6 +66,10 @@ export class LocalClient implements Client {
   }
 
   async close(): Promise<void> {}
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
 
   async *#stream(endpoint: Endpoint, call: Call): AsyncGenerator<unknown> {
     const place = this.#services.find(endpoint.service, endpoint.name);

@@ -6,8 +6,8 @@ import { topicOf } from "../broker/typed-messages.ts";
 import type { Call } from "../call/call.ts";
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
-import { type Handlers, HandlerTable } from "../server/handler-table.ts";
-import type { Server, ServerOptions, SubscriberOptions } from "../server/server.ts";
+import { type Handlers, HandlerTable, type ServerOptions } from "../server/handler-table.ts";
+import type { Server, SubscriberOptions } from "../server/server.ts";
 import { Subscribers } from "../server/subscribers.ts";
 import type { LocalServices } from "./local-services.ts";
 
@@ -60,5 +60,9 @@ export class LocalServer implements Server {
     this.#isServing = false;
     this.#services.delete(this.#handlers);
     await this.#subscribers.stop();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
   }
 }

@@ -8,12 +8,14 @@ import type { HandlerTable, Served } from "../server/handler-table.ts";
 export class LocalServices {
   readonly #tables = new Map<string, HandlerTable[]>();
 
+  /** @deprecated Use `start` of a LocalServer. */
   add(table: HandlerTable): void {
     for (const { name } of table.contracts) {
       this.#tables.set(name, [...(this.#tables.get(name) ?? []), table]);
     }
   }
 
+  /** @deprecated Use `stop` of a LocalServer. */
   delete(table: HandlerTable): void {
     for (const { name } of table.contracts) {
       const left = (this.#tables.get(name) ?? []).filter((other) => other !== table);
@@ -22,7 +24,10 @@ export class LocalServices {
     }
   }
 
-  /** The server that started last answers. */
+  /**
+   * The server that started last answers.
+   * @deprecated Use a LocalClient.
+   */
   find(
     service: string,
     endpoint: string,

@@ -21,6 +21,8 @@ const bucketsMax = 10_000;
 /** For a client or a server. Calls over the limit fail with RESOURCE_EXHAUSTED. */
 export function rateLimit(options: RateLimitOptions): Middleware {
   const { perSecond, burst = Math.max(1, perSecond), clock = systemClock } = options;
+  if (!(perSecond >= 0))
+    throw new TypeError(`A rate limit needs perSecond, a number: it is ${perSecond}`);
   const by = options.by ?? ((call: Call) => `${call.service}/${call.endpoint}`);
   const buckets = new Map<string, TokenBucket>();
 

@@ -14,7 +14,7 @@ let cache: CachedRegistry;
 beforeEach(() => {
   clock = new ManualClock();
   store = new MemoryRegistry();
-  cache = new CachedRegistry({ servicesMax: 10 }, { registry: store, clock });
+  cache = new CachedRegistry(store, { servicesMax: 10, clock });
 });
 afterEach(() => cache.close());
 

@@ -6,6 +6,7 @@ import { type Logger, silentLogger } from "../../base/log.ts";
 import { StatusError } from "../../base/status.ts";
 import { ClosedError } from "../../client/errors.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { requiredFirst } from "../required-first.ts";
 import { CachedService } from "./cached-service.ts";
 import type { WatchOptions } from "./event-hub.ts";
 import { nameOf } from "./not-found.ts";
@@ -35,7 +36,7 @@ const namesMs = 1_000;
 
 /**
  * ```ts
- * const registry = new CachedRegistry({}, { registry: new PortalRegistry({}, { client }) });
+ * const registry = new CachedRegistry(new PortalRegistry(client));
  * ```
  */
 export class CachedRegistry implements Registry {
@@ -51,14 +52,25 @@ export class CachedRegistry implements Registry {
   #answeredAtMs = 0;
   #isClosed = false;
 
-  constructor(options: CachedRegistryOptions, dependencies: CachedRegistryDependencies) {
-    const { registry } = dependencies;
+  constructor(
+    registry: Registry,
+    options?: CachedRegistryOptions & Omit<CachedRegistryDependencies, "registry">,
+  );
+  /** @deprecated Use `new CachedRegistry(registry, options)`. */
+  constructor(options: CachedRegistryOptions, dependencies: CachedRegistryDependencies);
+  constructor(first: object, second?: object) {
+    const options = requiredFirst<CachedRegistryOptions & CachedRegistryDependencies>(
+      "registry",
+      first,
+      second,
+    );
+    const { registry } = options;
     this.name = registry.name;
     if (registry.address !== undefined) this.address = registry.address;
     this.#options = options;
     this.#registry = registry;
-    this.#clock = dependencies.clock ?? systemClock;
-    this.#log = (dependencies.log ?? silentLogger).named("registry");
+    this.#clock = options.clock ?? systemClock;
+    this.#log = (options.log ?? silentLogger).named("registry");
   }
 
   async register(service: ServiceRecord, options?: RegisterOptions): Promise<void> {
@@ -122,6 +134,10 @@ export class CachedRegistry implements Registry {
   async close(): Promise<void> {
     this.release();
     await this.#registry.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   #serviceOf(name: string): CachedService {

@@ -3,6 +3,7 @@
 
 import { BoundedQueue } from "../../base/queue.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { Wakeup } from "../../base/wakeup.ts";
 import type { Registry, RegistryEvent } from "./registry.ts";
 
 export type WatchOptions = NonNullable<Parameters<Registry["watch"]>[0]>;
@@ -39,7 +40,7 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
   readonly #onEnd: () => void;
   readonly #events = new BoundedQueue<RegistryEvent>(eventsMax);
   readonly #end = () => this.end();
-  #wake: (() => void) | undefined;
+  readonly #news = new Wakeup();
   #isOver = false;
   #failure: StatusError | undefined;
 
@@ -58,7 +59,7 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
     const { service } = this.#options;
     if (this.#isOver || (service !== undefined && service !== event.service.name)) return;
     if (this.#events.push(event)) {
-      this.#wake?.();
+      this.#news.wake();
       return;
     }
     const what = `Watching the registry ended: its reader is ${eventsMax} events behind`;
@@ -72,7 +73,7 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
     this.#failure = failure;
     this.#options.signal?.removeEventListener("abort", this.#end);
     this.#onEnd();
-    this.#wake?.();
+    this.#news.wake();
   }
 
   async next(): Promise<IteratorResult<RegistryEvent, undefined>> {
@@ -80,10 +81,7 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
       const value = this.#options.signal?.aborted ? undefined : this.#events.shift();
       if (value !== undefined) return { done: false, value };
       if (this.#isOver) break;
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
-      this.#wake = undefined;
+      await this.#news.wait();
     }
     const failure = this.#failure;
     this.#failure = undefined;

@@ -123,6 +123,10 @@ export class MdnsRegistry implements Registry {
     await this.#socket?.then((socket) => socket.close()).catch(() => undefined);
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   #open(): Promise<MdnsSocket> {
     if (this.#isClosed) return Promise.reject(new ClosedError("The mdns registry"));
     if (this.#socket !== undefined) return this.#socket;

@@ -9,7 +9,9 @@ import { ServiceTable } from "./service-table.ts";
 
 /** What several memory registries share. */
 export class MemoryServices {
+  /** @deprecated Use `getService` of a MemoryRegistry. */
   readonly table = new ServiceTable();
+  /** @deprecated Use `watch` of a MemoryRegistry. */
   readonly events = new EventHub();
 }
 
@@ -69,6 +71,10 @@ export class MemoryRegistry implements Registry {
     this.#isClosed = true;
     for (const record of [...this.#own]) this.#remove(record);
     for (const feed of [...this.#feeds]) feed.end();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   /** If another registry has registered the same node by now, it stays. */

@@ -26,7 +26,7 @@ function record(name: string, id: string): ServiceRecord {
 
 test("the keys and the JSON are go-micro's, and its records are understood", async () => {
   const { client } = portal;
-  const registry = new PortalRegistry({}, { client });
+  const registry = new PortalRegistry(client);
   await registry.register(record("team/greeter", "greeter-1"));
   const key = "/micro/registry/team-greeter/greeter-1";
   expect((await client.get(key))?.json()).toEqual(record("team/greeter", "greeter-1"));
@@ -56,8 +56,8 @@ test("the keys and the JSON are go-micro's, and its records are understood", asy
 
 test("a lost lease registers again, and those who watch see the node again", async () => {
   const { client } = portal;
-  const registry = new PortalRegistry({ ttlMs: 2_000 }, { client });
-  const cache = new CachedRegistry({}, { registry: new PortalRegistry({}, { client }) });
+  const registry = new PortalRegistry(client, { ttlMs: 2_000 });
+  const cache = new CachedRegistry(new PortalRegistry(client));
   await registry.register(record("lost", "a"));
   const key = "/micro/registry/lost/a";
   const lease = (await client.get(key))?.lease as bigint;
@@ -74,9 +74,9 @@ test("a lost lease registers again, and those who watch see the node again", asy
 
 test("a process that is killed is forgotten when its lease ends", async () => {
   const client = new Client({ endpoints: portal.endpoints });
-  const killed = new PortalRegistry({ ttlMs: 1_000 }, { client });
+  const killed = new PortalRegistry(client, { ttlMs: 1_000 });
   await killed.register(record("killed", "a"));
-  const registry = new PortalRegistry({}, { client: portal.client });
+  const registry = new PortalRegistry(portal.client);
   const events: string[] = [];
   const watching = (async () => {
     for await (const { type, service } of registry.watch({ service: "killed" })) {
@@ -93,7 +93,7 @@ test("a process that is killed is forgotten when its lease ends", async () => {
 
 test("services with times of their own get leases of their own, and can change", async () => {
   const { client } = portal;
-  const registry = new PortalRegistry({}, { client });
+  const registry = new PortalRegistry(client);
   const leaseOf = async (id: string) => (await client.get(`/micro/registry/times/${id}`))?.lease;
   for (const id of ["a", "b"]) await registry.register(record("times", id));
   await registry.register(record("times", "c"), { ttlMs: 60_000 });
@@ -112,7 +112,7 @@ test("a store that does not answer is named in the error", async () => {
     timeoutMs: 200,
     retry: { attempts: 1 },
   });
-  const registry = new PortalRegistry({}, { client });
+  const registry = new PortalRegistry(client);
   await expect(registry.getService("greeter")).rejects.toMatchObject({
     code: expect.toSatisfy((code) => [Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED].includes(code)),
     message: expect.stringContaining("Cannot find greeter in the portal registry at 127.0.0.1:1: "),
@@ -127,7 +127,7 @@ test("nobody waits for long when a store takes connections and says nothing", as
   const place = `127.0.0.1:${(deaf.address() as AddressInfo).port}`;
   const client = new Client({ endpoints: place });
   const clock = new ManualClock();
-  const registry = new PortalRegistry({}, { client, clock });
+  const registry = new PortalRegistry(client, { clock });
   const late = `in the portal registry at ${place}: no answer within 5000 ms`;
   const attempts = [
     expect(registry.getService("greeter")).rejects.toThrow(`Cannot find greeter ${late}`),

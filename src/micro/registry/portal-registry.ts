@@ -11,6 +11,7 @@ import type { KeyspaceClient } from "../../client/keyspace-client.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
+import { requiredFirst } from "../required-first.ts";
 import { EventFeed, type WatchOptions } from "./event-hub.ts";
 import { nameOf } from "./not-found.ts";
 import { decodeRecord, encodeRecord } from "./record-json.ts";
@@ -41,7 +42,7 @@ const closeMs = 2_000;
 
 /**
  * ```ts
- * const registry = new PortalRegistry({}, { client: new Client({ endpoints: "127.0.0.1:2379" }) });
+ * const registry = new PortalRegistry(new Client({ endpoints: "127.0.0.1:2379" }));
  * ```
  */
 export class PortalRegistry implements Registry {
@@ -61,14 +62,25 @@ export class PortalRegistry implements Registry {
   readonly #starting = new Set<Promise<void>>();
   #isClosed = false;
 
-  constructor(options: PortalRegistryOptions, dependencies: PortalRegistryDependencies) {
-    const { client } = dependencies;
+  constructor(
+    client: KeyspaceClient,
+    options?: PortalRegistryOptions & Omit<PortalRegistryDependencies, "client">,
+  );
+  /** @deprecated Use `new PortalRegistry(client, options)`. */
+  constructor(options: PortalRegistryOptions, dependencies: PortalRegistryDependencies);
+  constructor(first: object, second?: object) {
+    const options = requiredFirst<PortalRegistryOptions & PortalRegistryDependencies>(
+      "client",
+      first,
+      second,
+    );
+    const { client } = options;
     if (client instanceof Client) this.address = client.endpoints.join(", ");
     this.#prefix = options.prefix ?? "/micro/registry/";
     this.#ttlMs = options.ttlMs ?? 10_000;
     this.#client = client;
-    this.#clock = dependencies.clock ?? systemClock;
-    this.#log = (dependencies.log ?? silentLogger).named("registry");
+    this.#clock = options.clock ?? systemClock;
+    this.#log = (options.log ?? silentLogger).named("registry");
     this.#source = new ClientKeySource(client);
   }
 
@@ -153,6 +165,10 @@ export class PortalRegistry implements Registry {
     for (const feed of [...this.#feeds.keys()]) feed.end();
     const parts = [...this.#leases.values(), ...views];
     await atMost(this.#clock, closeMs, Promise.all(parts.map((part) => part.close())));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   async #put(record: NodeRecord, keys: KeptKeys): Promise<void> {

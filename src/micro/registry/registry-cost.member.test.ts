@@ -26,7 +26,7 @@ afterAll(() => portal.close());
 function openProcess() {
   const { transport, calls } = countingTransport(portal.endpoints);
   const client = new Client({ endpoints: portal.endpoints, timeoutMs: patienceMs }, { transport });
-  const registry = new PortalRegistry({ ttlMs: patienceMs }, { client, clock });
+  const registry = new PortalRegistry(client, { ttlMs: patienceMs, clock });
   const close = async () => {
     await registry.close();
     await client.close();
@@ -58,7 +58,7 @@ test("calls cost the store nothing: each service in use is read twice and watche
   const names = Array.from({ length: 20 }, (_, i) => `used-${i}`);
   await Promise.all(names.map((name) => servers.registry.register(record(name, "a"))));
   const { registry, calls, close } = openProcess();
-  const selector = new NodeSelector({}, { registry, clock });
+  const selector = new NodeSelector(registry, { clock });
   const callAll = async () => {
     for (let i = 0; i < 50; i++) await Promise.all(names.map((name) => selector.select(name)));
   };

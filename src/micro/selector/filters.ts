@@ -6,7 +6,7 @@ export type Filter = (service: ServiceRecord) => ServiceRecord | undefined;
 
 /** Only nodes of this version. */
 export function byVersion(version: string): Filter {
-  return (service) => (service.version === version ? service : undefined);
+  return (service) => (service.version === String(version) ? service : undefined);
 }
 
 /** Only nodes that say they have this endpoint. */
@@ -18,7 +18,7 @@ export function byEndpoint(name: string): Filter {
 /** Only nodes with this in their metadata, e.g. `byLabel("zone", "eu-1")`. */
 export function byLabel(label: string, value: string): Filter {
   return (service) => {
-    const nodes = service.nodes.filter(({ metadata }) => metadata[label] === value);
+    const nodes = service.nodes.filter(({ metadata }) => metadata[label] === String(value));
     return nodes.length === 0 ? undefined : { ...service, nodes };
   };
 }

@@ -5,6 +5,7 @@ import { type Clock, systemClock } from "../../io/clock.ts";
 import { CachedRegistry } from "../registry/cached-registry.ts";
 import { nodeNotFound, serviceNotFound } from "../registry/not-found.ts";
 import type { Registry, ServiceNode, ServiceRecord } from "../registry/registry.ts";
+import { requiredFirst } from "../required-first.ts";
 import { passing } from "./filters.ts";
 import { NodeState } from "./node-state.ts";
 import type { Mark, SelectOptions, Selector } from "./selector.ts";
@@ -35,7 +36,7 @@ const poolsMax = 1_000;
 
 /**
  * ```ts
- * const selector = new NodeSelector({ strategy: "leastLoaded" }, { registry });
+ * const selector = new NodeSelector(registry, { strategy: "leastLoaded" });
  * const next = await selector.select("greeter");
  * const node = next(); // and again, for another one
  * ```
@@ -49,14 +50,25 @@ export class NodeSelector implements Selector {
   readonly #pools = new Map<string, Pool>();
   #turn = 0;
 
-  constructor(options: NodeSelectorOptions, dependencies: NodeSelectorDependencies) {
+  constructor(
+    registry: Registry,
+    options?: NodeSelectorOptions & Omit<NodeSelectorDependencies, "registry">,
+  );
+  /** @deprecated Use `new NodeSelector(registry, options)`. */
+  constructor(options: NodeSelectorOptions, dependencies: NodeSelectorDependencies);
+  constructor(first: object, second?: object) {
+    const options = requiredFirst<NodeSelectorOptions & NodeSelectorDependencies>(
+      "registry",
+      first,
+      second,
+    );
     const { strategy = "random" } = options;
     this.#strategy = typeof strategy === "function" ? strategy : strategies[strategy];
-    this.#clock = dependencies.clock ?? systemClock;
-    const { registry } = dependencies;
-    if (!registry.isLocal) this.#cache = new CachedRegistry({}, { registry, clock: this.#clock });
+    this.#clock = options.clock ?? systemClock;
+    const { registry } = options;
+    if (!registry.isLocal) this.#cache = new CachedRegistry(registry, { clock: this.#clock });
     this.#registry = this.#cache ?? registry;
-    this.#random = dependencies.random ?? Math.random;
+    this.#random = options.random ?? Math.random;
   }
 
   async select(service: string, options: SelectOptions = {}): Promise<() => ServiceNode> {
@@ -84,6 +96,10 @@ export class NodeSelector implements Selector {
   async close(): Promise<void> {
     this.#cache?.release();
     this.#pools.clear();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   #chooser(candidates: readonly NodeState[], key: string | undefined): () => ServiceNode {

@@ -14,12 +14,24 @@ import { checkReceived } from "../contract/check-received.ts";
 import type { Contract, Endpoint, EndpointTypes, TypesByEndpoint } from "../contract/contract.ts";
 import { asBegun } from "../transport/calls/call-error.ts";
 import type { Headers } from "../transport/transport.ts";
-import type { ServerOptions } from "./server.ts";
 
-// biome-ignore lint/suspicious/noConfusingVoidType: a handler that returns nothing has this type
-type Nothing = undefined | void;
+export interface ServerOptions {
+  /** Around every handler and subscriber; the first is the outermost. */
+  readonly middleware?: readonly Middleware[];
+  /**
+   * Replies go through their schema before they leave: what it does not name stays here, and a wrong one is an error in this log. Needs
+   * schemas that take what they give, since the client checks as well. Default false.
+   */
+  readonly checkReplies?: boolean;
+  /** Calls under way at a time; more are refused with UNAVAILABLE. Default 10,000. */
+  readonly callsMax?: number;
+}
 
-type OrPromise<Value> = Value | Promise<Value>;
+/** What a handler gives for one reply, at once or later. */
+export type HandlerResult<Reply> = undefined extends Reply
+  ? // biome-ignore lint/suspicious/noConfusingVoidType: a handler that returns nothing has this type
+    Reply | void | Promise<Reply | void>
+  : Reply | Promise<Reply>;
 
 /** Gets the message, or an async iterable of them; returns the reply, or an async iterable (a generator). */
 export type Handler<Types extends EndpointTypes> = (
@@ -29,9 +41,7 @@ export type Handler<Types extends EndpointTypes> = (
   call: Call,
 ) => Types["kind"] extends "server-stream" | "bidi"
   ? AsyncIterable<Types["returned"]>
-  : OrPromise<
-      undefined extends Types["returned"] ? Types["returned"] | Nothing : Types["returned"]
-    >;
+  : HandlerResult<Types["returned"]>;
 
 export type Handlers<Types extends TypesByEndpoint> = {
   readonly [Name in keyof Types]: Handler<Types[Name]>;

@@ -2,6 +2,7 @@
 // moment for clients to hear of it, no new calls, time for those under way, closed.
 
 import { randomBytes } from "node:crypto";
+import { toJson } from "../../base/given-json.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost, delay } from "../../io/delay.ts";
@@ -20,9 +21,9 @@ import { standardTransports } from "../transport/standard-transports.ts";
 import type { ListenOptions, Transport, TransportListener } from "../transport/transport.ts";
 import { CallReceiver } from "./call-receiver.ts";
 import { describeEndpoints } from "./describe-contract.ts";
-import { type Handlers, HandlerTable } from "./handler-table.ts";
+import { type Handlers, HandlerTable, type ServerOptions } from "./handler-table.ts";
 import { Registration, type RegistrationOptions } from "./registration.ts";
-import type { Server, ServerOptions, SubscriberOptions } from "./server.ts";
+import type { Server, SubscriberOptions } from "./server.ts";
 import { Subscribers } from "./subscribers.ts";
 
 export interface NetworkServerOptions extends ServerOptions, RegistrationOptions {
@@ -155,6 +156,10 @@ export class NetworkServer implements Server {
     await this.#close(drainMs);
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   /** A registry that does not answer holds nothing up for long. */
   async #leaveRegistry(): Promise<void> {
     const left = this.#registration.stop().catch((error: unknown) => {
@@ -186,12 +191,24 @@ export class NetworkServer implements Server {
     const id = this.#options.id ?? `${contract.name}-${randomBytes(6).toString("hex")}`;
     return {
       name: contract.name,
-      version,
+      version: String(version),
       metadata: {},
       endpoints: describeEndpoints(contract),
       nodes: [
-        { id, address: this.address, metadata: { ...metadata, transport: this.#transport.name } },
+        {
+          id,
+          address: this.address,
+          metadata: { ...asTexts(metadata), transport: this.#transport.name },
+        },
       ],
     };
   }
+}
+
+/** Registries on a network keep nothing but texts. */
+function asTexts(metadata: Readonly<Record<string, unknown>>): Record<string, string> {
+  const given = Object.entries(metadata).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(
+    given.map(([name, value]) => [name, typeof value === "object" ? toJson(value) : String(value)]),
+  );
 }

@@ -1,7 +1,6 @@
 // What answers calls and hears messages. Services are added before it starts.
 
 import type { Call } from "../call/call.ts";
-import type { Middleware } from "../call/middleware.ts";
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
 import type { Handlers } from "./handler-table.ts";
@@ -9,18 +8,6 @@ import type { Handlers } from "./handler-table.ts";
 export interface SubscriberOptions {
   /** Subscribers that name the same queue share the messages. Default: each gets all. */
   readonly queue?: string;
-}
-
-export interface ServerOptions {
-  /** Around every handler and subscriber; the first is the outermost. */
-  readonly middleware?: readonly Middleware[];
-  /**
-   * Replies go through their schema before they leave: what it does not name stays here, and a wrong one is an error in this log. Needs
-   * schemas that take what they give, since the client checks as well. Default false.
-   */
-  readonly checkReplies?: boolean;
-  /** Calls under way at a time; more are refused with UNAVAILABLE. Default 10,000. */
-  readonly callsMax?: number;
 }
 
 export interface Server {

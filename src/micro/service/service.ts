@@ -1,6 +1,8 @@
 // A service as a program: what it offers, where it listens and is found, and the order in which it starts and stops.
 
+import { LenientRules } from "../../base/lenient-rules.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Call } from "../call/call.ts";
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
@@ -12,7 +14,7 @@ import type { Server, SubscriberOptions } from "../server/server.ts";
 import { openStatusPages, type StatusPages, type StatusPagesOptions } from "./status-pages.ts";
 import { untilSignal } from "./until-signal.ts";
 
-type Step = () => void | Promise<void>;
+export type ServiceStep = () => void | Promise<void>;
 
 export interface ServiceOptions extends NetworkServerOptions {
   /** Services that have to be in the `registry` before this one starts. Two that name each other never start. */
@@ -20,17 +22,53 @@ export interface ServiceOptions extends NetworkServerOptions {
   /** After so long without them the start fails. Default 60,000. */
   readonly dependsOnTimeoutMs?: number;
   /** Opens what the handlers need; nobody finds the service yet. */
-  readonly beforeStart?: Step;
-  readonly afterStart?: Step;
+  readonly beforeStart?: ServiceStep;
+  readonly afterStart?: ServiceStep;
   /** Callers still find the service. */
-  readonly beforeStop?: Step;
+  readonly beforeStop?: ServiceStep;
   /** Closes what `beforeStart` opened: nobody calls any more. Also after a start that failed. */
-  readonly afterStop?: Step;
+  readonly afterStop?: ServiceStep;
   /** Pages for who looks after the service: /health and /metrics. Default: none. */
   readonly pages?: StatusPagesOptions;
   /** Instead of one on the network, for example a LocalServer. */
   readonly server?: Server;
 }
+
+const rules = new LenientRules<ServiceOptions>(
+  "a service",
+  {
+    registry: Kind.object,
+    transport: Kind.object,
+    codecs: Kind.object,
+    broker: Kind.object,
+    address: Kind.text,
+    advertise: Kind.text,
+    listen: Kind.object,
+    id: Kind.text,
+    version: Kind.either(Kind.text, Kind.number),
+    metadata: Kind.object,
+    propagateMs: Kind.timeout,
+    drainMs: Kind.timeout,
+    clock: Kind.object,
+    log: Kind.object,
+    debug: Kind.object,
+    middleware: Kind.listOf(Kind.function),
+    checkReplies: Kind.boolean,
+    callsMax: Kind.number,
+    check: Kind.function,
+    checkMs: Kind.timeout,
+    ttlMs: Kind.timeout,
+    dependsOn: Kind.listOf(Kind.either(Kind.text, Kind.object)),
+    dependsOnTimeoutMs: Kind.timeout,
+    beforeStart: Kind.function,
+    afterStart: Kind.function,
+    beforeStop: Kind.function,
+    afterStop: Kind.function,
+    pages: Kind.object,
+    server: Kind.object,
+  },
+  { tls: "give listen: { tls }", middlewares: "give middleware" },
+);
 
 /**
  * ```ts
@@ -52,14 +90,14 @@ export class Service<Types extends TypesByEndpoint> {
 
   /** Throws a TypeError when a handler is missing or no function. */
   constructor(contract: Contract<Types>, handlers: Handlers<Types>, options: ServiceOptions = {}) {
-    this.#options = options;
+    this.#options = rules.read(options);
     this.handle(contract, handlers);
   }
 
   /** Adds to the options, or replaces them: for a service that is written in one place and set up in another. Not after the start. */
   init(options: ServiceOptions): this {
     this.#checkNew();
-    this.#options = { ...this.#options, ...options };
+    this.#options = { ...this.#options, ...rules.read(options) };
     return this;
   }
 
@@ -123,11 +161,14 @@ export class Service<Types extends TypesByEndpoint> {
     return this.#stopping;
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   /** Starts, and stops at SIGTERM or SIGINT, when `signal` aborts, or with `stop`. A second signal ends the process at once. */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
-    const signals = [this.#unwanted.signal, ...(options.signal ? [options.signal] : [])];
     // Heard from now on: one that comes during the start counts after it.
-    const ending = untilSignal(AbortSignal.any(signals));
+    const ending = untilSignal(this.#unwanted.signal, options.signal);
     void ending.then(() => this.#unwanted.abort());
     try {
       await this.start();
@@ -161,7 +202,7 @@ export class Service<Types extends TypesByEndpoint> {
     const wasBegun = this.#state === "started" && !this.#isWaiting;
     this.#unwanted.abort();
     this.#state = "stopped";
-    const steps: (Step | undefined)[] = [
+    const steps: (ServiceStep | undefined)[] = [
       this.#hasStarted ? beforeStop : undefined,
       () => this.#server?.stop(),
       () => this.#pages?.close(),

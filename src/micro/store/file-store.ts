@@ -72,10 +72,10 @@ export class FileStore implements Store {
   }
 
   async write(key: string, value: Bytes, options: WriteOptions = {}): Promise<void> {
-    const bytes = checkRecord(key, value, options);
+    const { bytes, ttlMs } = checkRecord(key, value, options);
     const path = this.#pathOf(key);
     const text = Buffer.from(bytes).toString("base64");
-    const record: FileRecord = { value: text, ...(await this.#expiry.after(options.ttlMs)) };
+    const record: FileRecord = { value: text, ...(await this.#expiry.after(ttlMs)) };
     await this.#disk.makeFolder(this.#folder);
     // Under a name of its own first: somebody else may write the same key.
     const draft = join(this.#folder, `${randomBytes(8).toString("hex")}.draft`);
@@ -116,6 +116,10 @@ export class FileStore implements Store {
   }
 
   async close(): Promise<void> {}
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
 
   /** Undefined for a file that no write has made: somebody put it there. */
   #keyOf(file: string): string | undefined {

@@ -39,6 +39,9 @@ export class MemoryStore implements Store {
   readonly #shared: Shared;
   readonly #records: Map<string, Kept>;
 
+  constructor(options?: MemoryStoreOptions, dependencies?: { readonly clock?: Clock });
+  /** @internal */
+  constructor(options: MemoryStoreOptions, dependencies: { readonly shared: Shared });
   constructor(
     options: MemoryStoreOptions = {},
     dependencies: { readonly clock?: Clock; readonly shared?: Shared } = {},
@@ -58,8 +61,7 @@ export class MemoryStore implements Store {
   }
 
   async write(key: string, value: Bytes, options: WriteOptions = {}): Promise<void> {
-    // A copy: what the caller does with its own afterwards changes nothing here.
-    const bytes = Uint8Array.from(checkRecord(key, value, options));
+    const { bytes, ttlMs } = checkRecord(key, value, options);
     const shared = this.#shared;
     const growth = sizeOf(key, bytes) - sizeOf(key, this.#records.get(key)?.record.value);
     if (shared.bytes + growth > shared.bytesMax) {
@@ -71,7 +73,7 @@ export class MemoryStore implements Store {
     }
     this.#remove(key);
     shared.bytes += sizeOf(key, bytes);
-    const expiresAtMs = shared.clock.now() + (options.ttlMs ?? Number.POSITIVE_INFINITY);
+    const expiresAtMs = shared.clock.now() + (ttlMs ?? Number.POSITIVE_INFINITY);
     this.#records.set(key, { record: new StoreRecord(key, bytes), expiresAtMs });
   }
 
@@ -98,6 +100,10 @@ export class MemoryStore implements Store {
   }
 
   async close(): Promise<void> {}
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
 
   #remove(key: string, records = this.#records): void {
     const kept = records.get(key);

@@ -5,6 +5,7 @@ import { type Bytes, toBytes } from "../../client/bytes.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
 import { prefixEnd } from "../../client/key-range.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { requiredFirst } from "../required-first.ts";
 import { SharedLeases } from "./shared-leases.ts";
 import {
   checkKey,
@@ -31,18 +32,28 @@ export interface PortalStoreDependencies {
 
 export class PortalStore implements Store {
   readonly name = "portal";
-  readonly #options: PortalStoreOptions;
-  readonly #dependencies: PortalStoreDependencies;
+  readonly #options: PortalStoreOptions & PortalStoreDependencies;
   readonly #client: KeyspaceClient;
   readonly #leases: SharedLeases;
 
-  constructor(options: PortalStoreOptions, dependencies: PortalStoreDependencies) {
+  constructor(
+    client: KeyspaceClient,
+    options?: PortalStoreOptions & Omit<PortalStoreDependencies, "client">,
+  );
+  /** @deprecated Use `new PortalStore(client, options)`. */
+  constructor(options: PortalStoreOptions, dependencies: PortalStoreDependencies);
+  constructor(first: object, second?: object) {
+    const options = requiredFirst<PortalStoreOptions & PortalStoreDependencies>(
+      "client",
+      first,
+      second,
+    );
     const { prefix = "/micro/store/", service = "default", table = "default" } = options;
     this.#options = options;
-    this.#dependencies = dependencies;
+
     const place = `${prefix}${encodeURIComponent(service)}/${encodeURIComponent(table)}/`;
-    this.#client = dependencies.client.namespace(place);
-    const { clock = systemClock } = dependencies;
+    this.#client = options.client.namespace(place);
+    const { clock = systemClock } = options;
     this.#leases = new SharedLeases({ client: this.#client, clock });
   }
 
@@ -53,8 +64,7 @@ export class PortalStore implements Store {
   }
 
   async write(key: string, value: Bytes, options: WriteOptions = {}): Promise<void> {
-    const bytes = checkRecord(key, value, options);
-    const { ttlMs } = options;
+    const { bytes, ttlMs } = checkRecord(key, value, options);
     if (ttlMs === undefined) {
       await this.#client.put(key, bytes, { repeatable: true });
       return;
@@ -78,10 +88,14 @@ export class PortalStore implements Store {
   }
 
   table(name: string): PortalStore {
-    return new PortalStore({ ...this.#options, table: name }, this.#dependencies);
+    return new PortalStore(this.#options.client, { ...this.#options, table: name });
   }
 
   async close(): Promise<void> {}
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
 
   async #find(options: ListOptions, keysOnly: boolean): Promise<readonly StoreRecord[]> {
     const { prefix = "", suffix = "", after, limit = listLimit } = options;

@@ -3,6 +3,8 @@
 
 import { bytesOf } from "../../base/given-bytes.ts";
 import { checkText } from "../../base/given-text.ts";
+import { LenientRules } from "../../base/lenient-rules.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Bytes, toText } from "../../client/bytes.ts";
 
@@ -70,16 +72,27 @@ const valueBytesMax = 512 * 1024;
 /** How many `list` gives when it is not told. */
 export const listLimit = 1_000;
 
-/** The value's bytes. Throws INVALID_ARGUMENT for what no store takes. */
-export function checkRecord(key: string, value: Bytes, options: WriteOptions): Uint8Array {
+const writeRules = new LenientRules<WriteOptions>(
+  "write",
+  { ttlMs: Kind.timeout },
+  { ttl: "give ttlMs", ttlSeconds: "give ttlMs" },
+);
+
+/** A copy of the value's bytes, which its owner may change, and its time. Throws INVALID_ARGUMENT for what no store takes. */
+export function checkRecord(
+  key: string,
+  value: Bytes,
+  options: WriteOptions,
+): { readonly bytes: Uint8Array; readonly ttlMs: number | undefined } {
   checkKey(key);
   const bytes = bytesOf(value, `Cannot write ${key}`);
   if (bytes.length > valueBytesMax) {
     const text = `Cannot write ${key}: it has ${bytes.length} bytes, ${valueBytesMax} are allowed. Divide it`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
-  const { ttlMs = 1 } = options;
-  if (ttlMs > 0 && Number.isFinite(ttlMs)) return bytes;
+  const { ttlMs = Number.POSITIVE_INFINITY } = writeRules.read(options);
+  if (ttlMs > 0)
+    return { bytes: new Uint8Array(bytes), ttlMs: Number.isFinite(ttlMs) ? ttlMs : undefined };
   const text = `Cannot write ${key} for ${ttlMs} ms: give a time above 0, or none`;
   throw new StatusError(Status.INVALID_ARGUMENT, text);
 }

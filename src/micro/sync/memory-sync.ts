@@ -2,7 +2,7 @@
 // shares them.
 
 import { Status, StatusError } from "../../base/status.ts";
-import type { Sync, SyncLeadership, SyncLock, SyncOptions } from "./sync.ts";
+import { keyOf, type Sync, type SyncLeadership, type SyncLock, type SyncOptions } from "./sync.ts";
 
 /** Who wait for one thing, the holder first. */
 type Line = Turn[];
@@ -14,20 +14,20 @@ export class MemorySync implements Sync {
   readonly #lines = new Map<string, Line>();
   #revision = 0;
 
-  lock(name: string, options: SyncOptions = {}): Promise<SyncLock> {
-    return this.#join(`lock/${name}`, name, options.signal);
+  async lock(name: string, options: SyncOptions = {}): Promise<SyncLock> {
+    return this.#join(keyOf("lock", name), name, options.signal);
   }
 
   async tryLock(name: string, options: SyncOptions = {}): Promise<SyncLock | undefined> {
-    return this.#lines.has(`lock/${name}`) ? undefined : this.lock(name, options);
+    return this.#lines.has(keyOf("lock", name)) ? undefined : this.lock(name, options);
   }
 
-  lead(name: string, candidate: string, options: SyncOptions = {}): Promise<SyncLeadership> {
-    return this.#join(`leader/${name}`, candidate, options.signal);
+  async lead(name: string, candidate: string, options: SyncOptions = {}): Promise<SyncLeadership> {
+    return this.#join(keyOf("leader", name), candidate, options.signal);
   }
 
   async leader(name: string): Promise<string | undefined> {
-    return this.#lines.get(`leader/${name}`)?.[0]?.name;
+    return this.#lines.get(keyOf("leader", name))?.[0]?.name;
   }
 
   /** Whoever holds or waits for something loses it. */
@@ -35,6 +35,10 @@ export class MemorySync implements Sync {
     for (const line of [...this.#lines.values()]) {
       for (const turn of [...line].reverse()) turn.lose(closedError());
     }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   async #join(key: string, name: string, signal: AbortSignal | undefined): Promise<Turn> {

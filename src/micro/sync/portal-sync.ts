@@ -1,40 +1,57 @@
 // Locks and leaders in Portal or etcd: the client's own, under a prefix of the toolkit.
 
+import { leaseSecondsOf } from "../../base/ttl.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
-import type { Sync, SyncLeadership, SyncLock, SyncOptions } from "./sync.ts";
+import { requiredFirst } from "../required-first.ts";
+import { keyOf, type Sync, type SyncLeadership, type SyncLock, type SyncOptions } from "./sync.ts";
 
 export interface PortalSyncOptions {
   /** Before all keys. Default "/micro/sync/". */
   readonly prefix?: string;
 }
 
-const ttlSeconds = 10;
-
 export class PortalSync implements Sync {
   readonly name = "portal";
   readonly #client: KeyspaceClient;
 
   /** The client stays open when this is closed. */
-  constructor(options: PortalSyncOptions, dependencies: { readonly client: KeyspaceClient }) {
-    this.#client = dependencies.client.namespace(options.prefix ?? "/micro/sync/");
+  constructor(client: KeyspaceClient, options?: PortalSyncOptions);
+  /** @deprecated Use `new PortalSync(client, options)`. */
+  constructor(options: PortalSyncOptions, dependencies: { readonly client: KeyspaceClient });
+  constructor(first: object, second?: object) {
+    const options = requiredFirst<PortalSyncOptions & { readonly client: KeyspaceClient }>(
+      "client",
+      first,
+      second,
+    );
+    this.#client = options.client.namespace(options.prefix ?? "/micro/sync/");
   }
 
-  lock(name: string, options: SyncOptions = {}): Promise<SyncLock> {
-    return this.#client.lock(`lock/${name}`, { ttlSeconds, ...options });
+  async lock(name: string, options: SyncOptions = {}): Promise<SyncLock> {
+    return this.#client.lock(keyOf("lock", name), withTtl(options));
   }
 
-  tryLock(name: string, options: SyncOptions = {}): Promise<SyncLock | undefined> {
-    return this.#client.tryLock(`lock/${name}`, { ttlSeconds, ...options });
+  async tryLock(name: string, options: SyncOptions = {}): Promise<SyncLock | undefined> {
+    return this.#client.tryLock(keyOf("lock", name), withTtl(options));
   }
 
-  lead(name: string, candidate: string, options: SyncOptions = {}): Promise<SyncLeadership> {
-    const election = this.#client.election(`leader/${name}`);
-    return election.campaign(candidate, { ttlSeconds, ...options });
+  async lead(name: string, candidate: string, options: SyncOptions = {}): Promise<SyncLeadership> {
+    const election = this.#client.election(keyOf("leader", name));
+    return election.campaign(candidate, withTtl(options));
   }
 
   async leader(name: string): Promise<string | undefined> {
-    return (await this.#client.election(`leader/${name}`).leader())?.text;
+    return (await this.#client.election(keyOf("leader", name)).leader())?.text;
   }
 
   async close(): Promise<void> {}
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
+
+function withTtl(options: SyncOptions): SyncOptions {
+  const { signal } = options;
+  return { ttlSeconds: leaseSecondsOf(options, 10), ...(signal && { signal }) };
 }

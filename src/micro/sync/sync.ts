@@ -1,10 +1,15 @@
 // Agreement between the instances of a service: one at a time holds a lock, one at a time leads. Whoever loses what it
 // has is told by a signal; hand it to the work.
 
+import { typeName } from "../../base/given-bytes.ts";
+import { Status, StatusError } from "../../base/status.ts";
+
 export interface SyncOptions {
   /** Stops waiting. */
   readonly signal?: AbortSignal;
-  /** So long a holder that dies or is cut off keeps it. Default 10. */
+  /** So long a holder that dies or is cut off keeps it. Default 10,000. */
+  readonly ttlMs?: number;
+  /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
 }
 
@@ -42,4 +47,12 @@ export interface Sync {
   /** Who leads: what the leader said when it stood. Undefined while nobody does. */
   leader(name: string): Promise<string | undefined>;
   close(): Promise<void>;
+}
+
+/** Throws INVALID_ARGUMENT for what is no name: all who gave such a one would share "undefined" or "[object Object]". */
+export function keyOf(kind: "lock" | "leader", name: string): string {
+  if (name !== undefined && name !== null && !/^\[object \w+\]$/.test(name))
+    return `${kind}/${name}`;
+  const text = `Cannot use ${typeName(name)} as the name of a ${kind}: give text`;
+  throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }

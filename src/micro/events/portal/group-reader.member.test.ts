@@ -18,7 +18,7 @@ afterAll(() => portal?.close());
 
 function connect() {
   const client = new Client({ endpoints: portal.endpoints });
-  const topics = new PortalTopics({ ttlSeconds: 2 }, { client });
+  const topics = new PortalTopics(client, { ttlSeconds: 2 });
   return { client, topics, events: new Events({ topics }) };
 }
 

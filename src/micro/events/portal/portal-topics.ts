@@ -2,12 +2,15 @@
 // number; see `retention.ts`. How a group shares a topic is in `group-reader.ts`.
 
 import { type Logger, silentLogger } from "../../../base/log.ts";
+import { leaseSecondsOf } from "../../../base/ttl.ts";
 import { KeptKeys, type KeyspaceClient } from "../../../client/index.ts";
 import { type Clock, systemClock } from "../../../io/clock.ts";
+import { requiredFirst } from "../../required-first.ts";
 import { encodeMessage } from "../message-bytes.ts";
 import {
   checkMessage,
   checkName,
+  checkStart,
   type PublishOptions,
   type ReaderOptions,
   type ReadPageOptions,
@@ -30,7 +33,9 @@ export interface PortalTopicsOptions {
   readonly messagesMax?: number;
   /** Default: one day. */
   readonly ageMsMax?: number;
-  /** After so long what a dead reader had comes again. Default 10. */
+  /** After so long what a dead reader had comes again. Default 10,000. */
+  readonly ttlMs?: number;
+  /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
 }
 
@@ -47,13 +52,24 @@ export class PortalTopics implements Topics {
   readonly #retention: Retention;
   readonly #kept: KeptKeys;
 
-  constructor(options: PortalTopicsOptions, dependencies: PortalTopicsDependencies) {
-    const { clock = systemClock, log = silentLogger } = dependencies;
-    const client = dependencies.client.namespace(options.prefix ?? "/micro/topics/");
+  constructor(
+    client: KeyspaceClient,
+    options?: PortalTopicsOptions & Omit<PortalTopicsDependencies, "client">,
+  );
+  /** @deprecated Use `new PortalTopics(client, options)`. */
+  constructor(options: PortalTopicsOptions, dependencies: PortalTopicsDependencies);
+  constructor(first: object, second?: object) {
+    const options = requiredFirst<PortalTopicsOptions & PortalTopicsDependencies>(
+      "client",
+      first,
+      second,
+    );
+    const { clock = systemClock, log = silentLogger } = options;
+    const client = options.client.namespace(options.prefix ?? "/micro/topics/");
     this.#world = { client, clock, log };
-    const { messagesMax = 10_000, ageMsMax = 24 * 60 * 60 * 1_000, ttlSeconds = 10 } = options;
+    const { messagesMax = 10_000, ageMsMax = 24 * 60 * 60 * 1_000 } = options;
     this.#retention = new Retention({ messagesMax, ageMsMax }, this.#world);
-    this.#kept = new KeptKeys({ ttlSeconds }, this.#world);
+    this.#kept = new KeptKeys({ ttlSeconds: leaseSecondsOf(options, 10) }, this.#world);
   }
 
   async publish(
@@ -110,9 +126,14 @@ export class PortalTopics implements Topics {
     await unlessClosed(this.#kept.close());
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   /** The revision after which reading begins. */
   async #start(keys: TopicKeys, from: StartAt): Promise<number> {
     const { client } = this.#world;
+    checkStart(from);
     if (from === "beginning") return 0;
     if (from === "new") return (await client.kv.count(keys.log)).revision;
     if (!(from instanceof Date)) {

@@ -10,7 +10,7 @@ it("gives a lease to messages that were published without one, and gives them ou
   const { PORTAL_TEST_STORE: given } = process.env;
   const portal = given ? undefined : await Portal.start({ memory: true });
   const client = new Client({ endpoints: portal?.endpoints ?? [given as string] });
-  const topics = new PortalTopics({ messagesMax: 10 }, { client });
+  const topics = new PortalTopics(client, { messagesMax: 10 });
   const events = new Events({ topics });
   const topic = `orders ${process.pid}`;
   const alone = events.consume(topic);

@@ -1,0 +1,70 @@
+// What programs without types hand over: it has the effect that was meant, or is refused with what to do.
+
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { ManualClock } from "../../src/io/testing/manual-clock.ts";
+import { createClient } from "../../src/micro/client/create-client.ts";
+import { Config } from "../../src/micro/config/config.ts";
+import { defineService } from "../../src/micro/contract/contract.ts";
+import { defineTopic } from "../../src/micro/contract/topic.ts";
+import { Events } from "../../src/micro/events/events.ts";
+import { MemoryTopics } from "../../src/micro/events/memory-topics.ts";
+import { rateLimit } from "../../src/micro/middleware/rate-limit.ts";
+import { MemoryRegistry } from "../../src/micro/registry/memory-registry.ts";
+import { PortalRegistry } from "../../src/micro/registry/portal-registry.ts";
+import { Service } from "../../src/micro/service/service.ts";
+import { MemoryStore } from "../../src/micro/store/memory-store.ts";
+import { MemorySync } from "../../src/micro/sync/memory-sync.ts";
+
+const untyped = (value: unknown) => value as never;
+const later = untyped(Promise.resolve({}));
+const menu = defineService("menu", { today: {} });
+const events = new Events({ topics: new MemoryTopics() });
+
+test.each<[string, () => unknown]>([
+  ["must be the client, not a Promise", () => new PortalRegistry(later)],
+  ["is an await missing", () => createClient(menu, { registry: later })],
+  ['"roundRobin"', () => createClient(menu, { selector: untyped("round-robin") })],
+  ["give timeoutMs", () => createClient(menu).today(undefined, untyped({ timeout: 5 }))],
+  ["give listen: { tls }", () => new Service(menu, { today() {} }, untyped({ tls: {} }))],
+  ["no Standard Schema", () => defineService("a", { b: { request: untyped({ id: z.string() }) } })],
+  ["would drop its messages", () => defineService("a", { b: untyped({ input: z.string() }) })],
+  ['"response" or "both"', () => defineService("a", { b: { stream: untyped(true) } })],
+  ["give group", () => events.consume("a", untyped({ queue: "mail" }))],
+  ["Cannot read from 'earliest'", () => events.consume("a", { from: untyped("earliest") }).ready],
+  ["a Promise as headers", () => events.publish("a", 1, later)],
+  ["give ttlMs", () => new MemoryStore().write("a", "b", untyped({ ttl: 5 }))],
+  ["a Promise as the name of a lock", () => new MemorySync().lock(later)],
+  ["a Promise as configuration", () => Config.open([later])],
+  ["needs perSecond", () => rateLimit(untyped({ perMinute: 5 }))],
+])("is refused: %s", async (text, act) => {
+  await expect(async () => act()).rejects.toThrow(text);
+});
+
+test("a time from the environment counts as its number", async () => {
+  const clock = new ManualClock();
+  const store = new MemoryStore({}, { clock });
+  await clock.advance(5);
+  await store.write("a", "b", { ttlMs: untyped("100") });
+  await clock.advance(100);
+  expect(await store.read("a")).toBeUndefined();
+});
+
+test("headers in a Map go with their event", async () => {
+  const topic = defineTopic("headers", z.number());
+  await events.publish(topic, 1, untyped(new Map([["tenant", "blue"]])));
+  expect(await events.read(topic)).toMatchObject([{ headers: { tenant: "blue" } }]);
+});
+
+test("numbers in the version and the metadata are registered as texts", async () => {
+  const registry = new MemoryRegistry();
+  await using service = new Service(
+    menu,
+    { today() {} },
+    untyped({ registry, propagateMs: 1, version: 2, metadata: { shard: 7 } }),
+  );
+  await service.start();
+  expect(await registry.getService("menu")).toMatchObject([
+    { version: "2", nodes: [{ metadata: { shard: "7" } }] },
+  ]);
+});
