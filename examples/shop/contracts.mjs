@@ -1,0 +1,24 @@
+// All that the shop's programs know of each other. The customer names each order, so ordering may be repeated.
+import { defineService, defineTopic } from "portal-kv/micro";
+import { z } from "zod";
+
+const item = z.string().min(1);
+const wish = z.object({ id: z.string().min(1), item, count: z.int().positive() });
+const order = wish.extend({ email: z.email(), cents: z.int(), placedAt: z.date() });
+
+export const catalog = defineService("catalog", {
+  price: { request: item, response: z.int(), idempotent: true },
+  setPrice: { request: z.object({ item, cents: z.int().positive() }), idempotent: true },
+});
+
+export const stock = defineService("stock", {
+  left: { request: item, response: z.int(), idempotent: true },
+  setLeft: { request: z.object({ item, count: z.int().min(0) }) },
+  reserve: { request: wish, idempotent: true },
+});
+
+export const orders = defineService("orders", {
+  place: { request: wish.extend({ email: z.email() }), response: order, idempotent: true },
+});
+
+export const orderPlaced = defineTopic("order.placed", order);

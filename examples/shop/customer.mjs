@@ -1,0 +1,24 @@
+// Fills a shelf with tea, and orders until it is empty or Ctrl-C.
+import { setTimeout } from "node:timers/promises";
+import { createClient, NetworkClient, waitForServices } from "portal-kv/micro";
+import { close, log, registry } from "./common.mjs";
+import { catalog, orders, stock } from "./contracts.mjs";
+
+const count = Number(process.argv[3] ?? 1_000);
+await waitForServices(registry, [catalog, stock, orders], { log });
+const calls = new NetworkClient({ registry });
+await createClient(catalog, calls).setPrice({ item: "tea", cents: 320 });
+await createClient(stock, calls).setLeft({ item: "tea", count });
+
+const { place } = createClient(orders, calls);
+for (let i = 0; i < count; i++) {
+  const order = await place({
+    id: crypto.randomUUID(),
+    item: "tea",
+    count: 1,
+    email: "customer@example.com",
+  });
+  console.log(`order ${order.id}: ${order.cents} cents`);
+  await setTimeout(200);
+}
+await close(calls);
