@@ -7,16 +7,16 @@ import { expect, test } from "vitest";
 
 const docs = fileURLToPath(new URL("../docs", import.meta.url));
 
-test.each([
-  ["micro.md", 40],
-  ["groupcache.md", 15],
-])("%s names tests that are there", (page, rowsMin) => {
+test("the toolkit's table names tests that are there", () => {
+  const folder = join(docs, "../test/micro");
   const rows = [
-    ...readFileSync(join(docs, page), "utf8").matchAll(/\[([^\]]+)\]\(([^)]+\.test\.ts)\) \|$/gm),
+    ...readFileSync(join(folder, "README.md"), "utf8").matchAll(
+      /\[([^\]]+)\]\(([^)]+\.test\.ts)\) \|$/gm,
+    ),
   ];
-  expect(rows.length).toBeGreaterThanOrEqual(rowsMin);
+  expect(rows.length).toBeGreaterThanOrEqual(55);
   for (const [, name = "", file = ""] of rows) {
-    expect(readFileSync(join(docs, file), "utf8"), file).toContain(`"${name}`);
+    expect(readFileSync(join(folder, file), "utf8"), file).toContain(`"${name}`);
   }
 });
 

@@ -1,4 +1,4 @@
-// docs/micro.md and docs/events.md: the JavaScript blocks of each are one program that prints what the page says.
+// The pages of the toolkit: the JavaScript blocks of each are one program that prints what the page says.
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,28 +11,31 @@ import * as micro from "../../src/micro/index.ts";
 
 const docs = fileURLToPath(new URL("../../docs", import.meta.url));
 
-test.each(["micro.md", "events.md"])("%s prints what it says", async (name) => {
-  await using portal = await portalKv.Portal.start({ memory: true });
-  const { endpoints } = portal;
-  class Client extends portalKv.Client {
-    constructor() {
-      super({ endpoints });
+test.each(["micro.md", "events.md", "micro/access.md", "micro/inspect.md", "micro/state.md"])(
+  "%s prints what it says",
+  async (name) => {
+    await using portal = await portalKv.Portal.start({ memory: true });
+    const { endpoints } = portal;
+    class Client extends portalKv.Client {
+      constructor() {
+        super({ endpoints });
+      }
     }
-  }
-  const modules: Readonly<Record<string, object>> = {
-    "portal-kv": { ...portalKv, Client },
-    "portal-kv/micro": micro,
-    zod,
-  };
-  const lines: string[] = [];
-  const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));
-  const text = readFileSync(join(docs, name), "utf8");
-  const code = [...text.matchAll(/^```js\n(.*?)^```$/gms)].map(([, block]) => block).join("\n");
-  const program = code.replace(/^import (.*) from (".*");$/gm, "const $1 = modules[$2];");
-  const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
-  const run = new AsyncFunction("modules", "console", program) as (
-    ...values: unknown[]
-  ) => Promise<void>;
-  await run(modules, { log });
-  expect(lines).toEqual([...code.matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]));
-});
+    const modules: Readonly<Record<string, object>> = {
+      "portal-kv": { ...portalKv, Client },
+      "portal-kv/micro": micro,
+      zod,
+    };
+    const lines: string[] = [];
+    const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));
+    const text = readFileSync(join(docs, name), "utf8");
+    const code = [...text.matchAll(/^```js\n(.*?)^```$/gms)].map(([, block]) => block).join("\n");
+    const program = code.replace(/^import (.*) from (".*");$/gm, "const $1 = modules[$2];");
+    const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
+    const run = new AsyncFunction("modules", "console", program) as (
+      ...values: unknown[]
+    ) => Promise<void>;
+    await run(modules, { log });
+    expect(lines).toEqual([...code.matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]));
+  },
+);

@@ -7,18 +7,18 @@ const docs = fileURLToPath(new URL("../../docs", import.meta.url));
 /** Pages whose blocks stand alone, and what they have in common. */
 const imports = [
   'import { allKeys, Client, compare, hasReason, op, Portal, prefix, range } from "portal-kv";',
-  'import { discover, GroupCache } from "portal-kv/groupcache";',
+  'import { discover, GroupCache, toJson } from "portal-kv/groupcache";',
 ];
 const pagesOfBlocks = ["client", "groupcache"];
 /** Pages whose blocks are one program. */
-const pagesOfOne = ["grpc", "micro", "events"];
+const pagesOfOne = ["grpc", "micro", "events", "micro/access", "micro/inspect", "micro/state"];
 
 /** Writes PAGE-guide.mjs for each page. Returns their names. */
 export function writeGuidePrograms(folder) {
   const write = (name, about, lines) =>
     writeFileSync(join(folder, name), `${[`// ${about}`, ...lines].join("\n").trimEnd()}\n`);
   for (const page of pagesOfBlocks) {
-    write(`${page}-guide.mjs`, `The blocks of docs/${page}.md, one after the other.`, [
+    write(programOf(page), `The blocks of docs/${page}.md, one after the other.`, [
       ...imports,
       "const client = new Client({ endpoints: process.argv[2] });",
       ...blocksOf(page, "js").map((block) => `{\n${block}}`),
@@ -28,11 +28,15 @@ export function writeGuidePrograms(folder) {
   for (const page of pagesOfOne) {
     const program = blocksOf(page, "js").join("\n");
     const withEndpoint = program.replaceAll('"127.0.0.1:2379"', "process.argv[2]");
-    write(`${page}-guide.mjs`, `The program of docs/${page}.md.`, [withEndpoint]);
+    write(programOf(page), `The program of docs/${page}.md.`, [withEndpoint]);
   }
   mkdirSync(join(folder, "proto"), { recursive: true });
   writeFileSync(join(folder, "proto/greeter.proto"), blocksOf("grpc", "proto")[0]);
-  return [...pagesOfBlocks, ...pagesOfOne].map((page) => `${page}-guide.mjs`);
+  return [...pagesOfBlocks, ...pagesOfOne].map(programOf);
+}
+
+function programOf(page) {
+  return `${page.replace("/", "-")}-guide.mjs`;
 }
 
 function blocksOf(page, language) {
