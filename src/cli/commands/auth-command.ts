@@ -3,11 +3,10 @@
 import type { Command } from "commander";
 import type { Auth } from "../../client/auth.ts";
 import type { CallOptions } from "../../client/call-options.ts";
-import type { Client } from "../../client/client.ts";
-import { hasReason, isDeadlineExceeded, isUnavailable } from "../../client/errors.ts";
+import { hasReason } from "../../client/errors.ts";
 import type { ResponseHeader } from "../../client/results.ts";
 import { badArguments } from "../exit-code.ts";
-import { changeAuth } from "./auth-change.ts";
+import { changeAuth, withdraw, type YesFlags, yesOption } from "./auth-change.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "./command-run.ts";
 
 export function authCommand(cli: Cli, program: Command): Command {
@@ -27,7 +26,7 @@ export function authCommand(cli: Cli, program: Command): Command {
       examples: ["portal user add root", "portal auth enable"],
     },
     enable,
-  );
+  ).option(...yesOption);
   clientCommand(
     cli,
     group,
@@ -52,25 +51,14 @@ export function authCommand(cli: Cli, program: Command): Command {
   return group;
 }
 
-async function enable(run: CommandRun, words: string[]): Promise<void> {
+async function enable(run: CommandRun, words: string[], flags: YesFlags): Promise<void> {
   noWords("enable", words);
-  const { callOptions } = run;
-  const change = async (auth: Auth, client: Client) => {
-    await warnWhoIsCutOff(run, client);
-    return enableWithRoot(auth, callOptions);
-  };
-  await changeAuth(run, change, "Authentication Enabled");
-}
-
-/** On standard error, and never a question: scripts turn users on as well. */
-async function warnWhoIsCutOff({ cli }: CommandRun, client: Client): Promise<void> {
-  const { whoIsCutOff } = await import("./who-is-cut-off.ts");
-  try {
-    for (const line of await whoIsCutOff(client)) cli.note(line);
-  } catch (error) {
-    // Who may not read that hears from the command itself what is wrong.
-    if (isUnavailable(error) || isDeadlineExceeded(error)) throw error;
-  }
+  await withdraw(
+    run,
+    { kind: "anybody", yes: flags.yes },
+    (auth) => enableWithRoot(auth, run.callOptions),
+    "Authentication Enabled",
+  );
 }
 
 async function enableWithRoot(auth: Auth, options: CallOptions): Promise<ResponseHeader> {

@@ -4,10 +4,10 @@ import type { Command } from "commander";
 import type { PermissionType } from "../../client/auth.ts";
 import { isOpenEnded, prefixEnd, type WireRange } from "../../client/key-range.ts";
 import { badArguments } from "../exit-code.ts";
-import { changeAuth, oneName } from "./auth-change.ts";
+import { changeAuth, oneName, withdraw, type YesFlags, yesOption } from "./auth-change.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "./command-run.ts";
 
-interface RangeFlags {
+interface RangeFlags extends YesFlags {
   readonly prefix?: boolean;
   readonly fromKey?: boolean;
 }
@@ -37,14 +37,20 @@ export function roleCommand(cli: Cli, program: Command): Command {
     const name = oneName("role", "add", words);
     return changeAuth(run, (auth) => auth.roleAdd(name, run.callOptions), `Role ${name} created`);
   });
-  add("delete <role>", "Delete a role", ["portal role delete reports"], (run, words) => {
-    const name = oneName("role", "delete", words);
-    return changeAuth(
-      run,
-      (auth) => auth.roleDelete(name, run.callOptions),
-      `Role ${name} deleted`,
-    );
-  });
+  add(
+    "delete <role>",
+    "Delete a role",
+    ["portal role delete reports"],
+    (run, words, flags: YesFlags) => {
+      const name = oneName("role", "delete", words);
+      return withdraw(
+        run,
+        { kind: "role", role: name, yes: flags.yes },
+        (auth) => auth.roleDelete(name, run.callOptions),
+        `Role ${name} deleted`,
+      );
+    },
+  ).option(...yesOption);
   add("get <role>", "Show what a role may do", ["portal role get reports"], getRole);
   add("list", "List the roles", ["portal role list"], listRoles, ["ls"]);
   const withRange = (command: Command) =>
@@ -70,7 +76,7 @@ export function roleCommand(cli: Cli, program: Command): Command {
       ["portal role revoke-permission reports reports/ --prefix"],
       revoke,
     ),
-  );
+  ).option(...yesOption);
   return group;
 }
 
@@ -121,8 +127,9 @@ async function revoke(run: CommandRun, words: string[], flags: RangeFlags): Prom
     end === ""
       ? `key ${key}`
       : `range [${key}, ${isOpenEnded(range.rangeEnd) ? "<open ended>" : `${end})`}`;
-  await changeAuth(
+  await withdraw(
     run,
+    { kind: "role", role, range, yes: flags.yes },
     (auth) => auth.roleRevokePermission(role, range, run.callOptions),
     `Permission of ${what} is revoked from role ${role}`,
   );

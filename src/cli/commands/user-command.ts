@@ -5,10 +5,10 @@ import type { NewUser } from "../../client/auth.ts";
 import { askNewPassword } from "../ask-password.ts";
 import { readLines } from "../cli-io.ts";
 import { badArguments } from "../exit-code.ts";
-import { changeAuth, oneName } from "./auth-change.ts";
+import { changeAuth, oneName, withdraw, type YesFlags, yesOption } from "./auth-change.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "./command-run.ts";
 
-interface PasswordFlags {
+interface PasswordFlags extends YesFlags {
   readonly interactive: boolean;
 }
 
@@ -52,14 +52,20 @@ export function userCommand(cli: Cli, program: Command): Command {
     .option("--no-interactive", INTERACTIVE)
     .option("--new-user-password <password>", "the password")
     .option("--no-password", "none: the user is known by its client certificate's name only");
-  add("delete <name>", "Delete a user", ["portal user delete ann"], (run, words) => {
-    const name = oneName("user", "delete", words);
-    return changeAuth(
-      run,
-      (auth) => auth.userDelete(name, run.callOptions),
-      `User ${name} deleted`,
-    );
-  });
+  add(
+    "delete <name>",
+    "Delete a user",
+    ["portal user delete ann"],
+    (run, words, flags: YesFlags) => {
+      const name = oneName("user", "delete", words);
+      return withdraw(
+        run,
+        { kind: "user", user: name, yes: flags.yes },
+        (auth) => auth.userDelete(name, run.callOptions),
+        `User ${name} deleted`,
+      );
+    },
+  ).option(...yesOption);
   add<{ readonly detail?: boolean }>(
     "get <name>",
     "Show a user's roles",
@@ -73,6 +79,7 @@ export function userCommand(cli: Cli, program: Command): Command {
     ["portal user passwd ann"],
     changePassword,
   )
+    .option(...yesOption)
     .option("--interactive", "ask for the password on the terminal", true)
     .option("--no-interactive", INTERACTIVE);
   add(
@@ -92,15 +99,16 @@ export function userCommand(cli: Cli, program: Command): Command {
     "revoke-role <user> <role>",
     "Take a role from a user",
     ["portal user revoke-role ann reports"],
-    (run, words) => {
+    (run, words, flags: YesFlags) => {
       const [user, role] = userAndRole("revoke-role", words);
-      return changeAuth(
+      return withdraw(
         run,
+        { kind: "role", role, user, yes: flags.yes },
         (auth) => auth.userRevokeRole(user, role, run.callOptions),
         `Role ${role} is revoked from user ${user}`,
       );
     },
-  );
+  ).option(...yesOption);
   return group;
 }
 
@@ -172,8 +180,9 @@ async function changePassword(
 ): Promise<void> {
   const name = oneName("user", "passwd", words);
   const password = await newPassword(run, name, flags);
-  await changeAuth(
+  await withdraw(
     run,
+    { kind: "password", user: name, yes: flags.yes },
     (auth) => auth.userChangePassword(name, password, run.callOptions),
     "Password updated",
   );
