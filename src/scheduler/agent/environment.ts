@@ -1,6 +1,7 @@
 // What an instance's processes find in their environment: the worker's variables, the values of the keys that it names,
 // and PORTAL_*. Values of secrets go nowhere but there.
 
+import { isUtf8 } from "node:buffer";
 import type { OrderRecord } from "../model/records.ts";
 import type { Store } from "../store/store.ts";
 
@@ -59,7 +60,9 @@ export async function resolveVariables(
 /** Why `value` can not be a variable's, or undefined. */
 export function refuseValue(value: Uint8Array): string | undefined {
   if (value.length > VALUE_BYTES_MAX) return `has ${value.length} bytes, ${VALUE_BYTES_MAX} fit`;
-  if (value.includes(0)) return "has a zero byte, which no variable can hold";
+  if (value.includes(0))
+    return "has a zero byte, which no variable can hold (was it saved as UTF-16?)";
+  if (!isUtf8(value)) return "is not UTF-8, and would not arrive as it is";
   return undefined;
 }
 

@@ -48,11 +48,13 @@ export async function openAgent(
   await disk.makeFolder(channels);
   const lock = await lockFolder(dataFolder);
   try {
-    // Workers of other users come through to their sockets.
-    await Promise.all([dataFolder, channels].map(letOthersThrough));
     const drawWord = () => randomBytes(12).toString("hex");
     const bootId = await processes.bootId();
     const folder = await AgentFolder.open({ path: dataFolder, bootId }, { disk, drawWord });
+    const openChannel = channelsIn(
+      { folder: channels, secret: folder.secret },
+      { network: systemNetwork, disk },
+    );
     const common = { clock, disk, processes };
     const agent = new Agent(options, {
       ...{ store, log, clock, disk, folder },
@@ -62,10 +64,11 @@ export async function openAgent(
       machine: systemMachine(dataFolder),
       guard: new GuardKeeper({ dataFolder }, common),
       leftovers: new Leftovers(dataFolder, { ...common, log }),
-      openChannel: channelsIn(
-        { folder: channels, secret: folder.secret },
-        { network: systemNetwork, disk },
-      ),
+      openChannel: async (channel) => {
+        // Workers of other users have to come through to their sockets.
+        if (channel.isForOthers) await Promise.all([dataFolder, channels].map(letOthersThrough));
+        return openChannel(channel);
+      },
       createInstance: createInstances(
         { environment: options.environment },
         { ...common, network: systemNetwork },
