@@ -1,6 +1,7 @@
 // The last step of an order: the agent tells the store that nothing of the slot lives here any more. Until then the
 // claim stands, and nobody else gets the slot.
 
+import { Backoff } from "../../base/backoff.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Clock } from "../../io/clock.ts";
 import { delay } from "../../io/delay.ts";
@@ -18,7 +19,7 @@ export interface FinishedOrder {
   readonly outcome: InstanceOutcome | undefined;
 }
 
-const RETRY = { minMs: 250, maxMs: 10_000 } as const;
+const RETRY = { initialMs: 250, maxMs: 10_000 } as const;
 
 /**
  * Deletes order, claim and state in one transaction, with the result if there is one. Tries until the store has
@@ -45,16 +46,16 @@ export async function finishOrder(
     const result: ResultRecord = { worker, slot, generation, agent, ...outcome };
     changes.push({ put: keys.result(worker, slot, generation), value: JSON.stringify(result) });
   }
-  for (let delayMs: number = RETRY.minMs; dependencies.isNeeded(); ) {
+  const pauses = new Backoff(RETRY);
+  while (dependencies.isNeeded()) {
     try {
       await dependencies.store.commit([{ key: orderKey, createRevision }], changes);
       return;
     } catch (error) {
-      if (delayMs === RETRY.minMs) {
+      if (pauses.failures === 0) {
         dependencies.log.warn(`cannot give ${worker}/${slot} back yet, trying again`, { error });
       }
-      await delay(dependencies.clock, delayMs);
-      delayMs = Math.min(delayMs * 2, RETRY.maxMs);
+      await delay(dependencies.clock, pauses.nextDelayMs());
     }
   }
 }

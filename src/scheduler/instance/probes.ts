@@ -1,5 +1,6 @@
 // Asking an instance once whether it is well: by a command, HTTP, TCP or gRPC.
 
+import { hostOf, parseAddress } from "../../base/address.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { Connection, Network, NetworkConnectOptions } from "../../io/network.ts";
 import type { CommandOptions, Processes } from "../../io/processes.ts";
@@ -83,9 +84,10 @@ async function askTcp(
   network: Network,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const [, host = "", port] = /^(.*):(\d{1,5})$/.exec(address) ?? [];
-  if (port === undefined) return `"${address}" is not host:port`;
-  const options = { host: withoutBrackets(host) || "127.0.0.1", port: Number(port), signal };
+  // "::1:8080" is taken as well.
+  const found = parseAddress(address.replace(/^([^[\]]*:[^[\]]*)(:\d+)$/, "[$1]$2"));
+  if (typeof found === "string") return `"${address}" is not host:port`;
+  const options = { host: found.host || "127.0.0.1", port: found.port, signal };
   (await network.connect(options)).destroy();
   return undefined;
 }
@@ -100,7 +102,7 @@ async function askHttp(
   if (url.protocol !== "http:" && url.protocol !== "https:")
     return `${text} is neither http nor https`;
   const isSecure = url.protocol === "https:";
-  const host = withoutBrackets(url.hostname);
+  const host = hostOf(url.hostname);
   const options: NetworkConnectOptions = {
     host,
     port: Number(url.port) || (isSecure ? 443 : 80),
@@ -162,8 +164,4 @@ async function askGrpc(
   } finally {
     await channel.close();
   }
-}
-
-function withoutBrackets(host: string): string {
-  return host.replace(/^\[(.*)\]$/, "$1");
 }

@@ -1,5 +1,6 @@
 // One check, asked again and again: never twice at a time, and not at the same moment as those of other instances.
 
+import { backoffDelayMs } from "../../base/backoff.ts";
 import type { Clock, Timer } from "../../io/clock.ts";
 import type { Check } from "../model/worker-spec.ts";
 import type { ActiveProbe, RunProbe } from "./probes.ts";
@@ -26,7 +27,7 @@ const CHANCE = 0.1;
 export class RepeatedCheck {
   readonly #options: RepeatedCheckOptions;
   readonly #dependencies: RepeatedCheckDependencies;
-  #eagerMs: number;
+  #isEager: boolean;
   #failures = 0;
   #timer: Timer | undefined;
   #isOver = false;
@@ -34,7 +35,7 @@ export class RepeatedCheck {
   constructor(options: RepeatedCheckOptions, dependencies: RepeatedCheckDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
-    this.#eagerMs = options.isEager ? FIRST_MS : Number.POSITIVE_INFINITY;
+    this.#isEager = options.isEager;
     this.#schedule();
   }
 
@@ -45,10 +46,12 @@ export class RepeatedCheck {
 
   #schedule(): void {
     const { clock, random } = this.#dependencies;
-    const delayMs = Math.min(this.#options.check.intervalMs, this.#eagerMs);
-    this.#eagerMs *= 2;
-    const chance = 1 - CHANCE + 2 * CHANCE * random();
-    this.#timer = clock.setTimer(delayMs * chance, () => void this.#ask());
+    const maxMs = this.#options.check.intervalMs;
+    const rule = { initialMs: this.#isEager ? FIRST_MS : maxMs, maxMs, jitter: CHANCE };
+    this.#timer = clock.setTimer(
+      backoffDelayMs(rule, this.#failures, random),
+      () => void this.#ask(),
+    );
   }
 
   async #ask(): Promise<void> {
@@ -56,7 +59,7 @@ export class RepeatedCheck {
     const why = await this.#dependencies.runProbe(probe, check.timeoutMs);
     if (this.#isOver) return;
     this.#failures = why === undefined ? 0 : this.#failures + 1;
-    if (why === undefined) this.#eagerMs = Number.POSITIVE_INFINITY;
+    if (why === undefined) this.#isEager = false;
     onResult(why, this.#failures);
     if (!this.#isOver) this.#schedule();
   }

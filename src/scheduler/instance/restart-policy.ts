@@ -1,5 +1,6 @@
 // When something that has ended may start again: later each time, and not too often.
 
+import { Backoff } from "../../base/backoff.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 
 /** What runs for so long, or for the longest delay if that is more, has started well: delays begin anew. */
@@ -14,13 +15,16 @@ export class RestartPolicy {
   readonly #random: () => number;
   /** When the restarts within the window were, oldest first. */
   #restarts: number[] = [];
-  #delayMs: number;
+  readonly #delays: Backoff;
 
   /** `random`: a number in [0, 1). */
   constructor(rules: WorkerSpec["restart"], random: () => number) {
     this.#rules = rules;
     this.#random = random;
-    this.#delayMs = this.#firstDelayMs();
+    this.#delays = new Backoff({
+      initialMs: Math.max(rules.minDelayMs, DELAY_MIN_MS),
+      maxMs: Math.max(rules.maxDelayMs, DELAY_MIN_MS),
+    });
   }
 
   /** Milliseconds until it may start again; undefined when it has been started too often. */
@@ -29,20 +33,13 @@ export class RestartPolicy {
     this.#restarts = this.#restarts.filter((at) => at > nowMs - windowMs);
     if (this.#restarts.length >= attempts) return undefined;
     this.#restarts.push(nowMs);
-    if (ranMs >= Math.max(STABLE_MS, maxDelayMs)) this.#delayMs = this.#firstDelayMs();
-    const delayMs = this.#delayMs;
-    this.#delayMs = Math.min(delayMs * 2, Math.max(maxDelayMs, DELAY_MIN_MS));
-    return delayMs * (1 + CHANCE * this.#random());
+    if (ranMs >= Math.max(STABLE_MS, maxDelayMs)) this.#delays.reset();
+    return this.#delays.nextDelayMs() * (1 + CHANCE * this.#random());
   }
 
   /** Somebody has looked after it: everything counts anew. */
   reset(): void {
     this.#restarts = [];
-    this.#delayMs = this.#firstDelayMs();
-  }
-
-  #firstDelayMs(): number {
-    const { minDelayMs, maxDelayMs } = this.#rules;
-    return Math.max(Math.min(minDelayMs, maxDelayMs), DELAY_MIN_MS);
+    this.#delays.reset();
   }
 }

@@ -2,6 +2,7 @@
 // when something has changed or is due, and carries the plan out. Every transaction of it holds only while it leads,
 // so one that was replaced without noticing does nothing any more.
 
+import { Backoff } from "../../base/backoff.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
@@ -28,7 +29,7 @@ export interface PlannerDutyDependencies {
   readonly log?: Logger;
 }
 
-const again = { minMs: 200, maxMs: 5_000 } as const;
+const again = { initialMs: 200, maxMs: 5_000 } as const;
 /** A leader that can not follow the store for so long lets somebody else plan. */
 const blindMaxMs = 10_000;
 /** Planning takes this part of the time at most, however much changes. */
@@ -85,24 +86,23 @@ export class PlannerDuty {
 
   async #run(): Promise<void> {
     const { signal } = this.#abort;
-    let delayMs: number = again.minMs;
+    const pauses = new Backoff(again);
     while (!signal.aborted) {
       try {
         const mandate = await this.#store.campaign(plannerElection, this.#options.name, signal);
-        delayMs = again.minMs;
+        pauses.reset();
         await this.#lead(mandate);
       } catch (error) {
         if (signal.aborted) return;
-        this.#tellFailure(error, delayMs);
+        this.#tellFailure(error);
       }
-      await this.#rest(delayMs);
-      delayMs = Math.min(again.maxMs, delayMs * 2);
+      await this.#rest(pauses.nextDelayMs());
     }
   }
 
-  #tellFailure(error: unknown, delayMs: number): void {
+  #tellFailure(error: unknown): void {
     if (!isRefusal(error)) {
-      this.#log.warn("cannot take part in planning, trying again", { error, delayMs });
+      this.#log.warn("cannot take part in planning, trying again", { error });
       return;
     }
     if (!this.#refusals.isDue(error.message)) return;
@@ -168,7 +168,7 @@ export class PlannerDuty {
       } catch (error) {
         if (isOver()) return;
         this.#log.warn("cannot carry out the plan, planning anew", { error });
-        await this.#rest(again.minMs);
+        await this.#rest(again.initialMs);
       }
       blindSinceMs = view.failure === undefined ? undefined : (blindSinceMs ?? startedMs);
       if (blindSinceMs !== undefined && startedMs - blindSinceMs > blindMaxMs) {
@@ -199,7 +199,7 @@ export class PlannerDuty {
     this.#isRung = true;
     if (!(await this.#isStillOurs(mandate))) return false;
     // Somebody else's change is on its way here.
-    await this.#rest(again.minMs);
+    await this.#rest(again.initialMs);
     return true;
   }
 

@@ -1,6 +1,7 @@
 // Workers that run on: as many instances as are wanted, in the slots with the lowest numbers; what has failed for good
 // goes elsewhere after a growing delay; older generations and those on drained machines are replaced step by step.
 
+import { backoffDelayMs } from "../../base/backoff.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import type { SetbackRecord } from "../model/records.ts";
@@ -12,7 +13,7 @@ import { describe, isHealthy, isReady, type Staff } from "./staff.ts";
 import { type Vacancy, wishOf } from "./vacancies.ts";
 
 /** After the first failure for good; doubled with each that follows. */
-export const setbackDelay = { minMs: 10_000, maxMs: 600_000 } as const;
+export const setbackDelay = { initialMs: 10_000, maxMs: 600_000 } as const;
 /** An instance that has been ready for so long has got over its failures. */
 const recoveredMs = 600_000;
 
@@ -146,7 +147,7 @@ function setbackOf({ worker, record }: Staff, slot: string) {
 }
 
 export function delayAfter({ count }: Pick<SetbackRecord, "count">): number {
-  return Math.min(setbackDelay.maxMs, setbackDelay.minMs * 2 ** (count - 1));
+  return backoffDelayMs(setbackDelay, count - 1);
 }
 
 /**

@@ -6,7 +6,6 @@ import { LeaseLostError, PortalError } from "../../client/index.ts";
 import type { Clock, Timer } from "../../io/clock.ts";
 import { delay } from "../../io/delay.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
-import type { MemoryStore } from "./memory-store.ts";
 import {
   type Change,
   type Commit,
@@ -18,6 +17,20 @@ import {
   type Store,
   type StoreLease,
 } from "./store.ts";
+
+/** The other end, which answers at once: a MemoryStore. */
+export interface ModelCluster {
+  readonly clock: Clock;
+  readonly users: ReadonlySet<string> | undefined;
+  readonly revision: number;
+  onChange(listener: () => void): () => void;
+  read(prefixes: readonly string[]): Snapshot;
+  commit(conditions: readonly Condition[], changes: readonly Change[]): Commit;
+  eventsAfter(revision: number, prefix: string): KeyChange[];
+  grant(ttlMs: number): { readonly id: bigint };
+  renew(id: bigint): number | undefined;
+  revoke(id: bigint): void;
+}
 
 export interface MemoryClientOptions {
   /** Of the process. Whatever reaches it comes by a timer of this clock. Default: the store's. */
@@ -35,12 +48,12 @@ export interface MemoryClientOptions {
 
 export class MemoryClient implements Store {
   readonly clock: Clock;
-  readonly #store: MemoryStore;
+  readonly #store: ModelCluster;
   readonly #options: MemoryClientOptions;
   readonly #onHealed = new Set<() => void>();
   #isCut = false;
 
-  constructor(store: MemoryStore, options: MemoryClientOptions = {}) {
+  constructor(store: ModelCluster, options: MemoryClientOptions = {}) {
     this.#store = store;
     this.#options = options;
     this.clock = options.clock ?? store.clock;

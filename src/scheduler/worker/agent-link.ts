@@ -2,6 +2,8 @@
 // said again to each agent that answers. Never keeps the process alive, and never fails: a worker works without it.
 
 import type { Duplex } from "node:stream";
+import { StringDecoder } from "node:string_decoder";
+import { Backoff } from "../../base/backoff.ts";
 import type { Clock, Timer } from "../../io/clock.ts";
 import type { Network } from "../../io/network.ts";
 import type { AgentMessage, WorkerMessage } from "../instance/types.ts";
@@ -13,8 +15,6 @@ export interface AgentLink {
   listen(listener: (message: AgentMessage) => void): void;
 }
 
-const RETRY_MIN_MS = 100;
-const RETRY_MAX_MS = 5_000;
 /** Progress is told so often at most: a loop may report every step. */
 const PROGRESS_MS = 100;
 const LINE_MAX = 1024 * 1024;
@@ -26,7 +26,7 @@ export class SocketLink implements AgentLink {
   readonly #listeners: ((message: AgentMessage) => void)[] = [];
   #socket: Duplex | undefined;
   #state: "idle" | "connecting" | "waiting" | "connected" = "idle";
-  #retryMs = RETRY_MIN_MS;
+  readonly #retries = new Backoff({ initialMs: 100, maxMs: 5_000 });
   #isReady = false;
   #progress: WorkerMessage | undefined;
   #progressTimer: Timer | undefined;
@@ -82,7 +82,7 @@ export class SocketLink implements AgentLink {
   #begin(socket: Duplex & { unref?(): unknown }): void {
     this.#state = "connected";
     this.#socket = socket;
-    this.#retryMs = RETRY_MIN_MS;
+    this.#retries.reset();
     this.#rest = "";
     socket.unref?.();
     socket.on("error", () => undefined);
@@ -91,7 +91,9 @@ export class SocketLink implements AgentLink {
       this.#retry();
     });
     socket.on("end", () => socket.end());
-    socket.on("data", (chunk: Buffer) => this.#read(chunk));
+    // A chunk may end within a letter.
+    const decoder = new StringDecoder();
+    socket.on("data", (chunk: Buffer) => this.#read(decoder.write(chunk)));
     socket.resume();
     if (this.#isReady) this.#write({ type: "ready" });
     if (this.#progress !== undefined) this.#write(this.#progress);
@@ -103,12 +105,11 @@ export class SocketLink implements AgentLink {
       this.#state = "idle";
       this.#connect();
     };
-    this.#clock.setTimer(this.#retryMs, again, { unref: true });
-    this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MAX_MS);
+    this.#clock.setTimer(this.#retries.nextDelayMs(), again, { unref: true });
   }
 
-  #read(chunk: Buffer): void {
-    const lines = (this.#rest + chunk.toString("utf8")).split("\n");
+  #read(text: string): void {
+    const lines = (this.#rest + text).split("\n");
     this.#rest = lines.pop() ?? "";
     if (this.#rest.length > LINE_MAX) this.#socket?.destroy();
     for (const line of lines) {

@@ -13,7 +13,7 @@ export class Configuration implements AsyncIterable<ConfigurationChange> {
   readonly #begin: () => void;
   #values: Readonly<Record<string, string>> = {};
 
-  /** `begin`: somebody wants to hear of changes. */
+  /** @internal `begin`: somebody wants to hear of changes. */
   constructor(environment: Readonly<Record<string, string | undefined>>, begin: () => void) {
     this.#environment = environment;
     this.#begin = begin;
@@ -59,7 +59,7 @@ export class Configuration implements AsyncIterable<ConfigurationChange> {
     }
   }
 
-  /** For who hears of them. */
+  /** @internal For who hears of them. */
   update(values: ConfigurationChange): void {
     const changed = Object.entries(values).filter(([name, value]) => {
       return value !== (this.#values[name] ?? this.#environment[name]);

@@ -7,6 +7,8 @@ import { type AgentLink, SocketLink } from "./agent-link.ts";
 import { THREAD_DATA, type ThreadData, ThreadLink } from "./thread-link.ts";
 import { Worker } from "./worker.ts";
 
+// For users
+
 export type { Configuration, ConfigurationChange } from "./configuration.ts";
 export type { Stopping } from "./ending.ts";
 export type { LeadOptions, Term } from "./leader-work.ts";

@@ -2,6 +2,8 @@
 // is lost, until the worker stops or the work is done.
 
 import { bindListeners } from "../../base/call-signal.ts";
+import { Kind, OptionRules } from "../../base/option-rules.ts";
+import { leaseSecondsOf } from "../../base/ttl.ts";
 import type { Client } from "../../client/client.ts";
 import type { Comparison } from "../../client/compare.ts";
 import type { Leadership } from "../../client/election.ts";
@@ -19,7 +21,9 @@ export interface Term {
 }
 
 export interface LeadOptions {
-  /** So long others wait after this process was killed. Default 15. */
+  /** So long others wait after this process was killed; rounded up to whole seconds. Default 15,000. */
+  readonly ttlMs?: number;
+  /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
 }
 
@@ -32,6 +36,11 @@ export interface LeaderWorkOptions extends LeadOptions {
   readonly onWaiting: (error: unknown) => void;
 }
 
+export const leadRules = new OptionRules<LeadOptions>("worker.lead", {
+  ttlMs: Kind.duration,
+  ttlSeconds: Kind.number,
+});
+
 const TTL_SECONDS = 15;
 const RETRY_MS = 1_000;
 
@@ -41,13 +50,14 @@ export async function leadUntilDone(
   work: (term: Term) => unknown,
   dependencies: { readonly client: Client; readonly clock: Clock },
 ): Promise<void> {
-  const { signal, name, candidate, ttlSeconds = TTL_SECONDS } = options;
+  const { signal, name, candidate } = options;
+  const ttlMs = leaseSecondsOf(options, TTL_SECONDS) * 1000;
   const election = dependencies.client.election(name);
   let isWaiting = false;
   while (!signal.aborted) {
     let leadership: Leadership;
     try {
-      leadership = await election.campaign(candidate, { ttlSeconds, signal });
+      leadership = await election.campaign(candidate, { ttlMs, signal });
     } catch (error) {
       if (signal.aborted) return;
       if (!mayPass(error)) throw error;

@@ -50,6 +50,7 @@ export class Worker {
   #isListening = false;
   #followsSignals = false;
 
+  /** @internal */
   constructor(options: WorkerOptions, dependencies: WorkerDependencies) {
     const { environment, thread } = options;
     this.#environment = environment;
@@ -114,8 +115,9 @@ export class Worker {
     options: LeadOptions = {},
   ): Promise<void> {
     const { signal } = this;
+    const { leadRules, leadUntilDone } = await import("./leader-work.ts");
+    leadRules.check(options);
     const client = await this.client();
-    const { leadUntilDone } = await import("./leader-work.ts");
     const candidate = `${this.name}/${this.slot}`;
     const { clock, reportError } = this.#dependencies;
     const onWaiting = (error: unknown): void => {
