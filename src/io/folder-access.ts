@@ -11,3 +11,8 @@ export async function letOthersThrough(folder: string): Promise<void> {
   const { mode } = await stat(folder);
   await chmod(folder, (mode & 0o777) | 0o011);
 }
+
+/** For a socket, whose mode follows the umask. Where modes can not be set, the folder around it has to do. */
+export async function keepToOwner(path: string): Promise<void> {
+  await chmod(path, 0o600).catch(() => undefined);
+}

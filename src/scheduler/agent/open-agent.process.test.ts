@@ -149,8 +149,7 @@ test("what an agent writes down is for its owner alone, and no secret is in it",
   for (const name of [".", ...names]) {
     const path = join(dataFolder, name);
     const found = statSync(path, { throwIfNoEntry: false });
-    // Nobody else reads or writes; sockets lie in a folder that others do not get into.
-    if (found?.isSocket() === false) expect([name, found.mode & 0o077]).toEqual([name, 0]);
+    if (found) expect([name, found.mode & 0o077]).toEqual([name, 0]);
     if (found?.isFile()) expect(readFileSync(path, "utf8")).not.toContain(secret);
   }
   const written = store.read([prefixes.all]).entries.map(({ value }) => Buffer.from(value));

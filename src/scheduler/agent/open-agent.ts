@@ -5,7 +5,7 @@ import { join, resolve } from "node:path";
 import type { Logger } from "../../base/log.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { systemDisk } from "../../io/disk.ts";
-import { letOthersThrough } from "../../io/folder-access.ts";
+import { keepToOwner, letOthersThrough } from "../../io/folder-access.ts";
 import { lockFolder } from "../../io/folder-lock.ts";
 import { systemMachine } from "../../io/machine-facts.ts";
 import { systemNetwork } from "../../io/network.ts";
@@ -67,7 +67,9 @@ export async function openAgent(
       openChannel: async (channel) => {
         // Workers of other users have to come through to their sockets.
         if (channel.isForOthers) await Promise.all([dataFolder, channels].map(letOthersThrough));
-        return openChannel(channel);
+        const opened = await openChannel(channel);
+        if (!channel.isForOthers) await keepToOwner(opened.path);
+        return opened;
       },
       createInstance: createInstances(
         { environment: options.environment },
