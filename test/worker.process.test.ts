@@ -155,12 +155,11 @@ test("a process that its agent has not released ends with the agent", async () =
   await vi.waitFor(async () => expect(await groupMembers(pid)).toEqual([]), patience);
 });
 
-test("docs/scheduler.md prints what it says of workers", async () => {
+test("docs/scheduler/writing-workers.md prints what it says of workers", async () => {
   const portal = await Portal.start({ memory: true });
   ends.push(() => portal.close());
-  const page = readFileSync(join(root, "docs/scheduler.md"), "utf8");
-  const section = page.split(/^## /m).find((text) => text.startsWith("Writing a worker")) ?? "";
-  const blocks = [...section.matchAll(/^```js\n(.*?)^```$/gms)];
+  const page = readFileSync(join(root, "docs/scheduler/writing-workers.md"), "utf8");
+  const blocks = [...page.matchAll(/^```js\n(.*?)^```$/gms)];
   expect(blocks.length).toBeGreaterThan(3);
   for (const [, code = ""] of blocks) {
     const promised = [...code.matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]);
