@@ -2,6 +2,7 @@
 // (hosts, browsers from elsewhere).
 
 import { promisify } from "node:util";
+import { hostOf } from "../base/address.ts";
 import type { Logger } from "../base/log.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../rpc/http2/http-handler.ts";
 import { Gateway } from "./gateway/gateway.ts";
@@ -86,7 +87,7 @@ export class HttpPages {
       else send(reply, textReply(status, reason));
     };
     const authority = request.headers.host ?? request.headers[":authority"] ?? "";
-    const host = hostName(authority);
+    const host = hostOf(authority);
     if (!request.secure && !allows(this.#options.hostWhitelist, host)) {
       log.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host });
       return refuse(421, unknownHostText(host));
@@ -201,12 +202,6 @@ const foreignOriginText =
 
 function allows(list: readonly string[], value: string): boolean {
   return list.length === 0 || list.includes("*") || list.includes(value);
-}
-
-/** "[::1]:2379" -> "::1". */
-function hostName(authority: string): string {
-  const bracketed = /^\[([^\]]*)\]/.exec(authority);
-  return bracketed?.[1] ?? authority.replace(/:\d*$/, "");
 }
 
 function unknownHostText(host: string): string {

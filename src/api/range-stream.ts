@@ -2,6 +2,7 @@
 // all are read at the revision that stood when the call began, and the last one carries the header.
 
 import { Status, StatusError } from "../base/status.ts";
+import { Wakeup } from "../base/wakeup.ts";
 import type { RangeResult } from "../mvcc/range.ts";
 import { rangeOptionsOf } from "../node/apply/range-options.ts";
 import type { Replica } from "../node/replica-types.ts";
@@ -49,7 +50,7 @@ class RangeStream implements RawStreamHandler {
   readonly #pieceBytes: number;
   readonly #writer = new ReplyWriter();
   #request: RangeRequest | undefined;
-  #wake: (() => void) | undefined;
+  readonly #wakeup = new Wakeup();
   #cancelled = false;
 
   constructor(call: RawStreamCall, { replica, header, callers, pieceBytes }: RangeStreamParts) {
@@ -81,11 +82,11 @@ class RangeStream implements RawStreamHandler {
 
   onCancel(): void {
     this.#cancelled = true;
-    this.#wake?.();
+    this.#wakeup.wake();
   }
 
   onDrain(): void {
-    this.#wake?.();
+    this.#wakeup.wake();
   }
 
   async #runPermitted(request: RangeRequest): Promise<void> {
@@ -177,12 +178,7 @@ class RangeStream implements RawStreamHandler {
   }
 
   #drained(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#wake = () => {
-        this.#wake = undefined;
-        resolve();
-      };
-    });
+    return this.#wakeup.wait();
   }
 }
 

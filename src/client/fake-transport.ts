@@ -2,6 +2,7 @@
 // hand.
 
 import { Status, StatusError } from "../base/status.ts";
+import { Wakeup } from "../base/wakeup.ts";
 import type { BidiStream, CallOptions } from "../rpc/grpc/types.ts";
 import type { Transport } from "./transport.ts";
 
@@ -12,7 +13,7 @@ export class FakeStream<Request, Response> {
   #responses: Response[] = [];
   #failure: StatusError | undefined;
   #ended = false;
-  #wake: (() => void) | undefined;
+  readonly #wakeup = new Wakeup();
   #onRequest: (() => void) | undefined;
 
   constructor(options: CallOptions = {}) {
@@ -27,14 +28,14 @@ export class FakeStream<Request, Response> {
 
   respond(response: Response): void {
     this.#responses.push(response);
-    this.#wake?.();
+    this.#wakeup.wake();
   }
 
   fail(error: StatusError): void {
     if (this.#ended) return;
     this.#failure = error;
     this.#ended = true;
-    this.#wake?.();
+    this.#wakeup.wake();
   }
 
   /** Resolves once `count` requests have been written. */
@@ -72,9 +73,7 @@ export class FakeStream<Request, Response> {
       } else if (this.#failure) {
         throw this.#failure;
       } else {
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve;
-        });
+        await this.#wakeup.wait();
       }
     }
   }

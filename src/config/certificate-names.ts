@@ -3,6 +3,7 @@
 
 import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate, PeerCertificate } from "node:tls";
+import { hostOf } from "../base/address.ts";
 import { isIpAddress } from "./listen-url.ts";
 import { type RevokedSerials, revokedSerial } from "./revocation-list.ts";
 
@@ -39,7 +40,7 @@ export function carriesName(certificate: PeerCertificate, names: readonly string
 }
 
 export function matchesName(certificate: X509Certificate, name: string): boolean {
-  const address = name.replace(/^\[(.*)\]$/, "$1");
+  const address = hostOf(name);
   if (isIpAddress(address)) return certificate.checkIP(address) !== undefined;
   return certificate.checkHost(name, asInGo) !== undefined;
 }

@@ -1,6 +1,8 @@
 // The addresses a member listens on and advertises: http, https, unix and unixs URLs, with the rules
 // and texts that etcd has for them.
 
+import { formatAddress, isWildcardHost, parseAddress } from "../base/address.ts";
+
 /** One address to listen on. */
 export interface ListenUrl {
   /** As it was given, trimmed. */
@@ -26,16 +28,15 @@ export function parseListenUrl(text: string): ListenUrl | string {
   }
   const slash = rest.indexOf("/");
   const authority = slash === -1 ? rest : rest.slice(0, slash);
-  const hostPort = /^(\[[^\]]*\]|[^:[\]]*):(\d{1,5})$/.exec(authority);
-  if (!hostPort || Number(hostPort[2]) > 65_535) {
+  const address = parseAddress(authority);
+  if (typeof address === "string") {
     return `URL address does not have the form "host:port": ${url}`;
   }
   if (slash !== -1) return `URL must not contain a path: ${url}`;
-  const host = hostPort[1]!.replace(/^\[|\]$/g, "");
   return {
     url,
     secure: scheme === "https",
-    target: { kind: "tcp", host, port: Number(hostPort[2]) },
+    target: { kind: "tcp", ...address },
   };
 }
 
@@ -71,8 +72,7 @@ export function parseNativeUrls(text: string): readonly ListenUrl[] | string {
 export function nativeUrlsBeside(clientUrls: readonly ListenUrl[]): readonly ListenUrl[] {
   return clientUrls.flatMap(({ secure, target }) => {
     if (target.kind !== "tcp" || target.port !== usualClientPort) return [];
-    const host = target.host.includes(":") ? `[${target.host}]` : target.host;
-    const url = `${secure ? "tls" : "tcp"}://${host}:${usualNativePort}`;
+    const url = `${secure ? "tls" : "tcp"}://${formatAddress(target.host, usualNativePort)}`;
     return [{ url, secure, target: { ...target, port: usualNativePort } }];
   });
 }
@@ -82,7 +82,7 @@ const usualNativePort = 2378;
 
 /** True for an address that stands for all of the machine's addresses. */
 export function isWildcard(listen: ListenUrl): boolean {
-  return listen.target.kind === "tcp" && ["", "0.0.0.0", "::"].includes(listen.target.host);
+  return listen.target.kind === "tcp" && isWildcardHost(listen.target.host);
 }
 
 /** What to hand to `listen`. "localhost" means 127.0.0.1, as it does for etcd, whatever the resolver prefers. */

@@ -5,7 +5,7 @@
 import type { Server, Socket } from "node:net";
 import { type Clock, systemClock } from "./clock.ts";
 import { type Descriptors, readDescriptors } from "./process-facts.ts";
-import { formatAddress, type RejectedConnection } from "./tls-door.ts";
+import { type RejectedConnection, socketAddress } from "./tls-door.ts";
 
 /** Peers may take half of what is kept from clients: a crowd of those must not cut a member off from its cluster. */
 export type Visitors = "clients" | "peers";
@@ -79,7 +79,7 @@ export function keepDescriptorReserve(
       for (const listener of listeners) listener.call(server, socket);
       return;
     }
-    const remoteAddress = formatAddress(socket.remoteAddress, socket.remotePort);
+    const remoteAddress = socketAddress(socket.remoteAddress, socket.remotePort);
     socket.destroy();
     const reason = "too many open files: raise the limit (ulimit -n, LimitNOFILE)";
     onRejected?.({

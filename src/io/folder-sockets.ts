@@ -7,7 +7,8 @@ import { randomBytes } from "node:crypto";
 import { type FileHandle, open, readdir, rename, rm } from "node:fs/promises";
 import { connect, createServer, type Server } from "node:net";
 import { resolve as absolute, join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
+import { systemClock } from "./clock.ts";
+import { delay } from "./delay.ts";
 
 export interface HeldFolder {
   release(): Promise<void>;
@@ -36,7 +37,7 @@ export async function holdFolder(path: string): Promise<HeldFolder | undefined> 
     for (let attempt = 1; ; attempt++) {
       const held = await tryToHold(folder, handle);
       if (held || attempt === attemptsMax) return held;
-      await sleep(Math.random() * attempt * pauseMs);
+      await delay(systemClock, Math.random() * attempt * pauseMs);
     }
   } finally {
     await handle.close();

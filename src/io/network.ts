@@ -11,8 +11,8 @@ import { nodeTls } from "./node-modules.ts";
 import {
   describeRejected,
   followHandshakes,
-  formatAddress,
   shownCertificate,
+  socketAddress,
   sortOut,
   type TlsRules,
 } from "./tls-door.ts";
@@ -257,7 +257,7 @@ class SocketListener implements NetworkListener {
     const bound = door.front.address();
     const isTcp = bound !== null && typeof bound === "object";
     this.port = isTcp ? bound.port : 0;
-    this.address = isTcp ? formatAddress(bound.address, bound.port) : `unix:${path ?? ""}`;
+    this.address = isTcp ? socketAddress(bound.address, bound.port) : `unix:${path ?? ""}`;
   }
 
   setSecureContext(options: tls.SecureContextOptions): void {
@@ -300,8 +300,8 @@ class SocketConnection implements Connection {
 
   constructor(socket: net.Socket) {
     this.#socket = socket;
-    this.remoteAddress = formatAddress(socket.remoteAddress, socket.remotePort);
-    this.localAddress = formatAddress(socket.localAddress, socket.localPort);
+    this.remoteAddress = socketAddress(socket.remoteAddress, socket.remotePort);
+    this.localAddress = socketAddress(socket.localAddress, socket.localPort);
     this.secure = isSecure(socket);
     this.protocol = isSecure(socket) ? socket.alpnProtocol || "" : "";
     socket.on("data", (chunk: Buffer) => {

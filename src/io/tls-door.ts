@@ -3,6 +3,7 @@
 
 import type net from "node:net";
 import type tls from "node:tls";
+import { formatAddress } from "../base/address.ts";
 import { nodeTls } from "./node-modules.ts";
 
 /** Who decides about connections that come over TLS, and hears of those that fail. */
@@ -99,7 +100,7 @@ function saidSomething(socket: tls.TLSSocket): boolean {
 
 function remoteAddressOf(socket: tls.TLSSocket): string {
   const known = socket.remoteAddress === undefined ? socketBelow(socket) : socket;
-  return formatAddress(known?.remoteAddress, known?.remotePort);
+  return socketAddress(known?.remoteAddress, known?.remotePort);
 }
 
 /** That which TLS goes over. */
@@ -140,10 +141,9 @@ export function verifyServerName(
 }
 
 /** "address:port", "[address]:port", or "unix:". */
-export function formatAddress(address: string | undefined, port: number | undefined): string {
+export function socketAddress(address: string | undefined, port: number | undefined): string {
   if (address === undefined || port === undefined) return "unix:";
-  const host = plainAddress(address);
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+  return formatAddress(plainAddress(address), port);
 }
 
 /** A socket on [::] sees 10.0.0.2 as "::ffff:10.0.0.2". Certificates, limits and people know it without. */

@@ -2,7 +2,7 @@ import type { ConnectionOptions } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { TestAuthority } from "../config/testing/authority.ts";
 import { systemNetwork } from "./network.ts";
-import { formatAddress } from "./tls-door.ts";
+import { socketAddress } from "./tls-door.ts";
 
 test("an intermediate authority is a root of trust at both ends, for what it has signed and while it is valid", async () => {
   const root = await TestAuthority.create("root");
@@ -37,6 +37,6 @@ test("an intermediate authority is a root of trust at both ends, for what it has
 });
 
 test("an IPv4 address is the same on a socket for both families", () => {
-  expect(formatAddress("::ffff:10.0.0.2", 1)).toBe("10.0.0.2:1");
-  expect(formatAddress("::ffff:1", 1)).toBe("[::ffff:1]:1");
+  expect(socketAddress("::ffff:10.0.0.2", 1)).toBe("10.0.0.2:1");
+  expect(socketAddress("::ffff:1", 1)).toBe("[::ffff:1]:1");
 });

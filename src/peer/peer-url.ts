@@ -1,5 +1,7 @@
 // Where a peer can be reached: http, https, unix and unixs URLs, and which of several is in use.
 
+import { parseRemoteAddress } from "../base/address.ts";
+
 /** One address of a peer. */
 export interface PeerAddress {
   readonly url: string;
@@ -20,10 +22,9 @@ export function parsePeerUrl(text: string): PeerAddress | undefined {
   if (scheme.startsWith("unix")) {
     return { url, secure, host: "localhost", port: 0, socketPath: rest };
   }
-  const place = /^(\[[0-9a-fA-F:.%]+\]|[^:[\]/?#@\s]+):(\d{1,5})\/?$/.exec(rest);
-  const port = Number(place?.[2]);
-  if (place === null || port > 65_535 || port === 0) return undefined;
-  const name = (place[1] ?? "").replace(/^\[|\]$/g, "");
+  const place = parseRemoteAddress(rest.replace(/\/$/, ""));
+  if (typeof place === "string") return undefined;
+  const { host: name, port } = place;
   // Members bind "localhost" to the IPv4 loopback address, whatever the resolver prefers.
   const host = name === "localhost" ? "127.0.0.1" : name;
   return { url, secure, host, port, socketPath: undefined };

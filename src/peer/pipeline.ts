@@ -3,6 +3,7 @@
 // time, with pauses between them: what waits is old by the time that it is back.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
+import { backoffDelayMs } from "../base/backoff.ts";
 import { BoundedQueue } from "../base/queue.ts";
 import type { Timer } from "../io/clock.ts";
 import type { Message } from "../raft/message.ts";
@@ -21,8 +22,8 @@ export class Pipeline {
   readonly #underWay = new Set<ClientRequest>();
   #queuedBytes = 0;
   #posts = 0;
-  /** How long the next pause is; 0 while the peer answers. */
-  #pauseMs = 0;
+  /** Pauses in a row; 0 while the peer answers. */
+  #pauses = 0;
   #pause: Timer | undefined = undefined;
   #closed = false;
 
@@ -50,7 +51,7 @@ export class Pipeline {
   }
 
   #next(): void {
-    while (this.#pause === undefined && this.#posts < (this.#pauseMs > 0 ? 1 : postsMax)) {
+    while (this.#pause === undefined && this.#posts < (this.#pauses > 0 ? 1 : postsMax)) {
       const message = this.#queue.shift();
       if (message === undefined) return;
       this.#posts++;
@@ -66,7 +67,7 @@ export class Pipeline {
     this.#queuedBytes -= body.length;
     if (this.#closed) return;
     if (failure === undefined) {
-      this.#pauseMs = 0;
+      this.#pauses = 0;
       this.#link.status.activate();
       this.#link.counters.sentBytes.value += body.length;
     } else {
@@ -82,9 +83,9 @@ export class Pipeline {
   #rest(): void {
     if (this.#pause !== undefined) return;
     const { clock, limits } = this.#link.context;
-    this.#pauseMs = Math.min(this.#pauseMs * 2 || limits.redialMinMs, limits.redialMaxMs);
+    const rule = { initialMs: limits.redialMinMs, maxMs: limits.redialMaxMs };
     this.#pause = clock.setTimer(
-      this.#pauseMs,
+      backoffDelayMs(rule, this.#pauses++),
       () => {
         this.#pause = undefined;
         this.#next();

@@ -3,6 +3,7 @@
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { writeUint64 } from "../base/bytes.ts";
+import { Wakeup } from "../base/wakeup.ts";
 import type { DiskFile } from "../io/disk.ts";
 import type { Message } from "../raft/message.ts";
 import { isRemovalNotice, readReply } from "./http-reply.ts";
@@ -154,7 +155,7 @@ class SnapshotExchange {
   #timer: IdleTimer;
   #isAnswered = false;
   #failure: Error | undefined = undefined;
-  #wake: (() => void) | undefined = undefined;
+  readonly #wakeup = new Wakeup();
 
   constructor(context: PeerContext, address: PeerAddress, path: string, bodyBytes: number) {
     this.#context = context;
@@ -173,18 +174,18 @@ class SnapshotExchange {
       request.once("response", (response) => {
         this.#isAnswered = true;
         resolve(response);
-        this.#wake?.();
+        this.#wakeup.wake();
       });
       request.on("error", (error) => {
         this.#failure = error;
         reject(error);
-        this.#wake?.();
+        this.#wakeup.wake();
       });
     });
     this.#reply.catch(() => undefined); // looked at in finish()
     request.on("drain", () => {
       this.#timer.touch();
-      this.#wake?.();
+      this.#wakeup.wake();
     });
   }
 
@@ -196,10 +197,7 @@ class SnapshotExchange {
   /** Resolves when the next piece is welcome, or none is any more. */
   async write(piece: Buffer): Promise<void> {
     if (!this.isOpen || this.request.write(piece)) return this.#timer.touch();
-    await new Promise<void>((resolve) => {
-      this.#wake = resolve;
-    });
-    this.#wake = undefined;
+    await this.#wakeup.wait();
   }
 
   /** The whole body was written, or the peer did not want it: the reply. */

@@ -3,6 +3,7 @@
 // says nothing for too long, or something that makes no sense, is cut off and dialled again.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
+import { Backoff } from "../base/backoff.ts";
 import type { Timer } from "../io/clock.ts";
 import type { Message } from "../raft/message.ts";
 import { isRemovalNotice, readReply } from "./http-reply.ts";
@@ -30,7 +31,7 @@ export class StreamReader {
   /** Attempts in a row that found nobody listening. */
   #refusals = 0;
   #timer: Timer | undefined = undefined;
-  #redialMs: number;
+  readonly #backoff: Backoff;
   #received: Message[] = [];
   #isDelivering = false;
   #closed = false;
@@ -40,7 +41,9 @@ export class StreamReader {
     this.#kind = kind;
     this.#first = first;
     if (first !== undefined) first.#next = this;
-    this.#redialMs = link.context.limits.redialMinMs;
+    const { limits, random } = link.context;
+    const rule = { initialMs: limits.redialMinMs, maxMs: limits.redialMaxMs, jitter: 0.2 };
+    this.#backoff = new Backoff(rule, () => random.float());
   }
 
   get isWorking(): boolean {
@@ -79,7 +82,7 @@ export class StreamReader {
   /** The peer has new addresses: an attempt at an old one is given up. A stream that works stays. */
   redial(): void {
     const request = this.#request;
-    this.#redialMs = this.#link.context.limits.redialMinMs;
+    this.#backoff.reset();
     if (request !== undefined && this.#isReading) return;
     this.#request = undefined;
     request?.destroy();
@@ -120,7 +123,7 @@ export class StreamReader {
     this.#heardMs = this.#link.context.clock.now();
     this.#openedMs = this.#heardMs;
     this.#refusals = 0;
-    this.#redialMs = this.#link.context.limits.redialMinMs;
+    this.#backoff.reset();
     this.#isReading = true;
     this.#link.status.activate();
     this.#log("info", "established TCP streaming connection with remote peer");
@@ -190,12 +193,9 @@ export class StreamReader {
     if (action !== undefined) this.#link.status.deactivate(`stream ${this.#kind}`, action, reason);
     if (action === "dial") this.#link.picker.failed(this.#address);
     if (action === "dial" && this.#first?.isWorking === false) return;
-    const { clock, random, limits } = this.#link.context;
+    const { clock, limits } = this.#link.context;
     const hasWorked = action !== "dial" && clock.now() - this.#openedMs > steadyMs;
-    const delayMs = hasWorked
-      ? limits.firstRedialMs
-      : this.#redialMs * (0.8 + 0.4 * random.float());
-    if (!hasWorked) this.#redialMs = Math.min(this.#redialMs * 2, limits.redialMaxMs);
+    const delayMs = hasWorked ? limits.firstRedialMs : this.#backoff.nextDelayMs();
     this.#timer = clock.setTimer(delayMs, () => this.dial(), { unref: true });
   }
 

@@ -2,6 +2,7 @@
 // that can not be reached is left out until a later try reaches it. Keeps nothing: what one side has not
 // taken yet stops the other side from being read.
 
+import { formatAddress } from "../base/address.ts";
 import type { Logger } from "../base/log.ts";
 import { repeat } from "../base/repeat.ts";
 import type { Clock, Timer } from "../io/clock.ts";
@@ -168,5 +169,5 @@ export class TcpGateway {
 const deaf = { onData() {}, onWritable() {}, onEnd() {} };
 
 export function addressOf({ host, port }: GatewayEndpoint): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+  return formatAddress(host, port);
 }

@@ -3,6 +3,7 @@
 // it must not miss what the others have been told already. The stream is opened again when it breaks, and every watch
 // goes on where it stood.
 
+import { backoffDelayMs } from "../base/backoff.ts";
 import { Status, type StatusCode } from "../base/status.ts";
 import type { Timer } from "../io/clock.ts";
 import type { ClientCallHandle } from "../rpc/grpc/types.ts";
@@ -45,8 +46,7 @@ interface Broadcast {
 }
 
 const path = "/etcdserverpb.Watch/Watch";
-const reconnectMinMs = 50;
-const reconnectMaxMs = 2_000;
+const reconnect = { initialMs: 50, maxMs: 2_000 } as const;
 /** A broadcast with so many receivers is left alone: moving them would cost more than the watch. */
 const movedMax = 64;
 
@@ -162,7 +162,7 @@ export class WatchSession {
       return;
     }
     this.#failures += 1;
-    const delayMs = Math.min(reconnectMinMs * 2 ** (this.#failures - 1), reconnectMaxMs);
+    const delayMs = backoffDelayMs(reconnect, this.#failures - 1);
     this.#reconnectTimer = this.#dependencies.upstream.clock.setTimer(delayMs, () => {
       this.#reconnectTimer = undefined;
       if (!this.#isClosed) this.#open();

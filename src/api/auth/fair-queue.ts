@@ -2,7 +2,9 @@
 // after the other's, so that a flood delays the sender of the flood and nobody else for longer than one job.
 // At the bound of one sender the job is refused; at the bound of all, the newest job of whoever has most waits no more.
 
+import { hostOf } from "../../base/address.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
+import { clientOf } from "../limits/client-of.ts";
 
 export interface FairQueueOptions {
   /** Jobs that run at the same time. */
@@ -106,8 +108,8 @@ export class FairQueue {
  * of IPv6 everybody has a whole /64 to choose from.
  */
 export function senderOf(address: string): string {
-  if (!address.startsWith("[")) return address.slice(0, Math.max(0, address.lastIndexOf(":")));
-  const host = address.slice(1, address.indexOf("]"));
+  if (!address.startsWith("[")) return clientOf(address);
+  const host = hostOf(address);
   if (/^::ffff:\d+\.\d+\.\d+\.\d+$/i.test(host)) return host.slice(7);
   const [head = "", tail] = host.split("%")[0]!.split("::");
   const groups = head === "" ? [] : head.split(":");

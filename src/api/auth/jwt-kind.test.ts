@@ -1,7 +1,7 @@
 import { generateKeyPairSync } from "node:crypto";
 import { expect, test } from "vitest";
 import { AuthStore } from "../../auth/auth-store.ts";
-import type { Clock } from "../../io/clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { JwtSigner } from "./jwt.ts";
 import { JwtKind } from "./jwt-kind.ts";
 
@@ -14,20 +14,15 @@ const signer = new JwtSigner({
 });
 
 function world() {
-  const state = { nowMs: 1_800_000_000_000 };
-  const clock: Clock = {
-    now: () => state.nowMs,
-    wallNow: () => state.nowMs,
-    setTimer: () => ({ cancel: () => {} }),
-  };
+  const clock = new ManualClock();
   const auth = new AuthStore({ stage: () => {} });
-  return { state, auth, kind: new JwtKind({ auth, clock, signer }) };
+  return { clock, auth, kind: new JwtKind({ auth, clock, signer }) };
 }
 
 const asker = { sender: "10.0.0.1" };
 
 test("a token is verified once, holds until its end, and keeps its revision", async () => {
-  const { state, auth, kind } = world();
+  const { clock, auth, kind } = world();
   auth.raiseRevision();
   const token = await kind.issue("alice");
   expect(kind.isUndecided(token)).toBe(true);
@@ -39,9 +34,9 @@ test("a token is verified once, holds until its end, and keeps its revision", as
   expect(info).toMatchObject({ user: "alice", revision: auth.revision });
   auth.raiseRevision();
   expect(holder?.use(auth)).toBe(info);
-  state.nowMs += 9_999;
+  clock.advance(9_999);
   expect(holder?.use(auth)).toBe(info);
-  state.nowMs += 1;
+  clock.advance(1);
   expect(holder?.use(auth)).toBeUndefined();
   expect(holder?.useExpired(auth)).toBe(info);
   expect(world().kind.isUndecided("a.b.c")).toBe(false);

@@ -1,9 +1,10 @@
 // portal backup: chooses what to make, makes it, and says what there is now.
 
 import { basename, join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { StatusError } from "../../base/status.ts";
 import type { Client } from "../../client/client.ts";
+import { systemClock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import { systemDisk } from "../../io/disk.ts";
 import { lockFolder } from "../../io/folder-lock.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -98,7 +99,7 @@ async function backUpFolder(run: CommandRun, folder: string, flags: BackupFlags)
       if (rounds === 0 || !(error instanceof CommandError)) throw error;
       run.cli.note(`${new Date().toISOString()} no backup: ${error.message}; trying again`);
     }
-    await sleep(everyMs, undefined, { signal }).catch(() => {});
+    await delay(systemClock, everyMs, signal);
   }
 }
 

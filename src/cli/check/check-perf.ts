@@ -2,6 +2,8 @@
 
 import { randomBytes } from "node:crypto";
 import type { Client } from "../../client/client.ts";
+import { systemClock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { parseDurationMs } from "../duration.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
@@ -100,7 +102,7 @@ async function writeSteadily(
     }
     // What could not be started because all clients wait is lost: the rate is then not reached.
     started = Math.max(started, due - load.clients);
-    await new Promise((resolve) => setTimeout(resolve, TICK_MS));
+    await delay(systemClock, TICK_MS);
   }
   await Promise.all(underWay);
   return times;

@@ -1,6 +1,8 @@
 // portal del
 
 import type { Command } from "commander";
+import { systemClock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import { goQuote } from "../go-quote.ts";
 import { withSpinner } from "../progress-bar.ts";
 import { type Cli, type CommandRun, clientCommand } from "./command-run.ts";
@@ -56,5 +58,5 @@ async function waitBeforeRange(cli: Cli, [from = "", to = ""]: readonly string[]
       "Please interrupt the command within next 2 seconds to cancel. " +
       "You can provide `--range` flag to avoid the delay.",
   );
-  await new Promise((resolve) => setTimeout(resolve, SECOND_THOUGHTS_MS));
+  await delay(systemClock, SECOND_THOUGHTS_MS);
 }

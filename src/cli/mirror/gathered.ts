@@ -1,24 +1,24 @@
 // Everything that has come meanwhile, at once: whoever is slower than what it reads catches up in larger steps.
 
+import { Wakeup } from "../../base/wakeup.ts";
+
 /** Reads ahead by `max` items at most. Ends, and throws, as `items` does, after what was read before. */
 export async function* gathered<Item>(
   items: AsyncIterable<Item>,
   max: number,
 ): AsyncGenerator<Item[], void> {
   let queue: Item[] = [];
-  let wakeReader: (() => void) | undefined;
-  let wakeWriter: (() => void) | undefined;
+  const reader = new Wakeup();
+  const writer = new Wakeup();
   let end: { readonly error?: unknown } | undefined;
   let isLeft = false;
   const reading = (async () => {
     try {
       for await (const item of items) {
         queue.push(item);
-        wakeReader?.();
+        reader.wake();
         if (queue.length >= max) {
-          await new Promise<void>((resolve) => {
-            wakeWriter = resolve;
-          });
+          await writer.wait();
         }
         if (isLeft) break;
       }
@@ -26,27 +26,25 @@ export async function* gathered<Item>(
     } catch (error) {
       end = { error };
     }
-    wakeReader?.();
+    reader.wake();
   })();
   try {
     for (;;) {
       if (queue.length > 0) {
         const all = queue;
         queue = [];
-        wakeWriter?.();
+        writer.wake();
         yield all;
       } else if (end !== undefined) {
         if ("error" in end) throw end.error;
         return;
       } else {
-        await new Promise<void>((resolve) => {
-          wakeReader = resolve;
-        });
+        await reader.wait();
       }
     }
   } finally {
     isLeft = true;
-    wakeWriter?.();
+    writer.wake();
     void reading;
   }
 }

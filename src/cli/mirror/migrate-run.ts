@@ -2,6 +2,8 @@
 
 import type { Client } from "../../client/client.ts";
 import { allKeys } from "../../client/key-range.ts";
+import { systemClock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { towardsSecond } from "../commands/second-cluster.ts";
@@ -10,7 +12,7 @@ import { onInterrupt } from "../interrupt.ts";
 import { differences, digestOf, pairsOf } from "./compare-stores.ts";
 import { Migration } from "./migration.ts";
 import { MigrationView } from "./migration-view.ts";
-import { at, pause, SideError } from "./persist.ts";
+import { at, SideError } from "./persist.ts";
 
 export interface MigrateFlags {
   readonly from?: string;
@@ -137,7 +139,7 @@ async function follow(parts: Parts): Promise<void> {
   let quietSinceMs = 0;
   let quietRevision = -1;
   while (!signal.aborted) {
-    await pause(POLL_MS, signal);
+    await delay(systemClock, POLL_MS, signal);
     if (signal.aborted || !migration.isFollowing) continue;
     const sourceRevision = await migration.sourceRevision();
     const lag = Math.max(0, sourceRevision - migration.revision);

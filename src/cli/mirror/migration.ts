@@ -7,12 +7,14 @@ import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
 import { allKeys } from "../../client/key-range.ts";
 import type { WatchBatch } from "../../client/watch-event.ts";
+import { systemClock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import { type Change, ChangeBatch, changeOf } from "./change-batch.ts";
 import { commitChanges } from "./commit-changes.ts";
 import { differences, type Pair, pairsOf } from "./compare-stores.ts";
 import { gathered } from "./gathered.ts";
 import { LeaseMirror } from "./lease-mirror.ts";
-import { at, eachAt, pause, persist, type Side, SideError } from "./persist.ts";
+import { at, eachAt, persist, type Side, SideError } from "./persist.ts";
 
 /** What the one who watches is told. All are called often; none may throw. */
 export interface MigrationEvents {
@@ -208,7 +210,7 @@ export class Migration {
 
   async #followLeases(): Promise<void> {
     while (!this.#signal.aborted) {
-      await pause(LEASE_SYNC_MS, this.#signal);
+      await delay(systemClock, LEASE_SYNC_MS, this.#signal);
       if (this.#isFollowing && !this.#signal.aborted) await this.#synchroniseLeases();
     }
   }

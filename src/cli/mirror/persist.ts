@@ -1,7 +1,10 @@
 // Patience with a server that is out of reach for a while: it is asked again until it answers, or somebody says stop.
 
+import { Backoff } from "../../base/backoff.ts";
 import { Status } from "../../base/status.ts";
 import { isCompacted, PortalError } from "../../client/errors.ts";
+import { systemClock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 
 export type Side = "source" | "destination";
 
@@ -39,9 +42,6 @@ export interface PersistOptions {
   readonly onRecovered: (side: Side) => void;
 }
 
-const FIRST_DELAY_MS = 200;
-const DELAY_MAX_MS = 3_000;
-
 /** What fails in `act`, as a SideError. */
 export async function at<Result>(side: Side, act: () => Promise<Result>): Promise<Result> {
   try {
@@ -68,7 +68,7 @@ export async function persist<Result>(
   act: () => Promise<Result>,
   options: PersistOptions,
 ): Promise<Result> {
-  let delayMs = FIRST_DELAY_MS;
+  const backoff = new Backoff({ initialMs: 200, maxMs: 3_000 });
   let trouble: Side | undefined;
   for (;;) {
     try {
@@ -80,22 +80,7 @@ export async function persist<Result>(
       if (!mayPass || options.signal?.aborted) throw error;
       if (trouble === undefined) options.onTrouble(error.side, error.cause);
       trouble = error.side;
-      await pause(delayMs, options.signal);
-      delayMs = Math.min(DELAY_MAX_MS, delayMs * 2);
+      await delay(systemClock, backoff.nextDelayMs(), options.signal);
     }
   }
-}
-
-/** Ends early when the signal aborts. */
-export function pause(delayMs: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const done = () => {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", done);
-      resolve();
-    };
-    const timer = setTimeout(done, delayMs);
-    if (signal?.aborted) done();
-    else signal?.addEventListener("abort", done, { once: true });
-  });
 }

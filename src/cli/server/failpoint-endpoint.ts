@@ -11,6 +11,8 @@ import {
   failpoints,
   isFailpointName,
 } from "../../base/failpoint.ts";
+import { systemClock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 
 export interface FailpointWorld {
   /** Ends the process at once, with nothing tidied up. */
@@ -92,7 +94,7 @@ class Switchboard {
       async reach() {
         if (!begin()) return undefined;
         if (act.kind === "panic") await new Promise(() => {});
-        if (act.kind === "sleep") await new Promise((done) => setTimeout(done, act.sleepMs));
+        if (act.kind === "sleep") await delay(systemClock, act.sleepMs);
         return text;
       },
       reachNow() {

@@ -7,7 +7,7 @@ import { systemNetwork } from "../../io/network.ts";
 import { addressesOf } from "../../io/srv-lookup.ts";
 import type { GatewayEndpoint } from "../../proxy/endpoint-picker.ts";
 import { addressOf, TcpGateway } from "../../proxy/tcp-gateway.ts";
-import { discover, parseAddress, parseListenAddress, runProxyCommand } from "./proxy-command.ts";
+import { addressOfFlag, discover, parseListenAddress, runProxyCommand } from "./proxy-command.ts";
 import type { ServerEnd, ServerIo } from "./server-command.ts";
 
 const flags = {
@@ -50,7 +50,7 @@ export function runGateway(argv: readonly string[], io: ServerIo): Promise<Serve
 
 function givenEndpoint(endpoint: string): GatewayEndpoint {
   const bare = endpoint.replace(/^https?:\/\//, "").replace(/\/.*$/, "");
-  return { ...parseAddress(bare, "endpoints"), priority: 0, weight: 0 };
+  return { ...addressOfFlag(bare, "endpoints"), priority: 0, weight: 0 };
 }
 
 /** A gateway that forwards to itself would do so until it has no descriptors left. */

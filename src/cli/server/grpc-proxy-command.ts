@@ -1,6 +1,7 @@
 // `grpc-proxy start`: a proxy for etcd's API, with etcd's flags.
 
 import { X509Certificate } from "node:crypto";
+import { formatAddress } from "../../base/address.ts";
 import type { Logger } from "../../base/log.ts";
 import { ConfigError } from "../../config/config-error.ts";
 import { parseListenUrls } from "../../config/listen-url.ts";
@@ -121,8 +122,7 @@ function listenTls(flags: Flags): Promise<ServerTls | undefined> {
     clientKeyFile: "",
   };
   const { host, port } = parseListenAddress(flags["listen-addr"], "listen-addr");
-  const bracketed = host.includes(":") ? `[${host}]` : host;
-  const urls = parseListenUrls(`https://${bracketed}:${port}`);
+  const urls = parseListenUrls(`https://${formatAddress(host, port)}`);
   return ServerTls.load({
     tls: settings,
     dataDir: flags["data-dir"],

@@ -1,6 +1,7 @@
 // What `gateway` and `grpc-proxy` have in common as commands: help, the log, errors as a person reads them, and
 // running until a signal comes.
 
+import { parseAddress } from "../../base/address.ts";
 import type { Logger } from "../../base/log.ts";
 import { StatusError } from "../../base/status.ts";
 import { ConfigError } from "../../config/config-error.ts";
@@ -61,18 +62,17 @@ export async function runProxyCommand<const Table extends FlagTable>(
 }
 
 /** Of the address a flag names; "localhost:2379", ":2379". */
-export function parseAddress(text: string, flag: string): { host: string; port: number } {
-  const match = /^(?:\[([^\]]+)\]|([^:[\]]*)):(\d{1,5})$/.exec(text);
-  const port = Number(match?.[3]);
-  if (match === null || port > 65_535) {
+export function addressOfFlag(text: string, flag: string): { host: string; port: number } {
+  const address = parseAddress(text);
+  if (typeof address === "string") {
     throw new ConfigError(`failed to validate --${flag}: ${JSON.stringify(text)} is not host:port`);
   }
-  return { host: match[1] ?? match[2] ?? "", port };
+  return address;
 }
 
 /** Those to listen on: no host is every address. */
 export function parseListenAddress(text: string, flag: string): { host: string; port: number } {
-  const { host, port } = parseAddress(text, flag);
+  const { host, port } = addressOfFlag(text, flag);
   return { host: host === "" ? "::" : host, port };
 }
 

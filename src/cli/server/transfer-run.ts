@@ -2,6 +2,7 @@
 // one of them can not start or go on, the others do.
 
 import { hostname } from "node:os";
+import { parseAddress } from "../../base/address.ts";
 import { createLogger, type Logger } from "../../base/log.ts";
 import type { Client } from "../../client/client.ts";
 import { type Clock, fineWallClock } from "../../io/clock.ts";
@@ -139,9 +140,8 @@ async function startAgent(
 }
 
 function parseListen(text: string): { readonly host: string; readonly port: number } {
-  const match = /^(?:\[([^\]]+)\]|([^:[\]]*)):(\d{1,5})$/.exec(text);
-  const port = Number(match?.[3]);
-  if (match && port <= 65_535) return { host: match[1] ?? (match[2] || "::"), port };
+  const address = parseAddress(text);
+  if (typeof address !== "string") return { host: address.host || "::", port: address.port };
   throw badArguments(`--listen: "${text}" is not host:port`, "e.g. 127.0.0.1:2377");
 }
 

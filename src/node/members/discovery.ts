@@ -2,6 +2,7 @@
 // URLs under the cluster's token, and waits until as many have done so as the size there says. Keys and words are
 // etcd's, so that members and services of both kinds go together.
 
+import { Backoff } from "../../base/backoff.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Clock } from "../../io/clock.ts";
 import { delay } from "../../io/delay.ts";
@@ -136,7 +137,8 @@ class Lookup {
   /** Tries again while the registry can not be reached, 2 s after the first time, and longer each time. */
   async #persistently<Result>(what: string, ask: () => Promise<Result>): Promise<Result> {
     const { log, clock, signal } = this.#parts;
-    for (let pauseMs = 2000; ; pauseMs = Math.min(pauseMs * 2, longestPauseMs)) {
+    const backoff = new Backoff({ initialMs: 2_000, maxMs: longestPauseMs });
+    for (;;) {
       signal?.throwIfAborted();
       try {
         return await ask();
@@ -144,7 +146,7 @@ class Lookup {
         if (error instanceof DiscoveryError) throw error;
         log.warn("retry connecting to discovery service", { reason: what, error });
       }
-      await delay(clock, pauseMs);
+      await delay(clock, backoff.nextDelayMs(), signal);
     }
   }
 }

@@ -1,8 +1,8 @@
 // Whether two lists of URLs lead to the same places: equal as texts, or after names were looked up.
 
-type LookUpHost = (name: string) => Promise<string>;
+import { formatAddress, isHostName, parseAddress, splitScheme } from "../../base/address.ts";
 
-const isAddress = /^[\d.]+$|^\[/;
+type LookUpHost = (name: string) => Promise<string>;
 
 export async function sameUrls(
   left: readonly string[],
@@ -52,12 +52,12 @@ function normalized(url: string): string {
 function resolved(urls: readonly string[], lookUpHost: LookUpHost): Promise<string[]> {
   return Promise.all(
     urls.map(async (url) => {
-      const match = /^(https?:\/\/)(.+)(:\d+)$/.exec(url);
-      if (!match) return url;
-      const [, scheme, host, port] = match as unknown as [string, string, string, string];
-      if (host === "localhost" || isAddress.test(host)) return url;
-      const address = await lookUpHost(host);
-      return `${scheme}${address.includes(":") ? `[${address}]` : address}${port}`;
+      const { scheme, rest } = splitScheme(url);
+      const address = parseAddress(rest);
+      if (!scheme.startsWith("http") || typeof address === "string") return url;
+      const { host, port } = address;
+      if (host === "localhost" || !isHostName(host)) return url;
+      return `${scheme}://${formatAddress(await lookUpHost(host), port)}`;
     }),
   );
 }

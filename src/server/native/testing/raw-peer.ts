@@ -1,5 +1,6 @@
 // A client that knows nothing but frames: what a test sends goes out as it is, what comes is shown as it came.
 
+import { Wakeup } from "../../../base/wakeup.ts";
 import { type Connection, systemNetwork } from "../../../io/network.ts";
 import { MessageType } from "../../../wire/generated/portal.ts";
 
@@ -29,7 +30,7 @@ export class RawPeer {
   isClosed = false;
   readonly #connection: Connection;
   #rest: Buffer = Buffer.alloc(0);
-  #wake: (() => void) | undefined;
+  readonly #wakeup = new Wakeup();
 
   private constructor(connection: Connection) {
     this.#connection = connection;
@@ -39,7 +40,7 @@ export class RawPeer {
       onEnd: () => connection.end(),
       onClose: () => {
         this.isClosed = true;
-        this.#wake?.();
+        this.#wakeup.wake();
       },
     };
   }
@@ -75,18 +76,14 @@ export class RawPeer {
   /** The next `count` frames, in their order; fewer when the connection ends before. */
   async take(count: number): Promise<Frame[]> {
     while (this.frames.length < count && !this.isClosed) {
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+      await this.#wakeup.wait();
     }
     return this.frames.splice(0, count);
   }
 
   async closed(): Promise<void> {
     while (!this.isClosed) {
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+      await this.#wakeup.wait();
     }
   }
 
@@ -100,6 +97,6 @@ export class RawPeer {
       at = end;
     }
     this.#rest = bytes.subarray(at);
-    this.#wake?.();
+    this.#wakeup.wake();
   }
 }
