@@ -1,7 +1,7 @@
 // Calls that the proxy only passes on, as bytes: one call to the cluster for each, with its status, its end and its
 // pace handed on in both directions.
 
-import { Status, StatusError } from "../base/status.ts";
+import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import { causeOf, causeTrailer } from "../rpc/grpc/failure-cause.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type {
@@ -30,7 +30,11 @@ export function optionsFor(call: RawUnaryCall, isRead = false): UnaryOptions {
 export function failAs(call: RawUnaryCall, error: unknown): void {
   if (!(error instanceof StatusError)) return call.fail(Status.INTERNAL, "internal error");
   const cause = causeOf(error);
-  call.fail(error.code, error.message, cause === undefined ? undefined : { [causeTrailer]: cause });
+  call.fail(
+    relayed(error.code),
+    error.message,
+    cause === undefined ? undefined : { [causeTrailer]: cause },
+  );
 }
 
 /** Answers a call with what `answer` resolves to, a message's bytes. */
@@ -87,10 +91,7 @@ class StreamRelay implements RawStreamHandler {
         if (!client.write(message, start, end)) this.#server.pause();
       },
       onDrain: () => client.resume(),
-      onEnd: (code, message) => {
-        // The client has not cancelled anything: what lies behind the proxy has changed.
-        client.end(code === Status.CANCELLED ? Status.UNAVAILABLE : code, message);
-      },
+      onEnd: (code, message) => client.end(relayed(code), message),
     };
     this.#server = upstream.stream(path, listener, passportOf(client));
   }
@@ -111,4 +112,9 @@ class StreamRelay implements RawStreamHandler {
   onDrain(): void {
     this.#server.resume();
   }
+}
+
+/** A client that still listens has not cancelled anything: what lies behind the proxy has changed. */
+function relayed(code: StatusCode): StatusCode {
+  return code === Status.CANCELLED ? Status.UNAVAILABLE : code;
 }
