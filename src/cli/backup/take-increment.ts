@@ -169,9 +169,9 @@ async function livingLeases(client: Client): Promise<BackupLease[]> {
   for (let at = 0; at < ids.length; at += LEASES_AT_ONCE) {
     const some = ids.slice(at, at + LEASES_AT_ONCE);
     const found = await Promise.all(some.map((id) => client.leases.timeToLive(id)));
-    for (const { id, ttlSeconds, grantedTtlSeconds } of found) {
-      if (ttlSeconds < 0) continue; // It has ended since.
-      leases.push({ id: id.toString(16), ttlSeconds: grantedTtlSeconds });
+    for (const { id, ttlMs, grantedTtlMs } of found) {
+      if (ttlMs < 0) continue; // It has ended since.
+      leases.push({ id: id.toString(16), ttlSeconds: grantedTtlMs / 1000 });
     }
   }
   return leases;

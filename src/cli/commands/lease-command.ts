@@ -77,7 +77,11 @@ async function grant(run: CommandRun, words: string[]): Promise<void> {
   );
   const printer = await run.printer();
   await run.withClient(async (client) => {
-    const lease = await client.leases.grant(ttlSeconds, { keepAlive: false, ...run.callOptions });
+    const lease = await client.leases.grant({
+      ttlMs: ttlSeconds * 1000,
+      keepAlive: false,
+      ...run.callOptions,
+    });
     await run.cli.print(printer.leaseGranted(lease));
   });
 }

@@ -47,7 +47,7 @@ async function lock(run: CommandRun, words: string[], flags: LockFlags): Promise
   await run.withClient(async (client) => {
     using interruption = onInterrupt();
     const { signal } = interruption;
-    const held = await client.lock(name, { ttlSeconds: flags.ttl, signal }).catch((error) => {
+    const held = await client.lock(name, { ttlMs: flags.ttl * 1000, signal }).catch((error) => {
       if (signal.aborted)
         throw new CommandError(ExitCode.error, "interrupted: the lock is not held");
       throw error;

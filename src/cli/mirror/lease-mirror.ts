@@ -44,11 +44,9 @@ export class LeaseMirror {
   /** Whether the destination has the lease now. False when it has ended at the source. */
   async ensure(id: bigint): Promise<boolean> {
     if (this.#held.get(id)?.held) return true;
-    const { ttlSeconds, grantedTtlSeconds } = await at("source", () =>
-      this.#source.leases.timeToLive(id),
-    );
-    if (ttlSeconds <= 0) return false;
-    const lease = await at("destination", () => this.#take(id, grantedTtlSeconds));
+    const { ttlMs, grantedTtlMs } = await at("source", () => this.#source.leases.timeToLive(id));
+    if (ttlMs <= 0) return false;
+    const lease = await at("destination", () => this.#take(id, grantedTtlMs));
     this.#held.set(id, lease);
     lease.onLost(() => {
       if (this.#held.get(id) !== lease) return;
@@ -72,9 +70,9 @@ export class LeaseMirror {
     }
   }
 
-  async #take(id: bigint, ttlSeconds: number): Promise<Lease> {
+  async #take(id: bigint, ttlMs: number): Promise<Lease> {
     try {
-      return await this.#destination.leases.grant(ttlSeconds, { id });
+      return await this.#destination.leases.grant({ ttlMs, id });
     } catch (error) {
       // Of an earlier run, or of a try whose answer was lost.
       if (!hasReason(error, "leaseExists")) throw error;

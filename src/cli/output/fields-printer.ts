@@ -71,7 +71,7 @@ export class FieldsPrinter implements Printer {
 
   leaseGranted(lease: LeaseGranted): Output {
     return (
-      this.#header(lease.header) + this.#lease(lease.id) + field("TTL", lease.grantedTtlSeconds)
+      this.#header(lease.header) + this.#lease(lease.id) + field("TTL", lease.grantedTtlMs / 1000)
     );
   }
 
@@ -80,7 +80,7 @@ export class FieldsPrinter implements Printer {
   }
 
   leaseRenewed(renewal: LeaseRenewal): Output {
-    const ttl = field("TTL", renewal.ttlSeconds);
+    const ttl = field("TTL", renewal.ttlMs / 1000);
     return this.#header(renewal.header) + this.#lease(renewal.id) + ttl;
   }
 
@@ -88,8 +88,8 @@ export class FieldsPrinter implements Printer {
     return [
       this.#header(result.header),
       this.#lease(result.id),
-      field("TTL", result.ttlSeconds),
-      field("GrantedTTL", result.grantedTtlSeconds),
+      field("TTL", result.ttlMs / 1000),
+      field("GrantedTTL", result.grantedTtlMs / 1000),
       ...result.keys.map((key) => field("Key", goQuote(key))),
     ].join("");
   }

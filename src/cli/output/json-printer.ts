@@ -84,7 +84,7 @@ export class JsonPrinter implements Printer {
   }
 
   leaseGranted(lease: LeaseGranted): Output {
-    const { id: ID, grantedTtlSeconds: TTL } = lease;
+    const [ID, TTL] = [lease.id, lease.grantedTtlMs / 1000];
     return document({ ...headerFields(lease.header), ID, TTL, Error: "" });
   }
 
@@ -93,7 +93,7 @@ export class JsonPrinter implements Printer {
   }
 
   leaseRenewed(renewal: LeaseRenewal): Output {
-    const { id: ID, ttlSeconds: TTL } = renewal;
+    const [ID, TTL] = [renewal.id, renewal.ttlMs / 1000];
     return document({ ...headerFields(renewal.header), ID, TTL });
   }
 
@@ -101,8 +101,8 @@ export class JsonPrinter implements Printer {
     return document({
       ...headerFields(result.header),
       id: result.id,
-      ttl: result.ttlSeconds,
-      "granted-ttl": result.grantedTtlSeconds,
+      ttl: result.ttlMs / 1000,
+      "granted-ttl": result.grantedTtlMs / 1000,
       keys: result.keys.length === 0 ? null : result.keys,
     });
   }

@@ -27,7 +27,7 @@ export interface TxnReport {
 export interface LeaseGranted {
   readonly header: ResponseHeader;
   readonly id: bigint;
-  readonly grantedTtlSeconds: number;
+  readonly grantedTtlMs: number;
 }
 
 export interface EndpointHealth {

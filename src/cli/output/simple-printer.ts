@@ -82,8 +82,8 @@ export class SimplePrinter implements Printer {
     return lines.toBytes();
   }
 
-  leaseGranted(lease: { readonly id: bigint; readonly grantedTtlSeconds: number }): Output {
-    return `lease ${leaseHex(lease.id)} granted with TTL(${lease.grantedTtlSeconds}s)\n`;
+  leaseGranted(lease: { readonly id: bigint; readonly grantedTtlMs: number }): Output {
+    return `lease ${leaseHex(lease.id)} granted with TTL(${lease.grantedTtlMs / 1000}s)\n`;
   }
 
   leaseRevoked(id: bigint): Output {
@@ -91,17 +91,17 @@ export class SimplePrinter implements Printer {
   }
 
   leaseRenewed(renewal: LeaseRenewal): Output {
-    return `lease ${leaseHex(renewal.id)} keepalived with TTL(${renewal.ttlSeconds})\n`;
+    return `lease ${leaseHex(renewal.id)} keepalived with TTL(${renewal.ttlMs / 1000})\n`;
   }
 
   leaseTimeToLive(result: LeaseTimeToLive, options: { readonly keys: boolean }): Output {
     const id = leaseHex(result.id);
-    if (result.grantedTtlSeconds === 0 && result.ttlSeconds === -1) {
+    if (result.grantedTtlMs === 0 && result.ttlMs < 0) {
       return `lease ${id} already expired\n`;
     }
-    const granted = `granted with TTL(${result.grantedTtlSeconds}s)`;
+    const granted = `granted with TTL(${result.grantedTtlMs / 1000}s)`;
     const lines = new ByteLines();
-    const sentence = `lease ${id} ${granted}, remaining(${result.ttlSeconds}s)`;
+    const sentence = `lease ${id} ${granted}, remaining(${result.ttlMs / 1000}s)`;
     if (!options.keys) return lines.line(sentence).toBytes();
     const keys = result.keys.flatMap((key, index) => (index === 0 ? [key] : [" ", key]));
     return lines.line(sentence, ", attached keys([", ...keys, "])").toBytes();

@@ -99,7 +99,7 @@ export class TablePrinter implements Printer {
   }
 
   leaseGranted(lease: LeaseGranted): Output {
-    return this.#table(["LEASE", "TTL"], [[leaseHex(lease.id), `${lease.grantedTtlSeconds}s`]]);
+    return this.#table(["LEASE", "TTL"], [[leaseHex(lease.id), `${lease.grantedTtlMs / 1000}s`]]);
   }
 
   leaseRevoked(id: bigint): Output {
@@ -107,12 +107,12 @@ export class TablePrinter implements Printer {
   }
 
   leaseRenewed(renewal: LeaseRenewal): Output {
-    return `lease ${leaseHex(renewal.id)} keepalived with TTL(${renewal.ttlSeconds})\n`;
+    return `lease ${leaseHex(renewal.id)} keepalived with TTL(${renewal.ttlMs / 1000})\n`;
   }
 
   leaseTimeToLive(result: LeaseTimeToLive, options: { readonly keys: boolean }): Output {
-    const { grantedTtlSeconds: granted, ttlSeconds } = result;
-    const remaining = ttlSeconds < 0 ? "expired" : `${ttlSeconds}s`;
+    const granted = result.grantedTtlMs / 1000;
+    const remaining = result.ttlMs < 0 ? "expired" : `${result.ttlMs / 1000}s`;
     const row = [leaseHex(result.id), `${granted}s`, remaining];
     if (!options.keys) return this.#table(["LEASE", "GRANTED", "REMAINING"], [row]);
     const keys = result.keys.map((key) => this.#bytes(key)).join("\n");

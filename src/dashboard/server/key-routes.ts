@@ -117,7 +117,7 @@ async function readKey(request: FastifyRequest, context: RouteContext): Promise<
   return {
     ...view,
     current: keyVersion(kv),
-    ...(lease && { leaseTtlSeconds: lease.ttlSeconds }),
+    ...(lease && { leaseTtlSeconds: lease.ttlMs / 1000 }),
   };
 }
 

@@ -17,8 +17,8 @@ export async function readLeases(client: Client): Promise<LeasesView> {
   const views = leases.map(
     (lease): LeaseView => ({
       id: leaseText(lease.id),
-      ttlSeconds: lease.ttlSeconds,
-      grantedTtlSeconds: lease.grantedTtlSeconds,
+      ttlSeconds: lease.ttlMs / 1000,
+      grantedTtlSeconds: lease.grantedTtlMs / 1000,
       keys: lease.keys.slice(0, KEYS_SHOWN).map(keyText),
       keyCount: lease.keys.length,
     }),
@@ -38,7 +38,7 @@ export async function readLocks(client: Client): Promise<LocksView> {
     return {
       key: keyText(key),
       lease: leaseText(lease.id),
-      ttlSeconds: lease.ttlSeconds,
+      ttlSeconds: lease.ttlMs / 1000,
       value: "text" in value ? value.text : `${value.bytes} bytes`,
       createRevision: kv.createRevision,
     } satisfies Contender;
@@ -78,7 +78,7 @@ async function lookAtLeases(client: Client) {
   const { ids } = await client.leases.list();
   const found = await inParallel(ids.slice(0, LEASES_MAX), (id) => timeToLive(client, id));
   // One that ends meanwhile answers -1.
-  const leases = found.filter((lease) => lease.ttlSeconds >= 0);
+  const leases = found.filter((lease) => lease.ttlMs >= 0);
   return { leases, count: ids.length - (found.length - leases.length) };
 }
 
