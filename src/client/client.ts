@@ -41,6 +41,8 @@ export interface ClientOptions {
   readonly maxReceiveMessageBytes?: number;
   /** All keys are seen under this prefix. */
   readonly namespace?: Bytes;
+  /** Keeps the process alive also without a call, a watch or a lease that is renewed. Default false. */
+  readonly holdsProcess?: boolean;
 }
 
 /** What a test puts in the place of the world. */
@@ -79,6 +81,7 @@ const clientRules = new ClientRules<ClientOptions>(
     }),
     maxReceiveMessageBytes: Kind.count,
     namespace: Kind.any,
+    holdsProcess: Kind.boolean,
   },
   { hosts: "give endpoints", credentials: "give tls for certificates, auth for a user" },
 );
@@ -162,6 +165,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
     connectTransport({
       endpoints,
       tls: options.tls ? { ...options.tls } : undefined,
+      holdsProcess: options.holdsProcess ?? false,
       connectTimeoutMs: options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
       maxReceiveMessageBytes: options.maxReceiveMessageBytes ?? DEFAULT_MAX_RECEIVE_MESSAGE_BYTES,
     });

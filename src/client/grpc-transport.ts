@@ -22,6 +22,7 @@ export type TlsOptions = NonNullable<ChannelOptions["tls"]>;
 export interface TransportOptions {
   readonly endpoints: readonly string[];
   readonly tls: TlsOptions | undefined;
+  readonly holdsProcess?: boolean;
   readonly connectTimeoutMs: number;
   readonly maxReceiveMessageBytes: number;
 }
@@ -40,8 +41,7 @@ export function connectTransport(options: TransportOptions): Transport {
     maxReceiveMessageBytes: options.maxReceiveMessageBytes,
     keepalive: KEEPALIVE,
     backoff: BACKOFF,
-    // Views, kept keys and leases pause between their calls.
-    holdsProcess: true,
+    holdsProcess: options.holdsProcess ?? false,
     ...onlyGrpcProxy(),
     userAgent: "portal-client",
   });

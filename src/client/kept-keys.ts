@@ -146,12 +146,13 @@ export class KeptKeys implements AsyncDisposable {
     try {
       await this.#then(() => this.#writeOnce());
       this.#backoff.reset();
-      this.#schedule(this.#checkMs, () => this.#check());
+      this.#schedule(this.#checkMs, () => this.#check(), { unref: true });
     } catch (error) {
       const delayMs = this.#backoff.nextDelayMs();
       if (!this.#isClosed)
         this.#log.warn("cannot write the keys, trying again", { error, delayMs });
-      this.#schedule(delayMs, () => this.#write());
+      // The pause keeps the process alive in the place of the lease, unless the client is closed.
+      this.#schedule(delayMs, () => this.#write(), { unref: hasReason(error, "closed") });
       throw error;
     }
   }
@@ -237,11 +238,15 @@ export class KeptKeys implements AsyncDisposable {
     await this.#write();
   }
 
-  #schedule(delayMs: number, work: () => Promise<void>): void {
+  #schedule(
+    delayMs: number,
+    work: () => Promise<void>,
+    options: { readonly unref: boolean },
+  ): void {
     this.#timer?.cancel();
     if (this.#isClosed || this.#wanted.size + this.#unwanted.size === 0) return;
     const run = () => void work().catch(() => undefined);
-    this.#timer = this.#clock.setTimer(delayMs, run, { unref: true });
+    this.#timer = this.#clock.setTimer(delayMs, run, options);
   }
 }
 

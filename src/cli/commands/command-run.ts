@@ -101,7 +101,7 @@ export class CommandRun {
     if (this.globals.debug) this.cli.note(`debug: connecting to ${endpoints.join(", ")}`);
     let client: Client | undefined;
     try {
-      client = new Client(options, dependencies);
+      client = new Client({ ...options, holdsProcess: true }, dependencies);
       return await use(client);
     } catch (error) {
       const { explainFailure } = await import("../explain-failure.ts");

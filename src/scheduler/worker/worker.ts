@@ -147,7 +147,12 @@ export class Worker {
     const endpoints = this.#environment.PORTAL_ENDPOINTS || DEFAULT_ENDPOINT;
     const [, name, password] = /^([^:]+):(.*)$/s.exec(this.#environment.PORTAL_USER ?? "") ?? [];
     const auth = name !== undefined && password !== undefined ? { auth: { name, password } } : {};
-    const client = new Client({ endpoints: endpoints.split(","), ...auth, ...options });
+    const client = new Client({
+      endpoints: endpoints.split(","),
+      holdsProcess: true,
+      ...auth,
+      ...options,
+    });
     this.#ending.addLast(() => client.close());
     return client;
   }
