@@ -3,10 +3,14 @@
 import { join } from "node:path";
 import { root } from "../support.mjs";
 
+/** In a shared chunk it would lead the bundlers of all entries' users to the whole server, and to its native code. */
+const embeddedMember = join(root, "src/portal.ts");
+
 /** `starts`: name -> source. The value of Rolldown's option `codeSplitting`. */
 export function groupedBy(starts) {
   let needs;
   const name = (id, graph) => {
+    if (id === embeddedMember) return null;
     needs ??= Object.entries(starts).map(([start, source]) => [
       start,
       importsOf(join(root, source), graph),
