@@ -51,7 +51,12 @@ export function bundleLibrary() {
 export function bundleLibraryAsCommonJs() {
   return bundle(
     { input: inputsOf(entries), external: isInstalledWithUs },
-    { ...commonJs, entryFileNames: "[name].cjs", chunkFileNames: "cjs/[name].cjs" },
+    {
+      ...commonJs,
+      exports: "named",
+      entryFileNames: "[name].cjs",
+      chunkFileNames: "cjs/[name].cjs",
+    },
   );
 }
 
@@ -97,6 +102,8 @@ async function bundle(options, output) {
 function isInstalledWithUs(name) {
   // Six small files that every client needs.
   if (name === "@bufbuild/protobuf/wire") return false;
+  // Not every Node and bundler imports JSON.
+  if (name.endsWith(".json")) return false;
   return Object.keys(manifest.dependencies).some((one) => `${name}/`.startsWith(`${one}/`));
 }
 

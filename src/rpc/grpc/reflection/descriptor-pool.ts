@@ -1,5 +1,5 @@
 // The files that a server can tell about, found by name, by anything that is declared in them, or by an
-// extension's number. Where two files have one name, or two things, the first counts.
+// extension's number. Where two things have one name, the first counts.
 
 import {
   decodeFileSet,
@@ -9,6 +9,7 @@ import {
   makeFile,
   standardFiles,
 } from "../../../wire/file-descriptors.ts";
+import { unusedName } from "../schema/proto-source.ts";
 
 type Message = FileDescriptorProto["messageType"][number];
 type Extension = FileDescriptorProto["extension"][number];
@@ -22,17 +23,50 @@ export class DescriptorPool {
   readonly #extensions = new Map<string, Map<number, FileDescriptorProto>>();
 
   constructor() {
-    for (const file of standardFiles()) this.add(file);
+    for (const file of standardFiles()) this.#add(file);
   }
 
   /** Takes a google.protobuf.FileDescriptorSet. */
   addSet(bytes: Uint8Array): void {
-    for (const file of decodeFileSet(bytes)) this.add(file);
+    this.addAll(decodeFileSet(bytes));
   }
 
-  add(init: FileInit): void {
-    const file = makeFile(init);
-    if (this.#files.has(file.name)) return;
+  /**
+   * Files that belong together. Their names mean something among them only: users/service.proto and orders/service.proto,
+   * loaded one by one, are both "service.proto", and what they share may have two names.
+   */
+  addAll(inits: readonly FileInit[]): void {
+    const names = new Map<string, string>();
+    const added: FileDescriptorProto[] = [];
+    for (const given of inits.map(makeFile)) {
+      const known = this.#sameAs(given);
+      const name = known?.name ?? unusedName(given.name, (one) => this.#files.has(one));
+      names.set(given.name, name);
+      if (known !== undefined) continue;
+      // Generated code goes on using its own.
+      const file = Object.assign(Object.create(Object.getPrototypeOf(given)), given, { name });
+      this.#add(file);
+      added.push(file);
+    }
+    for (const file of added)
+      file.dependency = file.dependency.map((name) => names.get(name) ?? name);
+  }
+
+  /** The known file that declares all that this one does; or of its name, and with all its services and some of the rest. */
+  #sameAs(file: FileDescriptorProto): FileDescriptorProto | undefined {
+    const homeOf = ({ name }: { name: string }) =>
+      this.#symbols.get(file.package === "" ? name : `${file.package}.${name}`);
+    const homes = new Set(
+      [...file.messageType, ...file.enumType, ...file.service, ...file.extension].map(homeOf),
+    );
+    const namesake = this.#files.get(file.name);
+    if (homes.size === 1) return [...homes][0];
+    return homes.size === 0 || (homes.has(namesake) && file.service.every(homeOf))
+      ? namesake
+      : undefined;
+  }
+
+  #add(file: FileDescriptorProto): void {
     this.#files.set(file.name, file);
     const prefix = file.package === "" ? "" : `${file.package}.`;
     for (const message of file.messageType) this.#addMessage(prefix, message, file);

@@ -1,6 +1,7 @@
 // Server reflection, v1 and v1alpha: tells tools such as grpcurl which services there are and what their messages look
 // like. Whoever reaches the server can ask, so leave it out where the API is a secret.
 
+import { Kind, OptionRules } from "../../../base/option-rules.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { grpcDescriptors } from "../../../wire/generated/grpc-descriptors.ts";
 import {
@@ -9,7 +10,7 @@ import {
   type ServerReflectionResponse,
 } from "../../../wire/generated/reflection.ts";
 import type { GrpcServer } from "../server/server.ts";
-import type { ServiceDefinition, ServiceHandlers } from "../types.ts";
+import type { ServiceHandlers } from "../types.ts";
 import type { DescriptorPool } from "./descriptor-pool.ts";
 
 export interface ReflectionOptions {
@@ -20,6 +21,11 @@ export interface ReflectionOptions {
   readonly descriptors?: Uint8Array | readonly Uint8Array[];
 }
 
+const descriptorSet = { wanted: "the bytes of a file", accepts: ArrayBuffer.isView };
+const optionRules = new OptionRules<ReflectionOptions>("ReflectionService", {
+  descriptors: Kind.either(descriptorSet, Kind.listOf(descriptorSet)),
+});
+
 type Answer = NonNullable<ServerReflectionResponse["messageResponse"]>;
 
 const olderDefinition = {
@@ -29,11 +35,13 @@ const olderDefinition = {
 
 export class ReflectionService {
   readonly #options: ReflectionOptions;
-  readonly #known = new Set<ServiceDefinition>();
+  /** Services, and the lists of files that several of them may share. */
+  readonly #known = new Set<object>();
   #server: GrpcServer | undefined;
   #pool: Promise<DescriptorPool> | undefined;
 
   constructor(options: ReflectionOptions = {}) {
+    optionRules.check(options);
     this.#options = options;
   }
 
@@ -64,7 +72,9 @@ export class ReflectionService {
     for (const service of this.#server?.services() ?? []) {
       if (this.#known.has(service)) continue;
       this.#known.add(service);
-      for (const file of service.files?.() ?? []) pool.add(file);
+      const files = service.files?.() ?? [];
+      if (!this.#known.has(files)) pool.addAll(files);
+      this.#known.add(files);
     }
     return pool;
   }
@@ -73,7 +83,7 @@ export class ReflectionService {
     const { DescriptorPool } = await import("./descriptor-pool.ts");
     const pool = new DescriptorPool();
     const { descriptors = [] } = this.#options;
-    for (const set of descriptors instanceof Uint8Array ? [descriptors] : descriptors) {
+    for (const set of [descriptors].flat()) {
       pool.addSet(set);
     }
     pool.addSet(Buffer.from(grpcDescriptors, "base64"));

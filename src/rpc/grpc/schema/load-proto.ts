@@ -1,18 +1,24 @@
 // Services out of .proto files at run time, without generated code: for scripts, tools and tests, and for who wants
 // to begin at once. Messages are plain objects; what types they have is known at run time only.
 
+import { fileURLToPath } from "node:url";
 import type protobuf from "protobufjs";
+import { Kind, OptionRules } from "../../../base/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { type Disk, systemDisk } from "../../../io/disk.ts";
 import type { FileInit } from "../../../wire/file-descriptors.ts";
 import type { MessageType, MethodDefinition, ServiceDefinition } from "../types.ts";
-import { checkFields } from "./given-fields.ts";
-import { ImplicitDefaults } from "./implicit-defaults.ts";
+import { GivenMessages } from "./given-messages.ts";
 import { describeFiles } from "./parsed-descriptors.ts";
-import { foldersOf, type ParsedProto, ProtoSource } from "./proto-source.ts";
+import { cannotLoad, ProtoFinder } from "./proto-finder.ts";
+import { type ParsedProto, ProtoSource } from "./proto-source.ts";
+import { ReceivedMessages } from "./received-messages.ts";
+import type { LoadedMessage } from "./well-known.ts";
+
+export type { LoadedMessage };
 
 export interface LoadProtoOptions {
-  /** Where imports are looked for, in this order. Default: the folders of the files themselves. */
+  /** Where imports are looked for, in this order, before the importing file's folder. Default: those of the files, and all above. */
   readonly includeFolders?: readonly string[];
   /** What 64-bit integers become. Numbers lose digits beyond 2^53. Either form, and a string, can be sent. Default "bigint". */
   readonly longs?: "bigint" | "number" | "string";
@@ -20,11 +26,36 @@ export interface LoadProtoOptions {
   readonly enums?: "name" | "number";
   /** Fields are called `first_name`, as written, instead of `firstName`. */
   readonly keepCase?: boolean;
+  /** With "plain" a Timestamp arrives as a Date, a Struct as an object, and so on. Those can always be sent. Default "message". */
+  readonly wellKnown?: "message" | "plain";
+  /** For a property that is no field of its message. Default "warn": it is not sent, with one warning for each type. */
+  readonly unknownFields?: "warn" | "refuse" | "ignore";
+  /** The texts of files by their paths, for a program that carries them in its bundle. They go before the disk. */
+  readonly sources?: Readonly<Record<string, string>>;
 }
 
-/** A message as an object with its fields. */
-// biome-ignore lint/suspicious/noExplicitAny: nobody knows the type of a field before the file is read
-export type LoadedMessage = { [field: string]: any };
+const optionRules = new OptionRules<LoadProtoOptions>(
+  "loadProto",
+  {
+    includeFolders: Kind.listOf(Kind.text),
+    longs: Kind.oneOf("bigint", "number", "string"),
+    // String is how @grpc/proto-loader asks for names.
+    enums: { ...Kind.oneOf("name", "number", String), wanted: '"name" or "number"' },
+    keepCase: Kind.boolean,
+    wellKnown: Kind.oneOf("message", "plain"),
+    unknownFields: Kind.oneOf("warn", "refuse", "ignore"),
+    sources: {
+      wanted: "an object of texts",
+      accepts: (value) =>
+        Kind.object.accepts(value) && Object.values(value as object).every(Kind.text.accepts),
+    },
+    // Its options for what is always so here.
+    ...Object.fromEntries(
+      ["arrays", "defaults", "objects", "oneofs"].map((name) => [name, Kind.oneOf(true)]),
+    ),
+  },
+  { includeDirs: "give includeFolders" },
+);
 
 export interface LoadedMethod extends MethodDefinition {
   readonly requestType: MessageType<LoadedMessage>;
@@ -46,37 +77,47 @@ export interface LoadedProto {
 
 /** Rejects with a StatusError that names the file when one is missing or is not protobuf. */
 export async function loadProto(
-  files: string | readonly string[],
+  files: string | URL | readonly (string | URL)[],
   options: LoadProtoOptions = {},
   { disk = systemDisk }: { readonly disk?: Disk } = {},
 ): Promise<LoadedProto> {
-  const paths = typeof files === "string" ? [files] : files;
+  optionRules.check(options);
+  const paths = [files].flat().map(pathOf);
   // Loaded here, since most programs have generated code and never need it.
   const { default: library } = await import("protobufjs");
-  const settings = {
-    includeFolders: options.includeFolders ?? foldersOf(paths),
-    keepCase: options.keepCase ?? false,
-  };
-  const parsed = await new ProtoSource(settings, library, disk).parse(paths);
+  const { includeFolders, sources, keepCase } = options;
+  const finder = new ProtoFinder(paths, { includeFolders, sources: sources ?? {} }, disk);
+  const parsed = await new ProtoSource(keepCase ?? false, library, finder).parse(paths);
   return new ParsedServices(parsed, options, library);
+}
+
+function pathOf(file: string | URL): string {
+  if (String(file).startsWith("file:")) return fileURLToPath(file);
+  if (typeof file === "string") return file;
+  throw cannotLoad(String(file), "give the path of a .proto file, or its file: URL");
 }
 
 class ParsedServices implements LoadedProto {
   readonly services: ReadonlyMap<string, LoadedService>;
   readonly #parsed: ParsedProto;
   readonly #protobuf: typeof protobuf;
-  readonly #conversion: protobuf.IConversionOptions;
-  readonly #defaults: ImplicitDefaults;
+  readonly #given: GivenMessages;
+  readonly #received: ReceivedMessages;
   readonly #types = new Map<protobuf.Type, MessageType<LoadedMessage>>();
   #files: readonly FileInit[] | undefined;
 
   constructor(parsed: ParsedProto, options: LoadProtoOptions, library: typeof protobuf) {
     this.#parsed = parsed;
     this.#protobuf = library;
-    const longs = { bigint: BigInt, number: Number, string: String }[options.longs ?? "bigint"];
-    const names = options.enums === "number" ? {} : { enums: String };
-    this.#conversion = { longs, ...names, arrays: true, objects: true, oneofs: true };
-    this.#defaults = new ImplicitDefaults(library, this.#conversion);
+    const isAlwaysPlain = options.wellKnown === "plain";
+    this.#given = new GivenMessages(
+      { unknownFields: options.unknownFields ?? "warn", isAlwaysPlain },
+      library,
+    );
+    this.#received = new ReceivedMessages(
+      { longs: options.longs ?? "bigint", namesEnums: options.enums !== "number", isAlwaysPlain },
+      library,
+    );
     const services = new Map<string, LoadedService>();
     this.#collect(parsed.root, services);
     this.services = services;
@@ -131,13 +172,9 @@ class ParsedServices implements LoadedProto {
     const known = this.#types.get(type);
     if (known !== undefined) return known;
     const codec: MessageType<LoadedMessage> = {
-      encode: (message) => type.encode(message),
-      decode: (bytes) =>
-        this.#defaults.fill(type, type.toObject(type.decode(bytes), this.#conversion)),
-      fromPartial: (partial: LoadedMessage) => {
-        checkFields(type, partial);
-        return type.fromObject(partial);
-      },
+      encode: (message) => type.encode(this.#given.read(type, message)),
+      decode: (bytes) => this.#received.decode(type, bytes),
+      fromPartial: (partial) => this.#given.read(type, partial),
     };
     this.#types.set(type, codec);
     return codec;

@@ -3,6 +3,7 @@
 
 import type protobuf from "protobufjs";
 import type { FileInit } from "../../../wire/file-descriptors.ts";
+import { type FileOutline, outlineOf } from "./file-outline.ts";
 import type { ParsedFile, ParsedProto } from "./proto-source.ts";
 
 type MessageInit = NonNullable<FileInit["messageType"]>[number];
@@ -17,13 +18,22 @@ const fieldTypes: Readonly<Record<string, number>> = {
   ...{ sfixed64: 16, sint32: 17, sint64: 18 },
 };
 const label = { optional: 1, required: 2, repeated: 3 } as const;
-/** google.protobuf.FeatureSet, for files with an edition: what proto2 and proto3 say by their syntax. */
-const features = {
-  fieldPresence: { explicit: 1, implicit: 2, required: 3 },
-  repeatedFieldEncoding: { packed: 1, expanded: 2 },
-  messageEncoding: { delimited: 2 },
-  enumType: { open: 1, closed: 2 },
-} as const;
+/** google.protobuf.Edition. */
+const editions: Readonly<Record<string, number>> = { 2023: 1000, 2024: 1001, 2026: 1002 };
+/** google.protobuf.FeatureSet: what files with an edition can say, and proto2 and proto3 say by their syntax. */
+const featureValues: Readonly<Record<string, Readonly<Record<string, number>>>> = {
+  field_presence: { EXPLICIT: 1, IMPLICIT: 2, LEGACY_REQUIRED: 3 },
+  enum_type: { OPEN: 1, CLOSED: 2 },
+  repeated_field_encoding: { PACKED: 1, EXPANDED: 2 },
+  utf8_validation: { VERIFY: 2, NONE: 3 },
+  message_encoding: { LENGTH_PREFIXED: 1, DELIMITED: 2 },
+  json_format: { ALLOW: 1, LEGACY_BEST_EFFORT: 2 },
+  enforce_naming_style: { STYLE2024: 1, STYLE_LEGACY: 2 },
+  default_symbol_visibility: { EXPORT_ALL: 1, EXPORT_TOP_LEVEL: 2, LOCAL_ALL: 3, STRICT: 4 },
+};
+/** google.protobuf.SymbolVisibility. */
+const visibilities: Readonly<Record<string, number>> = { local: 1, export: 2 };
+const keptOptions = ["allow_alias", "deprecated", "packed"];
 
 export function describeFiles(parsed: ParsedProto, library: typeof protobuf): FileInit[] {
   return parsed.files.map((file) => new FileWriter(parsed.root, file, library).write());
@@ -32,23 +42,28 @@ export function describeFiles(parsed: ParsedProto, library: typeof protobuf): Fi
 class FileWriter {
   readonly #root: protobuf.Root;
   readonly #file: ParsedFile;
+  readonly #outline: FileOutline;
   readonly #protobuf: typeof protobuf;
 
   constructor(root: protobuf.Root, file: ParsedFile, library: typeof protobuf) {
     this.#root = root;
     this.#file = file;
+    this.#outline = outlineOf(file.text, library);
     this.#protobuf = library;
   }
 
   write(): FileInit {
     const { Type, Enum, Service, Field } = this.#protobuf;
-    const { name, packageName, imports, publicImports, syntax } = this.#file;
+    const { name, packageName, imports } = this.#file;
+    const { publicImports, syntax, features } = this.#outline;
+    const dependency = [...new Set(imports.values())];
+    const publicNames = new Set([...publicImports].map((written) => imports.get(written)));
     const messageType: MessageInit[] = [];
     const enumType: EnumInit[] = [];
     const service: ServiceInit[] = [];
     const extension: FieldInit[] = [];
-    const scope = packageName === "" ? this.#root : this.#root.lookup(packageName);
-    for (const one of (scope as protobuf.Namespace).nestedArray) {
+    const scope = packageName === "" ? this.#root : this.#root.define(packageName);
+    for (const one of scope.nestedArray) {
       if (one.filename !== name) continue;
       if (one instanceof Type) messageType.push(this.#message(one));
       else if (one instanceof Enum) enumType.push(this.#enum(one));
@@ -56,16 +71,17 @@ class FileWriter {
       else if (one instanceof Field) extension.push(this.#field(one));
     }
     return {
-      ...{ name, package: packageName, dependency: [...imports] },
-      publicDependency: imports.flatMap((one, index) => (publicImports.has(one) ? [index] : [])),
+      ...{ name, package: packageName, dependency },
+      publicDependency: dependency.flatMap((one, index) => (publicNames.has(one) ? [index] : [])),
       ...{ messageType, enumType, service, extension },
       ...(syntax === "proto3" && { syntax }),
-      ...(this.#hasEdition && { syntax: "editions", edition: Number(syntax) - 1_023 }),
+      ...(this.#hasEdition && { syntax: "editions", edition: editions[syntax] as number }),
+      ...this.#options({ features }),
     };
   }
 
   get #hasEdition(): boolean {
-    return /^\d/.test(this.#file.syntax);
+    return /^\d/.test(this.#outline.syntax);
   }
 
   #message(type: protobuf.Type): MessageInit {
@@ -86,61 +102,68 @@ class FileWriter {
     return {
       ...{ name: type.name, nestedType, enumType, extension },
       field: fields.map((field) => this.#field(field)),
-      oneofDecl: oneofsOf(type).map((oneof) => ({ name: oneof.name })),
+      oneofDecl: oneofsOf(type).map((oneof) => ({ name: this.#oneofName(oneof) })),
       extensionRange: (type.extensions ?? []).map((range) => {
         const [start, end] = range as number[];
         return { start: start as number, end: (end as number) + 1 };
       }),
       ...reservedOf(type.reserved, 1),
-      ...(type.options?.deprecated === true && { options: { deprecated: true } }),
+      ...this.#optionsOf(type),
+      ...visibilityOf(type),
     };
   }
 
   #field(field: protobuf.Field): FieldInit {
-    const name = field.protoName ?? field.name;
+    const isGroup = field.delimited && !this.#hasEdition;
+    const name = isGroup ? field.name.toLowerCase() : (field.protoName ?? field.name);
     const isRepeated = field.repeated || field.map;
     const isRequired = field.required && !this.#hasEdition;
     const owner = field.parent;
-    const oneofs = owner instanceof this.#protobuf.Type ? oneofsOf(owner) : [];
+    const oneofs =
+      field.partOf && !field.extend && owner instanceof this.#protobuf.Type ? oneofsOf(owner) : [];
     const oneofIndex = field.partOf === null ? -1 : oneofs.indexOf(field.partOf);
     const extendee = field.extensionField?.parent?.fullName ?? field.extend;
-    const defaultValue = field.options?.default;
+
     return {
-      ...{ name, number: field.id, jsonName: field.jsonName ?? field.name },
+      ...{ name, number: field.id, jsonName: isGroup ? name : (field.jsonName ?? field.name) },
       label: isRepeated ? label.repeated : isRequired ? label.required : label.optional,
       ...(field.map
         ? { type: fieldTypes.message as number, typeName: `${owner?.fullName}.${entryName(name)}` }
         : this.#typeOf(field.type, field.resolvedType)),
-      ...(field.delimited && !this.#hasEdition && { type: fieldTypes.group as number }),
+      ...(isGroup && { type: fieldTypes.group as number }),
       ...(oneofIndex >= 0 && { oneofIndex }),
       ...(field.partOf?.isProto3Optional && { proto3Optional: true }),
       ...(extendee !== undefined && { extendee }),
-      ...(defaultValue !== undefined && { defaultValue: String(defaultValue) }),
-      options: this.#fieldOptions(field),
+      ...(field.options?.default !== undefined && { defaultValue: defaultText(field) }),
+      ...this.#optionsOf(field),
     };
   }
 
-  #fieldOptions(field: protobuf.Field): NonNullable<FieldInit["options"]> {
-    const { packed, deprecated } = field.options ?? {};
-    const common = deprecated === true ? { deprecated: true } : {};
-    if (!this.#hasEdition) return { ...common, ...(packed !== undefined && { packed }) };
-    const { fieldPresence, repeatedFieldEncoding, messageEncoding } = features;
-    const isScalar =
-      field.resolvedType === null || field.resolvedType instanceof this.#protobuf.Enum;
-    const isNumeric = isScalar && field.type !== "string" && field.type !== "bytes";
-    const presence = field.required
-      ? fieldPresence.required
-      : field.hasPresence
-        ? fieldPresence.explicit
-        : fieldPresence.implicit;
-    const encoding = field.packed ? repeatedFieldEncoding.packed : repeatedFieldEncoding.expanded;
-    const isSingle = !field.repeated && !field.map && field.partOf === null && !field.extend;
-    const own = {
-      ...(isSingle && (isScalar || field.required) && { fieldPresence: presence }),
-      ...(field.repeated && isNumeric && { repeatedFieldEncoding: encoding }),
-      ...(field.delimited && { messageEncoding: messageEncoding.delimited }),
-    };
-    return { ...common, features: own };
+  #oneofName({ name, isProto3Optional, fieldsArray }: protobuf.OneOf): string {
+    return isProto3Optional
+      ? `_${fieldsArray[0]?.protoName}`
+      : (this.#outline.oneofNames.get(name) ?? name);
+  }
+
+  /** protobufjs copies the features of a file to all at its top, where most of them may not stand. */
+  #optionsOf({ options = {}, parent }: protobuf.ReflectionObject) {
+    const ofFile = parent instanceof this.#protobuf.Type ? {} : this.#outline.features;
+    const own = Object.entries(options.features ?? {}).filter(
+      ([name, value]) => ofFile[name] !== value,
+    );
+    return this.#options({ ...options, features: Object.fromEntries(own) });
+  }
+
+  #options(given: Readonly<Record<string, unknown>> = {}): { options?: object } {
+    const { camelCase } = this.#protobuf.util;
+    const features = Object.entries(given.features ?? {})
+      .map(([name, value]) => [camelCase(name), featureValues[name]?.[value]])
+      .filter(([, number]) => number !== undefined);
+    const options = keptOptions
+      .filter((name) => name in given)
+      .map((name) => [camelCase(name), given[name]]);
+    if (features.length > 0) options.push(["features", Object.fromEntries(features)]);
+    return options.length > 0 ? { options: Object.fromEntries(options) } : {};
   }
 
   #typeOf(type: string, resolved: protobuf.ReflectionObject | null) {
@@ -164,17 +187,18 @@ class FileWriter {
   }
 
   #enum(type: protobuf.Enum): EnumInit {
-    const value = Object.entries(type.values).map(([name, number]) => ({ name, number }));
-    const { allow_alias: allowAlias, deprecated, features: given } = type.options ?? {};
-    const { open, closed } = features.enumType;
-    const options = {
-      ...(allowAlias === true && { allowAlias }),
-      ...(deprecated === true && { deprecated }),
-      ...(this.#hasEdition && {
-        features: { enumType: given?.enum_type === "CLOSED" ? closed : open },
-      }),
+    const value = Object.entries(type.values).map(([name, number]) => ({
+      name,
+      number,
+      ...this.#options(type.valuesOptions?.[name]),
+    }));
+    return {
+      name: type.name,
+      value,
+      ...this.#optionsOf(type),
+      ...visibilityOf(type),
+      ...reservedOf(type.reserved, 0),
     };
-    return { name: type.name, value, options, ...reservedOf(type.reserved, 0) };
   }
 
   #service(service: protobuf.Service): ServiceInit {
@@ -184,10 +208,28 @@ class FileWriter {
       outputType: one.resolvedResponseType?.fullName ?? one.responseType,
       clientStreaming: one.requestStream === true,
       serverStreaming: one.responseStream === true,
-      ...(one.options?.deprecated === true && { options: { deprecated: true } }),
+      ...this.#optionsOf(one),
     }));
-    return { name: service.name, method };
+    return { name: service.name, method, ...this.#optionsOf(service) };
   }
+}
+
+function visibilityOf(type: protobuf.Type | protobuf.Enum) {
+  const visibility = visibilities[(type as { visibility?: string }).visibility ?? ""];
+  return visibility === undefined ? {} : { visibility };
+}
+
+/** As descriptors spell it: infinity as in C, and bytes with its escapes. */
+function defaultText({ options, long, bytes, typeDefault }: protobuf.Field): string {
+  const value = options?.default;
+  if (long) return String(typeDefault);
+  if (typeof value === "number")
+    return String(value).replace("Infinity", "inf").replace("NaN", "nan");
+  if (!bytes) return String(value);
+  const escaped = (byte: string) => `\\${byte.charCodeAt(0).toString(8).padStart(3, "0")}`;
+  return Buffer.from(value)
+    .toString("latin1")
+    .replace(/[^ -~]|\\/g, escaped);
 }
 
 /** `beyond`: how far after the last reserved number a range ends; messages and enums differ. */

@@ -1,23 +1,18 @@
-// Finds, reads and parses .proto files with all that they import. The files that come with protobuf itself
-// (google/protobuf/...) need not be there.
+// Parses .proto files with all that they import. A file is parsed once, by whatever names, links or copies it is reached,
+// and has one name that no other has.
 
-import { createRequire } from "node:module";
-import { basename, dirname, isAbsolute, join, relative } from "node:path";
+import { resolve } from "node:path";
 import type protobuf from "protobufjs";
-import { Status, StatusError } from "../../../base/status.ts";
-import type { Disk } from "../../../io/disk.ts";
-import { readTextFile } from "../../../io/text-file.ts";
+import { parseSavedText } from "../../../base/saved-text.ts";
+import { cannotLoad, type FoundFile, type ProtoFinder } from "./proto-finder.ts";
+import { addDeclarations, isForGenerators, standardFile } from "./standard-files.ts";
 
 /** One file as it was parsed. */
-export interface ParsedFile {
-  /** As others import it: relative to its include folder. */
-  readonly name: string;
+export interface ParsedFile extends FoundFile {
+  readonly text: string;
   readonly packageName: string;
-  readonly imports: readonly string[];
-  /** Those that count as imported by whoever imports this file. */
-  readonly publicImports: ReadonlySet<string>;
-  /** "proto2", "proto3", or an edition such as "2023". */
-  readonly syntax: string;
+  /** From what it has written to the name of the file that was meant. */
+  readonly imports: Map<string, string>;
 }
 
 export interface ParsedProto {
@@ -26,136 +21,132 @@ export interface ParsedProto {
   readonly files: readonly ParsedFile[];
 }
 
-export interface ParseSettings {
-  readonly includeFolders: readonly string[];
-  readonly keepCase: boolean;
-}
-
 /** Imports that lead on and on must end somewhere. */
-const filesMax = 2_000;
-/** Not among protobufjs's built-in files, but in its package. */
-const packagedNames = ["api", "descriptor", "source_context", "type"];
-const standardFolder = "google/protobuf/";
+const filesMax = 20_000;
 
 export class ProtoSource {
+  readonly #keepCase: boolean;
   readonly #protobuf: typeof protobuf;
-  readonly #disk: Disk;
-  readonly #settings: ParseSettings;
+  readonly #finder: ProtoFinder;
   readonly #root: protobuf.Root;
-  readonly #files = new Map<string, ParsedFile>();
-  readonly #standard = new Set<string>();
+  readonly #byName = new Map<string, ParsedFile>();
+  readonly #byPath = new Map<string, ParsedFile>();
+  readonly #byText = new Map<string, ParsedFile>();
+  readonly #standard = new Set<Parameters<typeof addDeclarations>[1]>();
 
-  constructor(settings: ParseSettings, library: typeof protobuf, disk: Disk) {
-    this.#settings = settings;
+  constructor(keepCase: boolean, library: typeof protobuf, finder: ProtoFinder) {
+    this.#keepCase = keepCase;
     this.#protobuf = library;
-    this.#disk = disk;
+    this.#finder = finder;
     this.#root = new library.Root();
   }
 
   /** Throws a StatusError that names the file when one is missing or is not protobuf. */
   async parse(paths: readonly string[]): Promise<ParsedProto> {
-    const waiting: { readonly path: string; readonly from: string }[] = [];
-    for (const path of paths) waiting.push({ path, from: "" });
-    for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-      for (const path of await this.#add(next.path, next.from)) {
-        waiting.push({ path, from: next.path });
-      }
+    for (const path of paths) await this.#add(path, undefined);
+    // A Map also visits what is added meanwhile.
+    for (const { imports, path } of this.#byName.values()) {
+      for (const written of imports.keys())
+        imports.set(written, await this.#add(written.replaceAll("\\", "/"), path));
     }
     try {
+      const nameOf = this.#keepCase ? String : this.#protobuf.util.camelCase;
+      for (const declarations of this.#standard) addDeclarations(this.#root, declarations, nameOf);
       this.#root.resolveAll();
     } catch (error) {
       throw cannotLoad(paths.join(", "), `${(error as Error).message}. Is an import missing?`);
     }
-    return { root: this.#root, files: [...this.#files.values()] };
+    return { root: this.#root, files: [...this.#byName.values()] };
   }
 
-  /** Parses one file unless it is there; returns what it imports. */
-  async #add(path: string, from: string): Promise<readonly string[]> {
-    if (this.#files.has(path) || this.#standard.has(path)) return [];
-    const found = await this.#read(path, from);
-    if (found === undefined) return [];
-    if (this.#files.has(found.name)) return [];
-    if (this.#files.size >= filesMax) throw cannotLoad(path, `there are more than ${filesMax}`);
+  /** Returns the file's name. */
+  async #add(wanted: string, importer: string | undefined): Promise<string> {
+    const found = await this.#finder.find(wanted, importer);
+    if (found !== undefined) {
+      const file = this.#byPath.get(resolve(found.path)) ?? (await this.#read(found));
+      this.#byPath.set(resolve(found.path), file);
+      return file.name;
+    }
+    // One that was asked for by a path outside of all folders.
+    if (importer !== undefined && this.#byName.has(wanted)) return wanted;
+    const declarations = await standardFile(wanted, this.#protobuf);
+    if (declarations === undefined) throw await this.#finder.notFound(wanted, importer);
+    this.#standard.add(declarations);
+    return wanted;
+  }
+
+  async #read({ path, name: wished }: FoundFile): Promise<ParsedFile> {
+    if (this.#byName.size >= filesMax) throw cannotLoad(path, `there are more than ${filesMax}`);
+    const text = parseSavedText(await this.#finder.read(path), path, withoutComments);
+    const twin = this.#byText.get(text) ?? this.#versionOf(wished, text);
+    if (twin !== undefined) return twin;
+    const name = unusedName(wished, (one) => this.#byName.has(one));
+    const {
+      package: packageName = "",
+      imports = [],
+      weakImports = [],
+    } = this.#parse(name, text, this.#root);
+    const needed = [...imports, ...weakImports].filter((one) => !isForGenerators(one));
+    const file = {
+      path,
+      name,
+      text,
+      packageName,
+      imports: new Map(needed.map((one) => [one, one])),
+    };
+    this.#byName.set(name, file);
+    // Files that only import may be equal and mean different neighbours.
+    if (text.includes("{")) this.#byText.set(text, file);
+    return file;
+  }
+
+  /** A file of the same name that declares some of the same: the first counts, as with protoc. */
+  #versionOf(name: string, text: string): ParsedFile | undefined {
+    const known = this.#byName.get(name);
+    if (known === undefined) return undefined;
+    const declared = declaredBeside(this.#parse(name, text, new this.#protobuf.Root()));
+    return declared.some((one) => this.#root.lookup(one.fullName)?.filename === name)
+      ? known
+      : undefined;
+  }
+
+  #parse(name: string, text: string, root: protobuf.Root): protobuf.IParserResult {
     // Its types do not mention the field.
     const parse = this.#protobuf.parse as typeof protobuf.parse & { filename: string | null };
     try {
       // Errors name it, and every type keeps it.
-      parse.filename = found.name;
-      const options = { keepCase: this.#settings.keepCase };
-      const parsed = parse(found.text, this.#root, options);
-      const imports = [...(parsed.imports ?? []), ...(parsed.weakImports ?? [])];
-      this.#files.set(found.name, {
-        name: found.name,
-        packageName: parsed.package ?? "",
-        imports,
-        publicImports: new Set(
-          [...found.text.matchAll(/^\s*import\s+public\s+["']([^"']+)["']/gm)].map(
-            (match) => match[1] as string,
-          ),
-        ),
-        syntax: /^\s*(?:syntax|edition)\s*=\s*["']([^"']+)["']/m.exec(found.text)?.[1] ?? "proto2",
-      });
-      return imports;
+      parse.filename = name;
+      const parsed = parse(text, root, { keepCase: this.#keepCase });
+      // The parser forgets it at the first name that an edition reserves.
+      for (const one of declaredBeside(parsed)) one.filename ??= name;
+      return parsed;
     } catch (error) {
-      throw cannotLoad(found.name, (error as Error).message);
+      throw cannotLoad(name, (error as Error).message);
     } finally {
       parse.filename = null;
     }
   }
-
-  /** Undefined for a file that comes with protobuf, which is added here. */
-  async #read(path: string, from: string): Promise<{ name: string; text: string } | undefined> {
-    const { includeFolders } = this.#settings;
-    for (const folder of includeFolders) {
-      const text = isAbsolute(path)
-        ? undefined
-        : await readTextFile(this.#disk, join(folder, path));
-      if (text !== undefined) return { name: path, text };
-    }
-    if (from === "") {
-      const text = await readTextFile(this.#disk, path);
-      if (text !== undefined) return { name: this.#nameOf(path), text };
-    }
-    if (this.#addStandard(path)) return undefined;
-    const folders = includeFolders.length > 0 ? includeFolders.join(", ") : "no include folder";
-    const importer = from === "" ? "" : ` (imported by ${from})`;
-    const advice = "Give its folder as one of includeFolders";
-    throw cannotLoad(`${path}${importer}`, `it is not in ${folders}. ${advice}`);
-  }
-
-  /** What others would import the file as. */
-  #nameOf(path: string): string {
-    for (const folder of this.#settings.includeFolders) {
-      const name = relative(folder, path);
-      if (!name.startsWith("..") && !isAbsolute(name)) return name.replaceAll("\\", "/");
-    }
-    return basename(path);
-  }
-
-  #addStandard(path: string): boolean {
-    if (!path.startsWith(standardFolder)) return false;
-    const short = path.slice(standardFolder.length).replace(/\.proto$/, "");
-    const json = packagedNames.includes(short)
-      ? (createRequire(import.meta.url)(`protobufjs/${standardFolder}${short}.json`) as object)
-      : this.#protobuf.common.get(path);
-    if (json === null || json === undefined) return false;
-    this.#standard.add(path);
-    const { google } = (json as protobuf.INamespace).nested ?? {};
-    const { protobuf: types } = (google as protobuf.INamespace).nested ?? {};
-    const folder = this.#root.define("google.protobuf");
-    // Some of the files hold types of others as well.
-    for (const [name, type] of Object.entries((types as protobuf.INamespace).nested ?? {})) {
-      if (folder.get(name) === null) folder.addJSON({ [name]: type });
-    }
-    return true;
-  }
 }
 
-/** The folders of the files themselves, for who names no others. */
-export function foldersOf(paths: readonly string[]): string[] {
-  return [...new Set(paths.map((path) => dirname(path)))];
+/** All that its package holds so far. */
+function declaredBeside({
+  root,
+  package: packageName,
+}: protobuf.IParserResult): protobuf.ReflectionObject[] {
+  return (packageName ? root.define(packageName) : root).nestedArray;
 }
 
-function cannotLoad(what: string, why: string): StatusError {
-  return new StatusError(Status.INVALID_ARGUMENT, `Cannot load ${what}: ${why}`);
+/** `wished`, or that in a folder with a number for its name. */
+export function unusedName(wished: string, isTaken: (name: string) => boolean): string {
+  let name = wished;
+  for (let count = 2; isTaken(name); count++) name = `${count}/${wished}`;
+  return name;
+}
+
+/** Lines keep their numbers. Comments may be in any code page, and two copies of a file may differ in them. */
+function withoutComments(text: string): string {
+  const parts = /"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?|\/\/[^\n]*|\/\*[\s\S]*?(\*\/|$)/g;
+  return text.replace(parts, (part, end) =>
+    part[0] === "/" && end !== "" ? part.replace(/[^\n]+/g, " ") : part,
+  );
 }

@@ -1,0 +1,263 @@
+// From what a program gives to a message that protobufjs can write. Every value of a field arrives, or is refused with its
+// path. A field goes by its name as written, in camel case, or in JSON.
+
+import { types } from "node:util";
+import type protobuf from "protobufjs";
+import { enumReader, scalarReader } from "./given-scalars.ts";
+import { checkDepth, Misfit, misfit, within } from "./misfit.ts";
+import {
+  anyName,
+  isPlainObject,
+  isRecord,
+  type LoadedMessage,
+  MadeFields,
+  type PlainForm,
+  plainFormOf,
+  valueName,
+} from "./well-known.ts";
+
+export interface GivenSettings {
+  readonly unknownFields: "warn" | "refuse" | "ignore";
+  /** An object for a Struct or Value is data, whatever it looks like. */
+  readonly isAlwaysPlain: boolean;
+}
+
+/** Throws a Misfit. */
+type Reader = (value: unknown, depth: number) => unknown;
+
+interface FieldPlan {
+  readonly name: string;
+  readonly read: Reader;
+  /** Elsewhere null means that it is not set. */
+  readonly takesNull: boolean;
+}
+
+/** What there is to do for one type of message; worked out once. */
+interface Plan {
+  readonly type: protobuf.Type;
+  readonly fields: ReadonlyMap<string, FieldPlan>;
+  /** Other properties that it may have. */
+  readonly passed: ReadonlySet<string>;
+  /** With their members in the order of the wire. */
+  readonly oneofs: readonly { readonly name: string; readonly members: readonly string[] }[];
+  readonly requiredMessages: readonly string[];
+  readonly plainForm: PlainForm | undefined;
+  readonly isAny: boolean;
+  unknownFields: GivenSettings["unknownFields"];
+}
+
+export class GivenMessages {
+  readonly #settings: GivenSettings;
+  readonly #protobuf: typeof protobuf;
+  readonly #plans = new Map<protobuf.Type, Plan>();
+
+  constructor(settings: GivenSettings, library: typeof protobuf) {
+    this.#settings = settings;
+    this.#protobuf = library;
+  }
+
+  /** Throws a TypeError that names the first value that does not fit. What it has returned passes as it is. */
+  read(type: protobuf.Type, given: unknown): LoadedMessage {
+    try {
+      return this.#message(type, given, 0);
+    } catch (error) {
+      if (!(error instanceof Misfit)) throw error;
+      throw new TypeError(`${type.fullName.slice(1)}${error.path} ${error.message}`);
+    }
+  }
+
+  #message(type: protobuf.Type, value: unknown, depth: number): LoadedMessage {
+    const Message = type.ctor;
+    if (value instanceof Message) return value;
+    checkDepth(depth);
+    const plan = this.#plans.get(type) ?? this.#makePlan(type);
+    const given = this.#fieldsOf(plan, value, depth);
+    const isPlain = isPlainObject(given);
+    if (!isPlain && !isRecord(given)) throw misfit(type.name, value);
+    const message: LoadedMessage = new Message();
+    // An instance of a class may have getters, and properties of its own.
+    for (const key of isPlain ? Object.keys(given) : namesIn(given, plan)) {
+      const inner = given[key];
+      const field = plan.fields.get(key);
+      if (inner === undefined || (inner === null && !field?.takesNull)) continue;
+      try {
+        if (field === undefined) onUnknown(plan, key, inner);
+        else if (
+          key === field.name ||
+          !Object.hasOwn(given, field.name) ||
+          given[field.name] === undefined
+        )
+          message[field.name] = field.read(inner, depth);
+      } catch (error) {
+        throw within(`.${key}`, error);
+      }
+    }
+    checkWhole(plan, message, given);
+    return message;
+  }
+
+  #fieldsOf({ type, plainForm, isAny }: Plan, value: unknown, depth: number): unknown {
+    if (isAny && isRecord(value) && "@type" in value) return this.#packed(type, value, depth);
+    if (plainForm === undefined) return value;
+    const isFields =
+      value instanceof MadeFields ||
+      (!this.#settings.isAlwaysPlain && isRecord(value) && plainForm.isFields?.(value));
+    const fields = isFields ? value : plainForm.toFields(value, depth);
+    return fields instanceof MadeFields ? fields.fields : fields;
+  }
+
+  /** As in protobuf's JSON: the fields stand beside "@type", and a plain value under `value`. */
+  #packed(
+    any: protobuf.Type,
+    { "@type": url, ...fields }: LoadedMessage,
+    depth: number,
+  ): LoadedMessage {
+    const name = String(url).replace(/^.*\//, "");
+    const type = any.lookup(name, this.#protobuf.Type) as protobuf.Type | null;
+    if (type === null)
+      throw new Misfit(
+        `has the @type ${JSON.stringify(name)}, which is in none of the loaded files`,
+      );
+    const isWrapped =
+      "value" in fields && (type === any || plainFormOf(type.fullName) !== undefined);
+    return {
+      typeUrl: name === url ? `type.googleapis.com/${type.fullName.slice(1)}` : url,
+      value: type
+        .encode(this.#message(type, isWrapped ? fields.value : fields, depth + 1))
+        .finish(),
+    };
+  }
+
+  #makePlan(type: protobuf.Type): Plan {
+    const fields = new Map<string, FieldPlan>();
+    const passed = new Set(["$type", "$typeName", ...type.oneofsArray.map(({ name }) => name)]);
+    for (const field of type.fieldsArray) {
+      const { name, protoName = name, jsonName = name } = field;
+      const takesNull = !field.repeated && !field.map && field.resolvedType?.fullName === valueName;
+      const plan = { name, read: this.#readerOf(field), takesNull };
+      for (const alias of [protoName, jsonName])
+        if (!fields.has(alias) && !passed.has(alias)) fields.set(alias, plan);
+      fields.set(name, plan);
+    }
+    const plainForm = plainFormOf(type.fullName);
+    const isAny = type.fullName === anyName;
+    const plan: Plan = {
+      ...{ type, fields, passed, plainForm, isAny },
+      oneofs: type.oneofsArray
+        .map(({ name, fieldsArray }) => ({
+          name,
+          members: fieldsArray.toSorted((a, b) => a.id - b.id).map((one) => one.name),
+        }))
+        .filter(({ members }) => members.length > 1),
+      requiredMessages: type.fieldsArray
+        .filter((one) => one.required && one.resolvedType instanceof this.#protobuf.Type)
+        .map(({ name }) => name),
+      // There it is no property on the side, but the value in a form that is not understood.
+      unknownFields: isAny || plainForm ? "refuse" : this.#settings.unknownFields,
+    };
+    this.#plans.set(type, plan);
+    return plan;
+  }
+
+  #readerOf(field: protobuf.Field): Reader {
+    const { resolvedType, type } = field;
+    const one: Reader =
+      resolvedType instanceof this.#protobuf.Type
+        ? (value, depth) => this.#message(resolvedType, value, depth + 1)
+        : checked(type, resolvedType ? enumReader(resolvedType) : scalarReader(type));
+    if (field instanceof this.#protobuf.MapField) return mapReader(field.keyType, one);
+    return field.repeated ? listReader(one) : one;
+  }
+}
+
+function namesIn(instance: LoadedMessage, plan: Plan): string[] {
+  return [...plan.fields.keys()].filter(
+    (name) =>
+      name in instance && !(name in Object.prototype && typeof instance[name] === "function"),
+  );
+}
+
+function onUnknown(plan: Plan, name: string, value: unknown): void {
+  if (plan.unknownFields === "ignore" || plan.passed.has(name) || typeof value === "function")
+    return;
+  const { fullName, fieldsArray } = plan.type;
+  const known = fieldsArray.map((field) => field.name).join(", ") || "none";
+  const advice = plan.isAny ? '. Name the type of what it holds by "@type"' : "";
+  const text = `is no field of ${fullName.slice(1)}, which has ${known}${advice}`;
+  if (plan.unknownFields === "refuse") throw new Misfit(text);
+  plan.unknownFields = "ignore";
+  process.emitWarning(
+    `${JSON.stringify(name)} ${text}. It is not sent; see unknownFields of loadProto`,
+  );
+}
+
+function checkWhole(plan: Plan, message: LoadedMessage, given: LoadedMessage): void {
+  for (const name of plan.requiredMessages) {
+    if (!Object.hasOwn(message, name)) throw within(`.${name}`, new Misfit("is required"));
+  }
+  for (const { name, members } of plan.oneofs) {
+    let earlier: string | undefined;
+    for (const member of members) {
+      if (!Object.hasOwn(message, member)) continue;
+      if (earlier !== undefined)
+        throw within(
+          `.${name}`,
+          new Misfit(`is a oneof and can not be both ${earlier} and ${member}`),
+        );
+      // The last one counts. No loss are an empty one, and the one that a received message had before it was changed.
+      if (message[member] && given[name] !== member) earlier = member;
+    }
+  }
+}
+
+function checked(type: string, read: (value: unknown) => unknown): Reader {
+  const advice = type === "bytes" ? "give a Uint8Array, or text in base64" : undefined;
+  return (value) => {
+    const result = value === undefined || value === null ? undefined : read(value);
+    if (result === undefined) throw misfit(type, value, advice);
+    return result;
+  };
+}
+
+function listReader(read: Reader): Reader {
+  return (value, depth) => {
+    const list: unknown[] = [];
+    // What `isWanted && items` leaves.
+    if (value === false) return list;
+    if (typeof value !== "object" || !(Symbol.iterator in (value as object)))
+      throw misfit("repeated", value, "give an array");
+    try {
+      for (const item of value as Iterable<unknown>) list.push(read(item, depth));
+    } catch (error) {
+      throw within(`[${list.length}]`, error);
+    }
+    return list;
+  };
+}
+
+function mapReader(keyType: string, read: Reader): Reader {
+  const readKey = checked(`a key of ${keyType}`, keyReader(keyType));
+  return (value, depth) => {
+    const map: LoadedMessage = Object.create(null);
+    if (value === false) return map;
+    const entries =
+      isPlainObject(value) || isRecord(value) ? Object.entries(value) : types.isMap(value) && value;
+    if (!entries) throw misfit("a map", value, "give an object or a Map");
+    for (const [key, item] of entries) {
+      try {
+        if (item !== undefined) map[readKey(key, depth) as string] = read(item, depth);
+      } catch (error) {
+        throw within(`[${JSON.stringify(String(key))}]`, error);
+      }
+    }
+    return map;
+  };
+}
+
+/** protobufjs wants all keys as text. Of two that differ, none may become the other. */
+function keyReader(type: string): (key: unknown) => unknown {
+  const read = scalarReader(type);
+  if (type === "string") return read;
+  const form = type === "bool" ? /^(true|false|0|1)$/ : /^-?\d+$/;
+  return (key) => (form.test(String(key)) && read(key) !== undefined ? String(key) : undefined);
+}

@@ -1,0 +1,118 @@
+// Numbers, texts and bytes as programs give them, in the form that protobufjs writes. By itself it makes something of
+// everything: 0 of "abc", 4294967295 of -1. What can only be meant one way, such as "5" for 5, is taken.
+
+import { types } from "node:util";
+import type protobuf from "protobufjs";
+
+/** Undefined for what does not fit. Not asked about null and undefined. */
+export type ScalarReader = (value: unknown) => unknown;
+
+export function scalarReader(type: string): ScalarReader {
+  const isUnsigned = /^(uint|fixed)/.test(type);
+  if (type.endsWith("32")) return smallInteger(isUnsigned ? 0 : -(2 ** 31));
+  if (type.endsWith("64")) return largeInteger(isUnsigned);
+  return { string: textOf, bytes: bytesOf, bool: truthOf, float: floatOf }[type] ?? numberOf;
+}
+
+/** An open enum also takes numbers that only a later version has names for. */
+export function enumReader(type: protobuf.Enum): ScalarReader {
+  // Its types do not mention what it has worked out of syntax and options.
+  const isOpen = (type as { _features?: { enum_type?: string } })._features?.enum_type !== "CLOSED";
+  return (value) => {
+    if (typeof value === "string")
+      return Object.hasOwn(type.values, value) ? type.values[value] : undefined;
+    const fits =
+      typeof value === "number" && (value | 0) === value && (isOpen || value in type.valuesById);
+    return fits ? value : undefined;
+  };
+}
+
+function numberOf(value: unknown): number | undefined {
+  if (typeof value === "number") return value;
+  if (typeof value === "symbol" || Array.isArray(value) || Object.getPrototypeOf(value) === null)
+    return undefined;
+  const number = Number(value);
+  return Number.isNaN(number) && value !== "NaN" ? undefined : number;
+}
+
+function floatOf(value: unknown): number | undefined {
+  const number = numberOf(value);
+  return Number.isFinite(number) && !Number.isFinite(Math.fround(number as number))
+    ? undefined
+    : number;
+}
+
+/** A fraction is cut off here and below, as programs expect of `Date.now() / 1000`. */
+function smallInteger(least: number): ScalarReader {
+  return (value) => {
+    const whole = Math.trunc(numberOf(value) ?? Number.NaN);
+    return whole >= least && whole < least + 2 ** 32 ? whole : undefined;
+  };
+}
+
+function largeInteger(isUnsigned: boolean): ScalarReader {
+  return (value) => {
+    if (Number.isSafeInteger(value)) return isUnsigned && (value as number) < 0 ? undefined : value;
+    if (isLong(value)) return value;
+    const whole = bigintOf(value);
+    if (
+      whole === undefined ||
+      whole !== (isUnsigned ? BigInt.asUintN(64, whole) : BigInt.asIntN(64, whole))
+    )
+      return undefined;
+    const near = Number(whole);
+    if (Number.isSafeInteger(near)) return near;
+    return {
+      low: Number(BigInt.asIntN(32, whole)),
+      high: Number(BigInt.asIntN(32, whole >> 32n)),
+      unsigned: isUnsigned,
+    };
+  };
+}
+
+function bigintOf(value: unknown): bigint | undefined {
+  if (typeof value === "bigint") return value;
+  const number = numberOf(value);
+  if (number === undefined || !Number.isFinite(number)) return undefined;
+  // The digits of a text, or of a library's decimal, are exact.
+  const digits =
+    typeof value === "number" ? null : /^\s*([-+]?\d+)(\.\d*)?\s*$/.exec(String(value));
+  return BigInt(digits?.[1] ?? Math.trunc(number));
+}
+
+/** As the package `long` and protobufjs have them. */
+function isLong(value: unknown): boolean {
+  const { low, high } = value as Partial<protobuf.Long>;
+  return Number.isInteger(low) && Number.isInteger(high);
+}
+
+/** Also of what has a text, as a URL does and an ordinary object does not. */
+function textOf(value: unknown): string | undefined {
+  if (typeof value === "string") return value;
+  if (typeof value === "function" || typeof (value as object).toString !== "function")
+    return undefined;
+  const text = String(value);
+  return text.startsWith("[object ") ? undefined : text;
+}
+
+/** A text is base64, as in protobuf's JSON. */
+function bytesOf(value: unknown): Uint8Array | undefined {
+  if (types.isUint8Array(value)) return value;
+  // What JSON.stringify makes of a Buffer.
+  const { type, data } = value as { type?: unknown; data?: unknown };
+  if (type === "Buffer" && Array.isArray(data)) return bytesOf(data);
+  if (Array.isArray(value)) {
+    return value.every((byte) => Number.isInteger(byte) && byte >= -128 && byte < 256)
+      ? Buffer.from(value)
+      : undefined;
+  }
+  const isBase64 =
+    typeof value === "string" && value.length % 4 !== 1 && /^[\w+/-]*={0,2}$/.test(value);
+  return isBase64 ? Buffer.from(value, "base64") : undefined;
+}
+
+function truthOf(value: unknown): boolean | undefined {
+  if (typeof value === "boolean") return value;
+  if (typeof value === "function" || types.isPromise(value)) return undefined;
+  return value !== "false" && value !== "0" && Boolean(value);
+}

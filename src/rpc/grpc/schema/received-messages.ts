@@ -1,0 +1,178 @@
+// From bytes to the plain object that a program gets. Fields that are not on the wire have their default; those that can
+// tell whether they were set (optional ones, messages, members of a oneof) are not listed when they were not: so a message
+// that is sent on is the message that came.
+
+import type protobuf from "protobufjs";
+import { checkDepth } from "./misfit.ts";
+import { anyName, type LoadedMessage, plainFormOf } from "./well-known.ts";
+
+export interface ReceivedSettings {
+  readonly longs: "bigint" | "number" | "string";
+  readonly namesEnums: boolean;
+  /** Well-known types become plain values. */
+  readonly isAlwaysPlain: boolean;
+}
+
+/** What there is to do for one type of message; worked out once. */
+interface Plan {
+  readonly defaults: (readonly [field: string, value: unknown])[];
+  /** What can be read of it where it has nothing of that name, but is neither listed nor sent. */
+  readonly unlisted: (readonly [name: string, PropertyDescriptor])[];
+  readonly messages: protobuf.Field[];
+  readonly toPlain: ((message: LoadedMessage, depth: number) => unknown) | undefined;
+}
+
+export class ReceivedMessages {
+  readonly #settings: ReceivedSettings;
+  readonly #protobuf: typeof protobuf;
+  readonly #longOf: (digits: string) => unknown;
+  readonly #conversion: protobuf.IConversionOptions;
+  readonly #plans = new Map<protobuf.Type, Plan>();
+
+  constructor(settings: ReceivedSettings, library: typeof protobuf) {
+    this.#settings = settings;
+    this.#protobuf = library;
+    const longs = { bigint: BigInt, number: Number, string: String }[settings.longs];
+    this.#longOf = longs;
+    this.#conversion = {
+      longs,
+      ...(settings.namesEnums && { enums: String }),
+      arrays: true,
+      objects: true,
+      oneofs: true,
+    };
+  }
+
+  /** Throws on bytes that are no such message. */
+  decode(type: protobuf.Type, bytes: Uint8Array, depth = 0): LoadedMessage {
+    checkDepth(depth);
+    return this.#complete(
+      type,
+      type.toObject(type.decode(bytes), this.#conversion),
+      depth,
+    ) as LoadedMessage;
+  }
+
+  #complete(type: protobuf.Type, message: LoadedMessage, depth: number): unknown {
+    const { defaults, unlisted, messages, toPlain } = this.#plans.get(type) ?? this.#makePlan(type);
+    for (const [name, value] of defaults) if (isMissing(message[name])) message[name] = value;
+    for (const { name, repeated, map, resolvedType } of messages) {
+      const value = message[name];
+      const inner = resolvedType as protobuf.Type;
+      if (isMissing(value)) continue;
+      if (!repeated && !map) message[name] = this.#complete(inner, value, depth + 1);
+      else
+        for (const key of map ? Object.keys(value) : value.keys())
+          value[key] = this.#complete(inner, value[key], depth + 1);
+    }
+    if (toPlain !== undefined) return toPlain(message, depth);
+    for (const [name, property] of unlisted)
+      if (isMissing(message[name])) Object.defineProperty(message, name, property);
+    return message;
+  }
+
+  #makePlan(type: protobuf.Type): Plan {
+    const plan: Plan = { defaults: [], unlisted: [], messages: [], toPlain: this.#plainOf(type) };
+    for (const field of type.fieldsArray) {
+      const { name, options = {} } = field;
+      if (field.resolvedType instanceof this.#protobuf.Type) plan.messages.push(field);
+      else if (!field.map && !field.repeated && !field.hasPresence)
+        plan.defaults.push([name, this.#defaultOf(field)]);
+      else if (options.default !== undefined && field.partOf === null)
+        plan.unlisted.push([name, untilSet(name, this.#defaultOf(field))]);
+      if (options.secondName !== undefined) plan.unlisted.push([options.secondName, sameAs(name)]);
+    }
+    const isLong = ({ long, resolvedType }: protobuf.Field) =>
+      long || /^U?Int64Value$/.test(resolvedType?.name ?? "");
+    if (this.#settings.longs === "bigint" && type.fieldsArray.some(isLong))
+      plan.unlisted.push(["toJSON", jsonProperty]);
+    this.#plans.set(type, plan);
+    return plan;
+  }
+
+  #plainOf(type: protobuf.Type): Plan["toPlain"] {
+    if (!this.#settings.isAlwaysPlain) return undefined;
+    if (type.fullName !== anyName) return plainFormOf(type.fullName)?.toPlain;
+    return (any, depth) => {
+      const url: string = any.typeUrl ?? any.type_url;
+      const inner = this.#typeNamed(url.slice(url.lastIndexOf("/") + 1), type.root);
+      if (inner === undefined) return any;
+      const value = this.decode(inner, any.value, depth + 1);
+      if (inner !== type && plainFormOf(inner.fullName) === undefined)
+        return Object.assign(value, { "@type": url });
+      return Object.defineProperty({ "@type": url, value }, "toJSON", jsonProperty);
+    };
+  }
+
+  /** Not by `lookup`, which remembers every name that it is asked for: these come from outside. */
+  #typeNamed(name: string, root: protobuf.Root): protobuf.Type | undefined {
+    let found: protobuf.ReflectionObject | null = root;
+    for (const part of name.split(".", namePartsMax))
+      found = found instanceof this.#protobuf.Namespace ? found.get(part) : null;
+    return found instanceof this.#protobuf.Type ? found : undefined;
+  }
+
+  #defaultOf(field: protobuf.Field): unknown {
+    if (field.long) return this.#longOf(String(field.typeDefault));
+    // protobufjs would take it for base64.
+    if (field.bytes) return Buffer.from(field.options?.default ?? "");
+    if (this.#settings.namesEnums && field.resolvedType instanceof this.#protobuf.Enum) {
+      return field.resolvedType.valuesById[field.typeDefault];
+    }
+    return field.typeDefault;
+  }
+}
+
+const namePartsMax = 100;
+
+/** A function is what a field called `constructor` finds. */
+function isMissing(value: unknown): boolean {
+  return value === undefined || typeof value === "function";
+}
+
+function untilSet(name: string, declared: unknown): PropertyDescriptor {
+  return {
+    configurable: true,
+    get: () => declared,
+    set(value) {
+      Object.defineProperty(this, name, { value, enumerable: true, writable: true });
+    },
+  };
+}
+
+function sameAs(name: string): PropertyDescriptor {
+  return {
+    configurable: true,
+    get(this: LoadedMessage) {
+      return this[name];
+    },
+    set(this: LoadedMessage, value) {
+      this[name] = value;
+    },
+  };
+}
+
+/** JSON.stringify refuses bigints. They become texts, as in protobuf's JSON, and can be sent again as that. */
+const jsonProperty: PropertyDescriptor = {
+  configurable: true,
+  writable: true,
+  value(this: LoadedMessage) {
+    return mapValues(this, (value) => {
+      if (Array.isArray(value)) return value.map(withoutBigint);
+      const isMapOfLongs =
+        typeof value === "object" &&
+        value !== null &&
+        !("toJSON" in value && typeof value.toJSON === "function") &&
+        !ArrayBuffer.isView(value);
+      return isMapOfLongs ? mapValues(value, withoutBigint) : withoutBigint(value);
+    });
+  },
+};
+
+function withoutBigint(value: unknown): unknown {
+  return typeof value === "bigint" ? String(value) : value;
+}
+
+function mapValues(object: object, convert: (value: unknown) => unknown): LoadedMessage {
+  return Object.fromEntries(Object.entries(object).map(([name, value]) => [name, convert(value)]));
+}

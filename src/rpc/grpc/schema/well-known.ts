@@ -1,0 +1,201 @@
+// The types that come with protobuf and stand for plain values: a Timestamp for a Date, a Struct for an object. Both ways
+// between the value and the fields of its message.
+
+import { types } from "node:util";
+import { checkDepth, misfit, within } from "./misfit.ts";
+
+/** A message as an object with its fields. */
+// biome-ignore lint/suspicious/noExplicitAny: nobody knows the type of a field before the file is read
+export type LoadedMessage = { [field: string]: any };
+
+export interface PlainForm {
+  /** The fields for a plain value; what is none is returned as it is. Throws a Misfit. */
+  toFields(value: unknown, depth: number): unknown;
+  /** For types whose plain values are objects too: whether this one looks like the message's fields. */
+  isFields?(value: LoadedMessage): boolean;
+  /** Of a message whose inner messages are plain already. */
+  toPlain?(message: LoadedMessage): unknown;
+}
+
+export const anyName = ".google.protobuf.Any";
+export const valueName = ".google.protobuf.Value";
+
+export function plainFormOf(fullName: string): PlainForm | undefined {
+  const name = /^\.google\.protobuf\.(\w+)$/.exec(fullName)?.[1] ?? "";
+  return /^(Double|Float|U?Int(32|64)|Bool|String|Bytes)Value$/.test(name)
+    ? wrapper
+    : forms.get(name);
+}
+
+/** Also when it was made in another realm. */
+export function isPlainObject(value: unknown): value is LoadedMessage {
+  if (typeof value !== "object" || value === null) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return (
+    prototype === Object.prototype ||
+    prototype === null ||
+    (Object.getPrototypeOf(prototype) === null &&
+      Object.hasOwn(prototype as object, "isPrototypeOf"))
+  );
+}
+
+/** Whether its properties are what it holds: not so with a Date, a Map or bytes. */
+export function isRecord(value: unknown): value is LoadedMessage {
+  if (typeof value !== "object" || value === null) return false;
+  return !(Array.isArray(value) || ArrayBuffer.isView(value) || opaque.some((is) => is(value)));
+}
+
+const opaque = [
+  types.isDate,
+  types.isMap,
+  types.isSet,
+  types.isPromise,
+  types.isAnyArrayBuffer,
+  types.isRegExp,
+];
+
+const wrapper: PlainForm = {
+  toFields: (value) =>
+    isRecord(value) && ("value" in value || (isPlainObject(value) && !("low" in value)))
+      ? value
+      : { value },
+  toPlain: ({ value }) => value,
+};
+
+const forms = new Map(
+  Object.entries<PlainForm>({
+    Timestamp: {
+      toFields: timestampOf,
+      toPlain: ({ seconds, nanos }) => new Date(Number(seconds) * 1000 + Math.floor(nanos / 1e6)),
+    },
+    Duration: { toFields: durationOf },
+    FieldMask: {
+      toFields: (value) => (Array.isArray(value) ? { paths: value } : value),
+      toPlain: ({ paths }) => paths,
+    },
+    Struct: { toFields: structOf, isFields: isStructMessage, toPlain: ({ fields }) => fields },
+    ListValue: {
+      toFields: (value, depth) => (Array.isArray(value) ? listOf(value, depth) : value),
+      toPlain: ({ values }) => values,
+    },
+    Value: {
+      toFields: jsonValueOf,
+      isFields: isValueMessage,
+      toPlain: (message) =>
+        message.kind === undefined || message.kind.startsWith("null")
+          ? null
+          : message[message.kind],
+    },
+  }),
+);
+
+/** Fields that were made here, of a plain value: nobody needs to guess about them again. */
+export class MadeFields {
+  readonly fields: LoadedMessage;
+
+  constructor(fields: LoadedMessage) {
+    this.fields = fields;
+  }
+}
+
+const pointInTime = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[-+]\d\d:\d\d)$/i;
+/** The years 1 and 10000. */
+const [firstSecond, endSecond] = [-62_135_596_800, 253_402_300_800];
+
+function timestampOf(value: unknown): unknown {
+  // The dates of libraries tell their time to JSON.
+  const given =
+    isRecord(value) && !("seconds" in value && typeof value.seconds !== "function")
+      ? jsonOf(value)
+      : value;
+  if (isRecord(given)) return given;
+  const [, time, fraction = "", zone] =
+    (typeof given === "string" && pointInTime.exec(given)) || [];
+  const ms = types.isDate(given) ? given.getTime() : time ? Date.parse(time + zone) : Number.NaN;
+  const seconds = Math.floor(ms / 1000);
+  if (seconds >= firstSecond && seconds < endSecond)
+    return { seconds, nanos: (ms - seconds * 1000) * 1e6 + nanosOf(fraction) };
+  throw misfit(
+    "a Timestamp",
+    value,
+    'give a valid Date, "2030-01-31T12:00:00Z" or { seconds, nanos }',
+  );
+}
+
+function durationOf(value: unknown): unknown {
+  if (isRecord(value)) return value;
+  const [, sign, seconds, fraction = ""] =
+    (typeof value === "string" && /^(-?)(\d+)(?:\.(\d{1,9}))?s$/.exec(value)) || [];
+  if (seconds === undefined) throw misfit("a Duration", value, 'give "1.5s" or { seconds, nanos }');
+  return { seconds: sign + seconds, nanos: (sign ? -1 : 1) * nanosOf(fraction) };
+}
+
+function nanosOf(fraction: string): number {
+  return Number(fraction.padEnd(9, "0"));
+}
+
+function structOf(given: unknown, depth: number): MadeFields {
+  const value = jsonOf(given);
+  if (!types.isMap(value) && !isRecord(value)) throw misfit("a Struct", given, "give an object");
+  const fields = new Map<unknown, MadeFields>();
+  for (const [name, inner] of types.isMap(value) ? value : Object.entries(value)) {
+    try {
+      if (inner !== undefined) fields.set(name, jsonValueOf(inner, depth + 1));
+    } catch (error) {
+      throw within(`.${name}`, error);
+    }
+  }
+  return new MadeFields({ fields });
+}
+
+function listOf(items: Iterable<unknown>, depth: number): MadeFields {
+  const values = Array.from(items, (item, index) => {
+    try {
+      return jsonValueOf(item, depth + 1);
+    } catch (error) {
+      throw within(`[${index}]`, error);
+    }
+  });
+  return new MadeFields({ values });
+}
+
+function jsonValueOf(given: unknown, depth: number): MadeFields {
+  checkDepth(depth);
+  const value = jsonOf(given);
+  if (value === null || value === undefined) return new MadeFields({ nullValue: 0 });
+  if (typeof value === "string") return new MadeFields({ stringValue: value });
+  if (typeof value === "boolean") return new MadeFields({ boolValue: value });
+  if (Number.isFinite(value) || (typeof value === "bigint" && Number.isSafeInteger(Number(value))))
+    return new MadeFields({ numberValue: value });
+  if (Array.isArray(value) || types.isSet(value))
+    return new MadeFields({ listValue: listOf(value, depth + 1) });
+  if (isRecord(value) || types.isMap(value))
+    return new MadeFields({ structValue: structOf(value, depth + 1) });
+  throw misfit("a value of JSON", given);
+}
+
+/** What it would tell JSON.stringify; but bytes are no object with a list in it, and an invalid Date is not null. */
+function jsonOf(value: unknown): unknown {
+  const object = value as { toJSON?: unknown } | null | undefined;
+  return typeof object?.toJSON === "function" && !ArrayBuffer.isView(value)
+    ? (object.toJSON() ?? value)
+    : value;
+}
+
+function isStructMessage(value: LoadedMessage): boolean {
+  const isValue = (inner: unknown) =>
+    isRecord(inner) && (isValueMessage(inner) || Object.keys(inner).length === 0);
+  return (
+    isRecord(value.fields) &&
+    Object.keys(value).length === 1 &&
+    Object.values(value.fields).every(isValue)
+  );
+}
+
+function isValueMessage(value: LoadedMessage): boolean {
+  const names = Object.keys(value).filter((name) => name !== "kind");
+  return (
+    names.length > 0 &&
+    names.every((name) => /^(null|number|string|bool|struct|list)(V|_v)alue$/.test(name))
+  );
+}
