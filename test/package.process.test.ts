@@ -123,7 +123,7 @@ test(
     const names = JSON.stringify(entries);
     const all = `for (const name of ${names}) console.log(name, Object.keys(require(name)).length > 0);`;
     const lines = (await run(process.execPath, write("use.cjs", all))).trim().split("\n");
-    expect(lines).toEqual(entries.map((name) => `${name} true`));
+    expect(lines).toEqual(entries.map((name) => `${name} ${!name.endsWith("/register")}`));
   },
   patienceMs,
 );

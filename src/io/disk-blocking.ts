@@ -31,6 +31,11 @@ export const blockingDisk: Pick<Disk, "open"> = {
   },
 };
 
+/** For interfaces of others that leave no way to wait. */
+export function readFileNow(path: string): Buffer {
+  return fs.readFileSync(path);
+}
+
 /** For files that do not change, and are read front to back in small pieces. */
 function readingAhead(descriptor: number): DiskFile["readNow"] {
   let ahead: Buffer | undefined;

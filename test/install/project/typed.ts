@@ -7,9 +7,10 @@ export const typed: [
   Typed<typeof import("portal-kv/frames").StatusError>,
   Typed<typeof import("portal-kv/groupcache").GroupCache>,
   Typed<typeof import("portal-kv/grpc").Channel>,
+  Typed<typeof import("portal-kv/grpc-js").Server>,
   Typed<typeof import("portal-kv/micro").PortalRegistry>,
   Typed<typeof import("portal-kv/worker").worker>,
-] = [true, true, true, true, true, true];
+] = [true, true, true, true, true, true, true];
 
 void Portal.start({ memory: true }).then(async (portal) => {
   const watcher = portal.client.watch("greeting");

@@ -52,7 +52,12 @@ export class ChannelzService {
 
   register(server: GrpcServer): void {
     this.#addServer(server);
-    const handlers: ServiceHandlers<typeof ChannelzDefinition> = {
+    server.addService(ChannelzDefinition, this.handlers());
+  }
+
+  /** @internal */
+  handlers(): ServiceHandlers<typeof ChannelzDefinition> {
+    return {
       getServers: ({ startServerId, maxResults }) => {
         const { page, end } = pageOf([...this.#servers], startServerId, maxResults);
         return { server: page.map(([id, one]) => serverMessage(id, one.statistics())), end };
@@ -76,7 +81,17 @@ export class ChannelzService {
       getSubchannel: ({ subchannelId }) => ({ subchannel: this.#subchannel(subchannelId) }),
       getSocket: ({ socketId }) => ({ socket: this.#socket(socketId) }),
     };
-    server.addService(ChannelzDefinition, handlers);
+  }
+
+  /** @internal For who keeps the lists. Those that stay keep their ids. */
+  tellOnlyOf(servers: ReadonlySet<GrpcServer>, channels: ReadonlySet<Channel>): void {
+    const follow = <Part>(known: Map<number, Part>, parts: ReadonlySet<Part>) => {
+      const added = new Set(parts);
+      for (const [id, part] of known) if (!added.delete(part)) known.delete(id);
+      for (const part of added) known.set(this.#ids.next(), part);
+    };
+    follow(this.#servers, servers);
+    follow(this.#channels, channels);
   }
 
   #addServer(server: GrpcServer): void {

@@ -19,6 +19,17 @@ export interface Outcome {
   readonly trailers: Metadata;
 }
 
+/** Those of a call whose status is UNKNOWN because the server's number is none of gRPC's. */
+export class OddStatusTrailers extends Metadata {
+  readonly code: number;
+
+  constructor(code: number, trailers: Metadata) {
+    super();
+    this.code = code;
+    this.merge(trailers);
+  }
+}
+
 /** One that no server has told. */
 export function ownOutcome(code: StatusCode, message: string): Outcome {
   return { code, message, trailers: new Metadata() };
@@ -51,7 +62,13 @@ export function outcomeOfTrailers(headers: HeaderList): Outcome {
   }
   const text = findHeader(headers, "grpc-message");
   const code = status === "0" ? Status.OK : parseStatusCode(status);
-  return { code, message: text ? decodeStatusMessage(text) : "", trailers };
+  const message = text ? decodeStatusMessage(text) : "";
+  const isOdd = code === Status.UNKNOWN && status !== "2" && /^-?\d{1,9}$/.test(status);
+  return {
+    code,
+    message,
+    trailers: isOdd ? new OddStatusTrailers(Number(status), trailers) : trailers,
+  };
 }
 
 /** `isLost`: the whole connection has ended. */

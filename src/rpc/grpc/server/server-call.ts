@@ -391,7 +391,8 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
 
   #settle(code: StatusCode, message: string): void {
     const handled = this.stats.handled;
-    handled[code] = (handled[code] as number) + 1;
+    const counted = code >= 0 && code < handled.length ? code : Status.UNKNOWN;
+    handled[counted] = (handled[counted] as number) + 1;
     this.account?.leave(this.countedBytes);
     const extras = this.#extras;
     if (extras === undefined) return;

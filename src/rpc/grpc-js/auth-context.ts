@@ -1,0 +1,15 @@
+// What both ends can learn of how their connection is secured.
+
+import type { PeerCertificate } from "node:tls";
+import type { Peer } from "../grpc/types.ts";
+
+export interface AuthContext {
+  transportSecurityType?: string;
+  sslPeerCertificate?: PeerCertificate;
+}
+
+export function authContextOf({ secure, certificate }: Peer): AuthContext {
+  if (!secure) return {};
+  const shown = certificate !== undefined && { sslPeerCertificate: certificate as PeerCertificate };
+  return { transportSecurityType: "ssl", ...shown };
+}

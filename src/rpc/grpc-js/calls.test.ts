@@ -1,0 +1,286 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import { once } from "node:events";
+import { Readable } from "node:stream";
+import { describe, expect, it, onTestFinished } from "vitest";
+import * as layer from "./names.ts";
+import {
+  ask,
+  decode,
+  dial,
+  echo,
+  encode,
+  eventsOf,
+  libraries,
+  metadataOf,
+  service,
+  start,
+} from "./testing/libraries.ts";
+
+describe.each(libraries)("%s", (_, grpc) => {
+  it("has metadata with several values to a name", () => {
+    const metadata = metadataOf(grpc, { Name: "a", "raw-bin": Buffer.from([1]) });
+    const copy = metadata.clone();
+    metadata.add("NAME", "b");
+    copy.merge(metadata);
+    copy.remove("Raw-Bin");
+    expect(copy.toJSON()).toEqual({ name: ["a", "a", "b"] });
+    expect(metadata.getMap()).toEqual({ name: "a", "raw-bin": Buffer.from([1]) });
+    expect(grpc.Metadata.fromHttp2Headers(metadata.toHttp2Headers() as never)).toEqual(metadata);
+    expect(copy).not.toEqual(metadata);
+    expect(() => metadata.set("a b", "")).toThrow("illegal characters");
+    expect(() => metadata.set("a", "\n")).toThrow("illegal characters");
+    expect(() => metadata.set("a-bin", "")).toThrow("must have Buffer values");
+  });
+
+  it.each(libraries)("calls a server of %s: metadata, callback, status", async (_, other) => {
+    const { address } = await start(other, {
+      one(call, callback) {
+        call.sendMetadata(call.metadata);
+        callback(
+          null,
+          [call.getPath(), call.getHost(), String(call.getDeadline())],
+          metadataOf(other, { last: "z" }),
+        );
+      },
+    });
+    const sent = metadataOf(grpc, { many: "a", "raw-bin": Buffer.from([255]), count: 5 as never });
+    sent.add("many", "b");
+    const events: unknown[] = [];
+    const call = dial(grpc, address).one(1, sent, { host: "other" }, (...args: unknown[]) =>
+      events.push(args),
+    );
+    call.on("metadata", (metadata) => events.push(metadata.toJSON()));
+    const [status] = await once(call, "status");
+    expect(events).toMatchObject([
+      { many: ["a, b"], "raw-bin": [Buffer.from([255])], count: ["5"] },
+      [null, ["/test.Json/One", "other", "Infinity"]],
+    ]);
+    expect([status.code, status.metadata.get("last"), call.getPeer()]).toEqual([0, ["z"], address]);
+  });
+
+  it.each<[object, string]>([
+    [{ code: 5, details: "gone: é%", message: "unseen" }, "5 NOT_FOUND: gone: é%"],
+    [{ code: 3, message: "wrong" }, "3 INVALID_ARGUMENT: wrong"],
+    [{ code: "ENOENT", message: "plain", details: "unseen" }, "2 UNKNOWN: plain"],
+    [{ code: 7 }, "7 PERMISSION_DENIED: Unknown Error"],
+    [{ code: 0 }, "12 UNIMPLEMENTED: No message received"],
+    [{ code: 404, details: "own" }, "404 undefined: own"],
+  ])("tells the error %o", async (given, message) => {
+    const metadata = metadataOf(grpc, { why: "so" });
+    const { client } = await start(grpc, {
+      one: (call, callback) => callback({ ...call.request, metadata }),
+    });
+    const error = await ask(client, given);
+    expect(error).toBeInstanceOf(Error);
+    expect([error.message, error.metadata.get("why")]).toEqual([message, ["so"]]);
+  });
+
+  it("fails calls whose messages can not be written or read, or have no handler", async () => {
+    const { client } = await start(grpc, {
+      one: (call, callback) => callback(null, call.request === "unfit" ? 1n : 1),
+      down: (call) => Readable.from([1, 2]).pipe(call),
+    });
+    const failure = (path: string, write: typeof encode, read: typeof decode) =>
+      new Promise((resolve) =>
+        client.makeUnaryRequest(path, write, read, 1, (error) => resolve(error?.message)),
+      );
+    expect((await ask(client, 1n)).message).toMatch(
+      "13 INTERNAL: Request message serialization failure",
+    );
+    expect((await ask(client, "unfit")).message).toMatch("13 INTERNAL: Error serializing response");
+    expect(await failure(service.one.path, () => Buffer.from("{"), decode)).toMatch(
+      "13 INTERNAL: Error deserializing request",
+    );
+    expect(await failure(service.one.path, encode, () => JSON.parse("{"))).toMatch(
+      "13 INTERNAL: Response message parsing error",
+    );
+    // There, such a call never ends.
+    if (grpc === layer)
+      expect(await failure(service.down.path, encode, decode)).toBe(
+        "12 UNIMPLEMENTED: Too many responses received",
+      );
+    expect(await eventsOf(client.both())).toEqual([
+      "12 UNIMPLEMENTED: The server does not implement the method both",
+      "status 12",
+    ]);
+    expect(() => client.one(1)).toThrow("Incorrect arguments passed");
+  });
+
+  it("ends a stream with trailers, or with an error behind its messages", async () => {
+    const { client } = await start(grpc, {
+      down(call) {
+        call.write("a");
+        if (call.request === "end") call.end(metadataOf(grpc, { last: "z" }));
+        else call.emit("error", { code: 10, details: "enough" });
+      },
+    });
+    const call = client.down("end");
+    const [events, [status]] = await Promise.all([eventsOf(call), once(call, "status")]);
+    expect([events, status.details, status.metadata.get("last")]).toEqual([
+      ["metadata", "a", "status 0"],
+      "OK",
+      ["z"],
+    ]);
+    expect(await eventsOf(client.down("more"))).toEqual([
+      "metadata",
+      "a",
+      "10 ABORTED: enough",
+      "status 10",
+    ]);
+    await expect(client.down("more").toArray()).rejects.toMatchObject({ code: 10 });
+  });
+
+  it("takes a stream of requests, also an empty one", async () => {
+    const { client } = await start(grpc, {
+      up: async (call, callback) => callback(null, await call.toArray()),
+    });
+    for (const sent of [[], [0, "", 2]]) {
+      const answer = new Promise((resolve) =>
+        Readable.from(sent).pipe(client.up((_: unknown, all: unknown) => resolve(all))),
+      );
+      expect(await answer).toEqual(sent);
+    }
+  });
+
+  it("holds a writer back until the reader reads, and loses nothing", async () => {
+    const { client } = await start(grpc, echo);
+    const call = client.both();
+    const filler = "x".repeat(20_000);
+    let written = 0;
+    Readable.from({
+      *[Symbol.iterator]() {
+        while (written < 600) yield [written++, filler];
+      },
+    }).pipe(call);
+    await once(call, "metadata");
+    for (let before = -1; before < written; await ask(client, 1)) before = written;
+    expect(written).toBeLessThan(400);
+    expect(await call.map(([count]) => count).toArray()).toEqual([...Array(600).keys()]);
+  });
+
+  it("hands deadline and cancelling on to the calls of a handler", async () => {
+    const held: layer.ServerUnaryCall<unknown, unknown>[] = [];
+    const back = await start(grpc, { one: (call) => held.push(call) });
+    const { client } = await start(grpc, {
+      down: (parent) => back.client.one(1, { parent }, () => {}),
+    });
+    const deadline = Date.now() + 3_600_000;
+    const call = client.down(1, { deadline: new Date(deadline) });
+    await expect.poll(() => held.length).toBe(1);
+    expect(Math.abs(Number(held[0]?.getDeadline()) - deadline)).toBeLessThan(600_000);
+    call.cancel();
+    expect(await eventsOf(call)).toEqual(["1 CANCELLED: Cancelled on client", "status 1"]);
+    await expect.poll(() => held[0]?.cancelled).toBe(true);
+    for (const leftMs of [-1, 30]) {
+      expect((await ask(back.client, 1, { deadline: Date.now() + leftMs })).message).toMatch(
+        "4 DEADLINE_EXCEEDED: Deadline exceeded",
+      );
+    }
+  });
+
+  it("tells a handler's stream that its call is over, however it ended", async () => {
+    const events: string[] = [];
+    const { client } = await start(grpc, {
+      down(call) {
+        for (const name of ["finish", "cancelled", "close"]) call.on(name, () => events.push(name));
+        call.write(1);
+        if (call.request === "end") call.end();
+      },
+    });
+    await eventsOf(client.down("end"));
+    await expect.poll(() => events.toSorted()).toEqual(["cancelled", "close", "finish"]);
+    expect(events.splice(0)[0]).toBe("finish");
+    const call = client.down("more");
+    await eventsOf(call.on("data", () => call.cancel()));
+    await expect.poll(() => events).toEqual(["cancelled", "close"]);
+  });
+});
+
+describe("the layer alone", () => {
+  it("has every name of grpc-js, and its numbers", () => {
+    const [, original] = libraries[1] as (typeof libraries)[number];
+    expect(
+      Object.keys(original).filter(
+        (name) => !(name in layer) && !/^(default|__esModule|module)/.test(name),
+      ),
+    ).toEqual([]);
+    for (const name of [
+      "status",
+      "connectivityState",
+      "propagate",
+      "logVerbosity",
+      "compressionAlgorithms",
+    ] as const) {
+      expect({ ...layer }[name]).toEqual(original[name]);
+    }
+  });
+
+  it("ends the call of a handler that is wrong, logs why, and serves on", async () => {
+    const logged: unknown[] = [];
+    layer.setLogger({ error: (_, error) => logged.push(error.name) });
+    onTestFinished(() => layer.setLogger(console));
+    const { client } = await start(layer, {
+      one({ request }, callback) {
+        if (request === "throws") throw new RangeError("secret");
+        if (request === "rejects") return Promise.reject(new URIError("secret"));
+        return setImmediate(
+          callback,
+          null,
+          1,
+          request === "plain trailers" ? ({} as never) : undefined,
+        );
+      },
+      both: (call) =>
+        call.on("data", (how) =>
+          how === "throws" ? JSON.parse("{") : Promise.reject(new EvalError(how)),
+        ),
+      down: (call) => call.destroy(Object.assign(new Error("broken"), { code: 15 })),
+    });
+    for (const how of ["throws", "rejects", "plain trailers"])
+      expect((await ask(client, how)).message).toBe("2 UNKNOWN: Unknown error");
+    for (const how of ["throws", "rejects"])
+      expect(await eventsOf(client.both().end(how))).toContain("status 2");
+    expect(await eventsOf(client.down(1))).toContain("15 DATA_LOSS: broken");
+    expect(logged).toEqual(["RangeError", "URIError", "TypeError", "SyntaxError", "EvalError"]);
+    expect(await ask(client, "right")).toBe(1);
+  });
+
+  it("lets a handler answer after its loop, and the caller write after the end", async () => {
+    const { client } = await start(layer, {
+      async both(call) {
+        for await (const request of call) if (request === "stop") break;
+        call.end("bye");
+      },
+    });
+    const call = client.both();
+    call.write("stop");
+    expect(await eventsOf(call)).toEqual(["metadata", "bye", "status 0"]);
+    expect(await new Promise((resolve) => call.write("late", resolve))).toBeFalsy();
+  });
+
+  it("gives each handler its own context, and each callback its caller's", async () => {
+    const storage = new AsyncLocalStorage<number>();
+    onTestFinished(() => storage.disable());
+    const { client } = await start(layer, {
+      one(call, callback) {
+        const found = storage.getStore() ?? "none";
+        storage.enterWith(call.request);
+        callback(null, found);
+      },
+    });
+    const seen = (id: number) =>
+      new Promise((resolve) =>
+        client.one(id, (_: unknown, found: unknown) => resolve([found, storage.getStore()])),
+      );
+    const ids = [1, 2, 3];
+    expect(await Promise.all(ids.map((id) => storage.run(id, seen, id)))).toEqual(
+      ids.map((id) => ["none", id]),
+    );
+  });
+
+  it("takes a batch of calls that is larger than a connection's limit", async () => {
+    const { client } = await start(layer, echo);
+    const ids = [...Array(22_000).keys()];
+    expect(await Promise.all(ids.map((id) => ask(client, id)))).toEqual(ids);
+  });
+});

@@ -1,0 +1,38 @@
+// Channelz as grpc-js offers it: about all servers and channels of the process, unless their options say no.
+
+import { ChannelzDefinition } from "../../wire/generated/channelz.ts";
+import { ChannelzService } from "../grpc/channelz/channelz-service.ts";
+import type { Channel } from "../grpc/client/channel.ts";
+import type { GrpcServer } from "../grpc/server/server.ts";
+import type { ServiceDefinition, Untyped } from "./definitions.ts";
+import { definitionOf } from "./own-services.ts";
+import type { handleUnaryCall, ServiceHost, UntypedServiceImplementation } from "./server/serve.ts";
+
+/** Their owners add them, and take them out when they close. */
+export const listed = { servers: new Set<GrpcServer>(), channels: new Set<Channel>() };
+
+export function getChannelzServiceDefinition(): ServiceDefinition {
+  return definitionOf(ChannelzDefinition);
+}
+
+export function getChannelzHandlers(): UntypedServiceImplementation {
+  const service = new ChannelzService();
+  const answers: Record<string, Untyped> = service.handlers();
+  const handlerOf =
+    (key: string): handleUnaryCall<unknown, unknown> =>
+    ({ request }, callback) => {
+      service.tellOnlyOf(listed.servers, listed.channels);
+      try {
+        callback(null, answers[key](request));
+      } catch (error) {
+        callback(error as Error);
+      }
+    };
+  return Object.fromEntries(
+    Object.entries(ChannelzDefinition.methods).map(([key, { name }]) => [name, handlerOf(key)]),
+  );
+}
+
+export function addAdminServicesToServer(server: ServiceHost): void {
+  server.addService(getChannelzServiceDefinition(), getChannelzHandlers());
+}

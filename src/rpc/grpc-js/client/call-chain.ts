@@ -1,0 +1,93 @@
+// The options of a call, and the chain that is made of them: the interceptors, the first one outermost, around a call of
+// the channel.
+
+import type { ClientMethodDefinition, Deadline } from "../definitions.ts";
+import type { ServerSurfaceCall } from "../server/handler-calls.ts";
+import type { CallCredentials } from "./call-credentials.ts";
+import type { ChannelInterface } from "./channel.ts";
+import type { InterceptingCall, InterceptingCallInterface } from "./intercepting-call.ts";
+import { MessageCall } from "./message-call.ts";
+
+/** One of the two. Those of a call replace those of its client. */
+export interface InterceptorChoice {
+  interceptors?: Interceptor[];
+  interceptor_providers?: InterceptorProvider[];
+}
+
+export interface CallOptions extends InterceptorChoice {
+  deadline?: Deadline;
+  /** Replaces :authority. */
+  host?: string;
+  /** The call that is being served: this one takes its deadline and is cancelled with it, as far as the flags say. */
+  parent?: ServerSurfaceCall;
+  propagate_flags?: number;
+  credentials?: CallCredentials;
+}
+
+export interface InterceptorOptions extends CallOptions {
+  method_definition: ClientMethodDefinition;
+}
+
+export type NextCall = (options: InterceptorOptions) => InterceptingCallInterface;
+export type Interceptor = (options: InterceptorOptions, nextCall: NextCall) => InterceptingCall;
+export type InterceptorProvider = (
+  method: ClientMethodDefinition,
+) => Interceptor | null | undefined;
+
+export class InterceptorConfigurationError extends Error {
+  override name = "InterceptorConfigurationError";
+}
+
+export function callChain(
+  channel: ChannelInterface,
+  method: ClientMethodDefinition,
+  options: CallOptions,
+  ofClient: InterceptorChoice,
+): InterceptingCallInterface {
+  const interceptors = interceptorsOf(options, method) ?? interceptorsOf(ofClient, method);
+  if (interceptors === undefined) return innermost(channel, method, options);
+  const from =
+    (index: number): NextCall =>
+    (passed) => {
+      const interceptor = interceptors[index];
+      return interceptor
+        ? interceptor(passed, from(index + 1))
+        : innermost(channel, method, passed);
+    };
+  return from(0)({ ...options, method_definition: method });
+}
+
+export function checkChoice(choice: InterceptorChoice): void {
+  if (choice.interceptors?.length && choice.interceptor_providers?.length) {
+    throw new InterceptorConfigurationError(
+      "Both interceptors and interceptor_providers are given: choose one",
+    );
+  }
+}
+
+function interceptorsOf(
+  choice: InterceptorChoice,
+  method: ClientMethodDefinition,
+): Interceptor[] | undefined {
+  checkChoice(choice);
+  const { interceptors, interceptor_providers: providers } = choice;
+  if (providers?.length) return providers.flatMap((provide) => provide(method) || []);
+  return interceptors?.length ? interceptors.filter(Boolean) : undefined;
+}
+
+function innermost(
+  channel: ChannelInterface,
+  method: ClientMethodDefinition,
+  options: CallOptions,
+): MessageCall {
+  const { deadline, host, parent = null, propagate_flags: flags, credentials } = options;
+  const call = channel.createCall(
+    method.path,
+    deadline ?? Number.POSITIVE_INFINITY,
+    host,
+    parent,
+    flags,
+  );
+  if (credentials) call.setCredentials(credentials);
+  return new MessageCall(call, method);
+}

@@ -1,0 +1,78 @@
+// What proves who calls: functions that are asked for metadata with each call, and their combinations.
+
+import { Metadata } from "../metadata.ts";
+
+export interface CallMetadataOptions {
+  method_name: string;
+  service_url: string;
+}
+
+export type CallMetadataGenerator = (
+  options: CallMetadataOptions,
+  callback: (error: Error | null, metadata?: Metadata) => void,
+) => void;
+
+type GoogleHeaders = Record<string, string> | Iterable<[string, string]>;
+
+/** A client of google-auth-library, of any of its versions. */
+export type OAuth2Client =
+  | { getRequestHeaders(url?: string): Promise<GoogleHeaders> }
+  | {
+      getRequestMetadata(
+        url: string,
+        callback: (error: Error | null, headers?: GoogleHeaders) => void,
+      ): void;
+    };
+
+export abstract class CallCredentials {
+  static createFromMetadataGenerator(generator: CallMetadataGenerator): CallCredentials {
+    return new AskedCredentials((options) => answerOf((callback) => generator(options, callback)));
+  }
+
+  static createFromGoogleCredential(client: OAuth2Client): CallCredentials {
+    return new AskedCredentials(async ({ service_url: url }) => {
+      const headers = await ("getRequestHeaders" in client
+        ? client.getRequestHeaders(url)
+        : answerOf<GoogleHeaders>((callback) => client.getRequestMetadata(url, callback)));
+      const metadata = new Metadata();
+      for (const [name, value] of Symbol.iterator in headers ? headers : Object.entries(headers))
+        metadata.add(name, value);
+      return metadata;
+    });
+  }
+
+  static createEmpty(): CallCredentials {
+    return new AskedCredentials(async () => new Metadata());
+  }
+
+  abstract generateMetadata(options: CallMetadataOptions): Promise<Metadata>;
+
+  /** Credentials that give the metadata of both. */
+  compose(other: CallCredentials): CallCredentials {
+    return new AskedCredentials(async (options) => {
+      const parts = await Promise.all([this, other].map((one) => one.generateMetadata(options)));
+      const metadata = new Metadata();
+      for (const part of parts) metadata.merge(part);
+      return metadata;
+    });
+  }
+}
+
+class AskedCredentials extends CallCredentials {
+  readonly generateMetadata: CallCredentials["generateMetadata"];
+
+  constructor(ask: CallCredentials["generateMetadata"]) {
+    super();
+    this.generateMetadata = ask;
+  }
+}
+
+function answerOf<Answer>(
+  ask: (callback: (error: Error | null, answer?: Answer) => void) => void,
+): Promise<Answer> {
+  return new Promise((resolve, reject) => {
+    ask((error, answer) =>
+      answer ? resolve(answer) : reject(error ?? new Error("it gave no metadata")),
+    );
+  });
+}

@@ -1,0 +1,156 @@
+// What a caller holds of its call, an event emitter or a Node stream by the kind of method, and the listeners that turn
+// what comes into its callback and events.
+
+import { EventEmitter } from "node:events";
+import { Duplex, Readable, Writable } from "node:stream";
+import type { AuthContext } from "../auth-context.ts";
+import { Status } from "../constants.ts";
+import type {
+  ClientMethodDefinition,
+  Deserialize,
+  ReadableOf,
+  Serialize,
+  Untyped,
+  WritableOf,
+  WriteCallback,
+} from "../definitions.ts";
+import { Inflow } from "../inflow.ts";
+import type { Metadata } from "../metadata.ts";
+import { type ServiceError, type StatusObject, serviceError } from "../statuses.ts";
+import type { InterceptingCallInterface, InterceptingListener } from "./intercepting-call.ts";
+
+export type UnaryCallback<Response> = (error: ServiceError | null, value?: Response) => void;
+
+interface CallControl {
+  call?: InterceptingCallInterface;
+  cancel(): void;
+  getPeer(): string;
+  getAuthContext(): AuthContext | null;
+  on(event: "metadata", listener: (metadata: Metadata) => void): this;
+  on(event: "status", listener: (status: StatusObject) => void): this;
+  once(event: "metadata", listener: (metadata: Metadata) => void): this;
+  once(event: "status", listener: (status: StatusObject) => void): this;
+}
+
+export type ClientUnaryCall = CallControl & EventEmitter;
+export type ClientReadableStream<Response> = ClientUnaryCall &
+  ReadableOf<Response> & { deserialize: Deserialize<Response> };
+export type ClientWritableStream<Request> = ClientUnaryCall &
+  WritableOf<Request> & { serialize: Serialize<Request> };
+export type ClientDuplexStream<Request, Response> = ClientWritableStream<Request> &
+  ClientReadableStream<Response>;
+export type Call =
+  | ClientUnaryCall
+  | ClientReadableStream<Untyped>
+  | ClientWritableStream<Untyped>
+  | ClientDuplexStream<Untyped, Untyped>;
+
+/** Its `call` is set when the call begins. */
+export function callerCall(method: ClientMethodDefinition): ClientUnaryCall {
+  const { requestStream, responseStream } = method;
+  if (!requestStream && !responseStream) return new UnaryCall();
+  const Stream = requestStream ? (responseStream ? DuplexCall : WritableCall) : ReadableCall;
+  return Object.assign(new Stream({ objectMode: true, write, final }), {
+    serialize: method.requestSerialize,
+    deserialize: method.responseDeserialize,
+  });
+}
+
+function controlled(Base: new (options?: object) => EventEmitter) {
+  return class ClientCall extends Base {
+    call?: InterceptingCallInterface;
+
+    cancel(): void {
+      this.call?.cancelWithStatus(Status.CANCELLED, "Cancelled on client");
+    }
+
+    getPeer(): string {
+      return this.call?.getPeer() ?? "unknown";
+    }
+
+    getAuthContext(): AuthContext | null {
+      return this.call?.getAuthContext() ?? null;
+    }
+  };
+}
+
+const UnaryCall = controlled(EventEmitter);
+const ReadableCall = controlled(Readable);
+const WritableCall = controlled(Writable);
+const DuplexCall = controlled(Duplex);
+
+/** Flags come in the place of the encoding. */
+function write(this: CallControl, message: unknown, flags: unknown, callback: WriteCallback): void {
+  this.call?.sendMessageWithContext(
+    typeof flags === "number" ? { callback, flags } : { callback },
+    message,
+  );
+}
+
+function final(this: CallControl, callback: WriteCallback): void {
+  this.call?.halfClose();
+  callback();
+}
+
+/** For methods with one response. */
+export class CallbackListener implements InterceptingListener {
+  readonly #call: EventEmitter;
+  readonly #path: string;
+  #callback: UnaryCallback<unknown> | undefined;
+  #response: unknown = null;
+
+  constructor(call: EventEmitter, path: string, callback: UnaryCallback<unknown> | undefined) {
+    this.#call = call;
+    this.#path = path;
+    this.#callback = callback;
+  }
+
+  onReceiveMetadata(metadata: Metadata): void {
+    this.#call.emit("metadata", metadata);
+  }
+
+  onReceiveMessage(message: unknown): void {
+    this.#response = message;
+  }
+
+  onReceiveStatus(status: StatusObject): void {
+    const callback = this.#callback;
+    if (callback === undefined) return;
+    this.#callback = undefined;
+    if (status.code !== Status.OK) callback(serviceError(status, this.#path));
+    else if (this.#response !== null) callback(null, this.#response);
+    else
+      callback(
+        serviceError(
+          { ...status, code: Status.UNIMPLEMENTED, details: "No message received" },
+          this.#path,
+        ),
+      );
+    this.#call.emit("status", status);
+  }
+}
+
+/** For methods with a stream of them. */
+export function streamListener(
+  stream: Readable,
+  path: string,
+  call: InterceptingCallInterface,
+): InterceptingListener {
+  const inflow = new Inflow(stream, call);
+  let hasEnded = false;
+  return {
+    onReceiveMetadata(metadata) {
+      stream.emit("metadata", metadata);
+      // An error comes behind the messages: also who reads none of them shall hear of it.
+      inflow.ask();
+    },
+    onReceiveMessage: (message) => inflow.push(message),
+    onReceiveStatus(status) {
+      if (hasEnded) return;
+      hasEnded = true;
+      stream.push(null);
+      if (status.code !== Status.OK) stream.emit("error", serviceError(status, path));
+      stream.emit("status", status);
+    },
+  };
+}

@@ -1,0 +1,251 @@
+// One call on bytes, where grpc-js meets the transport. The transport pushes messages, grpc-js asks for each: one that
+// nobody has asked for waits here, with the transport paused. The listener is called in the caller's asynchronous context,
+// hears of the end exactly once, and never from within a method that it called itself.
+
+import { AsyncResource } from "node:async_hooks";
+import type { EventEmitter } from "node:events";
+import { hostOf } from "../../../base/address.ts";
+import type { StatusCode } from "../../../base/status.ts";
+import type { OwnListener } from "../../grpc/client/caller-listener.ts";
+import type { Channel as Transport } from "../../grpc/client/channel.ts";
+import type { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
+import type { CallOptions, ClientCallHandle, Encoding } from "../../grpc/types.ts";
+import { type AuthContext, authContextOf } from "../auth-context.ts";
+import { Status } from "../constants.ts";
+import type { Deadline, WriteCallback } from "../definitions.ts";
+import { Metadata, receivedMetadata, sentMetadata } from "../metadata.ts";
+import { unlimited } from "../options.ts";
+import { messageOf, type StatusObject } from "../statuses.ts";
+import type { CallCredentials } from "./call-credentials.ts";
+import type {
+  InterceptingCallInterface,
+  InterceptingListener,
+  MessageContext,
+} from "./intercepting-call.ts";
+import { receivedStatus } from "./received-status.ts";
+
+export interface BytesCall extends Omit<InterceptingCallInterface, "sendMessage" | "start"> {
+  start(metadata: Metadata, listener: InterceptingListener): void;
+  setCredentials(credentials: CallCredentials): void;
+}
+
+/** What all calls of a channel share. */
+export interface CallRoute {
+  readonly transport: Transport;
+  readonly target: string;
+  readonly authority: string;
+  readonly credentials: CallCredentials | undefined;
+  readonly encoding: Encoding | undefined;
+}
+
+/** The context of a message that ends the stream in the same frame. */
+export const lastMessage: MessageContext = {};
+
+const noCompressFlag = 2;
+const contextOptions = { requireManualDestroy: true };
+
+/** So many writes after the end are confirmed: who waits for one goes on, and who writes for ever comes to rest. */
+const lateWritesMax = 1_024;
+
+/** Those that only a server may give (gRPC's proposal A54). */
+const serversCodes: ReadonlySet<Status> = new Set([
+  Status.OK,
+  Status.INVALID_ARGUMENT,
+  Status.NOT_FOUND,
+  Status.ALREADY_EXISTS,
+  Status.FAILED_PRECONDITION,
+  Status.ABORTED,
+  Status.OUT_OF_RANGE,
+  Status.DATA_LOSS,
+]);
+
+export class ChannelCall implements BytesCall, OwnListener {
+  readonly isQuiet = true;
+  readonly #route: CallRoute;
+  readonly #path: string;
+  readonly #deadlineMs: number;
+  readonly #host: string | undefined;
+  #context: AsyncResource | undefined;
+  #credentials: CallCredentials | undefined;
+  #listener: InterceptingListener | undefined;
+  #handle: ClientCallHandle | undefined;
+  #status: StatusObject | undefined;
+  #isAsked = false;
+  #unasked: Buffer | undefined;
+  #onWritten: WriteCallback | undefined;
+  #lateWrites = 0;
+  #leaveParent: (() => void) | undefined;
+
+  constructor(route: CallRoute, path: string, deadlineMs: number, host: string | undefined) {
+    this.#route = route;
+    this.#path = path;
+    this.#deadlineMs = deadlineMs;
+    this.#host = host;
+    this.#credentials = route.credentials;
+  }
+
+  cancelWith(parent: EventEmitter): void {
+    const cancel = () => this.cancelWithStatus(Status.CANCELLED, "Cancelled by parent call");
+    parent.on("cancelled", cancel);
+    this.#leaveParent = () => parent.off("cancelled", cancel);
+  }
+
+  setCredentials(credentials: CallCredentials): void {
+    this.#credentials = this.#route.credentials?.compose(credentials) ?? credentials;
+  }
+
+  start(metadata: Metadata, listener: InterceptingListener): void {
+    this.#context = new AsyncResource("PortalCall", contextOptions);
+    this.#listener = listener;
+    if (this.#status !== undefined) return process.nextTick(ChannelCall.#tellEnd, this);
+    const options = this.#optionsWith(metadata);
+    if (options.timeoutMs === 0)
+      return this.cancelWithStatus(
+        Status.DEADLINE_EXCEEDED,
+        "Deadline exceeded before the call began",
+      );
+    try {
+      this.#handle = this.#route.transport.rawStream(this.#path, this, options);
+    } catch (error) {
+      this.cancelWithStatus(Status.INTERNAL, messageOf(error));
+    }
+  }
+
+  sendMessageWithContext(context: MessageContext, message: Buffer): void {
+    const handle = this.#handle;
+    const { callback, flags = 0 } = context;
+    if (handle === undefined || this.#status !== undefined) {
+      if (callback && this.#lateWrites++ < lateWritesMax) setImmediate(callback);
+      return;
+    }
+    if (context === lastMessage && handle.writeLast)
+      return handle.writeLast(message, 0, message.length);
+    const options = flags & noCompressFlag ? { compress: false } : undefined;
+    if (handle.write(message, 0, message.length, options)) callback?.();
+    else this.#onWritten = callback;
+  }
+
+  halfClose(): void {
+    this.#handle?.halfClose();
+  }
+
+  startRead(): void {
+    if (this.#isAsked) return;
+    this.#isAsked = true;
+    if (this.#unasked !== undefined) process.nextTick(() => this.#goOn());
+  }
+
+  cancelWithStatus(code: Status, details: string): void {
+    this.#end({ code, details, metadata: new Metadata() });
+    this.#handle?.cancel();
+  }
+
+  getPeer(): string {
+    return this.#handle?.peer?.address ?? this.#route.target;
+  }
+
+  getAuthContext(): AuthContext | null {
+    const peer = this.#handle?.peer;
+    return peer === undefined ? null : authContextOf(peer);
+  }
+
+  onHeaders(headers: TransportMetadata): void {
+    this.#tell(this.#listener?.onReceiveMetadata, receivedMetadata(headers));
+  }
+
+  onMessage(source: Buffer, start: number, end: number): void {
+    const message = source.subarray(start, end);
+    if (this.#isAsked) return this.#deliver(message);
+    this.#unasked = message;
+    this.#handle?.pause();
+  }
+
+  onDrain(): void {
+    const onWritten = this.#onWritten;
+    this.#onWritten = undefined;
+    this.#tell(onWritten, undefined);
+  }
+
+  onEnd(code: StatusCode, message: string, trailers: TransportMetadata): void {
+    this.#end(receivedStatus(code, message, trailers));
+  }
+
+  #optionsWith(metadata: Metadata): CallOptions {
+    const options: { -readonly [Name in keyof CallOptions]: CallOptions[Name] } = {};
+    const sent = sentMetadata(metadata);
+    const timeoutMs = timeoutOf(this.#deadlineMs);
+    const { waitForReady } = metadata.getOptions();
+    const credentials = this.#credentials;
+    if (sent !== undefined) options.metadata = sent;
+    if (timeoutMs !== undefined) options.timeoutMs = timeoutMs;
+    if (waitForReady !== undefined) options.waitForReady = Boolean(waitForReady);
+    if (credentials !== undefined)
+      options.credentials = ({ service }) => this.#authorize(credentials, service);
+    if (this.#route.encoding !== undefined) options.encoding = this.#route.encoding;
+    if (this.#host !== undefined) options.authority = this.#host;
+    return options;
+  }
+
+  async #authorize(credentials: CallCredentials, service: string) {
+    const url = `https://${hostOf(this.#host ?? this.#route.authority)}/${service}`;
+    try {
+      return (
+        sentMetadata(
+          await credentials.generateMetadata({ method_name: this.#path, service_url: url }),
+        ) ?? {}
+      );
+    } catch (error) {
+      const given = (error as Partial<StatusObject> | undefined)?.code;
+      const code = typeof given === "number" ? given : Status.UNKNOWN;
+      // Google's libraries look for these words.
+      const details = `Getting metadata from plugin failed with error: ${messageOf(error)}`;
+      this.cancelWithStatus(serversCodes.has(code) ? Status.INTERNAL : code, details);
+      throw error;
+    }
+  }
+
+  #goOn(): void {
+    const message = this.#unasked;
+    if (message === undefined) return;
+    this.#unasked = undefined;
+    this.#deliver(message);
+    this.#handle?.resume();
+  }
+
+  #deliver(message: Buffer): void {
+    this.#isAsked = false;
+    this.#tell(this.#listener?.onReceiveMessage, message);
+  }
+
+  #end(status: StatusObject): void {
+    if (this.#status !== undefined) return;
+    this.#status = status;
+    this.#unasked = undefined;
+    this.#leaveParent?.();
+    if (this.#listener !== undefined) process.nextTick(ChannelCall.#tellEnd, this);
+  }
+
+  static #tellEnd(call: ChannelCall): void {
+    call.#tell(call.#listener?.onReceiveStatus, call.#status as StatusObject);
+    call.onDrain();
+  }
+
+  /** What the program throws is uncaught, as with grpc-js, but does not pass through the connection that others share. */
+  #tell<Value>(method: ((value: Value) => void) | undefined, value: Value): void {
+    if (method === undefined) return;
+    try {
+      this.#context?.runInAsyncScope(method, this.#listener, value);
+    } catch (error) {
+      process.nextTick(() => {
+        throw error;
+      });
+    }
+  }
+}
+
+/** 0 when it has passed; undefined when it is further away than a timer can wait. */
+export function timeoutOf(deadline: Deadline): number | undefined {
+  if (deadline === Number.POSITIVE_INFINITY) return undefined;
+  const leftMs = Number(deadline) - Date.now();
+  return leftMs > unlimited ? undefined : Math.max(0, leftMs);
+}

@@ -1,0 +1,103 @@
+// A channel as grpc-js has it: its state as a number, callbacks for changes, and calls on bytes. Closing it lets the calls
+// under way finish.
+
+import { setMaxListeners } from "node:events";
+import type { ChannelState, Encoding } from "../../grpc/types.ts";
+import { CompressionAlgorithms, ConnectivityState, Propagate } from "../constants.ts";
+import type { Deadline } from "../definitions.ts";
+import { type ChannelOptions, numberOf } from "../options.ts";
+import type { ServerSurfaceCall } from "../server/handler-calls.ts";
+import { type BytesCall, type CallRoute, ChannelCall, timeoutOf } from "./channel-call.ts";
+import { ChannelCredentials } from "./channel-credentials.ts";
+import { shareTransport, type TransportShare } from "./shared-transport.ts";
+import { readTarget } from "./targets.ts";
+
+/** What a client needs of a channel; pools of channels offer it too. */
+export type ChannelInterface = Pick<Channel, keyof Channel>;
+
+export class Channel {
+  readonly #target: string;
+  readonly #share: TransportShare;
+  readonly #route: CallRoute;
+  readonly #closing = new AbortController();
+  #isClosed = false;
+
+  constructor(target: string, credentials: ChannelCredentials, options: ChannelOptions = {}) {
+    if (typeof target !== "string") throw new TypeError("Channel target must be a string");
+    if (!(credentials instanceof ChannelCredentials))
+      throw new TypeError("Channel credentials must be a ChannelCredentials object");
+    if (typeof options !== "object") throw new TypeError("Channel options must be an object");
+    const read = readTarget(target, options);
+    const algorithm = numberOf(options, "grpc.default_compression_algorithm");
+    this.#target = read.name;
+    this.#share = shareTransport(read, credentials.tls, options);
+    this.#route = {
+      transport: this.#share.transport,
+      target: read.name,
+      authority: options["grpc.default_authority"] ?? read.host,
+      credentials: credentials.callCredentials,
+      encoding: algorithm ? (CompressionAlgorithms[algorithm] as Encoding) : undefined,
+    };
+    setMaxListeners(0, this.#closing.signal);
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#closing.abort();
+    this.#share.release();
+  }
+
+  getTarget(): string {
+    return this.#target;
+  }
+
+  /** As it was before `tryToConnect` had its effect. */
+  getConnectivityState(tryToConnect: boolean): ConnectivityState {
+    if (this.#isClosed) return ConnectivityState.SHUTDOWN;
+    const { transport } = this.#share;
+    const { state } = transport;
+    if (tryToConnect) transport.connect();
+    return ConnectivityState[state];
+  }
+
+  /** Calls back once: when the state is another than `known`, or with an error at the deadline. */
+  watchConnectivityState(
+    known: ConnectivityState,
+    deadline: Deadline,
+    callback: (error?: Error) => void,
+  ): void {
+    this.#refuseIfClosed();
+    const timeoutMs = timeoutOf(deadline);
+    const options = { signal: this.#closing.signal, ...(timeoutMs !== undefined && { timeoutMs }) };
+    const late = () => new Error("Deadline passed without connectivity state change");
+    // Out of the promise, so that what the callback throws is an exception as any other.
+    this.#share.transport.watchState(ConnectivityState[known] as ChannelState, options).then(
+      () => process.nextTick(callback),
+      () => process.nextTick(callback, this.#isClosed ? undefined : late()),
+    );
+  }
+
+  createCall(
+    path: string,
+    deadline: Deadline,
+    host?: string | null,
+    parent?: ServerSurfaceCall | null,
+    propagateFlags?: number | null,
+  ): BytesCall {
+    if (typeof path !== "string") throw new TypeError("The method of a call must be a string");
+    if (Number.isNaN(Number(deadline)) || typeof deadline === "string")
+      throw new TypeError("The deadline must be a number or Date");
+    this.#refuseIfClosed();
+    const taken = propagateFlags ?? Propagate.DEFAULTS;
+    const inherited = parent && taken & Propagate.DEADLINE ? parent.getDeadline() : deadline;
+    const deadlineMs = Math.min(Number(deadline), Number(inherited));
+    const call = new ChannelCall(this.#route, path, deadlineMs, host ?? undefined);
+    if (parent && taken & Propagate.CANCELLATION) call.cancelWith(parent);
+    return call;
+  }
+
+  #refuseIfClosed(): void {
+    if (this.#isClosed) throw new Error("Channel has been shut down");
+  }
+}

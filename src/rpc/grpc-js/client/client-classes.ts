@@ -1,0 +1,79 @@
+// A class of clients for each service, and the tree of packages that holds them. Names come out of files: those that would
+// reach a prototype are left out.
+
+import type {
+  MethodDefinition,
+  PackageDefinition,
+  ProtobufTypeDefinition,
+  ServiceDefinition,
+  Untyped,
+} from "../definitions.ts";
+import type { ChannelCredentials } from "./channel-credentials.ts";
+import { Client, type ClientOptions } from "./client.ts";
+
+export interface ServiceClient extends Client {
+  [method: string]: (...args: Untyped[]) => Untyped;
+}
+
+export interface ServiceClientConstructor {
+  new (address: string, credentials: ChannelCredentials, options?: ClientOptions): ServiceClient;
+  service: ServiceDefinition;
+  serviceName: string;
+}
+
+export interface GrpcObject {
+  [name: string]: GrpcObject | ServiceClientConstructor | ProtobufTypeDefinition;
+}
+
+const unsafeNames: ReadonlySet<string> = new Set(["__proto__", "prototype", "constructor"]);
+
+export function makeClientConstructor(
+  service: ServiceDefinition,
+  serviceName: string,
+  _classOptions?: object,
+): ServiceClientConstructor {
+  class ClientOfService extends Client {
+    static service = service;
+    static serviceName = serviceName;
+  }
+  const methods = ClientOfService.prototype as ServiceClient;
+  for (const [name, definition] of Object.entries(service)) {
+    if (name.startsWith("$")) throw new Error("Method names cannot start with $");
+    // Frameworks read from the function what kind of method it is.
+    const method = Object.assign(clientMethod(definition), definition);
+    for (const key of [name, definition.originalName])
+      if (key && !unsafeNames.has(key)) methods[key] = method;
+  }
+  return ClientOfService as ServiceClientConstructor;
+}
+
+export function loadPackageDefinition(definitions: PackageDefinition): GrpcObject {
+  const root: GrpcObject = {};
+  for (const [fullName, definition] of Object.entries(definitions)) {
+    const path = fullName.split(".");
+    if (path.some((part) => unsafeNames.has(part))) continue;
+    const name = path.pop() as string;
+    let parent = root;
+    for (const part of path) {
+      if (!Object.hasOwn(parent, part)) parent[part] = {};
+      parent = parent[part] as GrpcObject;
+    }
+    parent[name] = isType(definition) ? definition : makeClientConstructor(definition, name);
+  }
+  return root;
+}
+
+function isType(definition: PackageDefinition[string]): definition is ProtobufTypeDefinition {
+  return typeof definition.format === "string";
+}
+
+function clientMethod(definition: MethodDefinition) {
+  const { path, requestStream, responseStream, requestSerialize, responseDeserialize } = definition;
+  const base = Client.prototype;
+  const ofStream = responseStream ? base.makeBidiStreamRequest : base.makeClientStreamRequest;
+  const ofOne = responseStream ? base.makeServerStreamRequest : base.makeUnaryRequest;
+  const make: ServiceClient[string] = requestStream ? ofStream : ofOne;
+  return function (this: Client, ...args: unknown[]) {
+    return make.call(this, path, requestSerialize, responseDeserialize, ...args);
+  };
+}

@@ -1,0 +1,234 @@
+// The class that all generated clients extend: a channel, interceptors, and one way to begin each of the four kinds of
+// calls.
+
+import { ConnectivityState } from "../constants.ts";
+import type {
+  ClientMethodDefinition,
+  Deadline,
+  Deserialize,
+  Serialize,
+  Untyped,
+} from "../definitions.ts";
+import { isMetadata, Metadata } from "../metadata.ts";
+import type { ChannelOptions } from "../options.ts";
+import { type CallOptions, callChain, checkChoice, type InterceptorChoice } from "./call-chain.ts";
+import {
+  CallbackListener,
+  type ClientDuplexStream,
+  type ClientReadableStream,
+  type ClientUnaryCall,
+  type ClientWritableStream,
+  callerCall,
+  streamListener,
+  type UnaryCallback,
+} from "./caller-calls.ts";
+import { Channel, type ChannelInterface } from "./channel.ts";
+import type { ChannelCredentials } from "./channel-credentials.ts";
+
+export interface CallProperties<Request = Untyped, Response = Untyped> {
+  argument?: Request;
+  metadata: Metadata;
+  call: ClientUnaryCall;
+  channel: ChannelInterface;
+  methodDefinition: ClientMethodDefinition<Request, Response>;
+  callOptions: CallOptions;
+  callback?: UnaryCallback<Response> | undefined;
+}
+
+/** May replace any part of a call before it begins. */
+export type CallInvocationTransformer = (properties: CallProperties) => CallProperties;
+
+export interface ClientOptions extends ChannelOptions, InterceptorChoice {
+  channelOverride?: ChannelInterface;
+  channelFactoryOverride?: (
+    address: string,
+    credentials: ChannelCredentials,
+    options: ClientOptions,
+  ) => ChannelInterface;
+  callInvocationTransformer?: CallInvocationTransformer;
+}
+
+type Settings =
+  | []
+  | [metadata: Metadata, options?: CallOptions | undefined]
+  | [options: CallOptions | undefined];
+
+type SettingsAndCallback<Response> =
+  | [callback: UnaryCallback<Response>]
+  | [metadataOrOptions: Metadata | CallOptions, callback: UnaryCallback<Response>]
+  | [metadata: Metadata, options: CallOptions, callback: UnaryCallback<Response>];
+
+interface ClientParts extends InterceptorChoice {
+  readonly channel: ChannelInterface;
+  readonly transform: CallInvocationTransformer | undefined;
+}
+
+/** No name, which a service's method could have, and no #field, which a Proxy around the client would hide. */
+const parts = Symbol("parts");
+
+export class Client {
+  private readonly [parts]: ClientParts;
+
+  constructor(address: string, credentials: ChannelCredentials, options?: ClientOptions) {
+    const {
+      interceptors = [],
+      interceptor_providers = [],
+      callInvocationTransformer: transform,
+      channelOverride,
+      channelFactoryOverride,
+      ...ofChannel
+    } = options ?? {};
+    checkChoice({ interceptors, interceptor_providers });
+    const channel =
+      channelOverride ??
+      channelFactoryOverride?.(address, credentials, ofChannel) ??
+      new Channel(address, credentials, ofChannel);
+    this[parts] = { channel, transform, interceptors, interceptor_providers };
+  }
+
+  close(): void {
+    this[parts].channel.close();
+  }
+
+  getChannel(): ChannelInterface {
+    return this[parts].channel;
+  }
+
+  /** Connects, and calls back when a call could begin at once. */
+  waitForReady(deadline: Deadline, callback: (error?: Error) => void): void {
+    const { channel } = this[parts];
+    const look = (late?: Error): void => {
+      if (late) return callback(new Error("Failed to connect before the deadline"));
+      const state = channel.getConnectivityState(true);
+      if (state === ConnectivityState.READY) callback();
+      else if (state === ConnectivityState.SHUTDOWN)
+        callback(new Error("The channel has been closed"));
+      else channel.watchConnectivityState(state, deadline, look);
+    };
+    setImmediate(look);
+  }
+
+  makeUnaryRequest<Request, Response>(
+    path: string,
+    serialize: Serialize<Request>,
+    deserialize: Deserialize<Response>,
+    request: Request,
+    ...rest: SettingsAndCallback<Response>
+  ): ClientUnaryCall {
+    return begin(this[parts], methodOf(path, false, serialize, false, deserialize), request, rest);
+  }
+
+  makeClientStreamRequest<Request, Response>(
+    path: string,
+    serialize: Serialize<Request>,
+    deserialize: Deserialize<Response>,
+    ...rest: SettingsAndCallback<Response>
+  ): ClientWritableStream<Request> {
+    return begin(this[parts], methodOf(path, true, serialize, false, deserialize), undefined, rest);
+  }
+
+  makeServerStreamRequest<Request, Response>(
+    path: string,
+    serialize: Serialize<Request>,
+    deserialize: Deserialize<Response>,
+    request: Request,
+    ...rest: Settings
+  ): ClientReadableStream<Response> {
+    return begin(this[parts], methodOf(path, false, serialize, true, deserialize), request, rest);
+  }
+
+  makeBidiStreamRequest<Request, Response>(
+    path: string,
+    serialize: Serialize<Request>,
+    deserialize: Deserialize<Response>,
+    ...rest: Settings
+  ): ClientDuplexStream<Request, Response> {
+    return begin(this[parts], methodOf(path, true, serialize, true, deserialize), undefined, rest);
+  }
+}
+
+/** These three are for clients whose service has a method of the same name. */
+export function closeClient(client: Client): void {
+  Client.prototype.close.call(client);
+}
+
+export function getClientChannel(client: Client): ChannelInterface {
+  return Client.prototype.getChannel.call(client);
+}
+
+export function waitForClientReady(
+  client: Client,
+  deadline: Deadline,
+  callback: (error?: Error) => void,
+): void {
+  Client.prototype.waitForReady.call(client, deadline, callback);
+}
+
+function methodOf(
+  path: string,
+  requestStream: boolean,
+  requestSerialize: Serialize<Untyped>,
+  responseStream: boolean,
+  responseDeserialize: Deserialize<Untyped>,
+): ClientMethodDefinition {
+  return { path, requestStream, responseStream, requestSerialize, responseDeserialize };
+}
+
+function begin<Held extends ClientUnaryCall>(
+  client: ClientParts,
+  method: ClientMethodDefinition,
+  request: unknown,
+  rest: readonly unknown[],
+): Held {
+  const given = propertiesOf(client.channel, method, request, rest);
+  const {
+    argument,
+    metadata,
+    call: held,
+    channel,
+    methodDefinition,
+    callOptions,
+    callback,
+  } = client.transform?.(given) ?? given;
+  const call = callChain(channel, methodDefinition, callOptions, client);
+  held.call = call;
+  const listener = method.responseStream
+    ? streamListener(held as ClientReadableStream<unknown>, method.path, call)
+    : new CallbackListener(held, method.path, callback);
+  call.start(metadata, listener);
+  if (!method.requestStream) {
+    call.sendMessage(argument);
+    call.halfClose();
+  }
+  return held as Held;
+}
+
+/** `rest` is metadata, options and callback, of which the first two may be left out. */
+function propertiesOf(
+  channel: ChannelInterface,
+  methodDefinition: ClientMethodDefinition,
+  argument: unknown,
+  rest: readonly unknown[],
+): CallProperties {
+  const [first] = rest;
+  const hasMetadata = isMetadata(first);
+  const optionsAt = hasMetadata || first === undefined || first === null ? 1 : 0;
+  const hasOptions = typeof rest[optionsAt] !== "function";
+  const callback = methodDefinition.responseStream
+    ? undefined
+    : rest[hasOptions ? optionsAt + 1 : optionsAt];
+  if (!methodDefinition.responseStream && typeof callback !== "function") {
+    throw new Error(
+      "Incorrect arguments passed: a Metadata and options may come before the callback",
+    );
+  }
+  return {
+    argument,
+    metadata: hasMetadata ? first : new Metadata(),
+    call: callerCall(methodDefinition),
+    channel,
+    methodDefinition,
+    callOptions: (hasOptions && rest[optionsAt]) || {},
+    callback: callback as CallProperties["callback"],
+  };
+}

@@ -1,0 +1,128 @@
+// Interceptors of the client (gRPC's proposal L5): a call that wraps the next one, with a requester for what goes out and a
+// listener for what comes in.
+
+import type { AuthContext } from "../auth-context.ts";
+import type { Status } from "../constants.ts";
+import type { Hook, Untyped, WriteCallback } from "../definitions.ts";
+import { InOrder } from "../in-order.ts";
+import type { Metadata } from "../metadata.ts";
+import type { StatusObject } from "../statuses.ts";
+
+export interface MessageContext {
+  /** Called when the next message may follow. */
+  callback?: WriteCallback;
+  flags?: number;
+}
+
+/** Who hears what comes for a call. */
+export interface InterceptingListener {
+  onReceiveMetadata(metadata: Metadata): void;
+  onReceiveMessage(message: Untyped): void;
+  onReceiveStatus(status: StatusObject): void;
+}
+
+export interface Listener {
+  onReceiveMetadata?: Hook<Metadata>;
+  onReceiveMessage?: Hook<Untyped>;
+  onReceiveStatus?: Hook<StatusObject>;
+}
+
+export interface Requester {
+  start?: (
+    metadata: Metadata,
+    listener: InterceptingListener,
+    next: (metadata: Metadata, listener: InterceptingListener | Listener) => void,
+  ) => void;
+  sendMessage?: Hook<Untyped>;
+  halfClose?: (next: () => void) => void;
+  cancel?: (next: () => void) => void;
+}
+
+export interface InterceptingCallInterface {
+  start(metadata: Metadata, listener?: Partial<InterceptingListener>): void;
+  sendMessage(message: Untyped): void;
+  sendMessageWithContext(context: MessageContext, message: Untyped): void;
+  halfClose(): void;
+  /** Asks for one more message. */
+  startRead(): void;
+  cancelWithStatus(code: Status, details: string): void;
+  getPeer(): string;
+  getAuthContext(): AuthContext | null;
+}
+
+export class InterceptingCall implements InterceptingCallInterface {
+  readonly #next: InterceptingCallInterface;
+  readonly #requester: Requester;
+  readonly #outgoing = new InOrder();
+
+  constructor(nextCall: InterceptingCallInterface, requester?: Requester) {
+    this.#next = nextCall;
+    this.#requester = requester ?? {};
+  }
+
+  start(metadata: Metadata, listener?: Partial<InterceptingListener>): void {
+    const outer: InterceptingListener = {
+      onReceiveMetadata: (received) => listener?.onReceiveMetadata?.(received),
+      onReceiveMessage: (message) => listener?.onReceiveMessage?.(message),
+      onReceiveStatus: (status) => listener?.onReceiveStatus?.(status),
+    };
+    const requester = this.#requester;
+    this.#outgoing.metadata<[Metadata, InterceptingListener | Listener]>(
+      requester.start &&
+        ((_, next) => requester.start?.(metadata, outer, (...passed) => next(passed))),
+      [metadata, outer],
+      ([sent, own = outer]) => this.#next.start(sent, takesNoNext(own) ? own : hooked(own, outer)),
+    );
+  }
+
+  sendMessage(message: Untyped): void {
+    this.sendMessageWithContext({}, message);
+  }
+
+  sendMessageWithContext(context: MessageContext, message: Untyped): void {
+    this.#outgoing.message(this.#requester.sendMessage?.bind(this.#requester), message, (sent) =>
+      this.#next.sendMessageWithContext(context, sent),
+    );
+  }
+
+  halfClose(): void {
+    this.#outgoing.halfClose(this.#requester.halfClose?.bind(this.#requester), () =>
+      this.#next.halfClose(),
+    );
+  }
+
+  startRead(): void {
+    this.#next.startRead();
+  }
+
+  cancelWithStatus(code: Status, details: string): void {
+    const cancel = () => this.#next.cancelWithStatus(code, details);
+    if (this.#requester.cancel) this.#requester.cancel(cancel);
+    else cancel();
+  }
+
+  getPeer(): string {
+    return this.#next.getPeer();
+  }
+
+  getAuthContext(): AuthContext | null {
+    return this.#next.getAuthContext();
+  }
+}
+
+/** Nothing but the number of parameters tells the two kinds of listeners apart. */
+function takesNoNext(listener: InterceptingListener | Listener): listener is InterceptingListener {
+  return listener.onReceiveMetadata?.length === 1;
+}
+
+function hooked(hooks: Listener, outer: InterceptingListener): InterceptingListener {
+  const incoming = new InOrder();
+  return {
+    onReceiveMetadata: (metadata) =>
+      incoming.metadata(hooks.onReceiveMetadata?.bind(hooks), metadata, outer.onReceiveMetadata),
+    onReceiveMessage: (message) =>
+      incoming.message(hooks.onReceiveMessage?.bind(hooks), message, outer.onReceiveMessage),
+    onReceiveStatus: (status) =>
+      incoming.end(hooks.onReceiveStatus?.bind(hooks), status, outer.onReceiveStatus),
+  };
+}

@@ -1,0 +1,102 @@
+// The innermost call that interceptors see: messages on this side, bytes on the other. One that can not be written or read
+// ends the call.
+
+import type { AuthContext } from "../auth-context.ts";
+import { Status } from "../constants.ts";
+import type { ClientMethodDefinition } from "../definitions.ts";
+import type { Metadata } from "../metadata.ts";
+import { serialized } from "../serialized.ts";
+import { messageOf, type StatusObject } from "../statuses.ts";
+import { type BytesCall, lastMessage } from "./channel-call.ts";
+import type {
+  InterceptingCallInterface,
+  InterceptingListener,
+  MessageContext,
+} from "./intercepting-call.ts";
+
+export class MessageCall implements InterceptingCallInterface, InterceptingListener {
+  readonly #call: BytesCall;
+  readonly #method: ClientMethodDefinition;
+  #listener: Partial<InterceptingListener> | undefined;
+  /** Of a method that takes one: it leaves together with the end of the stream. */
+  #request: Buffer | undefined;
+  #hasResponse = false;
+
+  constructor(call: BytesCall, method: ClientMethodDefinition) {
+    this.#call = call;
+    this.#method = method;
+  }
+
+  start(metadata: Metadata, listener?: Partial<InterceptingListener>): void {
+    this.#listener = listener;
+    this.#call.start(metadata, this);
+    if (!this.#method.responseStream) this.#call.startRead();
+  }
+
+  sendMessage(message: unknown): void {
+    this.sendMessageWithContext(noContext, message);
+  }
+
+  sendMessageWithContext(context: MessageContext, message: unknown): void {
+    const bytes = serialized(this.#method.requestSerialize, message);
+    if (typeof bytes === "string")
+      this.cancelWithStatus(Status.INTERNAL, `Request message serialization failure: ${bytes}`);
+    else if (this.#method.requestStream || context.callback)
+      this.#call.sendMessageWithContext(context, bytes);
+    else this.#request = bytes;
+  }
+
+  halfClose(): void {
+    if (this.#request !== undefined) this.#call.sendMessageWithContext(lastMessage, this.#request);
+    this.#request = undefined;
+    this.#call.halfClose();
+  }
+
+  startRead(): void {
+    this.#call.startRead();
+  }
+
+  cancelWithStatus(code: Status, details: string): void {
+    this.#call.cancelWithStatus(code, details);
+  }
+
+  getPeer(): string {
+    return this.#call.getPeer();
+  }
+
+  getAuthContext(): AuthContext | null {
+    return this.#call.getAuthContext();
+  }
+
+  onReceiveMetadata(metadata: Metadata): void {
+    this.#listener?.onReceiveMetadata?.(metadata);
+  }
+
+  onReceiveMessage(bytes: Buffer): void {
+    if (!this.#method.responseStream) {
+      if (this.#hasResponse)
+        return this.cancelWithStatus(Status.UNIMPLEMENTED, "Too many responses received");
+      this.#call.startRead();
+    }
+    let message: unknown;
+    try {
+      message = this.#method.responseDeserialize(bytes);
+    } catch (error) {
+      return this.cancelWithStatus(
+        Status.INTERNAL,
+        `Response message parsing error: ${messageOf(error)}`,
+      );
+    }
+    this.#hasResponse = true;
+    this.#listener?.onReceiveMessage?.(message);
+  }
+
+  onReceiveStatus(status: StatusObject): void {
+    // Interceptors that try again or fall back need this turn to put in a response of their own.
+    if (!this.#method.responseStream && !this.#hasResponse)
+      this.#listener?.onReceiveMessage?.(null);
+    this.#listener?.onReceiveStatus?.(status);
+  }
+}
+
+const noContext: MessageContext = {};

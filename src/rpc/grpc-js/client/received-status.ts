@@ -1,0 +1,30 @@
+// How a call ended, from the transport's words, which are those of grpc-go, into those of grpc-js where programs are known
+// to compare them.
+
+import { OddStatusTrailers } from "../../grpc/client/outcome.ts";
+import type { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
+import { Status } from "../constants.ts";
+import { receivedMetadata } from "../metadata.ts";
+import type { StatusObject } from "../statuses.ts";
+
+const beginnings: readonly (readonly [Status, ours: string, theirs: string])[] = [
+  [Status.DEADLINE_EXCEEDED, "context deadline exceeded", "Deadline exceeded"],
+  [Status.RESOURCE_EXHAUSTED, "grpc: received message larger", "Received message larger"],
+  [Status.UNAVAILABLE, "connection error:", "No connection established. Last error:"],
+  [Status.UNAVAILABLE, "error reading from server", "Connection dropped"],
+];
+
+export function receivedStatus(
+  code: Status,
+  message: string,
+  trailers: TransportMetadata,
+): StatusObject {
+  const metadata = receivedMetadata(trailers);
+  if (code === Status.OK) return { code, details: message || "OK", metadata };
+  // Programs with grpc-js on both ends make up codes, such as 404.
+  if (trailers instanceof OddStatusTrailers)
+    return { code: trailers.code, details: message, metadata };
+  const [, ours = "", theirs = ""] =
+    beginnings.find(([its, text]) => its === code && message.startsWith(text)) ?? [];
+  return { code, details: theirs + message.slice(ours.length), metadata };
+}

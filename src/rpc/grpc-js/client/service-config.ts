@@ -1,0 +1,60 @@
+// A service config as grpc-js takes it, which is more than the specification allows, in the specification's form.
+
+import type { ServiceConfig as TransportConfig } from "../../grpc/client/service-config.ts";
+import type { Status } from "../constants.ts";
+import type { Untyped } from "../definitions.ts";
+import { type ChannelOptions, numberOf } from "../options.ts";
+
+export interface RetryPolicy {
+  maxAttempts: number;
+  initialBackoff: string;
+  maxBackoff: string;
+  backoffMultiplier: number;
+  retryableStatusCodes: (Status | string)[];
+}
+
+export interface MethodConfig {
+  name: { service?: string; method?: string }[];
+  waitForReady?: boolean;
+  timeout?: string | { seconds: number; nanos: number };
+  maxRequestBytes?: number;
+  maxResponseBytes?: number;
+  retryPolicy?: RetryPolicy;
+  hedgingPolicy?: {
+    maxAttempts: number;
+    hedgingDelay?: string;
+    nonFatalStatusCodes?: (Status | string)[];
+  };
+}
+
+export type LoadBalancingConfig = Record<string, Untyped>;
+
+export interface ServiceConfig {
+  loadBalancingPolicy?: string;
+  loadBalancingConfig: LoadBalancingConfig[];
+  methodConfig: MethodConfig[];
+  retryThrottling?: { maxTokens: number; tokenRatio: number };
+}
+
+/** The transport checks the result. */
+export function standardConfig(
+  config: Partial<ServiceConfig>,
+  options: ChannelOptions,
+): TransportConfig {
+  const mayRepeat = numberOf(options, "grpc.enable_retries") !== 0;
+  const methodConfig = (config.methodConfig ?? []).map(
+    ({ timeout, retryPolicy, hedgingPolicy, ...rest }) => ({
+      ...rest,
+      ...(mayRepeat && { retryPolicy, hedgingPolicy }),
+      timeout:
+        typeof timeout === "object"
+          ? `${(timeout.seconds + timeout.nanos / 1e9).toFixed(9)}s`
+          : timeout,
+    }),
+  );
+  // There is no outlier detection: the balancer beneath it takes its place.
+  const balancers = (config.loadBalancingConfig ?? []).flatMap(
+    (one) => one.outlier_detection?.child_policy ?? one,
+  );
+  return { ...config, methodConfig, loadBalancingConfig: balancers } as TransportConfig;
+}

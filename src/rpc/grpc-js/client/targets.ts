@@ -1,0 +1,115 @@
+// What a channel's target means: addresses that the transport knows, or a name for a resolver that the program has
+// registered. Any other is no error until a call is made, which then fails with the reason.
+
+import { formatAddress, hostOf } from "../../../base/address.ts";
+import { tell } from "../../../base/tell.ts";
+import type { ResolverFactory, Resolvers } from "../../grpc/resolver/resolver.ts";
+import { parseTargets, parseTargetUri } from "../../grpc/target.ts";
+import type { ChannelOptions } from "../options.ts";
+import { messageOf, type StatusObject } from "../statuses.ts";
+import { type ServiceConfig, standardConfig } from "./service-config.ts";
+
+export interface Target {
+  /** With its scheme. */
+  readonly name: string;
+  /** For the transport, with the resolver that it needs for it. */
+  readonly address: string;
+  readonly resolvers?: Resolvers;
+  /** What the server is called, in certificates and for credentials. */
+  readonly host: string;
+}
+
+export interface GrpcUri {
+  scheme?: string;
+  authority?: string;
+  path: string;
+}
+
+export type SubchannelAddress = { host: string; port: number } | { path: string };
+export type Endpoint = { addresses: SubchannelAddress[] };
+export type StatusOr<Value> = { ok: true; value: Value } | { ok: false; error: StatusObject };
+
+export type ResolverListener = (
+  endpoints: StatusOr<Endpoint[]>,
+  attributes: Record<string, unknown>,
+  serviceConfig: StatusOr<ServiceConfig> | null,
+  note: string,
+) => boolean;
+
+export interface Resolver {
+  updateResolution(): void;
+  destroy(): void;
+}
+
+export interface ResolverConstructor {
+  new (target: GrpcUri, listener: ResolverListener, options: ChannelOptions): Resolver;
+  getDefaultAuthority(target: GrpcUri): string;
+}
+
+/** For the whole process, as in grpc-js. */
+const registered = new Map<string, ResolverConstructor>();
+
+export function registerResolver(scheme: string, resolver: ResolverConstructor): void {
+  registered.set(scheme.toLowerCase(), resolver);
+}
+
+export function readTarget(text: string, options: ChannelOptions): Target {
+  const { scheme = "", authority = "", path = "" } = parseTargetUri(text) ?? {};
+  const Own = registered.get(scheme);
+  if (Own !== undefined) {
+    const uri = { scheme, ...(text.startsWith("//", scheme.length + 1) && { authority }), path };
+    const host = hostOf(Own.getDefaultAuthority(uri));
+    return { name: text, address: text, host, resolvers: { [scheme]: adapted(Own, uri, options) } };
+  }
+  const name = /^(dns|ipv4|ipv6|unix|unix-abstract)$/.test(scheme) ? text : `dns:${text}`;
+  try {
+    // The transport would let such a scheme decide about TLS, against the credentials.
+    if (/^https?:\/\//i.test(text)) throw new Error(`write it without ${scheme}://`);
+    return { name, address: text, host: parseTargets(text, 443)[0]?.host || "localhost" };
+  } catch (error) {
+    const unusable = failing(`Name resolution failed for target ${name}: ${messageOf(error)}`);
+    return { name, address: `unusable:${text}`, host: "", resolvers: { unusable } };
+  }
+}
+
+export function subchannelAddressToString(address: SubchannelAddress): string {
+  return "port" in address ? formatAddress(address.host, address.port) : address.path;
+}
+
+function adapted(Own: ResolverConstructor, uri: GrpcUri, options: ChannelOptions): ResolverFactory {
+  const authority = Own.getDefaultAuthority(uri);
+  const endpointOf = (one: SubchannelAddress) => ({
+    address: ("port" in one ? "" : "unix:") + subchannelAddressToString(one),
+    authority,
+  });
+  return (_, listener) => {
+    let isClosed = false;
+    const onResult: ResolverListener = (found, _attributes, config) => {
+      if (isClosed) return false;
+      if (!found.ok) listener.onFailed(found.error.details);
+      else {
+        listener.onResolved({
+          endpoints: found.value.flatMap(({ addresses }) => addresses.map(endpointOf)),
+          ...(config?.ok && { serviceConfig: standardConfig(config.value, options) }),
+        });
+      }
+      return found.ok && found.value.length > 0;
+    };
+    const resolver = new Own(uri, onResult, options);
+    resolver.updateResolution();
+    return {
+      resolveNow: () => tell(() => resolver.updateResolution()),
+      close() {
+        isClosed = true;
+        tell(() => resolver.destroy());
+      },
+    };
+  };
+}
+
+function failing(reason: string): ResolverFactory {
+  return (_, listener) => {
+    listener.onFailed(reason);
+    return { resolveNow() {}, close() {} };
+  };
+}

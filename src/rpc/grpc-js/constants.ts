@@ -1,0 +1,52 @@
+// The numbers that grpc-js has names for.
+// biome-ignore-all lint/style/noEnum: programs look names up by their numbers, and use members as types
+
+export enum Status {
+  OK,
+  CANCELLED,
+  UNKNOWN,
+  INVALID_ARGUMENT,
+  DEADLINE_EXCEEDED,
+  NOT_FOUND,
+  ALREADY_EXISTS,
+  PERMISSION_DENIED,
+  RESOURCE_EXHAUSTED,
+  FAILED_PRECONDITION,
+  ABORTED,
+  OUT_OF_RANGE,
+  UNIMPLEMENTED,
+  INTERNAL,
+  UNAVAILABLE,
+  DATA_LOSS,
+  UNAUTHENTICATED,
+}
+
+export enum ConnectivityState {
+  IDLE,
+  CONNECTING,
+  READY,
+  TRANSIENT_FAILURE,
+  SHUTDOWN,
+}
+
+export enum LogVerbosity {
+  DEBUG,
+  INFO,
+  ERROR,
+  NONE,
+}
+
+export enum CompressionAlgorithms {
+  identity,
+  deflate,
+  gzip,
+}
+
+/** What a call takes from its `parent`, a bit each. */
+export enum Propagate {
+  DEADLINE = 1,
+  CENSUS_STATS_CONTEXT = 2,
+  CENSUS_TRACING_CONTEXT = 4,
+  CANCELLATION = 8,
+  DEFAULTS = 0xffff,
+}

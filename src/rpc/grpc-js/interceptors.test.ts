@@ -1,0 +1,140 @@
+import { Readable } from "node:stream";
+import { describe, expect, it } from "vitest";
+import type { InterceptingListener, Interceptor, ServerInterceptor } from "./names.ts";
+import { ask, dial, echo, eventsOf, libraries, metadataOf, start } from "./testing/libraries.ts";
+
+/** A hook that notes its turn, and passes on what it got. */
+function noting(turns: string[], name: string) {
+  return <Value>(value: Value, next: (value: Value) => void) => {
+    turns.push(name);
+    next(value);
+  };
+}
+
+/** Even numbers take longer than odd ones. */
+function slowly<Value>(value: Value, next: (value: Value) => void): void {
+  setTimeout(next, Number(value) % 2 === 1 ? 0 : 4, value);
+}
+
+describe.each(libraries)("%s", (_, grpc) => {
+  it("passes a call through the client's interceptors, the first outermost", async () => {
+    const turns: string[] = [];
+    const named =
+      (name: string): Interceptor =>
+      (options, nextCall) => {
+        const listener = new grpc.ListenerBuilder()
+          .withOnReceiveMetadata(noting(turns, `${name}:metadata`))
+          .withOnReceiveMessage(noting(turns, `${name}:response`))
+          .withOnReceiveStatus(noting(turns, `${name}:status`));
+        const requester = new grpc.RequesterBuilder()
+          .withStart((metadata, _, next) => next(metadata, listener.build()))
+          .withSendMessage((message, next) => next(message + name));
+        return new grpc.InterceptingCall(nextCall(options), requester.build());
+      };
+    const client = dial(grpc, (await start(grpc, echo)).address, {
+      interceptors: [named("a"), named("b")],
+    });
+    expect(await ask(client, "-")).toBe("-ab");
+    expect(turns.join(" ")).toBe("b:metadata a:metadata b:response a:response b:status a:status");
+    const interceptor_providers = [({ path }: { path: string }) => named(path), () => undefined];
+    expect(await ask(client, "-", { interceptor_providers })).toBe("-/test.Json/One");
+    await expect(
+      ask(client, "-", { interceptor_providers, interceptors: [named("c")] }),
+    ).rejects.toThrow(grpc.InterceptorConfigurationError);
+  });
+
+  it("passes a call through the server's, the first nearest to the network", async () => {
+    const turns: string[] = [];
+    const named =
+      (name: string): ServerInterceptor =>
+      (_, call) => {
+        const listener = new grpc.ServerListenerBuilder()
+          .withOnReceiveMetadata(noting(turns, `${name}:metadata`))
+          .withOnReceiveMessage(noting(turns, `${name}:request`))
+          .withOnCancel(() => turns.push(`${name}:over`));
+        const responder = new grpc.ResponderBuilder()
+          .withStart((next) => next(listener.build()))
+          .withSendMetadata(noting(turns, `${name}:headers`))
+          .withSendMessage((message, next) => next(message + name))
+          .withSendStatus(noting(turns, `${name}:status`));
+        return new grpc.ServerInterceptingCall(call, responder.build());
+      };
+    const { client } = await start(grpc, echo, { interceptors: [named("a"), named("b")] });
+    expect(await ask(client, "-")).toBe("-ba");
+    await expect
+      .poll(() => turns.join(" "))
+      .toBe(
+        "a:metadata b:metadata a:request b:request b:headers a:headers b:status a:status a:over b:over",
+      );
+  });
+
+  it("keeps the order when hooks take their time, and lets a server refuse", async () => {
+    const guard: ServerInterceptor = (_, call) =>
+      new grpc.ServerInterceptingCall(call, {
+        start: (next) =>
+          next({
+            onReceiveMetadata: (metadata, pass) =>
+              metadata.get("token")[0]
+                ? slowly(metadata, pass)
+                : call.sendStatus({ code: 16, details: "who?" }),
+            onReceiveMessage: slowly,
+          }),
+        sendMessage: slowly,
+      });
+    const signing: Interceptor = (options, nextCall) =>
+      new grpc.InterceptingCall(nextCall(options), {
+        start: (_metadata, _listener, next) =>
+          setTimeout(next, 9, metadataOf(grpc, { token: "t" }), { onReceiveMessage: slowly }),
+        sendMessage: slowly,
+      });
+    const { client } = await start(grpc, echo, { interceptors: [guard] });
+    expect((await ask(client, 1)).code).toBe(16);
+    expect(await eventsOf(client.both())).toEqual(["16 UNAUTHENTICATED: who?", "status 16"]);
+    expect(await ask(client, 1, { interceptors: [signing] })).toBe(1);
+    const call = Readable.from([2, 3, 4, 5, 6]).pipe(client.both({ interceptors: [signing] }));
+    expect(await eventsOf(call)).toEqual(["metadata", 2, 3, 4, 5, 6, "status 0"]);
+  });
+
+  it("lets an interceptor try again", async () => {
+    const again: Interceptor = (options, nextCall) => {
+      let respond = (_: unknown) => {};
+      return new grpc.InterceptingCall(nextCall(options), {
+        start: (metadata, _, next) =>
+          next(metadata, {
+            onReceiveMessage(_, pass) {
+              respond = pass;
+            },
+            onReceiveStatus(_, finish) {
+              const second = nextCall(options);
+              second.start(metadata, { onReceiveMessage: respond, onReceiveStatus: finish });
+              second.sendMessage("second");
+              second.halfClose();
+            },
+          }),
+      });
+    };
+    const { client } = await start(grpc, {
+      one: ({ request }, callback) => callback(request === "first" ? { code: 14 } : null, request),
+    });
+    expect(await ask(client, "first", { interceptors: [again] })).toBe("second");
+  });
+
+  it("lets an interceptor answer by itself, and a transformer change the call", async () => {
+    const cached: Interceptor = (options, nextCall) => {
+      let caller: InterceptingListener;
+      return new grpc.InterceptingCall(nextCall(options), {
+        start(_, listener) {
+          caller = listener;
+        },
+        sendMessage: (request) => caller.onReceiveMessage(`kept ${request} for ${options.host}`),
+        halfClose: () =>
+          caller.onReceiveStatus(new grpc.StatusBuilder().withCode(0).build() as never),
+      });
+    };
+    const client = dial(grpc, (await start(grpc, {})).address, {
+      interceptors: [cached],
+      callInvocationTransformer: (call) => ({ ...call, callOptions: { host: "other" } }),
+    });
+    expect(await ask(new Proxy(client, {}), 1)).toBe("kept 1 for other");
+  });
+});

@@ -1,0 +1,24 @@
+// Where the few things go that no call can be told. As in grpc-js, there is one setting for the whole process.
+
+import { LogVerbosity } from "./constants.ts";
+
+const named = process.env.GRPC_NODE_VERBOSITY ?? process.env.GRPC_VERBOSITY ?? "";
+
+const setting: { logger: Partial<Console>; verbosity: LogVerbosity } = {
+  logger: console,
+  verbosity: LogVerbosity[named.toUpperCase() as keyof typeof LogVerbosity] ?? LogVerbosity.ERROR,
+};
+
+export function setLogger(logger: Partial<Console>): void {
+  setting.logger = logger;
+}
+
+export function setLogVerbosity(verbosity: LogVerbosity): void {
+  setting.verbosity = verbosity;
+}
+
+export function log(severity: LogVerbosity, ...parts: unknown[]): void {
+  const { logger, verbosity } = setting;
+  if (severity < verbosity) return;
+  ([logger.debug, logger.info][severity] ?? logger.error)?.apply(logger, parts);
+}

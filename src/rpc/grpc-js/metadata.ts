@@ -1,0 +1,168 @@
+// Metadata with the methods of grpc-js, and its ways to and from the transport's. Names that the transport sets itself may
+// stand in it, since programs pass on what they have received; they are not sent.
+
+import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http2";
+import { Metadata as TransportMetadata } from "../grpc/metadata.ts";
+
+export type MetadataValue = string | Buffer;
+
+export interface MetadataOptions {
+  /** The call waits for a connection instead of failing without one. The others have no effect in grpc-js either. */
+  waitForReady?: boolean;
+  idempotentRequest?: boolean;
+  cacheableRequest?: boolean;
+  corked?: boolean;
+}
+
+export class Metadata {
+  /** Open and under this name: tests compare metadata by its properties, and loggers read it. */
+  readonly internalRepr = new Map<string, MetadataValue[]>();
+  private options: MetadataOptions;
+  #opaque: Map<string, unknown> | undefined;
+
+  constructor(options: MetadataOptions = {}) {
+    this.options = options;
+  }
+
+  /** Leaves out what is no metadata. */
+  static fromHttp2Headers(headers: IncomingHttpHeaders): Metadata {
+    const metadata = new Metadata();
+    for (const [name, given = []] of Object.entries(headers)) {
+      if (name.startsWith(":")) continue;
+      const texts = [given].flat();
+      const values = name.endsWith("-bin")
+        ? texts.flatMap((text) => text.split(",")).map((text) => Buffer.from(text, "base64"))
+        : texts;
+      for (const value of values)
+        if (faultOf(name.toLowerCase(), value) === undefined) metadata.add(name, value);
+    }
+    return metadata;
+  }
+
+  /** Throws when name or value can not be sent, as `add` does. */
+  set(key: string, value: MetadataValue): void {
+    this.internalRepr.set(checkedName(key, value), [value]);
+  }
+
+  add(key: string, value: MetadataValue): void {
+    const name = checkedName(key, value);
+    const values = this.internalRepr.get(name);
+    if (values === undefined) this.internalRepr.set(name, [value]);
+    else values.push(value);
+  }
+
+  remove(key: string): void {
+    this.internalRepr.delete(key.toLowerCase());
+  }
+
+  get(key: string): MetadataValue[] {
+    return this.internalRepr.get(key.toLowerCase()) ?? [];
+  }
+
+  /** The first value of each name. */
+  getMap(): Record<string, MetadataValue> {
+    return byName(this, ([first]) => copyOf(first as MetadataValue));
+  }
+
+  clone(): Metadata {
+    const copy = new Metadata(this.options);
+    for (const [name, values] of this.internalRepr) copy.internalRepr.set(name, values.map(copyOf));
+    return copy;
+  }
+
+  merge(other: Metadata): void {
+    for (const [name, values] of other.internalRepr)
+      this.internalRepr.set(name, [...this.get(name), ...values]);
+  }
+
+  setOptions(options: MetadataOptions): void {
+    this.options = options;
+  }
+
+  getOptions(): MetadataOptions {
+    return this.options;
+  }
+
+  /** Keeps a value that is never sent. */
+  setOpaque(key: string, value: unknown): void {
+    this.#opaque ??= new Map();
+    this.#opaque.set(key, value);
+  }
+
+  getOpaque(key: string): unknown {
+    return this.#opaque?.get(key);
+  }
+
+  toHttp2Headers(): OutgoingHttpHeaders {
+    return byName(this, (values) => values.map(textOf));
+  }
+
+  toJSON(): Record<string, MetadataValue[]> {
+    return byName(this, (values) => values);
+  }
+}
+
+/** Also that of grpc-js itself, which a dependency of the program may still have made. */
+export function isMetadata(value: unknown): value is Metadata {
+  return (value as Metadata | undefined)?.internalRepr instanceof Map;
+}
+
+/** Texts of one name are joined, as Node's HTTP/2 does it for grpc-js. */
+export function receivedMetadata(received: TransportMetadata): Metadata {
+  const metadata = new Metadata();
+  if (received.isEmpty) return metadata;
+  for (const [name, value] of received) {
+    const values = metadata.internalRepr.get(name);
+    if (values === undefined) metadata.internalRepr.set(name, [value as MetadataValue]);
+    else if (typeof value !== "string" || name === "set-cookie")
+      values.push(value as MetadataValue);
+    else values[0] += (name === "cookie" ? "; " : ", ") + value;
+  }
+  return metadata;
+}
+
+/** Undefined when there is nothing to send, which is the transport's short way. Throws for what is no Metadata. */
+export function sentMetadata(metadata: Metadata | null | undefined): TransportMetadata | undefined {
+  if (metadata === undefined || metadata === null) return undefined;
+  if (!isMetadata(metadata)) throw new TypeError("Metadata must be made with new Metadata()");
+  if (metadata.internalRepr.size === 0) return undefined;
+  const headers: string[] = [];
+  for (const [name, values] of metadata.internalRepr) {
+    if (name !== "user-agent") for (const value of values) headers.push(name, textOf(value).trim());
+  }
+  return TransportMetadata.fromHeaders(headers);
+}
+
+function byName<Value>(
+  metadata: Metadata,
+  convert: (values: MetadataValue[]) => Value,
+): Record<string, Value> {
+  const filled = [...metadata.internalRepr].filter(([, values]) => values.length > 0);
+  return Object.fromEntries(filled.map(([name, values]) => [name, convert(values)]));
+}
+
+function checkedName(key: string, value: MetadataValue): string {
+  const name = key.toLowerCase();
+  const fault = faultOf(name, value);
+  if (fault !== undefined) throw new Error(`Metadata key ${JSON.stringify(name)} ${fault}`);
+  return name;
+}
+
+/** Numbers and the like pass: programs without types give them, and they are sent as text. */
+function faultOf(name: string, value: MetadataValue): string | undefined {
+  if (!/^[:0-9a-z_.-]+$/.test(name)) return "contains illegal characters";
+  if (value === undefined || value === null) return undefined;
+  const isBytes = Buffer.isBuffer(value);
+  if (name.endsWith("-bin"))
+    return isBytes ? undefined : 'ends with "-bin" and must have Buffer values';
+  if (isBytes) return 'does not end with "-bin" and must have String values';
+  return /^[ -~]*$/.test(value) ? undefined : "has a value that contains illegal characters";
+}
+
+function copyOf(value: MetadataValue): MetadataValue {
+  return Buffer.isBuffer(value) ? Buffer.from(value) : value;
+}
+
+function textOf(value: MetadataValue): string {
+  return Buffer.isBuffer(value) ? value.toString("base64") : String(value);
+}

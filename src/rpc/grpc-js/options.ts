@@ -1,0 +1,136 @@
+// The options of grpc-js ("grpc.keepalive_time_ms" ...) in the transport's words. Names that are not known are passed over,
+// as they are there: libraries keep settings of their own in the same object.
+
+import type { ChannelOptions as TransportOptions } from "../grpc/client/channel-options.ts";
+import type { GrpcServerOptions } from "../grpc/server/server.ts";
+import type { Http2Options } from "../http2/types.ts";
+import type { Untyped } from "./definitions.ts";
+
+type TextOption =
+  | "grpc.default_authority"
+  | "grpc.primary_user_agent"
+  | "grpc.secondary_user_agent"
+  | "grpc.service_config"
+  | "grpc.ssl_target_name_override";
+
+type NumberOption =
+  | "grpc.client_idle_timeout_ms"
+  | "grpc.default_compression_algorithm"
+  | "grpc.dns_min_time_between_resolutions_ms"
+  | "grpc.enable_channelz"
+  | "grpc.enable_http_proxy"
+  | "grpc.enable_retries"
+  | "grpc.initial_reconnect_backoff_ms"
+  | "grpc.keepalive_permit_without_calls"
+  | "grpc.keepalive_time_ms"
+  | "grpc.keepalive_timeout_ms"
+  | "grpc.max_concurrent_streams"
+  | "grpc.max_connection_age_grace_ms"
+  | "grpc.max_connection_age_ms"
+  | "grpc.max_connection_idle_ms"
+  | "grpc.max_receive_message_length"
+  | "grpc.max_reconnect_backoff_ms"
+  | "grpc.max_send_message_length"
+  | "grpc.per_rpc_retry_buffer_size"
+  | "grpc.retry_buffer_size"
+  | "grpc.server_call_metric_recording"
+  | "grpc.service_config_disable_resolution"
+  | "grpc.use_local_subchannel_pool"
+  | "grpc-node.flow_control_window";
+
+export interface ChannelOptions
+  extends Partial<Record<TextOption, string>>,
+    Partial<Record<NumberOption, number>> {
+  [name: string]: Untyped;
+}
+
+/** What gRPC's options say for "no limit", in bytes and in milliseconds. */
+export const unlimited = 0x7fffffff;
+
+/** grpc-js has no such bound, so programs begin whole batches at once. */
+const waitingCallsMax = 1_000_000;
+
+export function channelSettings(options: ChannelOptions): TransportOptions {
+  const agents = [
+    options["grpc.primary_user_agent"],
+    "grpc-node-js/portal",
+    options["grpc.secondary_user_agent"],
+  ];
+  return given({
+    ...messageLimits(options),
+    authority: options["grpc.default_authority"],
+    userAgent: agents.filter(Boolean).join(" "),
+    keepalive: keepaliveOf(options, numberOf(options, "grpc.keepalive_permit_without_calls") === 1),
+    backoff: given({
+      initialMs: amountOf(options, "grpc.initial_reconnect_backoff_ms"),
+      maxMs: amountOf(options, "grpc.max_reconnect_backoff_ms"),
+    }),
+    dns: given({
+      minIntervalMs: numberOf(options, "grpc.dns_min_time_between_resolutions_ms"),
+      serviceConfig: numberOf(options, "grpc.service_config_disable_resolution") === 0,
+    }),
+    idleTimeoutMs: amountOf(options, "grpc.client_idle_timeout_ms"),
+    retryBytesPerCallMax: amountOf(options, "grpc.per_rpc_retry_buffer_size"),
+    retryBytesMax: amountOf(options, "grpc.retry_buffer_size"),
+    pendingCallsMax: waitingCallsMax,
+    http2Options: { ...http2Settings(options), pendingStreamsMax: waitingCallsMax },
+    allowPlainCredentials: true,
+    proxy: numberOf(options, "grpc.enable_http_proxy") === 0 ? (false as const) : undefined,
+  });
+}
+
+export function serverSettings(options: ChannelOptions): GrpcServerOptions {
+  return given({
+    ...messageLimits(options),
+    keepalive: keepaliveOf(options, true),
+    // grpc-js lets its clients ping as they like.
+    pingPolicy: { minTimeMs: 0, permitWithoutStream: true },
+    maxConcurrentStreams: amountOf(options, "grpc.max_concurrent_streams"),
+    maxConnectionAgeMs: amountOf(options, "grpc.max_connection_age_ms"),
+    maxConnectionAgeGraceMs: amountOf(options, "grpc.max_connection_age_grace_ms"),
+    maxConnectionIdleMs: amountOf(options, "grpc.max_connection_idle_ms"),
+  });
+}
+
+export function http2Settings(options: ChannelOptions): Http2Options {
+  const bytes = amountOf(options, "grpc-node.flow_control_window");
+  return given({ streamWindowBytes: bytes, connectionWindowBytes: bytes });
+}
+
+/** Also takes the text of one, as it comes out of the environment. Throws for all else. */
+export function numberOf(options: ChannelOptions, name: NumberOption): number | undefined {
+  const value = options[name];
+  if (value === undefined || value === null) return undefined;
+  if (Number.isNaN(Number(value)))
+    throw new TypeError(`The option ${name} must be a number, and is ${value}`);
+  return Math.min(Math.ceil(Number(value)), unlimited);
+}
+
+/** Zero and less leave the default. */
+function amountOf(options: ChannelOptions, name: NumberOption): number | undefined {
+  const amount = numberOf(options, name) ?? 0;
+  return amount > 0 ? amount : undefined;
+}
+
+function messageLimits(options: ChannelOptions) {
+  const limitOf = (name: NumberOption) =>
+    numberOf(options, name) === -1 ? unlimited : numberOf(options, name);
+  return {
+    maxReceiveMessageBytes: limitOf("grpc.max_receive_message_length"),
+    maxSendMessageBytes: limitOf("grpc.max_send_message_length"),
+  };
+}
+
+function keepaliveOf(options: ChannelOptions, permitWithoutStream: boolean) {
+  const timeMs = amountOf(options, "grpc.keepalive_time_ms");
+  const timeoutMs = amountOf(options, "grpc.keepalive_timeout_ms") ?? 20_000;
+  return timeMs === undefined ? undefined : { timeMs, timeoutMs, permitWithoutStream };
+}
+
+type Given<All> = { [Name in keyof All]?: Exclude<All[Name], undefined> };
+
+function given<All extends object>(all: All): Given<All> {
+  return Object.fromEntries(
+    Object.entries(all).filter(([, value]) => value !== undefined),
+  ) as Given<All>;
+}

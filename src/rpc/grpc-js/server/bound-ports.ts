@@ -1,0 +1,100 @@
+// The addresses that a server listens on, by the names that it was given for them. A host name is all of its addresses, on
+// one port; it is bound when one of them is.
+
+import { isDeepStrictEqual } from "node:util";
+import { systemHostNames } from "../../../io/host-names.ts";
+import type { GrpcListenOptions, GrpcServer } from "../../grpc/server/server.ts";
+import { type Endpoint, endpointText, isHostName, parseTargets } from "../../grpc/target.ts";
+import type { Listener } from "../../http2/listener.ts";
+import { messageOf } from "../statuses.ts";
+
+interface Binding {
+  readonly options: GrpcListenOptions;
+  readonly listeners: Listener[];
+  name: string;
+  port?: Promise<number>;
+}
+
+export class BoundPorts {
+  readonly #server: GrpcServer;
+  readonly #bindings = new Set<Binding>();
+
+  constructor(server: GrpcServer) {
+    this.#server = server;
+  }
+
+  get isListening(): boolean {
+    return [...this.#bindings].some(({ listeners }) => listeners.length > 0);
+  }
+
+  /** Resolves with the port, which is 1 for a unix socket. To bind the same twice is no error. */
+  async bind(address: string, options: GrpcListenOptions): Promise<number> {
+    const endpoints = parseTargets(address, defaultPort);
+    const known = address.endsWith(":0") ? undefined : this.#find(address);
+    if (known !== undefined && !isDeepStrictEqual(known.options, options))
+      throw new Error(`${address} already bound with incompatible credentials`);
+    const binding: Binding = known ?? { options, listeners: [], name: nameOf(endpoints) };
+    this.#bindings.add(binding);
+    binding.port ??= this.#listen(endpoints, binding).catch((error) => {
+      this.#bindings.delete(binding);
+      for (const listener of binding.listeners) void listener.close(0);
+      throw error;
+    });
+    return binding.port;
+  }
+
+  listenersOf(address: string): readonly Listener[] {
+    return this.#find(address)?.listeners ?? [];
+  }
+
+  /** Who is still binding it fails. To close its listeners is left to the caller. */
+  forget(address: string): void {
+    this.#bindings.delete(this.#find(address) as Binding);
+  }
+
+  forgetAll(): void {
+    this.#bindings.clear();
+  }
+
+  #find(address: string): Binding | undefined {
+    if (address.endsWith(":0"))
+      throw new Error("Port 0 is none that is bound: name the one that bindAsync told");
+    const name = nameOf(parseTargets(address, defaultPort));
+    return [...this.#bindings].find((binding) => binding.name === name);
+  }
+
+  async #listen(endpoints: readonly Endpoint[], binding: Binding): Promise<number> {
+    const { listeners, options } = binding;
+    const places = (await Promise.all(endpoints.map(addressesOf))).flat();
+    const failures: string[] = [];
+    for (const { host, port, path } of places) {
+      const place =
+        path === undefined ? { host, port: port || (listeners[0]?.port ?? 0) } : { path };
+      try {
+        listeners.push(await this.#server.listen({ ...options, ...place }));
+      } catch (error) {
+        failures.push(messageOf(error));
+      }
+    }
+    if (!this.#bindings.has(binding))
+      throw new Error(`Binding ${binding.name} was cancelled by unbind or shutdown`);
+    const [first] = listeners;
+    if (first === undefined)
+      throw new Error(
+        `No address added out of total ${places.length} resolved: ${failures.join("; ")}`,
+      );
+    binding.name = nameOf(endpoints.map((one) => ({ ...one, port: one.port || first.port })));
+    return first.port || 1;
+  }
+}
+
+const defaultPort = 443;
+
+function nameOf(endpoints: readonly Endpoint[]): string {
+  return endpoints.map(endpointText).join(",");
+}
+
+async function addressesOf(endpoint: Endpoint): Promise<Endpoint[]> {
+  if (!isHostName(endpoint.host)) return [endpoint];
+  return (await systemHostNames.addressesOf(endpoint.host)).map((host) => ({ ...endpoint, host }));
+}

@@ -1,0 +1,162 @@
+// What a handler holds of its call: an event emitter or a Node stream, by the kind of method. A stream of responses that
+// ends, fails or is destroyed always gives its call a status.
+
+import { EventEmitter } from "node:events";
+import { Duplex, Readable, Writable } from "node:stream";
+import { Status } from "../constants.ts";
+import type { ReadableOf, ServerMethodDefinition, Untyped, WritableOf } from "../definitions.ts";
+import { isMetadata, type Metadata } from "../metadata.ts";
+import { type PartialStatusObject, statusOfFailure } from "../statuses.ts";
+import { failByException } from "./served-call.ts";
+import type { CallFacts, ServerInterceptingCallInterface } from "./server-intercepting-call.ts";
+
+export type ServerSurfaceCall = EventEmitter &
+  Omit<CallFacts, "getConnectionInfo"> & {
+    /** True once the call is over, with the event "cancelled". */
+    cancelled: boolean;
+    readonly metadata: Metadata;
+    sendMetadata(metadata: Metadata): void;
+    getPath(): string;
+  };
+
+type Responses<Response> = WritableOf<Response> & { end(trailers?: Metadata): void };
+
+export type ServerUnaryCall<Request, _Response> = ServerSurfaceCall & { request: Request };
+export type ServerReadableStream<Request, _Response> = ServerSurfaceCall & ReadableOf<Request>;
+export type ServerWritableStream<Request, Response> = ServerUnaryCall<Request, Response> &
+  Responses<Response>;
+export type ServerDuplexStream<Request, Response> = ServerReadableStream<Request, Response> &
+  Responses<Response>;
+
+export function handlerCall(
+  method: ServerMethodDefinition,
+  call: ServerInterceptingCallInterface,
+  metadata: Metadata,
+  request: unknown,
+): ServerSurfaceCall {
+  const { path, requestStream, responseStream } = method;
+  if (!requestStream && !responseStream) return new UnaryCall(path, call, metadata, request);
+  const Stream = requestStream ? (responseStream ? DuplexCall : ReadableCall) : WritableCall;
+  // It is destroyed when the call is over, and no sooner.
+  const stream = new Stream(path, call, metadata, request, {
+    objectMode: true,
+    autoDestroy: false,
+    captureRejections: true,
+  });
+  if (responseStream) respondBy(stream as unknown as Writable, call);
+  return stream;
+}
+
+function served(Base: new (options?: object) => EventEmitter) {
+  return class ServerCall extends Base {
+    cancelled = false;
+    readonly path: string;
+    readonly call: ServerInterceptingCallInterface;
+    readonly metadata: Metadata;
+    readonly request: unknown;
+
+    constructor(
+      path: string,
+      call: ServerInterceptingCallInterface,
+      metadata: Metadata,
+      request: unknown,
+      options?: object,
+    ) {
+      super(options);
+      this.path = path;
+      this.call = call;
+      this.metadata = metadata;
+      this.request = request;
+    }
+
+    /** Streams call the handler's listeners from ticks of their own, where an exception would end the process. */
+    override emit(event: string | symbol, ...args: unknown[]): boolean {
+      try {
+        return super.emit(event, ...args);
+      } catch (error) {
+        failByException(this.call, this.path, error);
+        return true;
+      }
+    }
+
+    override [EventEmitter.captureRejectionSymbol](error: unknown): void {
+      failByException(this.call, this.path, error);
+    }
+
+    sendMetadata(metadata: Metadata): void {
+      this.call.sendMetadata(metadata);
+    }
+
+    getPath() {
+      return this.path;
+    }
+
+    getPeer() {
+      return this.call.getPeer();
+    }
+
+    getDeadline() {
+      return this.call.getDeadline();
+    }
+
+    getHost() {
+      return this.call.getHost();
+    }
+
+    getAuthContext() {
+      return this.call.getAuthContext();
+    }
+
+    getMetricsRecorder() {
+      return this.call.getMetricsRecorder();
+    }
+  };
+}
+
+const UnaryCall = served(EventEmitter);
+const ReadableCall = served(Readable);
+const WritableCall = served(Writable);
+const DuplexCall = served(
+  class extends Duplex {
+    /** Who leaves the loop over the requests can still answer. */
+    override [Symbol.asyncIterator]() {
+      return this.iterator({ destroyOnReturn: false });
+    }
+  },
+);
+
+function respondBy(
+  stream: Writable & { cancelled?: boolean },
+  call: ServerInterceptingCallInterface,
+): void {
+  let status: PartialStatusObject = { code: Status.OK, details: "OK" };
+  let isSent = false;
+  const send = () => {
+    if (isSent || stream.cancelled) return;
+    isSent = true;
+    call.sendStatus(status);
+  };
+  const end = stream.end.bind(stream);
+  stream._write = (message, _encoding, callback) => call.sendMessage(message, callback);
+  stream._final = (callback) => {
+    callback();
+    send();
+  };
+  stream.end = (...args: Untyped[]) => {
+    if (isMetadata(args[0])) status.metadata = args.shift();
+    return end(...args);
+  };
+  stream._destroy = (error, callback) => {
+    status = error
+      ? statusOfFailure(error)
+      : { code: Status.CANCELLED, details: "Cancelled on server" };
+    send();
+    callback(error);
+  };
+  // To emit an error is how a handler fails: behind what it has written, if the stream can still write that.
+  stream.on("error", (error) => {
+    status = statusOfFailure(error ?? {});
+    if (stream.errored) send();
+    else stream.end();
+  });
+}

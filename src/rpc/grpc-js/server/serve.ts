@@ -1,0 +1,146 @@
+// From a call to its handler, through the interceptors. The handler begins when its one request is there, or at once if it
+// reads a stream of them.
+
+import { type Readable, Stream } from "node:stream";
+import { Status } from "../constants.ts";
+import type { ServiceDefinition, Untyped } from "../definitions.ts";
+import { Inflow } from "../inflow.ts";
+import type { Metadata } from "../metadata.ts";
+import { type ServerErrorResponse, type StatusObject, statusOfFailure } from "../statuses.ts";
+import {
+  handlerCall,
+  type ServerDuplexStream,
+  type ServerReadableStream,
+  type ServerSurfaceCall,
+  type ServerUnaryCall,
+  type ServerWritableStream,
+} from "./handler-calls.ts";
+import { failByException, type MethodSettings } from "./served-call.ts";
+import type {
+  InterceptingServerListener,
+  ServerInterceptingCallInterface,
+  ServerInterceptor,
+} from "./server-intercepting-call.ts";
+
+export type sendUnaryData<Response> = (
+  error: ServerErrorResponse | Partial<StatusObject> | null,
+  value?: Response | null,
+  trailers?: Metadata,
+  flags?: number,
+) => void;
+
+export type handleUnaryCall<Request, Response> = (
+  call: ServerUnaryCall<Request, Response>,
+  callback: sendUnaryData<Response>,
+) => void;
+export type handleClientStreamingCall<Request, Response> = (
+  call: ServerReadableStream<Request, Response>,
+  callback: sendUnaryData<Response>,
+) => void;
+export type handleServerStreamingCall<Request, Response> = (
+  call: ServerWritableStream<Request, Response>,
+) => void;
+export type handleBidiStreamingCall<Request, Response> = (
+  call: ServerDuplexStream<Request, Response>,
+) => void;
+
+export type HandleCall<Request, Response> =
+  | handleUnaryCall<Request, Response>
+  | handleClientStreamingCall<Request, Response>
+  | handleServerStreamingCall<Request, Response>
+  | handleBidiStreamingCall<Request, Response>;
+
+export type UntypedHandleCall = HandleCall<Untyped, Untyped>;
+
+export interface UntypedServiceImplementation {
+  [name: string]: UntypedHandleCall;
+}
+
+/** A server, to who only adds a service to it. */
+export interface ServiceHost {
+  addService(service: ServiceDefinition, handlers: UntypedServiceImplementation): void;
+}
+
+export interface ServedMethod extends MethodSettings {
+  readonly handler: (call: Untyped, callback?: Untyped) => unknown;
+  /** The first is nearest to the network. */
+  readonly interceptors: readonly ServerInterceptor[];
+}
+
+export function serve(served: ServerInterceptingCallInterface, method: ServedMethod): void {
+  try {
+    let call = served;
+    for (const intercept of method.interceptors) call = intercept(method.definition, call);
+    call.start(new HandlerRun(call, method));
+  } catch (error) {
+    failByException(served, method.definition.path, error);
+  }
+}
+
+class HandlerRun implements InterceptingServerListener {
+  readonly #call: ServerInterceptingCallInterface;
+  readonly #method: ServedMethod;
+  #metadata: Metadata | undefined;
+  #request: unknown;
+  #held: ServerSurfaceCall | undefined;
+  #inflow: Inflow | undefined;
+
+  constructor(call: ServerInterceptingCallInterface, method: ServedMethod) {
+    this.#call = call;
+    this.#method = method;
+  }
+
+  onReceiveMetadata(metadata: Metadata): void {
+    this.#metadata = metadata;
+    if (this.#method.definition.requestStream) this.#begin();
+    else this.#call.startRead();
+  }
+
+  onReceiveMessage(message: unknown): void {
+    if (this.#inflow !== undefined) return this.#inflow.push(message);
+    this.#request = message;
+    this.#call.startRead();
+  }
+
+  onReceiveHalfClose(): void {
+    if (this.#inflow !== undefined) this.#inflow.push(null);
+    else this.#begin();
+  }
+
+  onCancel(): void {
+    const held = this.#held;
+    if (held === undefined) return;
+    held.cancelled = true;
+    held.emit("cancelled", "cancelled");
+    if (held instanceof Stream) (held as Stream as Readable).destroy();
+  }
+
+  #begin(): void {
+    const call = this.#call;
+    const { definition, handler } = this.#method;
+    const held = handlerCall(definition, call, this.#metadata as Metadata, this.#request);
+    this.#held = held;
+    if (definition.requestStream)
+      this.#inflow = new Inflow(held as ServerReadableStream<unknown, unknown>, call);
+    try {
+      const result = definition.responseStream ? handler(held) : handler(held, callbackOf(call));
+      if (result instanceof Promise)
+        result.catch((error) => failByException(call, definition.path, error));
+    } catch (error) {
+      failByException(call, definition.path, error);
+    }
+  }
+}
+
+function callbackOf(call: ServerInterceptingCallInterface): sendUnaryData<unknown> {
+  let isAnswered = false;
+  return (error, response, trailers) => {
+    if (isAnswered) return;
+    isAnswered = true;
+    if (error) call.sendStatus(statusOfFailure(error, trailers));
+    else
+      call.sendMessage(response, () =>
+        call.sendStatus({ code: Status.OK, details: "OK", metadata: trailers ?? null }),
+      );
+  };
+}

@@ -1,0 +1,275 @@
+// One call on the server, where the transport meets grpc-js: bytes on that side, messages on this. A message that nobody
+// has asked for waits here, with the transport paused. The first status ends the call and later ones are ignored; what the
+// program throws ends its own call, and no other.
+
+import { parseAddress } from "../../../base/address.ts";
+import type { StatusCode } from "../../../base/status.ts";
+import { systemClock } from "../../../io/clock.ts";
+import { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
+import type {
+  RawStreamCall,
+  RawStreamHandler,
+  RawUnaryCall,
+  ServerCall,
+} from "../../grpc/types.ts";
+import { type AuthContext, authContextOf } from "../auth-context.ts";
+import { LogVerbosity, Status } from "../constants.ts";
+import type { ServerMethodDefinition } from "../definitions.ts";
+import { log } from "../logging.ts";
+import { type Metadata, receivedMetadata, sentMetadata } from "../metadata.ts";
+import { serialized } from "../serialized.ts";
+import { messageOf, type PartialStatusObject } from "../statuses.ts";
+import { CallMetricRecorder, loadTrailer } from "./call-metric-recorder.ts";
+import type {
+  ConnectionInfo,
+  InterceptingServerListener,
+  ServerInterceptingCallInterface,
+} from "./server-intercepting-call.ts";
+
+export interface MethodSettings {
+  readonly definition: ServerMethodDefinition;
+  /** What is recorded of the load goes into the trailers. */
+  readonly reportsLoad: boolean;
+}
+
+export abstract class ServedCall<Raw extends ServerCall = ServerCall>
+  implements ServerInterceptingCallInterface
+{
+  protected readonly raw: Raw;
+  protected unasked: Buffer | undefined;
+  protected input: "open" | "ended" | "told" = "open";
+  readonly #method: ServerMethodDefinition;
+  readonly #reportsLoad: boolean;
+  #load: CallMetricRecorder | undefined;
+  #listener: InterceptingServerListener | undefined;
+  #isAsked = false;
+  #isDelivering = false;
+  #hasSentHeaders = false;
+  #hasEnded = false;
+
+  constructor(raw: Raw, method: MethodSettings) {
+    this.raw = raw;
+    this.#method = method.definition;
+    this.#reportsLoad = method.reportsLoad;
+  }
+
+  protected abstract write(message: Buffer, onWritten: () => void): void;
+  protected abstract finish(
+    code: StatusCode,
+    details: string,
+    trailers: TransportMetadata | undefined,
+  ): void;
+  /** The message that waited is gone. */
+  protected onRoom(): void {}
+
+  start(listener: InterceptingServerListener): void {
+    this.#listener = listener;
+    if (!this.#hasEnded) listener.onReceiveMetadata(receivedMetadata(this.raw.metadata));
+  }
+
+  startRead(): void {
+    this.#isAsked = true;
+    this.deliver();
+  }
+
+  sendMetadata(metadata: Metadata): void {
+    if (this.#hasEnded || this.#hasSentHeaders) return;
+    const sent = sentMetadata(metadata);
+    this.#hasSentHeaders = true;
+    this.raw.sendHeaders(sent ?? {});
+  }
+
+  sendMessage(message: unknown, callback: () => void): void {
+    if (this.#hasEnded) return;
+    const bytes = serialized(this.#method.responseSerialize, message);
+    if (typeof bytes === "string")
+      return this.sendStatus({
+        code: Status.INTERNAL,
+        details: `Error serializing response: ${bytes}`,
+      });
+    this.#hasSentHeaders = true;
+    this.write(bytes, callback);
+  }
+
+  sendStatus({ code, details, metadata }: PartialStatusObject): void {
+    if (this.#hasEnded) return;
+    let trailers: TransportMetadata | undefined;
+    try {
+      trailers = sentMetadata(metadata);
+    } catch (error) {
+      return failByException(this, this.#method.path, error);
+    }
+    if (this.#reportsLoad) {
+      trailers ??= new TransportMetadata();
+      trailers.set(loadTrailer, this.getMetricsRecorder().serialize());
+    }
+    this.onCancel();
+    this.finish(code ?? Status.UNKNOWN, String(details ?? ""), trailers);
+  }
+
+  /** The call is over, whoever ended it. The listener hears so after the events of its streams. */
+  onCancel(): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.unasked = undefined;
+    setImmediate(ServedCall.#tellEnd, this);
+  }
+
+  getPeer(): string {
+    const { remoteAddress, remotePort } = this.getConnectionInfo();
+    return remoteAddress === undefined ? "unknown" : `${remoteAddress}:${remotePort}`;
+  }
+
+  getDeadline(): number {
+    return Math.round(Date.now() + this.raw.deadlineMs - systemClock.now());
+  }
+
+  getHost(): string {
+    const { headers } = this.raw;
+    return headers.find((_, at) => at % 2 === 1 && headers[at - 1] === ":authority") ?? "";
+  }
+
+  getAuthContext(): AuthContext {
+    return authContextOf(this.raw.peer);
+  }
+
+  getConnectionInfo(): ConnectionInfo {
+    const [localAddress, localPort] = hostAndPort(this.raw.peer.localAddress);
+    const [remoteAddress, remotePort] = hostAndPort(this.raw.peer.address);
+    return { localAddress, localPort, remoteAddress, remotePort };
+  }
+
+  getMetricsRecorder(): CallMetricRecorder {
+    this.#load ??= new CallMetricRecorder();
+    return this.#load;
+  }
+
+  /** Hands over what is there, as long as it is asked for. Not entered twice. */
+  protected deliver(): void {
+    if (this.#isDelivering) return;
+    this.#isDelivering = true;
+    try {
+      while (
+        this.#isAsked &&
+        !this.#hasEnded &&
+        (this.unasked !== undefined || this.input === "ended")
+      )
+        this.#deliverNext();
+    } catch (error) {
+      failByException(this, this.#method.path, error);
+    }
+    this.#isDelivering = false;
+    if (this.unasked === undefined) this.onRoom();
+  }
+
+  #deliverNext(): void {
+    const bytes = this.unasked;
+    this.#isAsked = false;
+    this.unasked = undefined;
+    if (bytes === undefined) {
+      this.input = "told";
+      return this.#listener?.onReceiveHalfClose();
+    }
+    let message: unknown;
+    try {
+      message = this.#method.requestDeserialize(bytes);
+    } catch (error) {
+      return this.sendStatus({
+        code: Status.INTERNAL,
+        details: `Error deserializing request: ${messageOf(error)}`,
+      });
+    }
+    this.#listener?.onReceiveMessage(message);
+  }
+
+  static #tellEnd(call: ServedCall): void {
+    try {
+      call.#listener?.onCancel();
+    } catch (error) {
+      failByException(call, call.#method.path, error);
+    }
+  }
+}
+
+/** Its request is whole when it begins, and its response leaves together with the status. */
+export class ServedUnaryCall extends ServedCall<RawUnaryCall> {
+  #response: Buffer | undefined;
+
+  constructor(raw: RawUnaryCall, method: MethodSettings, request: Buffer) {
+    super(raw, method);
+    this.unasked = request;
+    this.input = "ended";
+    raw.onCancel = () => this.onCancel();
+  }
+
+  protected write(message: Buffer, onWritten: () => void): void {
+    this.#response ??= message;
+    onWritten();
+  }
+
+  protected finish(
+    code: StatusCode,
+    details: string,
+    trailers: TransportMetadata | undefined,
+  ): void {
+    const response = this.#response;
+    if (code !== Status.OK || response === undefined) return this.raw.fail(code, details, trailers);
+    if (trailers !== undefined) this.raw.setTrailers(trailers);
+    this.raw.reply(response, 0, response.length);
+  }
+}
+
+export class ServedStreamCall extends ServedCall<RawStreamCall> implements RawStreamHandler {
+  #onWritten: (() => void)[] = [];
+
+  onMessage(source: Buffer, start: number, end: number): void {
+    this.unasked = source.subarray(start, end);
+    this.deliver();
+    if (this.unasked !== undefined) this.raw.pause();
+  }
+
+  onHalfClose(): void {
+    this.input = "ended";
+    this.deliver();
+  }
+
+  onDrain(): void {
+    for (const onWritten of this.#onWritten.splice(0)) onWritten();
+  }
+
+  protected override onRoom(): void {
+    this.raw.resume();
+  }
+
+  protected write(message: Buffer, onWritten: () => void): void {
+    const hasRoom = this.raw.write(message, 0, message.length);
+    // A message that is too large ends the call, and while that is being opened the transport has nobody to tell.
+    if (this.raw.cancelled) this.onCancel();
+    else if (hasRoom) onWritten();
+    else this.#onWritten.push(onWritten);
+  }
+
+  protected finish(
+    code: StatusCode,
+    details: string,
+    trailers: TransportMetadata | undefined,
+  ): void {
+    this.raw.end(code, details, trailers);
+  }
+}
+
+/** What went wrong inside is for whoever runs the server, not for the caller. */
+export function failByException(
+  call: ServerInterceptingCallInterface,
+  path: string,
+  error: unknown,
+): void {
+  log(LogVerbosity.ERROR, `A handler or interceptor of ${path} failed:`, error);
+  call.sendStatus({ code: Status.UNKNOWN, details: "Unknown error", metadata: null });
+}
+
+/** Neither for a unix socket. */
+function hostAndPort(address = ""): [host?: string, port?: number] {
+  const parsed = parseAddress(address);
+  return typeof parsed === "string" ? [] : [parsed.host, parsed.port];
+}

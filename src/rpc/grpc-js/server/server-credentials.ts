@@ -1,0 +1,57 @@
+// How one address of a server is secured.
+
+import type { TlsOptions } from "node:tls";
+import { checkBuffer, tlsDefaults } from "../tls-defaults.ts";
+
+export interface KeyCertPair {
+  private_key: Buffer;
+  cert_chain: Buffer;
+}
+
+export class ServerCredentials {
+  readonly #tls: TlsOptions | undefined;
+
+  protected constructor(tls?: TlsOptions) {
+    // A subclass would believe that it secures the connections, and nobody would ask it.
+    if (new.target !== ServerCredentials)
+      throw new TypeError("ServerCredentials can not be extended: use createSsl");
+    this.#tls = tls;
+  }
+
+  static createInsecure(): ServerCredentials {
+    return new ServerCredentials();
+  }
+
+  /** With `checkClientCertificate` only those get in whose certificates lead to `rootCerts`. */
+  static createSsl(
+    rootCerts: Buffer | null,
+    keyCertPairs: KeyCertPair[],
+    checkClientCertificate = false,
+  ): ServerCredentials {
+    if (rootCerts !== null) checkBuffer(rootCerts, "rootCerts, unless it is null,");
+    if (!Array.isArray(keyCertPairs)) throw new TypeError("keyCertPairs must be an array");
+    if (typeof checkClientCertificate !== "boolean")
+      throw new TypeError("checkClientCertificate must be a boolean");
+    for (const [index, pair] of keyCertPairs.entries()) {
+      checkBuffer(pair?.private_key, `keyCertPairs[${index}].private_key`);
+      checkBuffer(pair.cert_chain, `keyCertPairs[${index}].cert_chain`);
+    }
+    return new ServerCredentials({
+      ...tlsDefaults(rootCerts),
+      key: keyCertPairs.map((pair) => pair.private_key),
+      cert: keyCertPairs.map((pair) => pair.cert_chain),
+      requestCert: checkClientCertificate,
+      rejectUnauthorized: true,
+    });
+  }
+
+  /** No property, so that a program that logs its settings does not log its keys. */
+  get tls(): TlsOptions | undefined {
+    return this.#tls;
+  }
+
+  /** Not promised by grpc-js, but libraries ask it. */
+  _isSecure(): boolean {
+    return this.#tls !== undefined;
+  }
+}

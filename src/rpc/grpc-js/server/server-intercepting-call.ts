@@ -1,0 +1,159 @@
+// Interceptors of the server (gRPC's proposal L112): a call that wraps the one nearer to the network, with a listener for
+// what comes in and a responder for what goes out.
+
+import type { AuthContext } from "../auth-context.ts";
+import type { Deadline, Hook, ServerMethodDefinition, Untyped } from "../definitions.ts";
+import { InOrder } from "../in-order.ts";
+import { Metadata } from "../metadata.ts";
+import type { PartialStatusObject } from "../statuses.ts";
+import type { CallMetricRecorder } from "./call-metric-recorder.ts";
+
+export interface InterceptingServerListener {
+  onReceiveMetadata(metadata: Metadata): void;
+  onReceiveMessage(message: Untyped): void;
+  onReceiveHalfClose(): void;
+  /** Comes last for every call, however it ended. */
+  onCancel(): void;
+}
+
+export interface FullServerListener {
+  onReceiveMetadata: Hook<Metadata>;
+  onReceiveMessage: Hook<Untyped>;
+  onReceiveHalfClose: (next: () => void) => void;
+  onCancel: () => void;
+}
+
+export interface FullResponder {
+  start: (next: (listener?: ServerListener) => void) => void;
+  sendMetadata: Hook<Metadata>;
+  sendMessage: Hook<Untyped>;
+  sendStatus: Hook<PartialStatusObject>;
+}
+
+export type ServerListener = Partial<FullServerListener>;
+export type Responder = Partial<FullResponder>;
+
+export interface ConnectionInfo {
+  localAddress?: string | undefined;
+  localPort?: number | undefined;
+  remoteAddress?: string | undefined;
+  remotePort?: number | undefined;
+}
+
+/** What interceptors and handlers alike can ask of their call. */
+export interface CallFacts {
+  getPeer(): string;
+  getDeadline(): Deadline;
+  getHost(): string;
+  getAuthContext(): AuthContext;
+  getConnectionInfo(): ConnectionInfo;
+  getMetricsRecorder(): CallMetricRecorder;
+}
+
+export interface ServerInterceptingCallInterface extends CallFacts {
+  start(listener: InterceptingServerListener): void;
+  /** Asks for one more message, or their end. */
+  startRead(): void;
+  sendMetadata(metadata: Metadata): void;
+  /** Calls back when the next one may follow. */
+  sendMessage(message: Untyped, callback: () => void): void;
+  sendStatus(status: PartialStatusObject): void;
+}
+
+export type ServerInterceptor = (
+  method: ServerMethodDefinition,
+  call: ServerInterceptingCallInterface,
+) => ServerInterceptingCall;
+
+export class ServerInterceptingCall implements ServerInterceptingCallInterface {
+  readonly #next: ServerInterceptingCallInterface;
+  readonly #responder: Responder;
+  readonly #outgoing = new InOrder();
+  #hasSentMetadata = false;
+
+  constructor(nextCall: ServerInterceptingCallInterface, responder?: Responder) {
+    this.#next = nextCall;
+    this.#responder = responder ?? {};
+  }
+
+  start(listener: InterceptingServerListener): void {
+    const start = (hooks?: ServerListener) =>
+      this.#next.start(hooks ? hooked(hooks, listener) : listener);
+    if (this.#responder.start) this.#responder.start(start);
+    else start();
+  }
+
+  startRead(): void {
+    this.#next.startRead();
+  }
+
+  sendMetadata(metadata: Metadata): void {
+    this.#hasSentMetadata = true;
+    this.#outgoing.metadata(this.#responder.sendMetadata?.bind(this.#responder), metadata, (sent) =>
+      this.#next.sendMetadata(sent),
+    );
+  }
+
+  sendMessage(message: Untyped, callback: () => void): void {
+    if (!this.#hasSentMetadata) this.sendMetadata(new Metadata());
+    this.#outgoing.message(this.#responder.sendMessage?.bind(this.#responder), message, (sent) =>
+      this.#next.sendMessage(sent, callback),
+    );
+  }
+
+  sendStatus(status: PartialStatusObject): void {
+    this.#outgoing.end(this.#responder.sendStatus?.bind(this.#responder), status, (sent) =>
+      this.#next.sendStatus(sent),
+    );
+  }
+
+  getPeer(): string {
+    return this.#next.getPeer();
+  }
+
+  getDeadline(): Deadline {
+    return this.#next.getDeadline();
+  }
+
+  getHost(): string {
+    return this.#next.getHost();
+  }
+
+  getAuthContext(): AuthContext {
+    return this.#next.getAuthContext();
+  }
+
+  getConnectionInfo(): ConnectionInfo {
+    return this.#next.getConnectionInfo();
+  }
+
+  getMetricsRecorder(): CallMetricRecorder {
+    return this.#next.getMetricsRecorder();
+  }
+}
+
+function hooked(
+  hooks: ServerListener,
+  inner: InterceptingServerListener,
+): InterceptingServerListener {
+  const incoming = new InOrder();
+  // What a hook passes on after the end reaches nobody.
+  let open: InterceptingServerListener | undefined = inner;
+  return {
+    onReceiveMetadata: (metadata) =>
+      incoming.metadata(hooks.onReceiveMetadata?.bind(hooks), metadata, (passed) =>
+        open?.onReceiveMetadata(passed),
+      ),
+    onReceiveMessage: (message) =>
+      incoming.message(hooks.onReceiveMessage?.bind(hooks), message, (passed) =>
+        open?.onReceiveMessage(passed),
+      ),
+    onReceiveHalfClose: () =>
+      incoming.halfClose(hooks.onReceiveHalfClose?.bind(hooks), () => open?.onReceiveHalfClose()),
+    onCancel() {
+      open = undefined;
+      hooks.onCancel?.();
+      inner.onCancel();
+    },
+  };
+}

@@ -1,0 +1,203 @@
+// A server as grpc-js has it: services may come and go at any time, and it serves as soon as a port is bound.
+
+import { GrpcServer } from "../../grpc/server/server.ts";
+import { listed } from "../channelz.ts";
+import { Status } from "../constants.ts";
+import type {
+  Deserialize,
+  MethodDefinition,
+  Serialize,
+  ServiceDefinition,
+  Untyped,
+} from "../definitions.ts";
+import { type ChannelOptions, http2Settings, numberOf, serverSettings } from "../options.ts";
+import { BoundPorts } from "./bound-ports.ts";
+import { type ConnectionInjector, connectionInjector } from "./connection-injector.ts";
+import {
+  type HandleCall,
+  type ServedMethod,
+  serve,
+  type UntypedServiceImplementation,
+} from "./serve.ts";
+import { ServedStreamCall, ServedUnaryCall } from "./served-call.ts";
+import { ServerCredentials } from "./server-credentials.ts";
+import type { ServerInterceptor } from "./server-intercepting-call.ts";
+
+export interface ServerOptions extends ChannelOptions {
+  interceptors?: ServerInterceptor[];
+}
+
+export class Server {
+  readonly #options: ServerOptions;
+  readonly #transport: GrpcServer;
+  readonly #ports: BoundPorts;
+  readonly #paths = new Set<string>();
+  #isStarted = false;
+  #isShutDown = false;
+
+  constructor(options?: ServerOptions) {
+    this.#options = options ?? {};
+    this.#transport = new GrpcServer(serverSettings(this.#options));
+    this.#ports = new BoundPorts(this.#transport);
+    if (numberOf(this.#options, "grpc.enable_channelz") !== 0) listed.servers.add(this.#transport);
+  }
+
+  /** Methods without a handler answer UNIMPLEMENTED. Throws when one is there already. */
+  addService(service: ServiceDefinition, handlers: UntypedServiceImplementation): void {
+    if (!isObject(service) || !isObject(handlers))
+      throw new Error("addService() requires two objects as arguments");
+    const methods = Object.entries(service);
+    if (methods.length === 0) throw new Error("Cannot add an empty service to a server");
+    for (const [name, method] of methods) {
+      const { path, originalName = name, responseSerialize, requestDeserialize } = method;
+      const handler =
+        (handlers[name] ?? handlers[originalName])?.bind(handlers) ?? unimplemented(name);
+      // By the public method, which tracing libraries wrap.
+      if (
+        this.register(path, handler, responseSerialize, requestDeserialize, typeOf(method)) ===
+        false
+      ) {
+        throw new Error(`Method handler for ${path} already provided.`);
+      }
+    }
+  }
+
+  removeService(service: ServiceDefinition): void {
+    if (!isObject(service)) throw new Error("removeService() requires object as argument");
+    for (const { path } of Object.values(service)) this.unregister(path);
+  }
+
+  /** `type` is "unary", "clientStream", "serverStream" or "bidi". False when the path is taken. */
+  register<Request, Response>(
+    path: string,
+    handler: HandleCall<Request, Response>,
+    responseSerialize: Serialize<Response>,
+    requestDeserialize: Deserialize<Request>,
+    type: string,
+  ): boolean {
+    if (this.#paths.has(path)) return false;
+    const requestStream = type === "clientStream" || type === "bidi";
+    const responseStream = type === "serverStream" || type === "bidi";
+    const definition = {
+      path,
+      requestStream,
+      responseStream,
+      requestDeserialize,
+      responseSerialize,
+    };
+    addMethod(this.#transport, {
+      definition,
+      handler,
+      interceptors: this.#options.interceptors ?? [],
+      reportsLoad: Boolean(numberOf(this.#options, "grpc.server_call_metric_recording")),
+    });
+    this.#paths.add(path);
+    return true;
+  }
+
+  unregister(path: string): boolean {
+    this.#transport.removeMethod(path);
+    return this.#paths.delete(path);
+  }
+
+  /** `address` is `host:port` or `unix:path`; port 0 takes a free one. */
+  bindAsync(
+    address: string,
+    credentials: ServerCredentials,
+    callback: (error: Error | null, port: number) => void,
+  ): void {
+    if (this.#isShutDown) throw new Error("bindAsync called after shutdown");
+    if (typeof address !== "string") throw new TypeError("port must be a string");
+    if (typeof callback !== "function") throw new TypeError("callback must be a function");
+    // Out of the promise, so that what the callback throws is an exception as any other.
+    this.#ports.bind(address, this.#listenOptions(credentials)).then(
+      (port) => process.nextTick(callback, null, port),
+      (error) => process.nextTick(callback, error, 0),
+    );
+  }
+
+  createConnectionInjector(credentials: ServerCredentials): ConnectionInjector {
+    const { tls, ...options } = this.#listenOptions(credentials);
+    return connectionInjector(this.#transport.acceptor(options), tls);
+  }
+
+  /** Listens there no more. Calls under way finish. */
+  unbind(address: string): void {
+    for (const listener of this.#ports.listenersOf(address))
+      void listener.close(Number.POSITIVE_INFINITY);
+    this.#ports.forget(address);
+  }
+
+  /** Sends away who is connected there, and goes on listening. */
+  drain(address: string, graceTimeMs: number): void {
+    for (const listener of this.#ports.listenersOf(address)) void listener.drain(graceTimeMs);
+  }
+
+  /** @deprecated `bindAsync` is enough. */
+  start(): void {
+    if (!this.#ports.isListening) throw new Error("server must be bound in order to start");
+    if (this.#isStarted) throw new Error("server is already started");
+    this.#isStarted = true;
+  }
+
+  /** Calls back when the calls under way have finished, or `forceShutdown` has ended them. */
+  tryShutdown(callback: (error?: Error) => void): void {
+    void this.#shutDown(Number.POSITIVE_INFINITY).then(
+      () => callback && process.nextTick(callback),
+    );
+  }
+
+  forceShutdown(): void {
+    void this.#shutDown(0);
+  }
+
+  #shutDown(graceMs: number): Promise<void> {
+    this.#isShutDown = true;
+    this.#ports.forgetAll();
+    listed.servers.delete(this.#transport);
+    return this.#transport.shutdown(graceMs);
+  }
+
+  #listenOptions(credentials: ServerCredentials) {
+    if (!(credentials instanceof ServerCredentials))
+      throw new TypeError("creds must be a ServerCredentials object");
+    return { tls: credentials.tls, http2Options: http2Settings(this.#options) };
+  }
+}
+
+function addMethod(transport: GrpcServer, method: ServedMethod): void {
+  const { path, requestStream, responseStream } = method.definition;
+  if (!requestStream && !responseStream) {
+    transport.addRawUnary(path, (raw, source, start, end) =>
+      serve(new ServedUnaryCall(raw, method, source.subarray(start, end)), method),
+    );
+    return;
+  }
+  const kind = requestStream ? (responseStream ? "bidi" : "client-stream") : "server-stream";
+  transport.addRawStream(
+    path,
+    (raw) => {
+      const call = new ServedStreamCall(raw, method);
+      serve(call, method);
+      return call;
+    },
+    kind,
+  );
+}
+
+function typeOf({ requestStream, responseStream }: MethodDefinition): string {
+  if (requestStream) return responseStream ? "bidi" : "clientStream";
+  return responseStream ? "serverStream" : "unary";
+}
+
+function unimplemented(name: string): ServedMethod["handler"] {
+  const error = {
+    code: Status.UNIMPLEMENTED,
+    details: `The server does not implement the method ${name}`,
+  };
+  return (call, callback) => (callback ? callback(error) : call.emit("error", error));
+}
+
+function isObject(value: Untyped): boolean {
+  return typeof value === "object" && value !== null;
+}
