@@ -42,6 +42,7 @@ const known = {
   "grpc-client": { cores: 0.9, hasPrograms: true },
   conformance: { cores: 1.2, hasPrograms: true },
   "grpc-server": { cores: 0.9, hasPrograms: true },
+  "grpc-js": { cores: 1 },
   matrix: { hasPrograms: true },
   "raft-transcripts": { holds: ".cache/raft" },
 };

@@ -1,0 +1,61 @@
+// OpenTelemetry's instrumentation traces a call on both ends, and its exporter sends the spans to a collector in this
+// process. No detectors of resources are set up, and the exporter knows that collector's address alone.
+const { GrpcInstrumentation } = require("@opentelemetry/instrumentation-grpc");
+
+const instrumentation = new GrpcInstrumentation({ ignoreGrpcMethods: ["Export"] });
+
+const { promisify } = require("node:util");
+const grpc = require("@grpc/grpc-js");
+const { OTLPTraceExporter } = require("@opentelemetry/exporter-trace-otlp-grpc");
+const {
+  BatchSpanProcessor,
+  InMemorySpanExporter,
+  NodeTracerProvider,
+  SimpleSpanProcessor,
+} = require("@opentelemetry/sdk-trace-node");
+const { listen, loadCounter } = require("./listen.cjs");
+
+async function main() {
+  const exported = [];
+  const collect = (call, callback) => {
+    exported.push(call);
+    callback(null, []);
+  };
+  const server = new grpc.Server();
+  server.register(
+    "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
+    collect,
+    Buffer.from,
+    Buffer.from,
+    "unary",
+  );
+  const { Counter } = grpc.loadPackageDefinition(loadCounter()).demo;
+  server.addService(Counter.service, { next: ({ request }, callback) => callback(null, request) });
+  const address = await listen(server);
+
+  const metadata = new grpc.Metadata();
+  metadata.set("team", "shop");
+  const exporter = new OTLPTraceExporter({
+    url: `http://${address}`,
+    metadata,
+    compression: "gzip",
+    timeoutMillis: 100_000,
+  });
+  const kept = new InMemorySpanExporter();
+  const provider = new NodeTracerProvider({
+    spanProcessors: [new SimpleSpanProcessor(kept), new BatchSpanProcessor(exporter)],
+  });
+  provider.register();
+  instrumentation.setTracerProvider(provider);
+
+  const counter = new Counter(address, grpc.credentials.createInsecure());
+  await promisify(counter.next).call(counter, { value: 1 });
+  await provider.forceFlush();
+  const [served, called] = kept.getFinishedSpans();
+  console.log(served.parentSpanContext.spanId === called.spanContext().spanId); // -> true
+  console.log(exported[0].metadata.get("team"), exported[0].request.includes("demo.Counter/Next")); // -> [ 'shop' ] true
+  await provider.shutdown();
+  server.forceShutdown();
+}
+
+void main();

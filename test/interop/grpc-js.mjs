@@ -1,0 +1,129 @@
+// Programs and libraries that were written for @grpc/grpc-js, unchanged on it and on portal-kv/grpc-js. On both they must
+// print what their comments `// -> ...` say, and end by themselves. Their packages are installed once, into .cache.
+//
+//   node test/interop/grpc-js.mjs [PART OF A NAME]
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { packageCommand, root } from "../../tools/support.mjs";
+import { Suite } from "./support/suite.mjs";
+
+const sources = join(root, "test/interop/grpc-js-programs");
+const packages = join(root, "test/interop/.cache/grpc-js");
+const outer = mkdtempSync(join(tmpdir(), "portal-grpc-js-"));
+const project = join(outer, "project");
+const mapped = ["--require", "portal-kv/grpc-js/register"];
+/** Nothing of this machine's settings for clouds, collectors and proxies: the programs talk to their own servers alone. */
+const env = { PATH: process.env.PATH, HOME: outer, METADATA_SERVER_DETECTION: "none" };
+const suite = new Suite("grpc-js");
+const test = (name, body) => name.includes(process.argv[2] ?? "") && suite.test(name, body);
+
+process.on("exit", () => rmSync(outer, { recursive: true, force: true }));
+await install();
+layOut();
+
+for (const name of [
+  "proto-loader.mjs",
+  "grpc-tools.mjs",
+  "nest.mjs",
+  "nice-grpc.mjs",
+  "opentelemetry.cjs",
+  "google-pubsub.mjs",
+]) {
+  await test(`${name} on grpc-js`, () => check(name, [], "grpc-js"));
+  await test(`${name} on the layer`, () => check(name, mapped, "the layer"));
+}
+await test("ts-proto on both", async () => {
+  await compile("@grpc/grpc-js");
+  await check("ts-proto.mjs", [], "grpc-js");
+  await check("ts-proto.mjs", mapped, "the layer");
+});
+await test("ts-proto with the import changed", async () => {
+  await compile("portal-kv/grpc-js");
+  await check("ts-proto.mjs", [], "the layer");
+});
+await test("the suite of etcd3 on the layer", async () => {
+  assert.match(
+    await node(...mapped, join(root, "test/interop/etcd3.mjs")),
+    / 0 failed\nby the layer\n$/,
+  );
+});
+suite.finish();
+
+async function install() {
+  const lock = readFileSync(join(sources, "package-lock.json"), "utf8");
+  const stamp = join(packages, "installed");
+  if (existsSync(stamp) && readFileSync(stamp, "utf8") === lock) return;
+  for (const name of ["package.json", "package-lock.json"])
+    cpSync(join(sources, name), join(packages, name));
+  await promisify(execFile)("npm", ["ci", "--ignore-scripts", "--no-audit", "--no-fund"], {
+    cwd: packages,
+  });
+  writeFileSync(stamp, lock);
+}
+
+function layOut() {
+  cpSync(sources, project, { recursive: true });
+  writeFileSync(join(project, "package.json"), '{ "type": "module" }');
+  symlinkSync(join(packages, "node_modules"), join(project, "node_modules"));
+  mkdirSync(join(outer, "node_modules"));
+  symlinkSync(root, join(outer, "node_modules/portal-kv"));
+  symlinkSync(join(root, "node_modules/@bufbuild"), join(outer, "node_modules/@bufbuild"));
+}
+
+async function compile(library) {
+  const opt = ["outputServices=grpc-js", "esModuleInterop=true"];
+  const template = {
+    version: "v2",
+    plugins: [{ local: packageCommand("protoc-gen-ts_proto"), out: project, opt }],
+  };
+  await run(
+    packageCommand("buf"),
+    "generate",
+    join(sources, "counter.proto"),
+    "--template",
+    JSON.stringify(template),
+  );
+  for (const file of ["counter.ts", "ts-proto.mts"].map((name) => join(project, name))) {
+    writeFileSync(file, readFileSync(file, "utf8").replaceAll("@grpc/grpc-js", library));
+  }
+  await run(
+    packageCommand("tsc"),
+    ..."--strict --skipLibCheck --module nodenext --types node ts-proto.mts".split(" "),
+  );
+}
+
+async function check(name, flags, library) {
+  const promised = [...readFileSync(join(project, name), "utf8").matchAll(/\/\/ -> (.*)$/gm)].map(
+    (match) => match[1],
+  );
+  assert.deepEqual((await node(...flags, name)).trimEnd().split("\n"), [
+    ...promised,
+    `by ${library}`,
+  ]);
+}
+
+function node(...args) {
+  return run(process.execPath, "--require", "./tell-library.cjs", ...args);
+}
+
+async function run(command, ...args) {
+  try {
+    return (await promisify(execFile)(command, args, { cwd: project, env, timeout: 100_000 }))
+      .stdout;
+  } catch (error) {
+    throw new Error(`${error.message}\n${error.stdout}`);
+  }
+}
