@@ -156,17 +156,16 @@ export class Caller {
     signal: AbortSignal | undefined,
     deadlineMs: number,
     token: string | undefined,
-    metadata: Readonly<Record<string, string>> = {},
+    metadata?: Readonly<Record<string, string>>,
   ): RpcCallOptions {
+    const options: { signal?: AbortSignal; timeoutMs?: number; metadata?: Metadata } = {};
+    if (deadlineMs !== Number.POSITIVE_INFINITY) {
+      options.timeoutMs = Math.max(1, deadlineMs - this.clock.now());
+    }
+    if (signal) options.signal = signal;
     const who = token === "" ? asNobody : token !== undefined && { token };
-    const withToken = { ...metadata, ...who };
-    return {
-      ...(signal && { signal }),
-      ...(deadlineMs !== Number.POSITIVE_INFINITY && {
-        timeoutMs: Math.max(1, deadlineMs - this.clock.now()),
-      }),
-      ...(Object.keys(withToken).length > 0 && { metadata: new Metadata(withToken) }),
-    };
+    if (who || metadata) options.metadata = new Metadata({ ...metadata, ...who });
+    return options;
   }
 
   /** The login goes on for other callers when this one gives up. */

@@ -33,10 +33,10 @@ const foreignTypesFrom = 256;
 export class ClientConnection implements FrameLinkOwner {
   readonly link: FrameLink;
   readonly #timeoutMs: number;
-  readonly #pending = new Map<bigint, PendingReply>();
+  readonly #pending = new Map<number, PendingReply>();
   readonly #watches = new Map<number, NativeWatch>();
   readonly #closed = new Wakeup();
-  #lastId = 0n;
+  #lastId = 0;
   #lastWatchId = 0;
   #fullWatches = 0;
   #isEnding = false;
@@ -63,17 +63,9 @@ export class ClientConnection implements FrameLinkOwner {
   ): Promise<Reply> {
     if (!this.isUsable) throw this.#failure ?? closedError();
     const requestId = ++this.#lastId;
-    this.link.send(
-      type,
-      requests
-        .encode(
-          requests.fromPartial({
-            ...(request as object),
-            requestId,
-          } as object as DeepPartial<Request>),
-        )
-        .finish(),
-    );
+    const message = requests.fromPartial(request) as Request & { requestId: bigint };
+    message.requestId = BigInt(requestId);
+    this.link.send(type, requests.encode(message).finish());
     const reply = await new Promise<Buffer>((resolve, reject) => {
       this.#pending.set(requestId, { resolve, reject, timer: this.#timerFor(requestId) });
     });
@@ -136,11 +128,9 @@ export class ClientConnection implements FrameLinkOwner {
       this.#watches.get(event.watchId)?.push(event);
       if (event.canceled) this.#watches.delete(event.watchId);
     } else if (type === MessageType.MsgErrorRsp) {
-      const { code, message, cause, requestId } = ErrorResponse.decode(payload) as ErrorResponse & {
-        cause?: string;
-      };
+      const { code, message, cause, requestId } = ErrorResponse.decode(payload);
       const error = new StatusError(code as StatusCode, cause ? `${message} (${cause})` : message);
-      if (requestId !== 0n) return this.#take(requestId)?.reject(error);
+      if (requestId !== 0n) return this.#take(Number(requestId))?.reject(error);
       // Without an id nobody can tell which request it was.
       this.#fail(error);
       this.link.close();
@@ -149,7 +139,7 @@ export class ClientConnection implements FrameLinkOwner {
     }
   }
 
-  #timerFor(requestId: bigint): Timer | undefined {
+  #timerFor(requestId: number): Timer | undefined {
     if (this.#timeoutMs === Number.POSITIVE_INFINITY) return undefined;
     return systemClock.setTimer(this.#timeoutMs, () => {
       const text = `there was no reply within ${this.#timeoutMs} ms`;
@@ -157,7 +147,7 @@ export class ClientConnection implements FrameLinkOwner {
     });
   }
 
-  #take(requestId: bigint): PendingReply | undefined {
+  #take(requestId: number): PendingReply | undefined {
     const pending = this.#pending.get(requestId);
     this.#pending.delete(requestId);
     pending?.timer?.cancel();
@@ -210,10 +200,10 @@ export function closedError(): StatusError {
 }
 
 /** It is the same field in every reply, and the last one: found from the end, without a look at the rest. */
-function requestIdOf(payload: Buffer): bigint {
+function requestIdOf(payload: Buffer): number {
   let at = payload.length - 2;
   // All bytes of a number but the last are 128 or more; the tag before it is not.
   while (at > 0 && (payload[at] as number) >= 0x80) at--;
   const reader = new FieldReader(payload, Math.max(at, 0));
-  return reader.next() ? reader.uint64Big() : 0n;
+  return reader.next() ? reader.int64() : 0;
 }

@@ -82,12 +82,8 @@ export class NativeClient implements AsyncDisposable {
     value: Bytes,
     more?: DeepPartial<Native.SetRequest>,
   ): Promise<Native.SetResponse> {
-    const fields = more && givenFields(exchanges.set, more);
-    return this.#ask(exchanges.set, {
-      ...fields,
-      key: keyOf(key),
-      value: bytesOf(value, "Cannot set a key"),
-    });
+    const pair = { key: keyOf(key), value: bytesOf(value, "Cannot set a key") };
+    return this.#askWith(exchanges.set, pair, more);
   }
 
   /** Undefined when there is no such key. */
@@ -95,8 +91,7 @@ export class NativeClient implements AsyncDisposable {
     key: Bytes,
     more?: DeepPartial<Native.GetRequest>,
   ): Promise<Native.GetResponse | undefined> {
-    const fields = more && givenFields(exchanges.get, more);
-    const reply = await this.#ask(exchanges.get, { ...fields, key: keyOf(key) });
+    const reply = await this.#askWith(exchanges.get, { key: keyOf(key) }, more);
     return reply.found ? reply : undefined;
   }
 
@@ -105,8 +100,7 @@ export class NativeClient implements AsyncDisposable {
     key: Bytes,
     more?: DeepPartial<Native.DeleteRequest>,
   ): Promise<Native.DeleteResponse> {
-    const fields = more && givenFields(exchanges.delete, more);
-    return this.#ask(exchanges.delete, { ...fields, key: keyOf(key) });
+    return this.#askWith(exchanges.delete, { key: keyOf(key) }, more);
   }
 
   async range(request: DeepPartial<Native.RangeRequest>): Promise<Native.RangeResponse> {
@@ -196,6 +190,17 @@ export class NativeClient implements AsyncDisposable {
   /** @deprecated Not for programs: the connection looks after itself. */
   onClose(error: Error | undefined): void {
     this.#connection?.link.onClose(error);
+  }
+
+  #askWith<Request, Reply>(
+    exchange: Exchange<Request, Reply>,
+    request: NoInfer<DeepPartial<Request>>,
+    more: NoInfer<DeepPartial<Request>> | undefined,
+  ): Promise<Reply> {
+    return this.#ask(
+      exchange,
+      more ? Object.assign({}, givenFields(exchange, more), request) : request,
+    );
   }
 
   #ask<Request, Reply>(
