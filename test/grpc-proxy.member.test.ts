@@ -170,3 +170,12 @@ test("passes on what a member says of the cause of a failure", async () => {
   await expect(client.put("k", "v")).rejects.toMatchObject(told);
   await expect(client.lease({ ttlMs: 9_000 })).rejects.toMatchObject(told);
 });
+
+test("proxies that are listed under a prefix tell of each other", async () => {
+  const { portal, clientOf } = await start({ resolverPrefix: "proxies", resolverTtlSeconds: 60 });
+  const { cluster } = clientOf();
+  await portal.client.put("proxies/other:1", JSON.stringify({ Addr: "other:1", Metadata: "{}" }));
+  const urls = async () =>
+    (await cluster.memberList()).members.flatMap(({ clientUrls }) => clientUrls);
+  await expect.poll(urls).toEqual(["other:1", "proxy.example:2379"]);
+});

@@ -45,6 +45,10 @@ export function connectTransport(options: TransportOptions): Transport {
     ...onlyGrpcProxy(),
     userAgent: "portal-client",
   });
+  return transportOver(channel);
+}
+
+export function transportOver(channel: Channel): Transport {
   return {
     kv: createClient(KVDefinition, channel),
     watch: createClient(WatchDefinition, channel),

@@ -4,6 +4,8 @@
 
 import type { Logger } from "../base/log.ts";
 import { Status } from "../base/status.ts";
+import { transportOver } from "../client/grpc-transport.ts";
+import type { Transport } from "../client/transport.ts";
 import type { Clock, Timer } from "../io/clock.ts";
 import { Channel, type ChannelOptions } from "../rpc/grpc/client/channel.ts";
 import { onlyGrpcProxy } from "../rpc/grpc/client/proxy-choice.ts";
@@ -48,6 +50,8 @@ const retryRule: RetryRule = {
 const graceMs = 60_000;
 
 export class Upstream {
+  /** For a client of the proxy's own. Follows the endpoints, and is closed with this. */
+  readonly transport: Transport;
   readonly #options: UpstreamOptions;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -63,6 +67,7 @@ export class Upstream {
     this.#log = dependencies.log;
     this.#endpoints = options.endpoints;
     this.#channel = this.#open();
+    this.transport = borrowed(this.#channel);
     this.#scheduleSync();
   }
 
@@ -144,9 +149,14 @@ export class Upstream {
     const former = this.#channel;
     this.#endpoints = endpoints;
     this.#channel = this.#open();
+    Object.assign(this.transport, borrowed(this.#channel));
     this.#log.info("the cluster's endpoints have changed", { endpoints });
     void former.close(graceMs);
   }
+}
+
+function borrowed(channel: Channel): Transport {
+  return { ...transportOver(channel), close: async () => {} };
 }
 
 const passedNames = ["token", "authorization", "hasleader"] as const;

@@ -28,7 +28,7 @@ export const layers = {
   // rpc: for gRPC health checks of workers.
   scheduler: ["client", "rpc", "io"],
   dashboard: ["client", "scheduler", "io"],
-  proxy: ["api", "config", "rpc", "io"],
+  proxy: ["api", "client", "config", "rpc", "io"],
   cli: "*",
   // Files directly in src/: main.ts and index.ts put everything together.
   "": "*",
