@@ -9,7 +9,7 @@ import { plantedRaftBugs } from "../sim/planted/raft-bugs.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), "utf8");
-const pages = ["README.md", "ARCHITECTURE.md", "STYLE.md", "SECURITY.md"].concat(
+const pages = ["README.md", "ARCHITECTURE.md", "STYLE.md", "SECURITY.md", "CONTRIBUTING.md"].concat(
   readdirSync(join(root, "docs"), { recursive: true, encoding: "utf8" })
     .filter((name) => name.endsWith(".md"))
     .map((name) => `docs/${name}`),

@@ -6,7 +6,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { freePorts } from "./support/free-ports.mjs";
@@ -14,6 +14,10 @@ import { measureStretch } from "./support/stretch.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const page = join(root, "docs/operate.md");
+const elsewhere: Readonly<Record<string, string>> = {
+  "cluster.md": join(root, "docs/cluster.md"),
+  "cli.md": join(root, "docs/cli.md"),
+};
 /** What hangs ends here, and no slow machine does. */
 const commandTimeoutMs = 600_000;
 
@@ -22,12 +26,13 @@ interface Step {
   readonly expected: readonly string[];
 }
 
-/** The page, and those that it leads to in docs/operate/, in the order of its links. */
+/** The page, and those that it leads to, in the order of its links. */
 function wholeGuide(): string {
   const index = readFileSync(page, "utf8");
-  const names = new Set([...index.matchAll(/\(operate\/([a-z-]+\.md)/g)].map(([, name]) => name));
+  const links = index.matchAll(/\((operate\/[a-z-]+\.md|cluster\.md|cli\.md)/g);
+  const names = new Set(Array.from(links, ([, name = ""]) => name));
   const pages = [...names].map((name) =>
-    readFileSync(join(root, "docs/operate", name as string), "utf8"),
+    readFileSync(elsewhere[name] ?? join(root, "docs/operate", basename(name)), "utf8"),
   );
   return [index, ...pages].join("\n");
 }

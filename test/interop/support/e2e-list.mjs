@@ -41,17 +41,24 @@ export function recordResults(list, tests) {
 export function pageOf(list) {
   const entries = Object.entries(list);
   const of = (wanted) => entries.filter(([, { verdict }]) => verdict === wanted);
-  const row = ([name, { reason }]) => `| ${name} | ${reason} |`;
+  const rows = (verdict) => {
+    const names = new Map();
+    for (const [name, { reason }] of of(verdict))
+      names.set(reason, [...(names.get(reason) ?? []), name]);
+    const more = (count) => (count > 0 ? ` and ${count} more` : "");
+    return Array.from(names, ([why, all]) => `| ${all[0]}${more(all.length - 1)} | ${why} |`).join(
+      "\n",
+    );
+  };
   const open = of("open");
-  const openSection = `## Open
+  const openSection = `
+## Open
 
 | Test | Why |
 |---|---|
-${open.map(row).join("\n")}
-
+${rows("open")}
 `;
   const seconds = entries.reduce((sum, [, one]) => sum + (one.ci ? (one.seconds ?? 0) : 0), 0);
-  const passed = of("pass").map(([name, { ci }]) => `- ${name}${ci ? "" : " (not in CI)"}`);
   return `# etcd's e2e suite on Portal
 
 etcd's own black-box tests (\`tests/e2e\` of 3.7.3, ${entries.length} tests), unchanged, with the real etcdctl and etcdutl
@@ -62,22 +69,18 @@ ${of("n/a").length} do not apply, ${open.length === 0 ? "none" : open.length} ar
     node test/interop/e2e.mjs --all                # all that apply, about half an hour
     node test/interop/e2e.mjs --run TestCtlV3Auth  # by name; --etcd: on the real etcd, --verbose: all output
 
-This page is made from \`test/interop/e2e-list.json\` by \`node test/interop/e2e.mjs --all --record\`.
+[The list](../test/interop/e2e-list.json) has every test. This page is made from it by \`node test/interop/e2e.mjs --all --record\`.
 
 ## Do not apply
 
 | Test | Why |
 |---|---|
-${of("n/a").map(row).join("\n")}
+${rows("n/a")}
 
 ## Skip themselves
 
 | Test | Why |
 |---|---|
-${of("skipped").map(row).join("\n")}
-
-${open.length === 0 ? "" : openSection}## Pass
-
-${passed.join("\n")}
-`;
+${rows("skipped")}
+${open.length === 0 ? "" : openSection}`;
 }
