@@ -93,6 +93,8 @@ function processIo(): ServerIo {
 /** A signal that ended the server ends the process in its own way, as etcd's parent expects. */
 function finish(end: ServerEnd): void {
   if ("exitCode" in end) process.exit(end.exitCode);
+  // The first process of a container is not ended by signals that it does not handle.
+  if (process.pid === 1) process.exit(0);
   process.removeAllListeners(end.signal);
   process.kill(process.pid, end.signal);
 }
