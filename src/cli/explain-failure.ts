@@ -15,6 +15,8 @@ import { fullDiskHint, noSpaceHint } from "./explain-no-space.ts";
 type Finding = "refused" | "silent" | "unknown-host" | "speaks-tls" | "reachable";
 
 const PROBE_MS = 1000;
+/** Servers in Node send no alert to a client whose certificate they refuse. */
+const closedAtOnce = /closed before the server's settings|ECONNRESET|EPIPE/;
 
 /** The error to show; what is not a failure of a call comes back as it is. */
 export async function explainFailure(
@@ -38,22 +40,20 @@ export async function explainFailure(
     return new CommandError(code, error.message, hintFor(error));
   }
   const plain = !globals.caFile && !globals.certFile && !globals.insecureSkipTlsVerify;
+  const aboutTls = await tlsHint(error, globals, client);
   const found = await Promise.all(
     endpoints.map(async (text) => {
       const endpoint = parseEndpoint(text);
       const finding = await probe(endpoint, plain && !endpoint.secure);
-      return describe(
-        finding,
-        formatEndpoint(endpoint),
-        error,
-        await tlsHint(error, globals, client),
-      );
+      return describe(finding, formatEndpoint(endpoint), error, aboutTls);
     }),
   );
   // Where one of them answers, the others being away is not why the call failed.
   const isAnswered = found.includes(undefined);
   const first = isAnswered ? undefined : found[0];
-  return first ?? new CommandError(ExitCode.error, error.message, hintFor(error));
+  const mayBeRefused = globals.certFile && closedAtOnce.test(error.message);
+  const hint = mayBeRefused ? aboutTls : hintFor(error);
+  return first ?? new CommandError(ExitCode.error, error.message, hint);
 }
 
 function describe(
@@ -169,8 +169,8 @@ async function tlsHint(
     if (!caFile) return advice;
     return `${caFile} is not that of this server: it ${await contents(client?.tls?.ca)}; ${advice}`;
   }
-  if (certFile && /alert/i.test(error.message)) {
-    return `the server does not accept ${certFile}, which ${await contents(client?.tls?.cert)}`;
+  if (certFile && (/alert/i.test(error.message) || closedAtOnce.test(error.message))) {
+    return `the server may not accept ${certFile}, which ${await contents(client?.tls?.cert)}: see its log`;
   }
   return "check --cacert, --cert and --key; https:// in --endpoints asks for TLS";
 }

@@ -3,6 +3,7 @@
 import type { TlsOptions } from "../client/grpc-transport.ts";
 import { ConfigError } from "../config/config-error.ts";
 import type { TlsFiles, TlsFlags } from "../config/pem-files.ts";
+import { nodeTls } from "../io/node-modules.ts";
 import type { GlobalOptions } from "./commands/global-options.ts";
 import { badArguments } from "./exit-code.ts";
 
@@ -14,7 +15,17 @@ export async function loadTls(
   const { caFile, certFile, keyFile, insecureSkipTlsVerify: skipVerify } = globals;
   const isSecure = endpoints.some((endpoint) => /^(https|unixs):/i.test(endpoint));
   if (!isSecure && !caFile && !certFile && !keyFile && !skipVerify) return undefined;
-  return loadTlsFiles({ caFile, certFile, keyFile, skipVerify });
+  const tls = await loadTlsFiles({ caFile, certFile, keyFile, skipVerify });
+  return caFile || skipVerify ? tls : { ...tls, ...(await machineAuthorities()) };
+}
+
+/** A company's CA is installed on the machine, where etcdctl finds it and Node does not look. */
+async function machineAuthorities(): Promise<Pick<TlsOptions, "ca">> {
+  // Whoever has told Node what to trust keeps that.
+  const { NODE_EXTRA_CA_CERTS, NODE_OPTIONS = "" } = process.env;
+  if (NODE_EXTRA_CA_CERTS || /--use-\w+-ca/.test(NODE_OPTIONS)) return {};
+  const own = (await import("../config/pem-files.ts")).readSystemAuthorities();
+  return own ? { ca: [...nodeTls().rootCertificates, own].join("\n") } : {};
 }
 
 /** `readTlsFiles`, with a command's errors. */

@@ -1,0 +1,53 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
+import { silentLogger } from "../base/log.ts";
+import type { FlagName } from "../config/flag-table.ts";
+import { buildServerConfig } from "../config/server-config.ts";
+import { TestAuthority } from "../config/testing/authority.ts";
+import { startServer } from "../server/start-server.ts";
+import { runCommandLine } from "./cli.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "portal-cli-tls-"));
+function saved(name: string, text: string): string {
+  writeFileSync(join(folder, name), text);
+  return join(folder, name);
+}
+
+const authority = await TestAuthority.create("company");
+const { cert, key } = await authority.issue("server");
+const flags = new Map<FlagName, string>([
+  ["listen-client-urls", "https://127.0.0.1:0"],
+  ["cert-file", saved("cert", cert)],
+  ["key-file", saved("key", key)],
+]);
+const { config } = buildServerConfig("portal", flags);
+const server = await startServer(config, silentLogger, { memory: true, embedded: true });
+afterAll(async () => {
+  await server.close();
+  rmSync(folder, { recursive: true });
+});
+
+async function put(...more: string[]): Promise<string> {
+  let said = "";
+  const write = (text: string | Uint8Array) => {
+    said += Buffer.from(text);
+    return true;
+  };
+  const output = { write, once() {} };
+  const io = { env: {}, stdin: (async function* () {})(), stdout: output, stderr: output };
+  await runCommandLine(["put", "a", "b", `--endpoints=${server.clientUrls[0]}`, ...more], io);
+  return said;
+}
+
+test("without --cacert the machine's authorities count", async () => {
+  vi.stubEnv("SSL_CERT_FILE", saved("bundle", authority.cert)).stubEnv("NODE_EXTRA_CA_CERTS", "");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(await put("--dial-timeout=1m", "--command-timeout=1m")).toBe("OK\n");
+});
+
+test("a --cacert of another authority is named, with whose it is", async () => {
+  const other = saved("other.pem", (await TestAuthority.create("other")).cert);
+  await expect.poll(() => put(`--cacert=${other}`)).toMatch(/other\.pem is not .*"CN=other"/);
+});
