@@ -5,6 +5,10 @@ export class IntervalSet {
   readonly #begins: string[] = [];
   readonly #ends: string[] = [];
 
+  get isEmpty(): boolean {
+    return this.#begins.length === 0;
+  }
+
   /** Adds [begin, end). An empty or inverted interval adds nothing. */
   add(begin: string, end: string): void {
     if (begin >= end) return;

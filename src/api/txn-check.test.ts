@@ -47,6 +47,25 @@ test("a key is written at most once in what can run together", () => {
   expect(check([nested([del("a", "c")]), put("b")])).toBe(EtcdErrors.duplicateKey);
 });
 
+test("a delete and a put of the same key are refused however they are written", () => {
+  for (const deleting of [
+    del("b"),
+    del("a", "c"),
+    del("a", "\0"),
+    del("b", "\0"),
+    del("\0", "\0"),
+  ]) {
+    for (const one of [deleting, nested([deleting]), nested([], [nested([deleting])])]) {
+      for (const other of [put("b"), nested([put("b")]), nested([], [put("b")])]) {
+        expect(check([one, other])).toBe(EtcdErrors.duplicateKey);
+        expect(check([], [other, one])).toBe(EtcdErrors.duplicateKey);
+        expect(check([nested([one], [other])])).toBeUndefined();
+      }
+    }
+  }
+  expect(check([del("b", "\0"), put("a")])).toBeUndefined();
+});
+
 test("the number of operations is bounded, nested ones count against what is left", () => {
   const many = Array.from({ length: 129 }, (_, i) => put(`k${i}`));
   expect(check(many)).toBe(EtcdErrors.tooManyOperations);

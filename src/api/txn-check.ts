@@ -1,5 +1,6 @@
 // What a transaction must satisfy before it is proposed: a bounded number of operations, keys given,
-// and no key that is put twice or put and deleted. The rules, their order and their errors are etcd's.
+// and no key that is put twice or put and deleted. The rules, their order and their errors are etcd's. It overlooks
+// a delete without an end, and a nested one behind a nested put; those are refused here, since they can end an etcd.
 
 import { asBuffer, latin1Key } from "../base/bytes.ts";
 import { type EtcdError, EtcdErrors } from "../wire/errors.ts";
@@ -133,6 +134,11 @@ function collectWrites(operations: readonly RequestOp[]): Writes {
     if (onSuccess.error) return onSuccess;
     const onFailure = collectWrites(request.value.failure);
     if (onFailure.error) return onFailure;
+    if (!onSuccess.deletes.isEmpty || !onFailure.deletes.isEmpty) {
+      for (const key of puts) {
+        if (onSuccess.deletes.has(key) || onFailure.deletes.has(key)) return duplicate;
+      }
+    }
     for (const key of onSuccess.puts) {
       if (puts.has(key) || deletes.has(key)) return duplicate;
       puts.add(key);
@@ -155,14 +161,13 @@ function collectWrites(operations: readonly RequestOp[]): Writes {
   return { puts, deletes, error: undefined };
 }
 
-/**
- * A range end of one zero byte means "to the last key" when it is applied, but etcd compares it here as
- * the bytes it is, so such a delete covers nothing and never counts as a duplicate.
- */
+/** Above every key: those have one char per byte. */
+const afterAllKeys = "\u0100";
+
 function addDelete(deletes: IntervalSet, request: DeleteRangeRequest): void {
   const begin = keyOf(request.key);
   const end = request.rangeEnd.length === 0 ? `${begin}\0` : keyOf(request.rangeEnd);
-  deletes.add(begin, end);
+  deletes.add(begin, end === "\0" ? afterAllKeys : end);
 }
 
 function keyOf(bytes: Uint8Array): string {
