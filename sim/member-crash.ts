@@ -314,8 +314,7 @@ class Simulation {
     const leases = [...model.leases].sort(([a], [b]) => (a < b ? -1 : 1));
     assert.deepEqual(replica.lessor.leases().sort(), leases.map(([id]) => id).sort(), "leases");
     for (const [id, attached] of leases) {
-      const times = replica.lessor.timeToLive(id, 0, true);
-      const found = times?.keys.map((key) => key.toString("latin1"));
+      const found = [...(replica.lessor.keysOf(id) ?? [])].sort();
       assert.deepEqual(found, [...attached].sort(), `keys of lease ${id}`);
     }
   }

@@ -62,7 +62,8 @@ export class Observer {
       seen = { replica, revision: Math.max(1, replica.store.compactRevision - 1), appliedIndex: 0 };
       this.#seen.set(machine, seen);
     }
-    if (replica.appliedIndex === seen.appliedIndex) return;
+    // In the middle of a command all must look as it did after the one before.
+    if (replica.appliedIndex === seen.appliedIndex && !replica.store.openTxn) return;
     seen.appliedIndex = replica.appliedIndex;
     if (replica.store.currentRevision > seen.revision) this.#readEvents(machine, seen);
     this.state.noteDigest(replica.appliedIndex, digestOf(replica), machine.name);

@@ -2,7 +2,7 @@
 // from where it was at another one when that member is gone. Sometimes it does not read for a while.
 
 import type { Random } from "../src/base/random.ts";
-import type { Watcher, WatchSink } from "../src/mvcc/watch-hub.ts";
+import type { Watcher, WatchSink } from "../src/mvcc/watcher.ts";
 import type { MemberReplica } from "../src/node/replica.ts";
 import type { EventSeen, WatchSeen } from "./checkers/history.ts";
 import type { ClientWorld } from "./clients.ts";

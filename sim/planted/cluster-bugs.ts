@@ -3,9 +3,10 @@
 // of seeds.
 
 import { AuthStore } from "../../src/auth/auth-store.ts";
-import { Lessor } from "../../src/lease/lessor.ts";
+import { Lessor, RenewResult } from "../../src/lease/lessor.ts";
 import { metaKeys } from "../../src/mvcc/flush.ts";
 import { WatchHub } from "../../src/mvcc/watch-hub.ts";
+import { WriteTxn } from "../../src/mvcc/write-txn.ts";
 import { Proposals } from "../../src/node/loop/proposals.ts";
 import { ReadRounds } from "../../src/node/loop/read-rounds.ts";
 import type { MemberDependencies } from "../../src/node/open-member.ts";
@@ -136,10 +137,25 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
     plant: () =>
       replaceMethod(
         Lessor,
-        "promote",
+        "renew",
         (original) =>
-          function (this: Lessor, nowMs) {
-            original.call(this, nowMs - 2000, 0);
+          function (this: Lessor, id, nowMs) {
+            const result = original.call(this, id, nowMs);
+            return result === RenewResult.needsCheckpoint ? 1 : result;
+          },
+      ),
+  },
+  {
+    name: "readers see a command that is half applied",
+    seedsMax: 50,
+    plant: () =>
+      replaceMethod(
+        WriteTxn,
+        "pause",
+        (original) =>
+          function (this: WriteTxn) {
+            original.call(this);
+            this.resume();
           },
       ),
   },

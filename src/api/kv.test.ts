@@ -6,7 +6,7 @@ import { MemberWorld } from "../node/testing/member-world.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../rpc/grpc/types.ts";
 import { EtcdErrors } from "../wire/errors.ts";
-import { RangeRequest, RangeResponse, TxnRequest } from "../wire/generated/rpc.ts";
+import { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "../wire/generated/rpc.ts";
 import { anyCaller } from "./auth/caller.ts";
 import { KvService } from "./kv.ts";
 
@@ -35,6 +35,7 @@ function call(name: string, request: Uint8Array): Promise<Answer> {
   return new Promise((resolve) => {
     const unary = {
       cancelled: false,
+      peer: { address: "10.0.0.1:1" },
       reply: (source: Uint8Array, start: number, end: number) =>
         resolve({ reply: Buffer.from(source.slice(start, end)) }),
       fail: (code: number, message: string) => resolve({ code, message }),
@@ -118,4 +119,29 @@ describe("hostile requests", () => {
     const kvs = "reply" in answer ? RangeResponse.decode(answer.reply).kvs : [];
     expect(kvs.map((kv) => Buffer.from(kv.key))).toEqual([key]);
   });
+});
+
+it("a long transaction that only reads lets others in, and sees the state at its start", async () => {
+  const value = "v".repeat(70_000);
+  for (let i = 100; i < 200; i++) await world.put(`k/${i}`, value);
+  const prefix = { key: Buffer.from("k/"), rangeEnd: Buffer.from("k0") };
+  const request = TxnRequest.fromPartial({
+    compare: [
+      { ...prefix, target: 3, targetUnion: { $case: "value", value: Buffer.from(value) } },
+      { key: Buffer.from("k/199"), targetUnion: { $case: "version", value: 1n } },
+    ],
+    success: [prefix, { key: Buffer.from("k/199") }].map((range) => ({
+      request: { $case: "requestRange", value: range },
+    })),
+  });
+  const { revision } = world.replica.header();
+  const answer = call("Txn", TxnRequest.encode(request).finish());
+  const others = world.delete("k/", "k0").then(() => world.compact(revision + 1));
+  expect(await Promise.race([answer, others.then(() => "others")])).toBe("others");
+  const { header, responses } = TxnResponse.decode(((await answer) as { reply: Buffer }).reply);
+  expect(header?.revision).toBe(revision);
+  const kvs = responses.flatMap(({ response }) =>
+    response?.$case === "responseRange" ? response.value.kvs : [],
+  );
+  expect(kvs.filter((kv) => Buffer.from(kv.value).toString() === value).length).toBe(101);
 });

@@ -5,8 +5,6 @@ import type { AuthInfo } from "../auth/auth-info.ts";
 import { StatusError } from "../base/status.ts";
 import { checkTxn as checkTxnAuth } from "../node/apply/auth-gate.ts";
 import { rangeOptionsOf } from "../node/apply/range-options.ts";
-import { runReadOnlyTxn } from "../node/apply/txn.ts";
-import { writeTxnResponse } from "../node/apply/txn-result.ts";
 import { CommandField, type Replica } from "../node/replica-types.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../rpc/grpc/types.ts";
@@ -27,6 +25,7 @@ import { CallRangeReceiver } from "./range-receiver.ts";
 import { sendRange } from "./range-reply.ts";
 import { registerRangeStream } from "./range-stream.ts";
 import { checkPut, checkRange, checkTxn, isReadOnlyTxn, isSerializableTxn } from "./txn-check.ts";
+import { TxnReads } from "./txn-reads.ts";
 import { WaitingRead } from "./waiting-read.ts";
 
 export interface KvOptions {
@@ -46,6 +45,7 @@ export class KvService {
   readonly #serveLater: RawUnaryHandler;
   readonly #callers: CallerSource;
   readonly #longRanges: LongRanges;
+  readonly #txnReads: TxnReads;
 
   constructor(replica: Replica, options: KvOptions, callers: CallerSource) {
     this.#replica = replica;
@@ -58,6 +58,7 @@ export class KvService {
     this.#serveLater = failing(guarded(serve));
     this.#options = options;
     this.#header = new HeaderEncoder(replica.clusterId, replica.memberId);
+    this.#txnReads = new TxnReads(replica, this.#header, this.#longRanges);
   }
 
   register(server: GrpcServer): void {
@@ -73,6 +74,7 @@ export class KvService {
       header: this.#header,
       callers: this.#callers,
       pieceBytes: this.#options.maxRequestBytes,
+      turns: this.#longRanges.turns,
     });
   }
 
@@ -117,7 +119,7 @@ export class KvService {
   }
 
   #serveTxn(call: RawUnaryCall, request: TxnRequest): void {
-    const { store, lessor, auth } = this.#replica;
+    const { lessor, auth } = this.#replica;
     if (auth.enabled) {
       const asker = this.#callers.of(call);
       const refusal = checkTxnAuth(auth, lessor, asker, request) ?? refuseStale(auth, asker);
@@ -126,14 +128,7 @@ export class KvService {
         return;
       }
     }
-    const outcome = runReadOnlyTxn(store, lessor, request);
-    if ("error" in outcome) {
-      refuse(call, outcome.error);
-      return;
-    }
-    const term = this.#replica.raftTerm;
-    writeTxnResponse(this.#writer, this.#header, outcome.revision, term, outcome.result);
-    this.#reply(call);
+    this.#txnReads.serve(call, request);
   }
 
   #onRange(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
@@ -241,19 +236,18 @@ export class KvService {
   }
 
   #whenReadable(call: RawUnaryCall, isSerializable: boolean, read: () => void): void {
-    if (isSerializable || this.#replica.canReadNow()) {
-      read();
-      return;
-    }
-    this.#replica
-      .readIndexAsync()
-      .then(() => {
+    const long = this.#longRanges;
+    const now = (): void => {
+      try {
         if (!call.cancelled) read();
-      })
-      .catch((error: unknown) => {
+      } catch (error) {
         if (!(error instanceof StatusError)) throw error;
         failWith(call, error);
-      });
+      }
+    };
+    const onReadable = () => (long.isBusy ? long.turns.add(now) : now());
+    if (isSerializable) onReadable();
+    else this.#replica.readIndex({ onReadable, fail: (code, text) => call.fail(code, text) });
   }
 }
 

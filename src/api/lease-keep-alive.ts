@@ -1,5 +1,5 @@
 // One LeaseKeepAlive stream. A renewal that this member can decide at once costs no promise and no object;
-// any other pauses the stream until it is answered, so that answers keep the order of the requests.
+// others are under way together, up to a bound at which the stream pauses. Answers keep the order of the requests.
 
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import { type FieldReader, varintSizeBig } from "../base/varint.ts";
@@ -26,6 +26,18 @@ export interface KeepAliveShared {
   readonly reader: FieldReader;
 }
 
+/** At the leader they share entries of the log; elsewhere each takes a connection to the leader. */
+const waitingAtLeaderMax = 1024;
+const waitingElsewhereMax = 8;
+
+interface Renewal {
+  readonly id: bigint;
+  readonly revision: number;
+  readonly term: number;
+  /** Once it is known: seconds, 0 when there is no such lease. */
+  ttl: number | undefined;
+}
+
 export class KeepAliveStream implements RawStreamHandler {
   readonly #replica: RenewingReplica;
   readonly #clock: Clock;
@@ -37,7 +49,8 @@ export class KeepAliveStream implements RawStreamHandler {
   readonly #writer: ReplyWriter;
   readonly #reader: FieldReader;
   #ended = false;
-  #renewing = false;
+  readonly #waiting: Renewal[] = [];
+  #isHalfClosed = false;
   #full = false;
 
   constructor(
@@ -65,16 +78,18 @@ export class KeepAliveStream implements RawStreamHandler {
     const revision = this.#replica.store.currentRevision;
     const term = this.#replica.raftTerm;
     // Only a member that is alone knows by itself that it still leads.
-    const ttl = this.#replica.canReadNow()
-      ? this.#replica.lessor.renew(id, this.#clock.now())
-      : RenewResult.notPrimary;
+    const ttl =
+      this.#waiting.length === 0 && this.#replica.canReadNow()
+        ? this.#replica.lessor.renew(id, this.#clock.now())
+        : RenewResult.notPrimary;
     if (ttl > 0) this.#reply(id, ttl, revision, term);
     else if (ttl === RenewResult.notFound) this.#reply(id, 0, revision, term);
-    else this.#renewLater(id, revision, term);
+    else this.#renewLater({ id, revision, term, ttl: undefined });
   }
 
   onHalfClose(): void {
-    this.#end(Status.OK, "");
+    this.#isHalfClosed = true;
+    this.#answer();
   }
 
   onCancel(): void {
@@ -116,31 +131,29 @@ export class KeepAliveStream implements RawStreamHandler {
     return id;
   }
 
-  #renewLater(id: bigint, revision: number, term: number): void {
-    this.#renewing = true;
-    this.#call.pause();
-    this.#renew(id).then(
-      (ttl) => {
-        this.#renewing = false;
-        if (this.#ended) return;
-        this.#reply(id, ttl, revision, term);
-        this.#resume();
-      },
-      (error: unknown) => {
-        if (error instanceof StatusError) this.#end(error.code, error.message);
-        else this.#end(Status.INTERNAL, "internal error");
-      },
-    );
+  #renewLater(renewal: Renewal): void {
+    this.#waiting.push(renewal);
+    if (!this.#hasRoom) this.#call.pause();
+    const settle = (ttl: number) => {
+      renewal.ttl = ttl;
+      this.#answer();
+    };
+    this.#replica.leaseCalls.renew(renewal.id).then(settle, (error: unknown) => {
+      if (!(error instanceof StatusError)) this.#end(Status.INTERNAL, "internal error");
+      else if (error.code === EtcdErrors.leaseNotFound.code) settle(0);
+      else this.#end(error.code, error.message);
+    });
   }
 
-  /** Resolves to the TTL in seconds, 0 when there is no such lease. */
-  async #renew(id: bigint): Promise<number> {
-    try {
-      return await this.#replica.leaseCalls.renew(id);
-    } catch (error) {
-      if (error instanceof StatusError && error.code === EtcdErrors.leaseNotFound.code) return 0;
-      throw error;
+  #answer(): void {
+    if (this.#ended) return;
+    const waiting = this.#waiting;
+    for (let first = waiting[0]; first?.ttl !== undefined; first = waiting[0]) {
+      waiting.shift();
+      this.#reply(first.id, first.ttl, first.revision, first.term);
     }
+    if (this.#isHalfClosed && waiting.length === 0) this.#end(Status.OK, "");
+    else this.#resume();
   }
 
   #reply(id: bigint, ttl: number, revision: number, term: number): void {
@@ -162,6 +175,11 @@ export class KeepAliveStream implements RawStreamHandler {
   }
 
   #resume(): void {
-    if (!this.#full && !this.#renewing) this.#call.resume();
+    if (!this.#full && this.#hasRoom) this.#call.resume();
+  }
+
+  get #hasRoom(): boolean {
+    const max = this.#replica.lessor.isPrimary ? waitingAtLeaderMax : waitingElsewhereMax;
+    return this.#waiting.length < max;
   }
 }

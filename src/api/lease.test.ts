@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import { Status, type StatusCode } from "../base/status.ts";
 import type { Clock } from "../io/clock.ts";
 import { Lessor, type LessorOptions } from "../lease/lessor.ts";
+import { Store } from "../mvcc/store.ts";
 import type { KnownLeader } from "../node/leadership/known-leader.ts";
 import { LeaseCalls } from "../node/lease-calls.ts";
 import type { Proposer } from "../node/loop/proposals.ts";
@@ -11,6 +12,7 @@ import { noPeerCalls } from "../node/no-peers.ts";
 import { CommandField } from "../node/replica-types.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../rpc/grpc/types.ts";
+import { MemoryBackend } from "../storage/memory-backend.ts";
 import { EtcdErrors, toStatusError } from "../wire/errors.ts";
 import {
   LeaseCheckpointRequest,
@@ -25,7 +27,7 @@ import { anyCaller } from "./auth/caller.ts";
 import { type LeaseReplica, LeaseService } from "./lease.ts";
 import { FakeStreamCall, settle } from "./stream-testing.ts";
 
-/** A member whose proposals are written down, and a lessor without rows. */
+/** A member whose proposals are written down. */
 class FakeMember {
   nowMs = 0;
   readable = true;
@@ -36,7 +38,12 @@ class FakeMember {
   readonly #handlers = new Map<string, RawUnaryHandler>();
 
   constructor(options: Partial<LessorOptions> = {}) {
-    this.lessor = new Lessor({ minTtlSeconds: 2, ...options }, { stage: () => {} });
+    const store = Store.open({}, { backend: new MemoryBackend() });
+    const readClocks = () => ({ memberId: 22n, nowMs: 0, wallMs: 0, uptimeMs: 0 });
+    this.lessor = new Lessor(
+      { minTtlSeconds: 2, ...options },
+      { rows: store, backend: store.backend, readClocks },
+    );
     this.lessor.promote(0);
     const clock: Clock = {
       now: () => this.nowMs,
@@ -55,7 +62,9 @@ class FakeMember {
         this.proposed.push({ field, message: Buffer.from(message.slice(start, end)) });
         this.#answer(proposer as Proposer);
       },
-      proposeAsync: (_field, message) => {
+      proposeAsync: (field, message) => {
+        if (this.failure) return Promise.reject(toStatusError(this.failure));
+        this.proposed.push({ field, message: Buffer.from(message) });
         const request = LeaseCheckpointRequest.decode(message);
         for (const { ID, remainingTTL } of request.checkpoints) {
           this.lessor.checkpoint(ID, remainingTTL, this.nowMs);
@@ -68,7 +77,7 @@ class FakeMember {
         renew: (id) => calls.renew(id),
         times: (id, withKeys) =>
           this.lessor.isPrimary
-            ? Promise.resolve(this.lessor.timeToLive(id, this.nowMs, withKeys))
+            ? calls.times(id, withKeys)
             : Promise.reject(toStatusError(EtcdErrors.leaderChanged)),
       },
     };
@@ -81,6 +90,7 @@ class FakeMember {
     };
     const calls = new LeaseCalls({
       clock,
+      store,
       lessor: this.lessor,
       membership: new Membership(undefined),
       leadership: leadership as unknown as KnownLeader,
@@ -133,7 +143,7 @@ class FakeMember {
         stream.onMessage(bytes, 0, bytes.length);
       },
       received: async () => {
-        await settle(1);
+        await settle(3);
         return call.messages.splice(0).map((message) => {
           const response = LeaseKeepAliveResponse.decode(message);
           expect(message.equals(LeaseKeepAliveResponse.encode(response).finish())).toBe(true);
@@ -177,8 +187,8 @@ describe("grant and revoke", () => {
 test("time to live, with and without keys, and of no lease", async () => {
   const member = new FakeMember();
   member.lessor.grant(7n, 60, 0);
-  member.lessor.attach(7n, Buffer.from("b"));
-  member.lessor.attach(7n, Buffer.from("a"));
+  member.lessor.attach(7n, "b");
+  member.lessor.attach(7n, "a");
   member.nowMs = 1500;
   const ask = async (ID: bigint, keys: boolean) => {
     const request = LeaseTimeToLiveRequest.encode({ ID, keys }).finish();
@@ -209,11 +219,33 @@ test("leases are listed", async () => {
   expect(reply.leases.map(({ ID }) => ID)).toEqual([8n, 7n]);
 });
 
+test("long lists of leases and of keys take several turns, and are whole", async () => {
+  const member = new FakeMember();
+  const numbers = Array.from({ length: 3000 }, (_, i) => 1000 + i);
+  for (const n of numbers.toReversed()) {
+    member.lessor.grant(BigInt(n), n, 0);
+    member.lessor.attach(3999n, String(n));
+  }
+  const request = LeaseTimeToLiveRequest.encode({ ID: 3999n, keys: true }).finish();
+  const asked = [
+    member.call("LeaseLeases", Buffer.alloc(0)),
+    member.call("LeaseTimeToLive", request),
+  ];
+  expect(await Promise.race([...asked, settle(2).then(() => "others")])).toBe("others");
+  const [leases, times] = (await Promise.all(asked)) as [Buffer, Buffer];
+  expect(LeaseLeasesResponse.decode(leases).leases.map(({ ID }) => Number(ID))).toEqual(numbers);
+  expect(
+    LeaseTimeToLiveResponse.decode(times).keys.map((key) => Number(Buffer.from(key).toString())),
+  ).toEqual(numbers);
+});
+
 describe("keepalive", () => {
-  test("renews at once; an unknown lease answers 0", async () => {
+  test("renews at once what the log covers; an unknown lease answers 0", async () => {
     const member = new FakeMember();
     member.lessor.grant(7n, 60, 0);
     const client = member.keepAlive();
+    client.send(7n);
+    expect(await client.received()).toEqual([[7n, 60]]);
     client.send(7n);
     client.send(8n);
     expect(client.call.messages).toHaveLength(2);
@@ -225,15 +257,39 @@ describe("keepalive", () => {
     expect(client.call.status).toEqual({ code: 0, message: "" });
   });
 
+  test("many share an entry of the log, keep their order, and are answered before the stream ends", async () => {
+    const member = new FakeMember();
+    const client = member.keepAlive();
+    const ids = Array.from({ length: 1024 }, (_, i) => BigInt(i + 1));
+    for (const id of ids) {
+      if (id % 2n) member.lessor.grant(id, 60, 0);
+      expect(client.call.isPaused).toBe(false);
+      client.send(id);
+    }
+    client.stream.onHalfClose();
+    expect([client.call.isPaused, client.call.status]).toEqual([true, undefined]);
+    expect(await client.received()).toEqual(ids.map((id) => [id, id % 2n ? 60 : 0]));
+    expect(member.proposed).toHaveLength(2);
+    expect(client.call.status).toEqual({ code: 0, message: "" });
+  });
+
+  test("a member that is alone renews on a full disk", async () => {
+    const member = new FakeMember();
+    member.lessor.grant(7n, 60, 0);
+    member.failure = EtcdErrors.noSpace;
+    const client = member.keepAlive();
+    client.send(7n);
+    expect(await client.received()).toEqual([[7n, 60]]);
+  });
+
   test("an unknown lease waits for what is committed", async () => {
     const member = new FakeMember();
     member.readable = false;
     const client = member.keepAlive();
     client.send(7n);
-    expect(client.call.isPaused).toBe(true);
+    expect(client.call.messages).toEqual([]);
     member.lessor.grant(7n, 60, 0);
     expect(await client.received()).toEqual([[7n, 60]]);
-    expect(client.call.isPaused).toBe(false);
   });
 
   test("an expired lease is answered when it is revoked", async () => {
@@ -243,10 +299,9 @@ describe("keepalive", () => {
     const client = member.keepAlive();
     client.send(7n);
     expect(await client.received()).toEqual([]);
-    expect(client.call.isPaused).toBe(true);
+    expect(client.call.messages).toEqual([]);
     member.lessor.revoke(7n);
     expect(await client.received()).toEqual([[7n, 0]]);
-    expect(client.call.isPaused).toBe(false);
   });
 
   test("a checkpointed remaining time is forgotten first", async () => {
@@ -256,7 +311,7 @@ describe("keepalive", () => {
     const client = member.keepAlive();
     client.send(7n);
     expect(await client.received()).toEqual([[7n, 60]]);
-    expect(member.lessor.timeToLive(7n, 0, false)?.ttl).toBe(60);
+    expect(member.lessor.timeToLive(7n, 0)?.ttl).toBe(60);
   });
 
   test("a leader that may have been replaced asks first, and answers when it still leads", async () => {
@@ -265,7 +320,7 @@ describe("keepalive", () => {
     member.lessor.grant(7n, 60, 0);
     const client = member.keepAlive();
     client.send(7n);
-    expect(client.call.isPaused).toBe(true);
+    expect(client.call.messages).toEqual([]);
     expect(await client.received()).toEqual([[7n, 60]]);
   });
 

@@ -1,10 +1,12 @@
 // The Lease service: grants and revokes go through the log, the other calls are answered from the lessor.
 // An id that the client leaves open is chosen here, before proposing, so that every member applies the same.
 
+import type { AuthInfo } from "../auth/auth-info.ts";
+import { latin1Bytes } from "../base/bytes.ts";
 import { FieldReader, varintSizeBig, writeVarintBig } from "../base/varint.ts";
 import type { Clock } from "../io/clock.ts";
 import type { LeaseTimes } from "../lease/lessor.ts";
-import { LeaseIds } from "../node/lease-words.ts";
+import { LeaseIds, Pace } from "../node/lease-words.ts";
 import { CommandField, type Replica } from "../node/replica-types.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { RawStreamCall, RawUnaryCall, RawUnaryHandler } from "../rpc/grpc/types.ts";
@@ -23,6 +25,7 @@ import { type KeepAliveShared, KeepAliveStream } from "./lease-keep-alive.ts";
 
 const servicePath = "/etcdserverpb.Lease/";
 const grantIdField = 2;
+const itemsPerStep = 512;
 
 /** What the service needs of the member. */
 export type LeaseReplica = Pick<
@@ -113,8 +116,8 @@ export class LeaseService {
       this.#timeToLivePermitted(call, request).catch((error: unknown) => failWith(call, error));
       return;
     }
-    if (lessor.isPrimary && this.#replica.canReadNow()) {
-      const times = lessor.timeToLive(request.ID, this.#clock.now(), request.keys);
+    if (!request.keys && lessor.isPrimary && this.#replica.canReadNow()) {
+      const times = lessor.timeToLive(request.ID, this.#clock.now());
       this.#replyTimeToLive(call, request, times);
       return;
     }
@@ -147,30 +150,55 @@ export class LeaseService {
       ID: request.ID,
       TTL: times?.ttl ?? -1,
       grantedTTL: times?.grantedTtl ?? 0,
-      keys: [...(times?.keys ?? [])],
     });
-    const bytes = LeaseTimeToLiveResponse.encode(response).finish();
-    call.reply(bytes, 0, bytes.length);
-  }
-
-  #onLeases(call: RawUnaryCall): void {
-    const { auth, lessor } = this.#replica;
-    const ids = lessor.leases();
-    if (!auth.enabled) {
-      this.#replyLeases(call, ids);
-      return;
-    }
-    checkLeasesReadable(auth, lessor, this.#callers.known(call), ids).then(
-      () => this.#replyLeases(call, ids),
-      (error: unknown) => failWith(call, error),
+    this.#replyList(
+      call,
+      LeaseTimeToLiveResponse.encode(response).finish(),
+      times?.keys ?? [],
+      (keys) => {
+        const part = LeaseTimeToLiveResponse.fromPartial({ keys: keys.map(latin1Bytes) });
+        return LeaseTimeToLiveResponse.encode(part).finish();
+      },
     );
   }
 
-  #replyLeases(call: RawUnaryCall, ids: readonly bigint[]): void {
-    const leases = ids.map((ID) => ({ ID }));
-    const response = LeaseLeasesResponse.fromPartial({ header: this.#replica.header(), leases });
-    const bytes = LeaseLeasesResponse.encode(response).finish();
-    call.reply(bytes, 0, bytes.length);
+  #onLeases(call: RawUnaryCall): void {
+    const asker = this.#callers.known(call);
+    this.#listLeases(call, asker).catch((error: unknown) => failWith(call, error));
+  }
+
+  async #listLeases(call: RawUnaryCall, asker: AuthInfo | undefined): Promise<void> {
+    const { auth, lessor } = this.#replica;
+    const head = LeaseLeasesResponse.encode({
+      header: this.#replica.header(),
+      leases: [],
+    }).finish();
+    const ids = await new Pace(this.#clock).run(lessor.leasesInOrder());
+    if (auth.enabled) await checkLeasesReadable(auth, lessor, asker, ids);
+    this.#replyList(call, head, ids, (some) =>
+      LeaseLeasesResponse.encode({
+        header: undefined,
+        leases: some.map((ID) => ({ ID })),
+      }).finish(),
+    );
+  }
+
+  /** A reply that ends in a list, encoded some items at a time: messages one after another are one message. */
+  #replyList<Item>(
+    call: RawUnaryCall,
+    head: Uint8Array,
+    items: readonly Item[],
+    encode: (some: Item[]) => Uint8Array,
+  ): void {
+    const parts = [head];
+    const goOn = (at: number): void => {
+      if (call.cancelled) return;
+      if (at < items.length) parts.push(encode(items.slice(at, at + itemsPerStep)));
+      if (at + itemsPerStep < items.length) return void setImmediate(goOn, at + itemsPerStep);
+      const bytes = Buffer.concat(parts);
+      call.reply(bytes, 0, bytes.length);
+    };
+    goOn(0);
   }
 }
 

@@ -2,6 +2,7 @@
 // versions, promotions, leases at the leader, hashes. Paths, formats and statuses are etcd's, whose
 // members ask and answer the same.
 
+import { latin1Bytes } from "../base/bytes.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { Replica } from "../node/replica-types.ts";
 import { hashKvInTurns } from "../node/upkeep/hash-in-turns.ts";
@@ -168,7 +169,7 @@ export class PeerPages {
         ID,
         TTL: times.ttl,
         grantedTTL: times.grantedTtl,
-        keys: [...times.keys],
+        keys: times.keys.map(latin1Bytes),
       },
     }).finish();
   }

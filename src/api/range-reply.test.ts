@@ -143,7 +143,7 @@ test("answers that share a writer do not touch one another", async () => {
   expect((await long).kvs.length).toBe(3000);
 });
 
-test("orders, filters and counts are answered in one piece", async () => {
+test("orders, filters and counts are answered", async () => {
   const store = storeWith(2500, 5);
   const newest = await ask(store, { ...all, sortOrder: 2, sortTarget: 3, limit: 2 });
   expect(newest.kvs.map((kv) => kv.modRevision)).toEqual([2501, 2500]);
@@ -194,11 +194,14 @@ test("any range, limit and memory give what a plain read gives", async () => {
       to: fc.nat(1000),
       limit: fc.nat(1000),
       keysOnly: fc.boolean(),
+      sortOrder: fc.nat(2),
+      sortTarget: fc.nat(3),
+      minModRevision: fc.constantFrom(0, 500),
       heldBytesMax: fc.constantFrom(0, 70_000, 1 << 20, 4 << 20),
     }),
-    async ({ from, to, limit, keysOnly, heldBytesMax }) => {
+    async ({ from, to, heldBytesMax, ...others }) => {
       const name = (i: number): Buffer => Buffer.from(`key-${String(i).padStart(6, "0")}`);
-      const options = { key: name(from), rangeEnd: name(to), limit, keysOnly };
+      const options = { key: name(from), rangeEnd: name(to), ...others };
       const long = new LongRanges({ ...roomy, heldBytesMax });
       const { kvs, count, more } = RangeResponse.decode(await send(store, options, long).whole);
       const plain = store.range(options);
@@ -221,6 +224,7 @@ test("a compaction that overtakes a reply ends it, and a client that goes leaves
     overtaken.onPart = undefined;
     put(store, "other", 1);
     store.compact(store.currentRevision);
+    store.compactionStep();
   };
   await expect(overtaken.whole).rejects.toThrow("aborted: etcdserver: mvcc: required revision");
   const leaving = send(store, all, long);
@@ -275,10 +279,32 @@ test("too many long ranges of one client, or of all, are refused in clear words;
   const one = send(store, all, total);
   await expect(send(store, all, total).whole).rejects.toThrow("(see --limit-ranges)");
   await one.whole;
-  const sorted = send(
-    store,
-    { ...all, sortOrder: 2 },
-    new LongRanges({ ...roomy, heldBytesMax: 0 }),
+});
+
+test("only a range that is sorted without a limit needs memory for all its keys", async () => {
+  const store = storeWith(12_000, 1);
+  const none = new LongRanges({ ...roomy, heldBytesMax: 0 });
+  await expect(send(store, { ...all, sortOrder: 2, sortTarget: 3 }, none).whole).rejects.toThrow(
+    "sorted without a limit",
   );
-  await expect(sorted.whole).rejects.toThrow("a sorted or filtered range is kept whole");
+  for (const more of [
+    { sortOrder: 2 },
+    { minModRevision: 5 },
+    { sortOrder: 2, sortTarget: 4, limit: 9 },
+  ]) {
+    expect(RangeResponse.decode(await send(store, { ...all, ...more }, none).whole).count).toBe(
+      12_000,
+    );
+  }
+  expect([none.heldBytes, none.count]).toEqual([0, 0]);
+});
+
+test("a compaction waits for a range that is being read", async () => {
+  const store = storeWith(5000, 10);
+  const reply = ask(store, all);
+  put(store, "key-004999", 1);
+  store.compact(store.currentRevision);
+  await store.flush(1);
+  while (store.compactionStep()) await new Promise((resolve) => setImmediate(resolve));
+  expect((await reply).kvs.at(-1)?.value).toHaveLength(10);
 });

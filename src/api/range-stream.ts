@@ -3,15 +3,14 @@
 
 import { Status, StatusError } from "../base/status.ts";
 import { Wakeup } from "../base/wakeup.ts";
-import type { RangeResult } from "../mvcc/range.ts";
-import { rangeOptionsOf } from "../node/apply/range-options.ts";
+import type { RangeScan } from "../mvcc/range-scan.ts";
+import { rangeErrorOf, rangeOptionsOf } from "../node/apply/range-options.ts";
 import type { Replica } from "../node/replica-types.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { RawStreamCall, RawStreamHandler } from "../rpc/grpc/types.ts";
 import { decodeRequest } from "../wire/decode-request.ts";
-import { EtcdErrors, toStatusError } from "../wire/errors.ts";
+import { toStatusError } from "../wire/errors.ts";
 import { RangeRequest } from "../wire/generated/rpc.ts";
-import { KeyValueView } from "../wire/key-value.ts";
 import {
   bytesFieldSize,
   type HeaderEncoder,
@@ -20,6 +19,7 @@ import {
   writeRangeBody,
 } from "../wire/reply-writer.ts";
 import { type CallerSource, refuseStale } from "./auth/caller.ts";
+import type { Turns } from "./limits/turns.ts";
 import { checkRange } from "./txn-check.ts";
 
 const firstPieceKeys = 10;
@@ -30,6 +30,7 @@ export interface RangeStreamParts {
   readonly callers: CallerSource;
   /** The size that pieces come near. */
   readonly pieceBytes: number;
+  readonly turns: Turns;
 }
 
 export function registerRangeStream(server: GrpcServer, parts: RangeStreamParts): void {
@@ -40,8 +41,6 @@ export function registerRangeStream(server: GrpcServer, parts: RangeStreamParts)
   );
 }
 
-type RangeSuccess = Exclude<RangeResult, { readonly error: string }>;
-
 class RangeStream implements RawStreamHandler {
   readonly #call: RawStreamCall;
   readonly #replica: Replica;
@@ -49,16 +48,26 @@ class RangeStream implements RawStreamHandler {
   readonly #callers: CallerSource;
   readonly #pieceBytes: number;
   readonly #writer = new ReplyWriter();
+  readonly #turns: Turns;
+  /** The piece that is being gathered, and how many keys it is to have. */
+  #kvs: Uint8Array[] = [];
+  #bytes = 0;
+  #pieceKeys = firstPieceKeys;
+  #isFull = false;
   #request: RangeRequest | undefined;
   readonly #wakeup = new Wakeup();
   #cancelled = false;
 
-  constructor(call: RawStreamCall, { replica, header, callers, pieceBytes }: RangeStreamParts) {
+  constructor(
+    call: RawStreamCall,
+    { replica, header, callers, pieceBytes, turns }: RangeStreamParts,
+  ) {
     this.#call = call;
     this.#replica = replica;
     this.#header = header;
     this.#callers = callers;
     this.#pieceBytes = pieceBytes;
+    this.#turns = turns;
   }
 
   onMessage(message: Buffer, start: number, end: number): void {
@@ -86,6 +95,7 @@ class RangeStream implements RawStreamHandler {
   }
 
   onDrain(): void {
+    this.#isFull = false;
     this.#wakeup.wake();
   }
 
@@ -102,58 +112,35 @@ class RangeStream implements RawStreamHandler {
   }
 
   async #run(request: RangeRequest): Promise<void> {
-    const limitTotal = request.limit > 0 ? request.limit : Number.MAX_SAFE_INTEGER;
-    let piece = { ...request, limit: Math.min(firstPieceKeys, limitTotal) };
-    if (request.countOnly) piece = { ...request };
-    let sent = 0;
-    let headerRevision = 0;
-    while (!this.#cancelled) {
-      const result = this.#read(piece);
-      headerRevision ||= result.revision;
-      if (piece.revision === 0) piece.revision = headerRevision;
-      sent += result.kvs.length;
-      if (request.countOnly || !result.more || sent === limitTotal) {
-        const count = request.countOnly
-          ? result.count
-          : this.#countAll(request, piece, sent, result);
-        this.#sendLast(headerRevision, { ...result, count });
-        return;
-      }
-      const hasRoom = this.#sendPiece(result);
-      piece.key = afterLastKey(result);
-      piece.limit = Math.min(this.#nextLimit(piece.limit, result), limitTotal - sent);
-      if (!hasRoom) await this.#drained();
+    const { store } = this.#replica;
+    const revision = store.currentRevision;
+    const scan = store.scan(rangeOptionsOf(request));
+    if ("error" in scan) throw toStatusError(rangeErrorOf(scan));
+    const steps = scan.read((source, start, end) => this.#add(source, start, end));
+    for (let step = steps.next(); !this.#cancelled; step = steps.next()) {
+      if (step.value) throw toStatusError(rangeErrorOf(step.value));
+      if (step.done) return this.#sendLast(revision, scan);
+      if (this.#isFull) await this.#drained();
+      await new Promise<void>((resolve) => this.#turns.add(resolve));
     }
   }
 
-  #read(request: RangeRequest): RangeSuccess {
-    const result = this.#replica.store.range(rangeOptionsOf(request));
-    if (!("error" in result)) return result;
-    throw toStatusError(
-      result.error === "compacted" ? EtcdErrors.compacted : EtcdErrors.futureRevision,
-    );
+  /** A full piece goes out when it is known not to be the last. */
+  #add(source: Buffer, start: number, end: number): void {
+    if (this.#kvs.length === this.#pieceKeys || this.#bytes > 4 * this.#pieceBytes) {
+      const body = { kvs: this.#kvs, more: false, count: 0 };
+      this.#send(this.#bytes, () => writeRangeBody(this.#writer, body));
+      this.#pieceKeys = this.#nextPieceKeys();
+      this.#kvs = [];
+      this.#bytes = 0;
+    }
+    this.#kvs.push(Buffer.from(source.subarray(start, end)));
+    this.#bytes += bytesFieldSize(end - start);
   }
 
-  /** All keys of the range, also beyond the limit: what was sent and what follows it. */
-  #countAll(request: RangeRequest, piece: RangeRequest, sent: number, last: RangeSuccess): number {
-    if (!last.more) return sent;
-    const rest = this.#read({
-      ...request,
-      key: afterLastKey(last),
-      revision: piece.revision,
-      limit: 0,
-      countOnly: true,
-    });
-    return sent + rest.count;
-  }
-
-  #sendPiece(result: RangeSuccess): boolean {
-    const body = { kvs: result.kvs, more: false, count: 0 };
-    return this.#send(rangeBodySize(body), () => writeRangeBody(this.#writer, body));
-  }
-
-  #sendLast(revision: number, body: RangeSuccess): void {
+  #sendLast(revision: number, { more, count }: RangeScan): void {
     const term = this.#replica.raftTerm;
+    const body = { kvs: this.#kvs, more, count };
     this.#send(this.#header.size(revision, term) + rangeBodySize(body), () => {
       this.#header.write(this.#writer, revision, term);
       writeRangeBody(this.#writer, body);
@@ -161,20 +148,20 @@ class RangeStream implements RawStreamHandler {
   }
 
   /** One RangeStreamResponse: a RangeResponse as field 1. */
-  #send(sizeBytes: number, write: () => void): boolean {
+  #send(sizeBytes: number, write: () => void): void {
     const writer = this.#writer;
     writer.begin(bytesFieldSize(sizeBytes));
     writer.byte(0x0a);
     writer.varint(sizeBytes);
     write();
-    return this.#call.write(writer.buffer, writer.start, writer.end);
+    this.#isFull = !this.#call.write(writer.buffer, writer.start, writer.end);
   }
 
   /** Doubles or halves the keys of a piece until it comes near the size wanted. */
-  #nextLimit(limit: number, result: RangeSuccess): number {
-    const bytes = rangeBodySize(result);
-    if (bytes < this.#pieceBytes / 2) return limit * 2;
-    return bytes > this.#pieceBytes * 2 ? Math.max(1, Math.floor(limit / 2)) : limit;
+  #nextPieceKeys(): number {
+    const keys = this.#kvs.length;
+    if (this.#bytes < this.#pieceBytes / 2) return keys * 2;
+    return this.#bytes > this.#pieceBytes * 2 ? Math.max(1, Math.floor(keys / 2)) : keys;
   }
 
   #drained(): Promise<void> {
@@ -197,13 +184,4 @@ function checkRequest(request: RangeRequest): void {
   ) {
     throw new StatusError(Status.UNIMPLEMENTED, "RangeStream does not support revision filters");
   }
-}
-
-/** The smallest key after the last one of `result`. */
-function afterLastKey(result: RangeSuccess): Uint8Array {
-  const kv = result.kvs[result.kvs.length - 1] as Uint8Array;
-  const { keyStart, keyEnd } = new KeyValueView().read(kv);
-  const next = new Uint8Array(keyEnd - keyStart + 1);
-  next.set(kv.subarray(keyStart, keyEnd));
-  return next;
 }

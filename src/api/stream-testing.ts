@@ -1,6 +1,7 @@
 // A streaming call for tests: writes down the messages that a handler sends, and lets the test play the
 // network that drains or does not.
 
+import { Status } from "../base/status.ts";
 import { Metadata } from "../rpc/grpc/metadata.ts";
 import type { MethodInfo, Peer, RawStreamCall } from "../rpc/grpc/types.ts";
 
@@ -19,6 +20,8 @@ export class FakeStreamCall implements RawStreamCall {
   writes = 0;
   /** While true nothing leaves: writes pile up in `bufferedBytes`. */
   stalled = false;
+  #unfinished = Buffer.alloc(0);
+  #begun = 0;
   isPaused = false;
   bufferedBytes = 0;
   status: { readonly code: number; readonly message: string } | undefined;
@@ -37,16 +40,21 @@ export class FakeStreamCall implements RawStreamCall {
   }
 
   writeFramed(source: Uint8Array, start: number, end: number, messages: number): boolean {
-    const bytes = Buffer.from(source.subarray(start, end));
-    let at = 0;
-    for (let i = 0; i < messages; i++) {
-      if (bytes[at] !== 0) throw new Error("a message without prefix");
-      const length = bytes.readUInt32BE(at + 1);
-      this.messages.push(bytes.subarray(at + 5, at + 5 + length));
-      at += 5 + length;
+    let bytes = Buffer.concat([this.#unfinished, source.subarray(start, end)]);
+    for (this.#begun += messages; this.#begun > 0; this.#begun--) {
+      if (bytes[0] !== 0) throw new Error("a message without prefix");
+      const size = 5 + bytes.readUInt32BE(1);
+      if (size > bytes.length) break;
+      this.messages.push(bytes.subarray(5, size));
+      bytes = bytes.subarray(size);
     }
-    if (at !== bytes.length) throw new Error("bytes after the last message");
-    return this.#count(bytes.length);
+    if (this.#begun === 0 && bytes.length > 0) throw new Error("bytes after the last message");
+    this.#unfinished = bytes;
+    return this.#count(end - start);
+  }
+
+  abort(message: string): void {
+    this.status = { code: Status.INTERNAL, message };
   }
 
   end(code: number, message: string): void {

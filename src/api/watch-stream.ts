@@ -2,21 +2,24 @@
 // in one write when the service says so. A stream whose output is over its bound takes no events and reads no
 // requests until it has drained, so that what it holds is bounded whatever the client does.
 
+import { Status, type StatusCode } from "../base/status.ts";
 import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../base/varint.ts";
-import type { Watcher, WatchSink } from "../mvcc/watch-hub.ts";
+import type { WatchHub } from "../mvcc/watch-hub.ts";
 import type { EventRun } from "../mvcc/watch-run.ts";
+import type { Watcher, WatchSink } from "../mvcc/watcher.ts";
 import type { RawStreamCall, RawStreamHandler } from "../rpc/grpc/types.ts";
-import { EtcdErrors } from "../wire/errors.ts";
+import { type EtcdError, EtcdErrors } from "../wire/errors.ts";
 import type { StreamCaller } from "./auth/caller.ts";
 import { watchRefusalText } from "./auth/watch-refusal.ts";
 import { ClientAccount } from "./limits/in-flight.ts";
-import type { WatchService } from "./watch.ts";
+import type { OutputPool } from "./watch-output.ts";
 import { type WatchId, WatchRequestView } from "./watch-request.ts";
+import type { UnreadResponses } from "./watch-unread.ts";
 
 /** The id in answers that concern no watcher, or all of the stream. */
 const noWatchId = -1;
 const framePrefixBytes = 5;
-/** What is gathered beyond this is sent at once. */
+/** What is gathered beyond this is sent at once. Events of this size are sent from their run, without a copy. */
 const gatherBytesMax = 64 * 1024;
 
 const emptyRange = "mvcc: watcher range is empty";
@@ -24,6 +27,23 @@ const duplicateId = "mvcc: duplicate watch ID provided on the WatchStream";
 
 const request = new WatchRequestView();
 const empty = Buffer.alloc(0);
+
+/** What a stream needs of the WatchService. */
+interface WatchStreamHost {
+  readonly hub: WatchHub;
+  readonly outputs: OutputPool;
+  readonly unread: UnreadResponses;
+  readonly fragmentBytes: number;
+  readonly streamBytesMax: number;
+  readonly isGuarded: boolean;
+  callerOf(call: RawStreamCall): StreamCaller;
+  refusal(caller: StreamCaller, key: Buffer, rangeEnd: Buffer): EtcdError | undefined;
+  headerField(revision: number): Buffer;
+  onOutput(stream: WatchStream): void;
+  onClosed(stream: WatchStream): void;
+  retryProgress(stream: WatchStream): void;
+  scheduleProgress(stream: WatchStream): void;
+}
 
 /** One watcher of a stream. */
 class Subscription implements WatchSink {
@@ -47,7 +67,7 @@ class Subscription implements WatchSink {
 
   deliver(run: EventRun, from: number, to: number, isLive: boolean): boolean {
     const stream = this.stream;
-    if (isLive ? stream.isCongested : stream.isFull) return false;
+    if (!stream.takes(run, from, isLive)) return stream.holdBack(this);
     if (this.fragment) stream.writeFragments(this.idField, run, from, to);
     else stream.writeEvents(this.idField, run, run.startOf(from), run.startOf(to), false);
     this.isQuiet = false;
@@ -55,7 +75,7 @@ class Subscription implements WatchSink {
   }
 
   compacted(compactRevision: number): boolean {
-    if (this.stream.isFull) return false;
+    if (this.stream.isFull) return this.stream.holdBack(this);
     this.stream.onCompacted(this, compactRevision);
     return true;
   }
@@ -73,12 +93,15 @@ export class WatchStream implements RawStreamHandler {
   isCongested = false;
   /** The output is over its bound. */
   isFull = false;
-  readonly #service: WatchService;
+  readonly #service: WatchStreamHost;
   readonly #call: RawStreamCall;
   /** Where its watchers are counted. */
   readonly #account: ClientAccount | undefined;
   readonly #subscriptions = new Map<WatchId, Subscription>();
+  /** Those that were refused something, and wait to be resumed. */
+  readonly #heldBack = new Set<Subscription>();
   #nextId = 0;
+  #isHalfClosed = false;
   /** Responses gathered: #gathered[0, #gatheredEnd). */
   #gathered: Buffer | undefined;
   #gatheredEnd = 0;
@@ -88,7 +111,7 @@ export class WatchStream implements RawStreamHandler {
   #closed = false;
   #caller: StreamCaller | undefined;
 
-  constructor(service: WatchService, call: RawStreamCall) {
+  constructor(service: WatchStreamHost, call: RawStreamCall) {
     this.#service = service;
     this.#call = call;
     this.#account = call.account instanceof ClientAccount ? call.account : undefined;
@@ -110,7 +133,10 @@ export class WatchStream implements RawStreamHandler {
   }
 
   /** A client that sends nothing more still wants its events. */
-  onHalfClose(): void {}
+  onHalfClose(): void {
+    this.#isHalfClosed = true;
+    this.#endIfOver();
+  }
 
   onCancel(): void {
     this.#close();
@@ -118,13 +144,41 @@ export class WatchStream implements RawStreamHandler {
 
   onDrain(): void {
     this.isCongested = this.isFull = false;
+    this.#service.unread.release(this);
     this.#call.resume();
-    for (const { watcher } of this.#subscriptions.values()) watcher?.resume();
+    this.resumeWatchers();
     if (this.#progressAsked) this.#service.retryProgress(this);
+    this.#endIfOver();
+  }
+
+  get bufferedBytes(): number {
+    return this.#call.bufferedBytes;
+  }
+
+  /** Whether there is room for the events of `run` from `from` on. */
+  takes(run: EventRun, from: number, isLive: boolean): boolean {
+    if (isLive ? this.isCongested : this.isFull) return false;
+    const isShared = run.sizeBytes - run.startOf(from) > gatherBytesMax;
+    return !isShared || this.#service.unread.admits(this, run.buffer);
+  }
+
+  holdBack(subscription: Subscription): false {
+    this.#heldBack.add(subscription);
+    return false;
+  }
+
+  resumeWatchers(): void {
+    for (const { watcher } of this.#heldBack) watcher?.resume();
+    this.#heldBack.clear();
+  }
+
+  cutOff(): void {
+    this.#close();
+    this.#call.abort("the client reads no watch responses, and others wait for the memory");
   }
 
   /** Ends the stream with a status. */
-  end(code: (typeof EtcdErrors.stopped)["code"], message: string): void {
+  end(code: StatusCode, message: string): void {
     if (this.#closed) return;
     this.send();
     this.#close();
@@ -140,6 +194,7 @@ export class WatchStream implements RawStreamHandler {
     const size = writeVarint(fields, 3, compactRevision);
     // etcd leaves the revision of this header 0.
     this.#writeFields(this.#service.headerField(0), subscription.idField, fields, size);
+    this.#endIfOver();
   }
 
   onCaughtUp(): void {
@@ -187,14 +242,17 @@ export class WatchStream implements RawStreamHandler {
   ): void {
     const header = this.#service.headerField(this.#service.hub.revision);
     const size = header.length + idField.length + (isFragment ? 2 : 0) + end - start;
-    let at = this.#begin(header, idField, size);
+    const sharedBytes = run.isLarge && end - start > gatherBytesMax ? end - start : 0;
+    let at = this.#begin(header, idField, size, sharedBytes);
     const out = this.#gathered as Buffer;
     if (isFragment) {
       out[at++] = 0x38; // fragment
       out[at++] = 1;
     }
-    run.buffer.copy(out, at, start, end);
-    this.#finish(at + end - start);
+    if (sharedBytes === 0) return this.#finish(at + run.buffer.copy(out, at, start, end));
+    this.#finish(at);
+    this.send();
+    if (!this.#write(run.buffer, start, end, 0)) this.#service.unread.hold(this, run.buffer);
   }
 
   /** As `writeEvents`, in several responses when one would be too large; all but the last say so. */
@@ -220,13 +278,24 @@ export class WatchStream implements RawStreamHandler {
     const messages = this.#gatheredMessages;
     this.#gathered = undefined;
     this.#gatheredEnd = this.#gatheredMessages = 0;
-    if (this.#closed) return;
-    if (this.#call.writeFramed(bytes.source, bytes.start, bytes.end, messages)) return;
+    this.#write(bytes.source, bytes.start, bytes.end, messages);
+  }
+
+  /** False when it has to wait for the client. */
+  #write(source: Buffer, start: number, end: number, messages: number): boolean {
+    if (this.#closed || this.#call.writeFramed(source, start, end, messages)) return true;
     this.isCongested = true;
     if (!this.isFull && this.#call.bufferedBytes > this.#service.streamBytesMax) {
       this.isFull = true;
       this.#call.pause();
     }
+    return false;
+  }
+
+  /** No watcher is left and none can come. What is unread stays counted until it is read. */
+  #endIfOver(): void {
+    if (this.#isHalfClosed && this.#subscriptions.size === 0 && !this.isCongested)
+      this.end(Status.OK, "");
   }
 
   *#watchers(): Iterable<Watcher> {
@@ -301,6 +370,7 @@ export class WatchStream implements RawStreamHandler {
     const subscription = this.#subscriptions.get(id);
     if (subscription === undefined) return;
     this.#subscriptions.delete(id);
+    this.#heldBack.delete(subscription);
     this.#account?.removeWatchers(1);
     subscription.watcher?.cancel();
     this.#writeFields(this.#currentHeader(), subscription.idField, canceledFields, 2);
@@ -336,9 +406,9 @@ export class WatchStream implements RawStreamHandler {
     this.#finish(at + size);
   }
 
-  /** Makes room for a message of `size` bytes and writes prefix, header and id. Returns where to go on. */
-  #begin(header: Buffer, idField: Buffer, size: number): number {
-    const out = this.#reserve(framePrefixBytes + size);
+  /** Makes room for a message of `size` bytes, but for those that are not copied, and writes prefix, header and id. Returns where to go on. */
+  #begin(header: Buffer, idField: Buffer, size: number, sharedBytes = 0): number {
+    const out = this.#reserve(framePrefixBytes + size - sharedBytes);
     let at = this.#gatheredEnd;
     out[at] = 0;
     out[at + 1] = size >>> 24;

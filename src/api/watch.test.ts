@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { AuthStore } from "../auth/auth-store.ts";
+import { Status } from "../base/status.ts";
 import { ManualClock } from "../io/testing/manual-clock.ts";
 import { WatchHub } from "../mvcc/watch-hub.ts";
 import { ArrayHistory } from "../mvcc/watch-testing.ts";
@@ -8,6 +9,7 @@ import { anyCaller } from "./auth/caller.ts";
 import { FakeStreamCall, settle } from "./stream-testing.ts";
 import { WatchService, type WatchServiceOptions } from "./watch.ts";
 import type { WatchStream } from "./watch-stream.ts";
+import { stallMs } from "./watch-unread.ts";
 
 class Bench {
   readonly history = new ArrayHistory();
@@ -379,5 +381,65 @@ describe("slow and gone clients", () => {
     bench.service.close();
     expect(client.call.status).toEqual({ code: 14, message: "etcdserver: server stopped" });
     expect(await client.received()).toEqual([{ id: 0, rev: 1, created: true }]);
+  });
+});
+
+test("a stream whose client has finished sending ends when its watches are over", async () => {
+  const bench = new Bench();
+  for (const value of ["1", "2"]) bench.history.put("k", value);
+  bench.history.compact(3);
+  const [none, cancelled, refused, compacted, live] = [
+    bench.open(),
+    bench.open(),
+    bench.open(),
+    bench.open(),
+    bench.open(),
+  ];
+  cancelled.create({ key: "k" });
+  cancelled.cancel(0);
+  refused.create({ key: "b", rangeEnd: "a" });
+  compacted.create({ key: "k", startRevision: 2 });
+  live.create({ key: "k" });
+  const over = [none, cancelled, refused, compacted];
+  for (const { stream } of [...over, live]) stream.onHalfClose();
+  bench.history.put("k", "3");
+  expect((await compacted.received()).at(-1)).toMatchObject({ compactRevision: 3 });
+  expect((await live.received()).at(-1)).toMatchObject({ events: ["4 k=3"] });
+  for (const { call } of over) expect(call.status?.code).toBe(Status.OK);
+  expect(bench.service.streamCount).toBe(1);
+});
+
+describe("large events", () => {
+  const value = "v".repeat(100_000);
+  const watching = (bench: Bench, key: string, stalled: boolean) => {
+    const client = bench.open();
+    client.create({ key });
+    client.call.stalled = stalled;
+    return client;
+  };
+
+  test("wait once in memory, however many do not read them", async () => {
+    const bench = new Bench();
+    const clients = Array.from({ length: 50 }, () => watching(bench, "k", true));
+    for (let i = 0; i < 5; i++) bench.history.put("k", value);
+    await settle();
+    expect(Math.round(bench.service.unread.bytes / value.length)).toBe(1);
+    for (const { stream } of clients) stream.onCancel();
+    expect(bench.service.unread.bytes).toBe(0);
+  });
+
+  test("are bounded for all: who reads nothing is cut off, and the others miss nothing", async () => {
+    const bench = new Bench({ unreadBytesMax: 150_000 });
+    const [deaf, slow, quick] = [
+      watching(bench, "a", true),
+      watching(bench, "b", true),
+      watching(bench, "c", false),
+    ];
+    for (const key of ["a", "b", "c"]) bench.history.put(key, value);
+    expect(await quick.received()).toMatchObject([{ created: true }]);
+    slow.call.bufferedBytes -= 1;
+    bench.clock.advance(stallMs);
+    expect(await quick.received()).toMatchObject([{ events: [`4 c=${value}`] }]);
+    expect([deaf.call.status?.code, slow.call.status]).toEqual([Status.INTERNAL, undefined]);
   });
 });

@@ -12,6 +12,7 @@ import { HeaderEncoder, ReplyWriter } from "../wire/reply-writer.ts";
 import { CallerRefusedError, type CallerSource, type StreamCaller } from "./auth/caller.ts";
 import { OutputPool } from "./watch-output.ts";
 import { WatchStream } from "./watch-stream.ts";
+import { UnreadResponses, unreadBytesMaxDefault } from "./watch-unread.ts";
 
 export const watchPath = "/etcdserverpb.Watch/Watch";
 
@@ -25,6 +26,8 @@ export interface WatchServiceOptions {
   readonly progressIntervalMs?: number;
   /** Responses of this size and more are split for watchers that allow it. Default 2 MiB. */
   readonly fragmentBytes?: number;
+  /** What large responses may hold together while they wait for their readers. */
+  readonly unreadBytesMax?: number;
 }
 
 export interface WatchServiceParts {
@@ -36,6 +39,7 @@ export interface WatchServiceParts {
 export class WatchService {
   readonly hub: WatchHub;
   readonly outputs = new OutputPool();
+  readonly unread: UnreadResponses;
   readonly fragmentBytes: number;
   readonly #parts: WatchServiceParts;
   readonly #progressIntervalMs: number;
@@ -55,6 +59,7 @@ export class WatchService {
     this.#parts = parts;
     this.hub = parts.replica.watchHub;
     this.fragmentBytes = options.fragmentBytes ?? 2 * 1024 * 1024;
+    this.unread = new UnreadResponses(options.unreadBytesMax ?? unreadBytesMaxDefault, parts.clock);
     const intervalMs = options.progressIntervalMs ?? 600_000;
     this.#progressIntervalMs = Math.max(intervalMs, progressIntervalMsMin);
     this.#encoder = new HeaderEncoder(parts.replica.clusterId, parts.replica.memberId);
@@ -137,6 +142,7 @@ export class WatchService {
   onClosed(stream: WatchStream): void {
     this.#streams.get(stream)?.cancel();
     this.#streams.delete(stream);
+    this.unread.release(stream);
     this.#wantProgress.delete(stream);
   }
 

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type KeyRange, KeyRanges, keyAfter } from "./key-ranges.ts";
+import { KeyRanges, keyAfter } from "./key-ranges.ts";
+import type { KeyRange } from "./range-tree.ts";
 
 const key = fc.string({
   unit: fc.constantFrom("\0", "a", "b", "\xff"),

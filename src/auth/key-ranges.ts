@@ -1,13 +1,7 @@
 // A set of keys as ranges, merged and sorted once so that questions are cheap. Keys are latin1 strings, whose order is
 // that of their bytes. A range is half open; an end of "" is behind every key.
 
-import { RangeTree } from "./range-tree.ts";
-
-export interface KeyRange {
-  readonly start: string;
-  /** Exclusive; "": open. */
-  readonly end: string;
-}
+import { type KeyRange, RangeTree } from "./range-tree.ts";
 
 export class KeyRanges {
   /** Keys that were given as such. */

@@ -2,7 +2,11 @@
 // before it begins is permitted. It holds no key, but a transaction that names one is carried out or refused as a whole,
 // so in a cluster with etcd members all have to answer alike.
 
-import type { KeyRange } from "./key-ranges.ts";
+export interface KeyRange {
+  readonly start: string;
+  /** Exclusive; "": open. */
+  readonly end: string;
+}
 
 interface Node {
   readonly range: KeyRange;

@@ -3,7 +3,8 @@
 import { asBuffer } from "../base/bytes.ts";
 import { type Permission, Permission_Type } from "../wire/generated/auth.ts";
 import type { AuthRole, AuthUser } from "./auth-rows.ts";
-import { type KeyRange, KeyRanges, keyAfter } from "./key-ranges.ts";
+import { KeyRanges, keyAfter } from "./key-ranges.ts";
+import type { KeyRange } from "./range-tree.ts";
 
 /** The role that may do everything, whatever is stored for it. */
 export const rootRole = "root";

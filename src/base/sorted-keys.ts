@@ -22,7 +22,7 @@ export class SortedKeys {
   }
 
   delete(key: string): void {
-    this.#place();
+    this.place();
     const b = this.#blockOf(key);
     const block = this.#blocks[b];
     if (!block) return;
@@ -41,7 +41,7 @@ export class SortedKeys {
 
   /** Up to `limit` keys from `start` (inclusive) to below `end` (undefined: to the last), ascending. */
   slice(start: string, end: string | undefined, limit: number): string[] {
-    this.#place();
+    this.place();
     const found: string[] = [];
     let b = this.#blockOf(start);
     let at = b < this.#blocks.length ? lowerBound(this.#blocks[b] as string[], start) : 0;
@@ -58,7 +58,7 @@ export class SortedKeys {
 
   /** Up to `limit` keys below `end` (undefined: from the last) down to `start` (inclusive), descending. */
   sliceDescending(start: string, end: string | undefined, limit: number): string[] {
-    this.#place();
+    this.place();
     const found: string[] = [];
     let b = end === undefined ? this.#blocks.length - 1 : this.#blockOf(end);
     if (b >= this.#blocks.length) b = this.#blocks.length - 1;
@@ -87,13 +87,33 @@ export class SortedKeys {
     return low;
   }
 
-  #place(): void {
+  /** Places what is new now: who adds very many keys spares the next reader a long wait. */
+  place(): void {
     const fresh = this.#fresh;
     if (fresh.length === 0) return;
     this.#fresh = [];
+    if (fresh.length >= blockKeysMax / 2 && this.#placeAsRun(fresh)) return;
     // Many at once are cheaper to merge as a whole than to insert one by one.
     if (fresh.length > 64 && fresh.length * 4 > this.#size) this.#rebuild(fresh);
     else for (const key of fresh) this.#insert(key);
+  }
+
+  /** Keys that came in order, with no other key between them, become blocks as they are. False for any others. */
+  #placeAsRun(run: string[]): boolean {
+    for (let i = 1; i < run.length; i++) {
+      if ((run[i - 1] as string) > (run[i] as string)) return false;
+    }
+    let b = this.#blockOf(run[0] as string);
+    const block = this.#blocks[b];
+    if (block) {
+      const at = lowerBound(block, run[0] as string);
+      if ((block[at] as string) < (run.at(-1) as string)) return false;
+      if (at > 0) this.#blocks.splice(++b, 0, block.splice(at));
+    }
+    for (let i = 0; i < run.length; i += blockKeysMax) {
+      this.#blocks.splice(b++, 0, run.slice(i, i + blockKeysMax));
+    }
+    return true;
   }
 
   #rebuild(fresh: string[]): void {

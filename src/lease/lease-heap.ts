@@ -24,6 +24,13 @@ export class LeaseHeap {
     this.#entries.length = 0;
   }
 
+  /** Drops the entries of all other leases. */
+  keepOnly(isKept: (lease: Lease) => boolean): void {
+    for (const { lease, timeMs } of this.#entries.splice(0)) {
+      if (isKept(lease)) this.push(lease, timeMs);
+    }
+  }
+
   push(lease: Lease, timeMs: number): void {
     const entries = this.#entries;
     const entry = { timeMs, lease };

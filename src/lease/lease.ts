@@ -1,7 +1,15 @@
 // One lease as the lessor holds it, and its rows in the database: table `lease` maps the id (8 bytes,
-// big-endian) to an encoded leasepb.Lease, table `leaseKeys` see lease-key-rows.ts.
+// big-endian) to an encoded leasepb.Lease with one more field, its end; table `leaseKeys` see lease-key-rows.ts.
 
+import { FieldReader, writeVarint, writeVarintBig } from "../base/varint.ts";
 import { Lease as LeaseMessage } from "../wire/generated/lease.ts";
+import type { LeaseTimeline } from "./lease-timeline.ts";
+
+/** The last field of a row: the end x 4 + these flags. */
+const endField = 15;
+const renewedFlag = 1;
+const sparedFlag = 2;
+const rowBytesMax = 44;
 
 export class Lease {
   readonly id: bigint;
@@ -11,10 +19,20 @@ export class Lease {
   remainingTtl: number;
   /** Infinity while this member is not the one that lets leases expire. */
   expiryMs = Number.POSITIVE_INFINITY;
-  /** Not reported as expired again before this time. */
-  retryAtMs = 0;
+  /** Its end as the log has it, by this member's clock: no client was promised more. Infinity: not known. */
+  endMs = Number.POSITIVE_INFINITY;
+  /** Somebody keeps it alive, or did. */
+  isRenewed = false;
+  /** Since its last renewal a new term has moved its end. */
+  isSpared = false;
+  /** At the primary: renewals up to this time are covered by the last one in the log. */
+  coveredUntilMs = Number.NEGATIVE_INFINITY;
+  awaitsCheckpoint = false;
   /** Attached keys as latin1 strings. */
   readonly keys = new Set<string>();
+  /** No key lies outside these two; they may be gone themselves. */
+  lowestKey = "";
+  highestKey = "";
   /** For whom all its keys are known to be permitted, see `Lessor.vouch`. */
   vouchedFor: object | undefined;
   /** Called once the lease is gone, or can no longer expire here (then with false). */
@@ -31,9 +49,12 @@ export class Lease {
     return this.remainingTtl > 0 ? this.remainingTtl : this.ttl;
   }
 
-  /** Attached keys in byte order: every member must delete them in the same order. */
-  sortedKeys(): Buffer[] {
-    return [...this.keys].sort().map((key) => Buffer.from(key, "latin1"));
+  addKey(key: string): void {
+    const isFirst = this.keys.size === 0;
+    if (isFirst || key < this.lowestKey) this.lowestKey = key;
+    if (isFirst || key > this.highestKey) this.highestKey = key;
+    this.keys.add(key);
+    this.vouchedFor = undefined;
   }
 }
 
@@ -54,11 +75,35 @@ export function decodeLeaseKey(row: Buffer): { readonly id: bigint; readonly key
   return { id: row.readBigInt64BE(0), key: row.latin1Slice(8, row.length) };
 }
 
-export function encodeLease(lease: Lease): Buffer {
-  const message = { ID: lease.id, TTL: lease.ttl, RemainingTTL: lease.remainingTtl };
-  return Buffer.from(LeaseMessage.encode(message).finish());
+export function encodeLease(lease: Lease, timeline: LeaseTimeline): Buffer {
+  const row = Buffer.allocUnsafe(rowBytesMax);
+  row[0] = 0x08;
+  let at = writeVarintBig(row, 1, lease.id);
+  row[at] = 0x10;
+  at = writeVarint(row, at + 1, lease.ttl);
+  if (lease.remainingTtl !== 0) {
+    row[at] = 0x18;
+    at = writeVarint(row, at + 1, lease.remainingTtl);
+  }
+  const flags = (lease.isRenewed ? renewedFlag : 0) + (lease.isSpared ? sparedFlag : 0);
+  row[at] = endField << 3;
+  return row.subarray(0, writeVarint(row, at + 1, timeline.toStored(lease.endMs) * 4 + flags));
 }
 
-export function decodeLease(row: Uint8Array): LeaseMessage {
-  return LeaseMessage.decode(row);
+export function decodeLease(row: Uint8Array, minTtl: number, timeline: LeaseTimeline): Lease {
+  const { ID, TTL, RemainingTTL } = LeaseMessage.decode(row);
+  const lease = new Lease(ID, Math.max(TTL, minTtl), RemainingTTL);
+  for (const reader = new FieldReader(row); reader.next(); ) {
+    if (reader.field !== endField) continue;
+    const packed = reader.uint64();
+    lease.endMs = timeline.fromStored(Math.floor(packed / 4));
+    lease.isRenewed = ((packed % 4) & renewedFlag) !== 0;
+    lease.isSpared = ((packed % 4) & sparedFlag) !== 0;
+  }
+  return lease;
+}
+
+/** The row as etcd has it. */
+export function withoutEnd(row: Uint8Array): Buffer {
+  return Buffer.from(LeaseMessage.encode(LeaseMessage.decode(row)).finish());
 }

@@ -1,20 +1,31 @@
 // The lessor: which leases there are, which keys hang on them, and when they end. Pure: commands come from
 // the log in the same order on every member, time is an argument (milliseconds, monotonic).
-// Only a primary (the leader) lets leases expire; elsewhere they last until a revoke comes through the log.
+// Only a primary (the leader) lets leases expire. Every member counts from when it applied a grant or a renewal, which
+// is after the client asked, so whoever leads next knows an end that is late enough.
 // Rows are staged with the command that changes them, so that they are as durable as its data.
 
 import { assert } from "../base/assert.ts";
+import { emptyBytes, latin1Bytes } from "../base/bytes.ts";
+import { ascending } from "../base/sorted-keys.ts";
+import { type Steps, sortInSteps } from "../base/steps.ts";
 import type { Backend } from "../storage/backend.ts";
 import { decodeLease, encodeLease, encodeLeaseId, Lease } from "./lease.ts";
 import { LeaseHeap } from "./lease-heap.ts";
 import { LeaseKeyRows } from "./lease-key-rows.ts";
-import { spreadExpiries } from "./lease-spread.ts";
+import { type ClockReading, LeaseTimeline } from "./lease-timeline.ts";
 
 /** Seconds; a longer one is refused. */
 export const leaseTtlMax = 9_000_000_000;
 
-const revokesPerSecondMax = 1000;
+/** A renewal in the log counts for this much longer, and those that follow within it need no entry. */
+export const renewalSlackMs = 250;
+
 const checkpointBatchMax = 1000;
+const leasesPerStep = 256;
+/** Of a heap's entries, in one call: most belong to leases that were renewed since. */
+const looksMax = 8192;
+const anchorRow = latin1Bytes("leaseAnchor");
+const pledgeRow = latin1Bytes("leasePledge");
 
 export interface LessorOptions {
   /** A shorter TTL is raised to this many seconds. etcd: one and a half election timeouts, rounded up. */
@@ -23,12 +34,23 @@ export interface LessorOptions {
   readonly checkpointIntervalMs?: number;
   /** An expired lease that is still there after this time is reported again. */
   readonly revokeRetryMs?: number;
-  readonly revokesPerSecond?: number;
+  /** What clients need to find a new leader. */
+  readonly graceMs?: number;
+}
+
+export interface LessorDependencies {
+  readonly rows: LeaseRows;
+  readonly backend: Backend;
+  readonly readClocks: () => ClockReading;
 }
 
 /** Where rows go: they take effect with the command that is being applied. */
 export interface LeaseRows {
-  stage(table: "lease" | "leaseKeys", key: Uint8Array, value: Uint8Array | undefined): void;
+  stage(
+    table: "lease" | "leaseKeys" | "meta",
+    key: Uint8Array,
+    value: Uint8Array | undefined,
+  ): void;
 }
 
 /** Answers of `renew` that are not a TTL. */
@@ -38,7 +60,7 @@ export const RenewResult = {
   expired: -2,
   /** Only the primary renews. */
   notPrimary: -3,
-  /** A checkpoint of 0 for this lease must go through the log first. */
+  /** Renewed here. Before anybody is told, a checkpoint of 0 must go through the log: see `renewed`. */
   needsCheckpoint: -4,
 } as const;
 
@@ -52,8 +74,8 @@ export interface LeaseTimes {
   /** Whole seconds that are left, towards zero; negative when its revoke is late. */
   readonly ttl: number;
   readonly grantedTtl: number;
-  /** In byte order; empty unless asked for. */
-  readonly keys: readonly Buffer[];
+  /** Latin1 strings in byte order; empty unless asked for. */
+  readonly keys: readonly string[];
 }
 
 export class Lessor {
@@ -65,26 +87,26 @@ export class Lessor {
   readonly #minTtl: number;
   readonly #checkpointIntervalMs: number;
   readonly #revokeRetryMs: number;
-  readonly #revokesPerSecond: number;
+  readonly #graceMs: number;
+  readonly #readClocks: () => ClockReading;
+  /** Reported as expired, and when they are reported again; in that order. */
+  readonly #ending = new Map<Lease, number>();
+  #timeline: LeaseTimeline;
   #isPrimary = false;
-  /** Revokes that may be asked for now; fills up with time. */
-  #revokeTokens = 0;
-  #tokensAtMs = Number.NEGATIVE_INFINITY;
+  /** Whether the leader of the last applied entry's term puts renewals in the log. An etcd does not. */
+  #isPledged = false;
+  #pledgeDueMs = 0;
 
-  constructor(options: LessorOptions, rows: LeaseRows) {
+  /** The leases that `backend` holds; none of them expires before `promote`. */
+  constructor(options: LessorOptions, { rows, backend, readClocks }: LessorDependencies) {
     assert(options.minTtlSeconds >= 1, "leases must live for a second at least");
     this.#rows = rows;
+    this.#readClocks = readClocks;
     this.#minTtl = options.minTtlSeconds;
     this.#checkpointIntervalMs = options.checkpointIntervalMs ?? 0;
     this.#revokeRetryMs = options.revokeRetryMs ?? 3000;
-    this.#revokesPerSecond = options.revokesPerSecond ?? revokesPerSecondMax;
-  }
-
-  /** The leases that `backend` holds; none of them expires before `promote`. */
-  static open(options: LessorOptions, deps: { rows: LeaseRows; backend: Backend }): Lessor {
-    const lessor = new Lessor(options, deps.rows);
-    lessor.#restore(deps.backend);
-    return lessor;
+    this.#graceMs = options.graceMs ?? 0;
+    this.#timeline = this.#restore(backend);
   }
 
   get size(): number {
@@ -102,6 +124,15 @@ export class Lessor {
   /** The keys on a lease, as latin1 strings; undefined when there is none. */
   keysOf(id: bigint): ReadonlySet<string> | undefined {
     return this.#leases.get(id)?.keys;
+  }
+
+  /** The keys that are on it now, in byte order: every member must delete them in the same order. */
+  keysInOrder(id: bigint): Steps<string[]> {
+    return sortInSteps([...(this.keysOf(id) ?? [])], ascending);
+  }
+
+  boundsOf(id: bigint): Readonly<Pick<Lease, "lowestKey" | "highestKey">> | undefined {
+    return this.#leases.get(id);
   }
 
   /** Remembers that `permissions` cover all keys on a lease, until it gets another key. */
@@ -125,51 +156,91 @@ export class Lessor {
     if (this.#leases.has(id)) return { error: "exists" };
     const lease = new Lease(id, Math.max(ttl, this.#minTtl), 0);
     this.#leases.set(id, lease);
-    this.#rows.stage("lease", encodeLeaseId(id), encodeLease(lease));
-    if (this.#isPrimary) this.#start(lease, nowMs + lease.ttl * 1000, nowMs);
+    this.#setEnd(lease, nowMs + lease.ttl * 1000, nowMs);
+    if (this.#isPrimary) this.#start(lease, nowMs);
     return { ttl: lease.ttl };
   }
 
-  /** Applies LeaseRevoke: the lease is gone. Returns its keys in byte order, to be deleted in one transaction. */
-  revoke(id: bigint): { readonly keys: readonly Buffer[] } | { readonly error: "notFound" } {
+  /** Applies LeaseRevoke: the lease is gone. Its keys are the caller's to delete, before. */
+  revoke(id: bigint): void {
     const lease = this.#leases.get(id);
-    if (lease === undefined) return { error: "notFound" };
+    if (lease === undefined) return;
     this.#leases.delete(id);
+    this.#ending.delete(lease);
     this.#rows.stage("lease", encodeLeaseId(id), undefined);
     for (const key of lease.keys) this.#unstage(id, key);
-    const keys = lease.sortedKeys();
     release(lease, true);
-    return { keys };
+    // Else leases that are revoked long before their time would stay in memory until then.
+    for (const heap of [this.#expiries, this.#checkpoints]) {
+      if (heap.size > 2 * this.size + looksMax) heap.keepOnly((one) => this.#isLive(one));
+    }
   }
 
-  /** Applies one entry of LeaseCheckpoint; unknown leases are passed over. */
+  /** Applies one entry of LeaseCheckpoint: the seconds that are left, or 0 for a renewal. Unknown leases are passed over. */
   checkpoint(id: bigint, remainingTtl: number, nowMs: number): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     lease.remainingTtl = remainingTtl;
-    this.#rows.stage("lease", encodeLeaseId(id), encodeLease(lease));
+    const endMs = nowMs + lease.effectiveTtl * 1000 + renewalSlackMs;
+    if (remainingTtl > 0) this.#setEnd(lease, Math.min(lease.endMs, endMs), nowMs);
+    else {
+      lease.isRenewed = true;
+      lease.isSpared = false;
+      this.#setEnd(lease, endMs, nowMs);
+    }
     if (this.#isPrimary) this.#scheduleCheckpoint(lease, nowMs);
   }
 
-  /** Hangs a key on a lease, which must exist. */
-  attach(id: bigint, key: Buffer): void {
+  /** Applies a leader's pledge: every renewal of its term is in the log. */
+  pledge(): void {
+    this.#isPledged = true;
+    this.#rows.stage("meta", pledgeRow, emptyBytes);
+  }
+
+  /** Whether the primary is to propose its pledge now. Says so again when none is applied. */
+  isPledgeDue(nowMs: number): boolean {
+    if (this.#isPledged || nowMs < this.#pledgeDueMs) return false;
+    this.#pledgeDueMs = nowMs + this.#revokeRetryMs;
+    return true;
+  }
+
+  /**
+   * Applies the first entry of a term. After a leader without a pledge every lease starts anew, as in etcd. Else ends
+   * stay, but nobody could renew while there was no leader: a lease that is over, or nearly, is spared once. A holder
+   * that has tried in vain for long tries less often, so it gets longer.
+   */
+  *beginTerm(nowMs: number): Steps {
+    const wasPledged = this.#isPledged;
+    this.#isPledged = false;
+    if (wasPledged) this.#rows.stage("meta", pledgeRow, undefined);
+    if (this.size > 0) this.#anchor(nowMs);
+    const soonMs = nowMs + this.#graceMs;
+    let looked = 0;
+    for (const lease of this.#leases.values()) {
+      if (!wasPledged || !Number.isFinite(lease.endMs)) {
+        this.#setEnd(lease, soonMs + lease.effectiveTtl * 1000, nowMs);
+      } else if (lease.endMs < soonMs && !lease.isSpared) {
+        const overdueMs = lease.isRenewed ? Math.max(0, nowMs - lease.endMs) : 0;
+        lease.isSpared = true;
+        this.#setEnd(lease, soonMs + Math.min(2 * overdueMs, lease.ttl * 1000), nowMs);
+      }
+      if (++looked % leasesPerStep === 0) yield;
+    }
+  }
+
+  /** Hangs a key (latin1) on a lease, which must exist. */
+  attach(id: bigint, key: string): void {
     const lease = this.#leases.get(id);
     assert(lease !== undefined, "a key is attached to a lease that does not exist");
-    const text = key.latin1Slice(0, key.length);
-    if (lease.keys.has(text)) return;
-    lease.keys.add(text);
-    lease.vouchedFor = undefined;
-    const { name, value } = this.#keyRows.add(id, text);
+    if (lease.keys.has(key)) return;
+    lease.addKey(key);
+    const { name, value } = this.#keyRows.add(id, key);
     this.#rows.stage("leaseKeys", name, value);
   }
 
   /** Takes a key off a lease; nothing happens when the lease is gone or the key is not on it. */
-  detach(id: bigint, key: Buffer): void {
-    const lease = this.#leases.get(id);
-    if (lease === undefined) return;
-    const text = key.latin1Slice(0, key.length);
-    if (!lease.keys.delete(text)) return;
-    this.#unstage(id, text);
+  detach(id: bigint, key: string): void {
+    if (this.#leases.get(id)?.keys.delete(key)) this.#unstage(id, key);
   }
 
   /** Starts a lease's time anew. Returns its TTL in seconds, or one of `RenewResult`. */
@@ -178,11 +249,14 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) return RenewResult.notFound;
     if (lease.expiryMs <= nowMs) return RenewResult.expired;
-    if (lease.remainingTtl > 0 && this.#checkpointIntervalMs > 0) {
-      return RenewResult.needsCheckpoint;
-    }
-    lease.expiryMs = nowMs + lease.effectiveTtl * 1000;
-    return lease.ttl;
+    lease.expiryMs = nowMs + lease.ttl * 1000;
+    return nowMs <= lease.coveredUntilMs ? lease.ttl : RenewResult.needsCheckpoint;
+  }
+
+  /** The checkpoint for a renewal at `renewedMs` is applied. */
+  renewed(id: bigint, renewedMs: number): void {
+    const lease = this.#leases.get(id);
+    if (lease?.isRenewed) lease.coveredUntilMs = renewedMs + renewalSlackMs;
   }
 
   /**
@@ -199,46 +273,47 @@ export class Lessor {
     lease.waiters.push(callback);
   }
 
-  timeToLive(id: bigint, nowMs: number, withKeys: boolean): LeaseTimes | undefined {
+  /** Without the keys. */
+  timeToLive(id: bigint, nowMs: number): LeaseTimes | undefined {
     const lease = this.#leases.get(id);
     if (lease === undefined) return undefined;
     const leftMs = lease.expiryMs - nowMs;
     const ttl = Number.isFinite(leftMs) ? Math.trunc(leftMs / 1000) + 0 : lease.ttl;
-    return { ttl, grantedTtl: lease.ttl, keys: withKeys ? lease.sortedKeys() : [] };
+    return { ttl, grantedTtl: lease.ttl, keys: [] };
   }
 
-  /** All ids; the one that expires first comes first. */
+  /** All ids. */
   leases(): bigint[] {
-    return [...this.#leases.values()].sort(byExpiry).map((lease) => lease.id);
+    return [...this.#leases.keys()];
   }
 
-  /** Not before this time does `expired` have anything to report; Infinity when nothing expires. */
-  get nextExpiryMs(): number {
-    return this.#expiries.firstTimeMs;
+  /** The ids of now; the one that expires first comes first, as far as none is renewed meanwhile. */
+  *leasesInOrder(): Steps<bigint[]> {
+    const leases = yield* sortInSteps([...this.#leases.values()], byExpiry);
+    return leases.map((lease) => lease.id);
   }
 
   /**
-   * Leases past their time, at most `limit` and no more than the allowed rate of revokes. Each must be revoked
+   * Leases past their time, so many that at most `limit` are reported and not yet gone. Each must be revoked
    * through the log; one that is still there later is reported again.
    */
   expired(nowMs: number, limit: number): bigint[] {
-    const ids: bigint[] = [];
-    if (!this.#isPrimary) return ids;
-    const max = Math.min(limit, this.#refillTokens(nowMs));
-    while (ids.length < max && this.#expiries.firstTimeMs <= nowMs) {
-      const lease = this.#expiries.pop() as Lease;
-      if (this.#leases.get(lease.id) !== lease) continue;
-      const dueMs = Math.max(lease.expiryMs, lease.retryAtMs);
-      if (dueMs <= nowMs) {
-        ids.push(lease.id);
-        lease.retryAtMs = nowMs + this.#revokeRetryMs;
-        this.#expiries.push(lease, lease.retryAtMs);
-      } else {
-        this.#expiries.push(lease, dueMs);
-      }
+    const due: Lease[] = [];
+    for (const [lease, retryMs] of this.#ending) {
+      if (retryMs > nowMs) break;
+      this.#ending.delete(lease);
+      due.push(lease);
     }
-    this.#revokeTokens -= ids.length;
-    return ids;
+    const room = limit - this.#ending.size;
+    for (let looks = 0; looks < looksMax && due.length < room; looks++) {
+      if (this.#expiries.firstTimeMs > nowMs) break;
+      const lease = this.#expiries.pop() as Lease;
+      if (!this.#isLive(lease)) continue;
+      if (lease.expiryMs <= nowMs) due.push(lease);
+      else this.#expiries.push(lease, lease.expiryMs);
+    }
+    for (const lease of due) this.#ending.set(lease, nowMs + this.#revokeRetryMs);
+    return due.map((lease) => lease.id);
   }
 
   /** Leases whose remaining time is due to be put in the log. */
@@ -247,7 +322,8 @@ export class Lessor {
     if (!this.#isPrimary) return due;
     while (due.length < limit && this.#checkpoints.firstTimeMs <= nowMs) {
       const lease = this.#checkpoints.pop() as Lease;
-      if (this.#leases.get(lease.id) !== lease || lease.expiryMs <= nowMs) continue;
+      lease.awaitsCheckpoint = false;
+      if (!this.#isLive(lease) || lease.expiryMs <= nowMs) continue;
       const remainingTtl = Math.ceil((lease.expiryMs - nowMs) / 1000);
       if (remainingTtl >= lease.ttl) {
         // Renewed in this very moment; its time is full, look again later.
@@ -259,33 +335,24 @@ export class Lessor {
     return due;
   }
 
-  /**
-   * This member lets leases expire from now on. Every lease starts anew, with `extendMs` more than it had left
-   * at its last checkpoint; where many would end at once they are spread over a longer time.
-   */
-  promote(nowMs: number, extendMs = 0): void {
+  /** This member lets leases expire from now on, each at its end. Its term has begun. */
+  promote(nowMs: number): void {
+    this.demote();
     this.#isPrimary = true;
-    this.#expiries.clear();
-    this.#checkpoints.clear();
-    const leases = [...this.#leases.values()];
-    for (const lease of leases) {
-      lease.expiryMs = nowMs + extendMs + lease.effectiveTtl * 1000;
-      lease.retryAtMs = 0;
-    }
-    if (leases.length >= this.#revokesPerSecond) {
-      leases.sort(byExpiry);
-      spreadExpiries(leases, (3 * this.#revokesPerSecond) / 4);
-    }
-    for (const lease of leases) this.#start(lease, lease.expiryMs, nowMs);
+    this.#pledgeDueMs = nowMs;
+    for (const lease of this.#leases.values()) this.#start(lease, nowMs);
   }
 
   /** Another member is in charge now. */
   demote(): void {
+    if (!this.#isPrimary) return;
     this.#isPrimary = false;
+    this.#ending.clear();
     this.#expiries.clear();
     this.#checkpoints.clear();
     for (const lease of this.#leases.values()) {
       lease.expiryMs = Number.POSITIVE_INFINITY;
+      lease.awaitsCheckpoint = false;
       release(lease, false);
     }
   }
@@ -295,18 +362,36 @@ export class Lessor {
     this.demote();
     this.#leases.clear();
     this.#keyRows.clear();
-    this.#restore(backend);
+    this.#timeline = this.#restore(backend);
   }
 
-  #start(lease: Lease, expiryMs: number, nowMs: number): void {
-    lease.expiryMs = expiryMs;
-    this.#expiries.push(lease, expiryMs);
+  #isLive(lease: Lease): boolean {
+    return this.#leases.get(lease.id) === lease;
+  }
+
+  #setEnd(lease: Lease, endMs: number, nowMs: number): void {
+    lease.endMs = endMs;
+    this.#rows.stage("lease", encodeLeaseId(lease.id), encodeLease(lease, this.#timeline));
+    this.#anchor(nowMs);
+  }
+
+  #anchor(nowMs: number): void {
+    const anchor = this.#timeline.dueAnchor(nowMs);
+    if (anchor) this.#rows.stage("meta", anchorRow, anchor);
+  }
+
+  #start(lease: Lease, nowMs: number): void {
+    lease.expiryMs = lease.endMs;
+    // A renewal may bring it nearer than that.
+    this.#expiries.push(lease, Math.min(lease.endMs, nowMs + lease.ttl * 1000));
     this.#scheduleCheckpoint(lease, nowMs);
   }
 
   #scheduleCheckpoint(lease: Lease, nowMs: number): void {
     const intervalMs = this.#checkpointIntervalMs;
     if (intervalMs === 0 || lease.effectiveTtl * 1000 <= intervalMs) return;
+    if (lease.awaitsCheckpoint) return;
+    lease.awaitsCheckpoint = true;
     this.#checkpoints.push(lease, nowMs + intervalMs);
   }
 
@@ -314,28 +399,22 @@ export class Lessor {
     this.#rows.stage("leaseKeys", this.#keyRows.remove(id, key), undefined);
   }
 
-  #refillTokens(nowMs: number): number {
-    const burst = this.#revokesPerSecond / 2;
-    const gained = ((nowMs - this.#tokensAtMs) / 1000) * this.#revokesPerSecond;
-    this.#revokeTokens = Math.min(burst, this.#revokeTokens + gained);
-    this.#tokensAtMs = nowMs;
-    return Math.floor(this.#revokeTokens);
-  }
-
-  #restore(backend: Backend): void {
+  #restore(backend: Backend): LeaseTimeline {
+    const timeline = new LeaseTimeline(backend.get("meta", anchorRow), this.#readClocks);
+    this.#isPledged = backend.get("meta", pledgeRow) !== undefined;
     backend.scan("lease", {}, (_key, value) => {
-      const row = decodeLease(value);
-      const ttl = Math.max(row.TTL, this.#minTtl);
-      this.#leases.set(row.ID, new Lease(row.ID, ttl, row.RemainingTTL));
+      const lease = decodeLease(value, this.#minTtl, timeline);
+      this.#leases.set(lease.id, lease);
       return undefined;
     });
     backend.scanKeys("leaseKeys", {}, (row) => {
       const { id, key } = this.#keyRows.read(row, (name) => backend.get("leaseKeys", name));
       const lease = this.#leases.get(id);
       assert(lease !== undefined, "the database holds a key on a lease that does not exist");
-      lease.keys.add(key);
+      lease.addKey(key);
       return undefined;
     });
+    return timeline;
   }
 }
 

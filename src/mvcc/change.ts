@@ -3,10 +3,20 @@
 
 import { varintSize } from "../base/varint.ts";
 import { encodeKeyValueHead } from "../wire/key-value.ts";
-import type { Generation } from "./generation.ts";
-import type { KeyMeta } from "./row-codec.ts";
+import type { KeyMeta, Location } from "./row-codec.ts";
 
 export const EventType = { put: 0, delete: 1 } as const;
+
+/** Reads the encoded KeyValue at a location, in memory or in the backend; undefined when it is compacted. */
+export interface ValueSource {
+  load(location: Location): Uint8Array | undefined;
+}
+
+/** What a change needs of its generation. */
+interface ChangeKeeper {
+  readonly values: ValueSource;
+  replacedBy(change: Change): Location | undefined;
+}
 
 /** The chunk of history that changes are packed into; they share what they have in common. */
 export interface OpenChunk {
@@ -15,7 +25,7 @@ export interface OpenChunk {
   readonly sub: number;
   readonly slab: Buffer;
   readonly start: number;
-  readonly generation: Generation;
+  readonly generation: ChangeKeeper;
 }
 
 /** A change as watchers see it. */
@@ -28,6 +38,8 @@ export interface Event {
   readonly main: number;
   /** Encoded KeyValue; of a delete it holds the key and mod_revision alone. */
   readonly kv: Uint8Array;
+  /** Whether the key was live before. */
+  readonly replaces: boolean;
   /** The encoded KeyValue that was replaced or deleted; undefined when there was none or it is compacted. Read on access. */
   readonly prevKv: Uint8Array | undefined;
 }
@@ -97,7 +109,7 @@ export class Change implements KeyMeta, Event {
     return this.chunk.slab;
   }
 
-  get generation(): Generation {
+  get generation(): ChangeKeeper {
     return this.chunk.generation;
   }
 
@@ -120,6 +132,10 @@ export class Change implements KeyMeta, Event {
 
   get kv(): Uint8Array {
     return this.isTombstone ? encodeDeleted(this.keyText, this.main) : this.bytes;
+  }
+
+  get replaces(): boolean {
+    return this.version !== 1;
   }
 
   get prevKv(): Uint8Array | undefined {

@@ -7,8 +7,9 @@
 
 import { latin1Bytes } from "../base/bytes.ts";
 import { writeVarint, writeVarintBig } from "../base/varint.ts";
-import type { Backend } from "../storage/backend.ts";
+import type { Backend, ScannedRow, ScanRange } from "../storage/backend.ts";
 import { afterRow, foldedKeyBytes, isFolded, rowBound, rowNameOf } from "./folded-keys.ts";
+import type { KeySpan } from "./key-span.ts";
 import { type KeyMeta, type RowArena, RowReader } from "./row-codec.ts";
 
 const metaBytesMax = 80;
@@ -45,26 +46,41 @@ export class CurrentTable {
     const metas: KeyMeta[] = [];
     let rows = 0;
     let lastName = "";
-    const range = {
-      start: latin1Bytes(rowNameOf(start)),
-      ...(end !== undefined && { end: latin1Bytes(rowBound(end)) }),
-      limit,
-    };
-    this.#backend.scan("current", range, (name, row) => {
+    this.#scan(rowsOf({ start, end }, limit), (row) => {
+      const { source, valueStart, valueEnd } = row;
       rows++;
-      lastName = name.latin1Slice(0, name.length);
+      lastName = row.key.latin1Slice(0, row.keyLength);
       if (!isFolded(lastName)) {
         keys.push(lastName);
-        metas.push(this.#read(row, 0));
+        metas.push(this.#read(source, valueStart));
         return;
       }
-      for (const [key, meta] of this.#readFolded(lastName, row)) {
+      for (const [key, meta] of this.#readFolded(lastName, source.subarray(valueStart, valueEnd))) {
         if (key < start || (end !== undefined && key >= end)) continue;
         keys.push(key);
         metas.push(meta);
       }
     });
     return { keys, metas, next: rows < limit ? undefined : afterRow(lastName) };
+  }
+
+  /** Where the last `limit` rows of `span` begin; undefined when there are fewer. */
+  startOfLast(span: KeySpan, limit: number): string | undefined {
+    let rows = 0;
+    let start: string | undefined;
+    this.#backend.scanKeys("current", { ...rowsOf(span, limit), reverse: true }, (name) => {
+      if (++rows === limit) start = name.latin1Slice(0, name.length);
+      return undefined;
+    });
+    return start;
+  }
+
+  #scan(range: ScanRange, visit: (row: ScannedRow) => undefined): void {
+    const backend = this.#backend;
+    if (backend.scanRows) return backend.scanRows("current", range, visit);
+    backend.scan("current", range, (key, source) =>
+      visit({ key, keyLength: key.length, source, valueStart: 0, valueEnd: source.length }),
+    );
   }
 
   /** The key's bytes, in a buffer that is used again for the next key of this length. */
@@ -118,6 +134,12 @@ export class CurrentTable {
     const lease = flags & hasLease ? reader.big() : 0n;
     return { main, sub, chunkMain, chunkSub, create, version, lease };
   }
+}
+
+function rowsOf({ start, end }: KeySpan, limit: number): ScanRange {
+  const first = latin1Bytes(rowNameOf(start));
+  if (end === undefined) return { start: first, limit };
+  return { start: first, end: latin1Bytes(rowBound(end)), limit };
 }
 
 export function encodeMeta(arena: RowArena, meta: KeyMeta): Buffer {

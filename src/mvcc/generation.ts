@@ -7,13 +7,14 @@ import { copyRange } from "../base/bytes.ts";
 import { SortedKeys } from "../base/sorted-keys.ts";
 import type { TableName } from "../storage/backend.ts";
 import { keyValueSize, writeKeyValueEnd, writeKeyValueStart } from "../wire/key-value.ts";
-import { Change, type OpenChunk } from "./change.ts";
+import { Change, type OpenChunk, type ValueSource } from "./change.ts";
 import {
   ChunkReader,
   changeHeadBytesMax,
   chunkBytesMax,
   writeChangeHead,
 } from "./history-chunk.ts";
+import { NewestChanges } from "./newest-changes.ts";
 import { compareRevisions, type KeyMeta, type Location } from "./row-codec.ts";
 
 export interface Chunk {
@@ -31,11 +32,6 @@ export interface StagedRow {
   readonly value: Uint8Array | undefined;
 }
 
-/** Reads the encoded KeyValue at a location, in memory or in the backend; undefined when it is compacted. */
-export interface ValueSource {
-  load(location: Location): Uint8Array | undefined;
-}
-
 const noSlab = Buffer.alloc(0);
 const slabBytes = 256 * 1024;
 /** What a change and its map entries take beside its encoded bytes, about. */
@@ -44,12 +40,14 @@ const changeOverheadBytes = 256;
 export class Generation {
   readonly values: ValueSource;
   /** The newest change of every key changed. */
-  readonly newest = new Map<string, Change>();
+  readonly newest = new NewestChanges();
   readonly keys = new SortedKeys();
   readonly changes: Change[] = [];
   readonly staged = new Map<string, StagedRow>();
   /** Memory held, about. */
   bytes = 0;
+  /** The most of it that one command with pauses has added. */
+  longCommandBytes = 0;
   readonly #closed: Chunk[] = [];
   readonly #head = new ChunkReader();
   #slab: Buffer = noSlab;
@@ -88,11 +86,36 @@ export class Generation {
     let at = writeKeyValueStart(slab, start, keyText, create, main, version, valueBytes);
     at = copyRange(source, valueStart, valueEnd, slab, at);
     this.#at = writeKeyValueEnd(slab, at, lease);
-    return this.#add(keyText, main, sub, create, version, lease, headStart, start);
+    const older = this.newest.get(keyText);
+    const change = this.#add(keyText, main, sub, create, version, lease, headStart, start, older);
+    this.newest.add(change);
+    return change;
   }
 
   /** Appends a delete of the live version `replaced`. */
   delete(keyText: string, main: number, sub: number, replaced: KeyMeta): Change {
+    const change = this.#addTombstone(keyText, main, sub, replaced);
+    this.newest.add(change);
+    return change;
+  }
+
+  /** As `delete`, of many keys in their order. */
+  deleteAll(
+    keys: readonly string[],
+    main: number,
+    sub: number,
+    replaced: readonly KeyMeta[],
+  ): Change[] {
+    const changes = keys.map((key, i) =>
+      this.#addTombstone(key, main, sub + i, replaced[i] as KeyMeta),
+    );
+    if (changes.every(({ older }) => !older)) this.newest.addRun(changes);
+    else for (const change of changes) this.newest.add(change);
+    return changes;
+  }
+
+  #addTombstone(keyText: string, main: number, sub: number, replaced: KeyMeta): Change {
+    const older = replaced instanceof Change && replaced.generation === this ? replaced : undefined;
     const size = keyValueSize(keyText.length, 0, 0, 0, 0, 0n);
     this.#reserve(size, main, sub);
     const slab = this.#slab;
@@ -100,7 +123,7 @@ export class Generation {
     const chunkMain = this.#chunk.main;
     const start = writeChangeHead(slab, headStart, chunkMain, main, sub, true, replaced, size);
     this.#at = writeKeyValueStart(slab, start, keyText, 0, 0, 0, 0);
-    return this.#add(keyText, main, sub, 0, 0, 0n, headStart, start);
+    return this.#add(keyText, main, sub, 0, 0, 0n, headStart, start, older);
   }
 
   stage(table: TableName, key: Buffer, value: Uint8Array | undefined): void {
@@ -155,8 +178,8 @@ export class Generation {
     lease: bigint,
     headStart: number,
     start: number,
+    older: Change | undefined,
   ): Change {
-    const older = this.newest.get(keyText);
     const change = new Change(
       keyText,
       main,
@@ -171,7 +194,6 @@ export class Generation {
       older,
     );
     if (!older) this.keys.add(keyText);
-    this.newest.set(keyText, change);
     this.changes.push(change);
     this.bytes += this.#at - headStart + changeOverheadBytes;
     return change;

@@ -3,8 +3,8 @@
 
 import type { Backend } from "../storage/backend.ts";
 import { KeyValueView } from "../wire/key-value.ts";
+import type { ValueSource } from "./change.ts";
 import { type Change, type Event, EventType, encodeDeleted } from "./change.ts";
-import type { ValueSource } from "./generation.ts";
 import { ChunkReader } from "./history-chunk.ts";
 import { type Location, mainOfKey, revisionKey, subOfKey } from "./row-codec.ts";
 import type { StoreState } from "./store-state.ts";
@@ -82,28 +82,42 @@ export function walkHistory(
 }
 
 export type EventsResult =
-  | { readonly events: Event[]; readonly nextRevision: number }
+  | { readonly events: Event[]; readonly nextRevision: number; readonly nextSub: number }
   | { readonly error: "compacted" };
 
-/** The events of whole revisions from `revision` on: about `limitBytes`, at least one revision's. */
-export function eventsSince(state: StoreState, revision: number, limitBytes: number): EventsResult {
+/** What an event costs beside its bytes, as bytes that could be copied instead. */
+const eventCostBytes = 32;
+
+/** As EventHistory has it. */
+export function eventsSince(
+  state: StoreState,
+  revision: number,
+  limitBytes: number,
+  sub?: number,
+): EventsResult {
   if (revision < state.compactRevision) return { error: "compacted" };
   const events: Event[] = [];
-  const last = state.currentRevision;
+  const last = sub ? revision : state.currentRevision;
   let nextRevision = Math.max(revision, last + 1);
+  let nextSub = 0;
   let bytes = 0;
-  walkHistory(state, revision, last, (change, source, start, end) => {
-    if (bytes >= limitBytes && change.main !== (events[events.length - 1] as Event).main) {
-      nextRevision = change.main;
-      return false;
+  const visit: ChangeVisitor = (change, source, start, end) => {
+    if (bytes >= limitBytes) {
+      const isWithin = change.main === (events[events.length - 1] as Event).main;
+      if (!isWithin || sub !== undefined) {
+        nextRevision = change.main;
+        nextSub = isWithin ? change.sub : 0;
+        return false;
+      }
     }
-    bytes += end - start;
+    bytes += end - start + eventCostBytes;
     events.push(
       "keyText" in change ? (change as Change) : pastEvent(state, change, source, start, end),
     );
     return undefined;
-  });
-  return { events, nextRevision };
+  };
+  walkHistory(state, revision, last, visit, sub);
+  return { events, nextRevision, nextSub };
 }
 
 /** An event read back from the backend. */
@@ -133,6 +147,10 @@ class PastEvent implements Event {
 
   get key(): Buffer {
     return Buffer.from(this.keyText, "latin1");
+  }
+
+  get replaces(): boolean {
+    return this.#replaced !== undefined;
   }
 
   get prevKv(): Uint8Array | undefined {

@@ -9,6 +9,7 @@ import { lowerBound } from "../base/sorted-keys.ts";
 import type { Backend } from "../storage/backend.ts";
 import { foldedKeyBytes } from "./folded-keys.ts";
 import type { StagedRow } from "./generation.ts";
+import type { KeySpan } from "./key-span.ts";
 
 /** Lists the live keys of a range in order; the visitor ends it by returning false. */
 export type KeyLister = (
@@ -35,8 +36,15 @@ export class KeyCounts {
   /** The bucket used last; keys often come in runs. */
   #last = 0;
 
-  constructor(backend: Backend) {
-    backend.scan("counts", {}, (key, value) => {
+  /** Reads those of a database, or copies others. */
+  constructor(source: Backend | KeyCounts) {
+    if (source instanceof KeyCounts) {
+      this.#bounds = [...source.#bounds];
+      this.#counts = [...source.#counts];
+      this.#total = source.#total;
+      return;
+    }
+    source.scan("counts", {}, (key, value) => {
       const count = readUint32(value, 0);
       this.#bounds.push(key.latin1Slice(1, key.length));
       this.#counts.push(count);
@@ -61,16 +69,16 @@ export class KeyCounts {
     this.#dirty.add(this.#bounds[bucket] as string);
   }
 
-  count(start: string, end: string | undefined, list: KeyLister): number {
-    if (end !== undefined && end <= start) return 0;
+  /** The whole buckets within `span`, and their keys; undefined when there is none. */
+  countWhole({ start, end }: KeySpan): (KeySpan & { readonly count: number }) | undefined {
+    const bounds = this.#bounds;
     // No key is empty, so this start is that of the first bucket.
-    if (start === "\0") start = "";
-    const first = this.#bucketOf(start);
-    const last = end === undefined ? this.#bounds.length - 1 : this.#bucketOf(end);
-    if (first === last) return this.#countWithin(first, start, end, list);
-    let sum = this.#countWithin(first, start, this.#bounds[first + 1], list);
-    for (let i = first + 1; i < last; i++) sum += this.#counts[i] as number;
-    return sum + this.#countWithin(last, this.#bounds[last] as string, end, list);
+    const from = start === "\0" ? 0 : lowerBound(bounds, start);
+    const to = end === undefined ? bounds.length : this.#bucketOf(end);
+    if (from >= to) return undefined;
+    let count = 0;
+    for (let i = from; i < to; i++) count += this.#counts[i] as number;
+    return { start: bounds[from] as string, end: bounds[to], count };
   }
 
   /** Splits what grew too large and joins what became small. Costs a scan of the buckets that are split. */
@@ -103,18 +111,6 @@ export class KeyCounts {
     this.#removed.clear();
     this.#dirty.clear();
     return rows;
-  }
-
-  /** Counts part of a bucket; a whole one is known. */
-  #countWithin(bucket: number, start: string, end: string | undefined, list: KeyLister): number {
-    const upper = this.#bounds[bucket + 1];
-    if (start === this.#bounds[bucket] && end === upper) return this.#counts[bucket] as number;
-    let count = 0;
-    list(start, end, () => {
-      count++;
-      return undefined;
-    });
-    return count;
   }
 
   #split(bucket: number, keysMax: number, list: KeyLister): void {

@@ -1,6 +1,8 @@
 // Values read from the backend, kept as bytes for keys that are read again and again. Bounded in bytes. Two
 // generations: what was used since the young one began survives when the old one is given up.
 
+import type { NewestChanges } from "./newest-changes.ts";
+
 /** What an entry takes beside its bytes, about. */
 const entryOverheadBytes = 160;
 /** Looking more up would keep everyone waiting: all is forgotten instead. */
@@ -38,7 +40,7 @@ export class ReadCache {
   }
 
   /** Forgets keys that have changed. */
-  drop(changed: ReadonlyMap<string, unknown>): void {
+  drop(changed: NewestChanges): void {
     if (changed.size > droppedKeysMax) {
       this.#young.clear();
       this.#old.clear();

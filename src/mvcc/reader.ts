@@ -1,14 +1,17 @@
 // Reads the store as one ordered map of keys, at the current revision or at an earlier one, merging what is in
 // memory with the backend. Works in pages, so that the memory a walk takes does not depend on its length.
-// Nothing may be written while a walk is under way.
+// Nothing may be written while a walk is under way; between two pages, anything.
 
 import { assert } from "../base/assert.ts";
 import type { Backend } from "../storage/backend.ts";
+import { KeyValueView } from "../wire/key-value.ts";
+import type { ValueSource } from "./change.ts";
 import { Change } from "./change.ts";
 import { CurrentTable } from "./current-table.ts";
 import { successor } from "./folded-keys.ts";
-import type { Generation, ValueSource } from "./generation.ts";
-import { ChunkReader } from "./history-chunk.ts";
+import type { Generation } from "./generation.ts";
+import { ChunkReader, chunkBytesMax } from "./history-chunk.ts";
+import { isBelow, type KeySpan, lesserEnd } from "./key-span.ts";
 import { type KeyMeta, type Location, revisionKeyBytes, writeRevisionKey } from "./row-codec.ts";
 import { type Version, VersionsTable } from "./versions-table.ts";
 
@@ -21,6 +24,18 @@ export type Visitor = (key: string, found: Found) => boolean | undefined;
 /** Receives an encoded KeyValue at source[start, end), which is valid only during the call. */
 export type BytesVisitor = (source: Buffer, start: number, end: number) => void;
 
+export function copyInto(kvs: Uint8Array[]): BytesVisitor {
+  return (source, start, end) => kvs.push(Buffer.from(source.subarray(start, end)));
+}
+
+/** Live keys in order. There may be none, and still more in `rest`. */
+export interface Page {
+  readonly keys: string[];
+  readonly found: Found[];
+  /** What the page has not covered. */
+  readonly rest: KeySpan | undefined;
+}
+
 const pageKeysMax = 512;
 const pageKeysMin = 8;
 
@@ -29,9 +44,12 @@ export class Reader implements ValueSource {
   readonly versions: VersionsTable;
   readonly #backend: Backend;
   readonly #chunk = new ChunkReader();
+  readonly #kept = Buffer.alloc(chunkBytesMax);
   readonly #chunkKey = Buffer.alloc(revisionKeyBytes);
   /** Newest first: the generation that is written to, then one that is being flushed. */
   generations: readonly Generation[] = [];
+  /** Changes after this revision are not seen: they belong to a transaction that has paused. */
+  horizon = Number.POSITIVE_INFINITY;
 
   constructor(backend: Backend) {
     this.#backend = backend;
@@ -41,10 +59,8 @@ export class Reader implements ValueSource {
 
   /** What is known of a live key at the current revision. */
   meta(key: string): KeyMeta | undefined {
-    for (const generation of this.generations) {
-      const change = generation.newest.get(key);
-      if (change) return change.isTombstone ? undefined : change;
-    }
+    const change = this.newest(key);
+    if (change) return change.isTombstone ? undefined : change;
     return this.current.get(key);
   }
 
@@ -58,59 +74,81 @@ export class Reader implements ValueSource {
     return version && !version.isTombstone ? version : undefined;
   }
 
-  /** Visits the keys that are live now, from `start` to below `end`, ascending. `hint`: how many are likely wanted. */
-  walk(start: string, end: string | undefined, visit: Visitor, hint = pageKeysMax): void {
-    let from = start;
-    let limit = Math.max(pageKeysMin, Math.min(hint, pageKeysMax));
-    for (;;) {
-      const page = this.current.page(from, end, limit);
-      const merge = new PageMerge(page.keys, page.next, end);
-      for (const { keys } of this.generations)
-        merge.addOverlay(keys.slice(from, merge.bound, limit), limit);
-      for (let key = merge.next(); key !== undefined; key = merge.next()) {
-        const change = merge.isElsewhere ? this.#changeOf(key) : undefined;
-        const found = change ?? (page.metas[merge.backendIndex] as KeyMeta);
-        if (found instanceof Change && found.isTombstone) continue;
-        if (visit(key, found) === false) return;
-      }
-      if (merge.bound === end) return;
-      from = merge.bound as string;
-      limit = pageKeysMax;
-    }
+  /** Visits the keys that are live now, from `start` to below `end`, ascending. */
+  walk(start: string, end: string | undefined, visit: Visitor): void {
+    this.walkAt(undefined, start, end, visit);
   }
 
-  /** As `walk`, of the keys that were live at revision `main`. */
+  /** As `walk`, of the keys that were live at revision `main`. `hint`: how many are likely wanted. */
   walkAt(
-    main: number,
+    main: number | undefined,
     start: string,
     end: string | undefined,
     visit: Visitor,
     hint = pageKeysMax,
   ): void {
-    let from = start;
     let limit = Math.max(pageKeysMin, Math.min(hint, pageKeysMax));
-    for (;;) {
-      const page = this.current.page(from, end, limit);
-      const earlier = this.versions.page(from, page.next ?? end, main, limit);
-      const merge = new PageMerge(page.keys, earlier.next ?? page.next, end);
-      const versions = new Map<string, Version>();
-      for (const [i, key] of earlier.keys.entries())
-        versions.set(key, earlier.versions[i] as Version);
-      merge.addOverlay(earlier.keys, Number.POSITIVE_INFINITY);
-      for (const { keys } of this.generations)
-        merge.addOverlay(keys.slice(from, merge.bound, limit), limit);
-      for (let key = merge.next(); key !== undefined; key = merge.next()) {
-        const now =
-          merge.backendIndex >= 0 ? (page.metas[merge.backendIndex] as KeyMeta) : undefined;
-        const found =
-          this.#changeAt(key, main) ?? (now && now.main <= main ? now : versions.get(key));
-        if (!found || ("isTombstone" in found && found.isTombstone)) continue;
-        if (visit(key, found) === false) return;
+    for (let span: KeySpan | undefined = { start, end }; span; limit = pageKeysMax) {
+      const { keys, found, rest }: Page = this.page(span, limit, main);
+      for (let i = 0; i < keys.length; i++) {
+        if (visit(keys[i] as string, found[i] as Found) === false) return;
       }
-      if (merge.bound === end) return;
-      from = merge.bound as string;
-      limit = pageKeysMax;
+      span = rest;
     }
+  }
+
+  /** The first keys of `span`, now or at revision `main`, for the work of about `limit` keys, deleted ones included. */
+  page({ start, end }: KeySpan, limit: number, main?: number): Page {
+    const keys: string[] = [];
+    const found: Found[] = [];
+    if (!isBelow(start, end)) return { keys, found, rest: undefined };
+    const stored = this.current.page(start, end, limit);
+    const storedEnd = lesserEnd(stored.next, end);
+    const earlier =
+      main === undefined ? undefined : this.versions.page(start, storedEnd, main, limit);
+    const merge = new PageMerge(stored.keys, lesserEnd(earlier?.next, storedEnd));
+    if (earlier) merge.addOverlay(earlier.keys, Number.POSITIVE_INFINITY);
+    for (const generation of this.generations) {
+      merge.addOverlay(generation.keys.slice(start, merge.bound, limit), limit);
+    }
+    const last = main ?? this.horizon;
+    for (let key = merge.next(); key !== undefined; key = merge.next()) {
+      const change = merge.isElsewhere ? this.#changeAt(key, last) : undefined;
+      const meta = merge.backendIndex >= 0 ? stored.metas[merge.backendIndex] : undefined;
+      if (!change && meta && meta.main <= last) found.push(meta);
+      else {
+        const version = change ?? earlier?.versions.get(key);
+        if (!version || version.isTombstone) continue;
+        found.push(version);
+      }
+      keys.push(key);
+    }
+    const rest = merge.bound === end ? undefined : { start: merge.bound as string, end };
+    return { keys, found, rest };
+  }
+
+  /** As `page`, of the last keys, descending. */
+  lastPage(span: KeySpan, limit: number, main?: number): Page {
+    const { start, end } = span;
+    if (!isBelow(start, end)) return this.page(span, limit);
+    const starts = [
+      this.current.startOfLast(span, limit),
+      main === undefined ? undefined : this.versions.startOfLast(span, limit),
+      ...this.generations.map(({ keys }) => keys.sliceDescending(start, end, limit)[limit - 1]),
+    ];
+    let from = start;
+    for (const key of starts) if (key !== undefined && key > from) from = key;
+    const { keys, found } = this.page({ start: from, end }, Number.POSITIVE_INFINITY, main);
+    const rest = from === start ? undefined : { start, end: from };
+    return { keys: keys.reverse(), found: found.reverse(), rest };
+  }
+
+  /** Of an earlier version they are read from history. */
+  numbersOf(found: Found): KeyMeta {
+    if ("create" in found) return found;
+    const kv = new KeyValueView();
+    this.loadInto(found, (source, start, end) => kv.read(source, start, end));
+    return { ...found, create: kv.createRevision, version: kv.version, lease: kv.lease };
   }
 
   /** A copy of the encoded KeyValue at a location, or the bytes in memory; undefined when it is compacted. */
@@ -120,22 +158,34 @@ export class Reader implements ValueSource {
     return this.#seek(location) ? this.#chunk.copyKeyValue() : undefined;
   }
 
-  /** Hands over the encoded KeyValue of a version that exists, without a copy. */
-  loadInto(found: Found, visit: BytesVisitor): void {
+  /** Hands over the encoded KeyValue of a version that exists, without a copy. Returns its length. */
+  loadInto(found: Found, visit: BytesVisitor): number {
     if (found instanceof Change) {
       visit(found.slab, found.start, found.end);
-      return;
+      return found.end - found.start;
     }
     assert(this.#seek(found), "a live version is not in history");
-    visit(this.#chunk.source as Buffer, this.#chunk.keyValueStart, this.#chunk.keyValueEnd);
+    const { source, keyValueStart, keyValueEnd } = this.#chunk;
+    visit(source as Buffer, keyValueStart, keyValueEnd);
+    return keyValueEnd - keyValueStart;
   }
 
-  /** Goes to a change in the backend's history. */
+  /**
+   * Goes to a change in the backend's history. Keys that were written together are often read together: a chunk that is
+   * asked for twice in a row is kept, and read on from where it was left. Chunks only ever lose changes, so it stays true.
+   */
   #seek({ main, sub, chunkMain, chunkSub }: Location): boolean {
+    const chunk = this.#chunk;
+    const isSame = chunk.chunkMain === chunkMain && chunk.chunkSub === chunkSub;
+    if (isSame && chunk.source === this.#kept && chunk.find(main, sub)) return true;
     writeRevisionKey(this.#chunkKey, 0, chunkMain, chunkSub);
     const bytes = this.#backend.view("history", this.#chunkKey);
     if (!bytes) return false;
-    return this.#chunk.reset(bytes, 0, bytes.length, chunkMain, chunkSub).find(main, sub);
+    const keeps = isSame && bytes.length <= chunkBytesMax;
+    if (keeps) this.#kept.set(bytes.subarray(0, bytes.length));
+    return chunk
+      .reset(keeps ? this.#kept : bytes, 0, bytes.length, chunkMain, chunkSub)
+      .find(main, sub);
   }
 
   #changeBy(location: Location): Change | undefined {
@@ -148,12 +198,8 @@ export class Reader implements ValueSource {
   }
 
   /** The newest change in memory. */
-  #changeOf(key: string): Change | undefined {
-    for (const generation of this.generations) {
-      const change = generation.newest.get(key);
-      if (change) return change;
-    }
-    return undefined;
+  newest(key: string): Change | undefined {
+    return this.#changeAt(key, this.horizon);
   }
 
   /** The newest change in memory at or before revision `main`. */
@@ -177,10 +223,10 @@ class PageMerge {
   readonly #lists: (readonly string[])[];
   readonly #at: number[];
 
-  constructor(backend: readonly string[], next: string | undefined, end: string | undefined) {
+  constructor(backend: readonly string[], bound: string | undefined) {
     this.#lists = [backend];
     this.#at = [0];
-    this.bound = next !== undefined && (end === undefined || next < end) ? next : end;
+    this.bound = bound;
   }
 
   /** Adds a list; when it was cut at `limit`, the page ends with its last key. */

@@ -1,23 +1,26 @@
 // What the parts of the store share: the numbers, the generations in memory and the readers of the tables.
 
 import type { Backend } from "../storage/backend.ts";
-import { KeyValueView } from "../wire/key-value.ts";
 import { Generation, type StagedRow } from "./generation.ts";
-import { walkHistory } from "./history.ts";
 import { KeyCounts } from "./key-counts.ts";
-import { Reader } from "./reader.ts";
+import { KeyZones } from "./key-zones.ts";
+import { type Found, Reader } from "./reader.ts";
 
-/** Beyond this, walking the range is likely cheaper. */
-const changesLookedAtMax = 2000;
-
-/** Told when a put or delete takes a key from one lease to another; 0 is none. The key is valid during the call. */
-export type LeaseChangeListener = (key: Buffer, oldLease: bigint, newLease: bigint) => void;
+/** Told when a put or delete takes a key from one lease to another; 0 is none. The key has one char per byte. */
+export type LeaseChangeListener = (key: string, oldLease: bigint, newLease: bigint) => void;
 
 export class StoreState {
   backend: Backend;
   reader: Reader;
   counts: KeyCounts;
+  zones: KeyZones;
+  /** Keys that one step of long work looks at. */
+  readonly stepKeys: number;
   currentRevision: number;
+  /** What reads see: the current revision, or the next while a transaction that has changed something is at work. */
+  visibleRevision: number;
+  /** Compaction has touched nothing that a read at this revision or later needs. */
+  intactRevision: number;
   /** Revisions below are gone; -1 before the first compaction, as in etcd. */
   compactRevision: number;
   /** All changes up to this revision are in the backend. */
@@ -27,11 +30,15 @@ export class StoreState {
   /** Closed for writing, on their way to the backend, oldest first. */
   closed: ClosedGeneration[] = [];
 
-  constructor(backend: Backend, revision: number, compactRevision: number) {
+  constructor(backend: Backend, revision: number, compactRevision: number, stepKeys: number) {
+    this.stepKeys = stepKeys;
     this.backend = backend;
     this.reader = new Reader(backend);
     this.counts = new KeyCounts(backend);
+    this.zones = new KeyZones(this.stepKeys / 4);
     this.currentRevision = revision;
+    this.visibleRevision = revision;
+    this.intactRevision = compactRevision;
     this.flushedRevision = revision;
     this.compactRevision = compactRevision;
     this.active = new Generation(this.reader);
@@ -43,7 +50,10 @@ export class StoreState {
     this.backend = backend;
     this.reader = new Reader(backend);
     this.counts = new KeyCounts(backend);
+    this.zones = new KeyZones(this.stepKeys / 4);
     this.currentRevision = revision;
+    this.visibleRevision = revision;
+    this.intactRevision = compactRevision;
     this.flushedRevision = revision;
     this.compactRevision = compactRevision;
     this.closed = [];
@@ -61,18 +71,14 @@ export class StoreState {
     this.#list();
   }
 
-  /** The keys changed after `revision`; undefined when they are many. */
-  changedSince(revision: number): ReadonlySet<string> | undefined {
-    if (this.currentRevision - revision > changesLookedAtMax) return undefined;
-    const keys = new Set<string>();
-    const view = new KeyValueView();
-    let count = 0;
-    walkHistory(this, revision + 1, this.currentRevision, (_, source, start, end) => {
-      const { keyStart, keyEnd } = view.read(source, start, end);
-      keys.add(source.latin1Slice(keyStart, keyEnd));
-      return ++count <= changesLookedAtMax;
-    });
-    return count <= changesLookedAtMax ? keys : undefined;
+  /** `revision` as the reader's pages take it: the newest one needs no look at earlier versions. */
+  ifPast(revision: number): number | undefined {
+    return revision === this.visibleRevision ? undefined : revision;
+  }
+
+  /** What `reader` has found in an earlier step. In a database that was adopted since, it lies elsewhere. */
+  refind(reader: Reader, key: string, found: Found, revision: number): Found {
+    return reader === this.reader ? found : (this.reader.metaAt(key, revision) as Found);
   }
 
   /** Forgets the oldest closed generation, which is in the backend now. */

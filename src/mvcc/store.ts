@@ -14,15 +14,10 @@ import { readMarks, type StoreMarks } from "./export.ts";
 import { flushBatch, metaKeys, uint64 } from "./flush.ts";
 import { type EventsResult, eventsSince, walkHistory } from "./history.ts";
 import { HashWalk, HistoryHasher, type KeyValueHash } from "./history-hash.ts";
-import {
-  type RangeFailure,
-  type RangeOptions,
-  type RangeResult,
-  type RangeSummary,
-  visitRange,
-} from "./range.ts";
+import type { RangeFailure, RangeOptions, RangeResult, RangeSummary, ReadPoint } from "./range.ts";
+import { RangeScan } from "./range-scan.ts";
 import { ReadCache } from "./read-cache.ts";
-import type { BytesVisitor } from "./reader.ts";
+import { type BytesVisitor, copyInto } from "./reader.ts";
 import { type LeaseChangeListener, StoreState } from "./store-state.ts";
 import { WriteTxn } from "./write-txn.ts";
 
@@ -31,6 +26,8 @@ export interface StoreOptions {
   readonly cacheBytes?: number;
   /** Versions that one step of a compaction takes out, at most. */
   readonly compactionBatchLimit?: number | undefined;
+  /** Keys that one step of long work looks at. It changes no result. */
+  readonly stepKeys?: number | undefined;
 }
 
 export interface StoreDependencies {
@@ -38,6 +35,7 @@ export interface StoreDependencies {
 }
 
 const cacheBytesDefault = 16 * 1024 * 1024;
+const stepKeysDefault = 512;
 /** Hashes that are being taken and that others may join. */
 const sharedWalksMax = 16;
 
@@ -53,6 +51,10 @@ export class Store {
   readonly #hashWalks = new Map<number, HashWalk>();
   #flushes: Promise<unknown> = Promise.resolve();
   #flushesUnderWay = 0;
+  readonly #writeWaiters: (() => void)[] = [];
+  readonly #held = new Set<{ readonly revision: number }>();
+  /** Gets the events of a large command beforehand, so that `onEvents` has little left to do. */
+  onManyEvents: ((batch: EventBatch) => Steps) | undefined;
   /** Called at the end of every command that changed something, before `end` returns. */
   onEvents: ((batch: EventBatch) => void) | undefined;
   /** Called when the store has gone over to another database, for whoever mirrors something of it. */
@@ -69,7 +71,8 @@ export class Store {
     this.#options = options;
     const marks = readMarks(backend);
     this.#consistentIndex = marks.consistentIndex;
-    this.#state = new StoreState(backend, marks.revision, marks.scheduledCompaction);
+    const { stepKeys = stepKeysDefault } = options;
+    this.#state = new StoreState(backend, marks.revision, marks.scheduledCompaction, stepKeys);
     this.#txn = new WriteTxn(this.#state, (changes) => this.#finish(changes));
     this.#compactor = this.#openCompactor(marks);
     this.#cache = this.#openCache();
@@ -129,6 +132,11 @@ export class Store {
     return bytes;
   }
 
+  /** The most that one long command has added to `overlayBytes`. */
+  get longCommandBytes(): number {
+    return Math.max(...this.#state.reader.generations.map((one) => one.longCommandBytes));
+  }
+
   /** Changes that wait for the next flush. */
   get pendingChanges(): number {
     return this.#state.active.changes.length;
@@ -157,9 +165,30 @@ export class Store {
     return this.#state.backend.size();
   }
 
-  /** Begins the changes of one command. One at a time; `end` must be called in the same turn. */
+  /** Begins the changes of one command. One at a time; it must end or pause before anybody else reads. */
   begin(): WriteTxn {
     return this.#txn.open();
+  }
+
+  /** The transaction that has begun and not ended. No flush can begin meanwhile. */
+  get openTxn(): WriteTxn | undefined {
+    return this.#txn.isOpen ? this.#txn : undefined;
+  }
+
+  /** Resolves when the open transaction has ended. The next may have begun by then. */
+  whenWritten(): Promise<void> {
+    return new Promise((resolve) => this.#writeWaiters.push(resolve));
+  }
+
+  /** What is to be done between the last change of a large transaction and its end. */
+  announce(): Steps | undefined {
+    const { changes, revision } = this.#txn;
+    if (changes.length <= this.stepKeys) return undefined;
+    return this.onManyEvents?.({ revision, events: changes });
+  }
+
+  get stepKeys(): number {
+    return this.#state.stepKeys;
   }
 
   /** The encoded KeyValue of a live key. The bytes must not be changed. */
@@ -170,10 +199,8 @@ export class Store {
   /** As `getCurrent`, for a key made by latin1Key. */
   getCurrentText(keyText: string): Uint8Array | undefined {
     const { reader } = this.#state;
-    for (const generation of reader.generations) {
-      const change = generation.newest.get(keyText);
-      if (change) return change.isTombstone ? undefined : change.bytes;
-    }
+    const change = reader.newest(keyText);
+    if (change) return change.isTombstone ? undefined : change.bytes;
     const cached = this.#cache.get(keyText);
     if (cached) return cached;
     const meta = reader.current.get(keyText);
@@ -183,22 +210,45 @@ export class Store {
     return bytes;
   }
 
+  /** Within a transaction, its changes count. */
+  get point(): ReadPoint {
+    return { revision: this.#state.visibleRevision, compactRevision: this.compactRevision };
+  }
+
+  /** A range, to be read in steps. */
+  scan(options: RangeOptions, point = this.point): RangeScan | RangeFailure {
+    const asked = options.revision ?? 0;
+    if (asked > point.revision) return { error: "future" };
+    const revision = asked <= 0 ? point.revision : asked;
+    if (revision < point.compactRevision) return { error: "compacted" };
+    return new RangeScan(this.#state, options, revision);
+  }
+
+  /** Compactions that come later free nothing until the result is called: for reads that have begun at `revision`. */
+  hold(revision: number): () => void {
+    const held = { revision };
+    this.#held.add(held);
+    return () => this.#held.delete(held);
+  }
+
+  /** As `scan`, at once. */
   range(options: RangeOptions): RangeResult {
     const kvs: Uint8Array[] = [];
-    const summary = this.visitRange(options, (source, start, end) => {
-      kvs.push(Buffer.from(source.subarray(start, end)));
-    });
+    const summary = this.visitRange(options, copyInto(kvs));
     return "error" in summary ? summary : { ...summary, kvs };
   }
 
   /** As `range`, handing over each KeyValue without a copy; the bytes are valid only during the call. */
   visitRange(options: RangeOptions, visit: BytesVisitor): RangeSummary | RangeFailure {
-    return visitRange(this.#state, options, visit);
+    const scan = this.scan(options);
+    if ("error" in scan) return scan;
+    const failure = finish(scan.read(visit));
+    return failure ?? { count: scan.count, more: scan.more, revision: this.point.revision };
   }
 
-  /** Events of whole revisions, in order, from `revision` on: about `limitBytes`, at least one revision's. */
-  eventsSince(revision: number, limitBytes: number): EventsResult {
-    return eventsSince(this.#state, revision, limitBytes);
+  /** As EventHistory has it. */
+  eventsSince(revision: number, limitBytes: number, sub?: number): EventsResult {
+    return eventsSince(this.#state, revision, limitBytes, sub);
   }
 
   /** Makes revisions below `revision` unreadable at once; `compactionStep` frees their space. */
@@ -217,10 +267,13 @@ export class Store {
   }
 
   /**
-   * A bounded piece of compaction work; true while there is more to do. Work may have to wait for a flush or for
+   * A bounded piece of compaction work; true while there is more to do. Work may have to wait for a flush, a read or
    * its last piece to reach the disk: then it does nothing, so call it again later rather than at once.
    */
   compactionStep(): boolean {
+    const state = this.#state;
+    for (const { revision } of this.#held) if (revision < state.compactRevision) return true;
+    state.intactRevision = state.compactRevision;
     return this.#compactor.step();
   }
 
@@ -362,6 +415,7 @@ export class Store {
   }
 
   #finish(changes: readonly Change[]): void {
+    while (this.#writeWaiters.length > 0) this.#writeWaiters.pop()?.();
     if (changes.length === 0) return;
     const state = this.#state;
     state.currentRevision++;

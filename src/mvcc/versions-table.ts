@@ -9,8 +9,9 @@
 
 import { latin1Bytes } from "../base/bytes.ts";
 import { writeVarint } from "../base/varint.ts";
-import type { Backend, WriteBatch } from "../storage/backend.ts";
+import type { Backend, ScanRange, WriteBatch } from "../storage/backend.ts";
 import { afterRow, isFolded, rowBound, rowNameOf } from "./folded-keys.ts";
+import type { KeySpan } from "./key-span.ts";
 import {
   compareRevisions,
   type Location,
@@ -34,7 +35,7 @@ export interface VersionSection {
 /** For each key in order the version that stood at the revision asked for. */
 export interface VersionPage {
   readonly keys: string[];
-  readonly versions: Version[];
+  readonly versions: ReadonlyMap<string, Version>;
   readonly next: string | undefined;
 }
 
@@ -66,12 +67,8 @@ export class VersionsTable {
     const found = new Map<string, Version>();
     let rows = 0;
     let lastName = "";
-    const range = {
-      start: versionsKey(rowNameOf(start), 0, 0),
-      ...(end !== undefined && { end: escapedName(rowBound(end)) }),
-    };
     let isComplete = true;
-    this.#backend.scan("versions", range, (rowKey, row) => {
+    this.#backend.scan("versions", rowsOf({ start, end }), (rowKey, row) => {
       const name = nameOfRow(rowKey);
       // A page holds all rows of a name or none.
       if (rows++ >= limit && name !== lastName) {
@@ -95,8 +92,18 @@ export class VersionsTable {
         break;
       }
     }
-    const versions = keys.map((key) => found.get(key) as Version);
-    return { keys, versions, next: isComplete ? undefined : afterRow(lastName) };
+    return { keys, versions: found, next: isComplete ? undefined : afterRow(lastName) };
+  }
+
+  /** The name of the first of the last `limit` rows of `span`; undefined when there are fewer. */
+  startOfLast(span: KeySpan, limit: number): string | undefined {
+    let rows = 0;
+    let start: string | undefined;
+    this.#backend.scanKeys("versions", { ...rowsOf(span), limit, reverse: true }, (rowKey) => {
+      if (++rows === limit) start = nameOfRow(rowKey);
+      return undefined;
+    });
+    return start;
   }
 
   /** Writes the row of one flush for a row name. */
@@ -167,6 +174,13 @@ function latestAt(
     }
   }
   return latest;
+}
+
+function rowsOf({ start, end }: KeySpan): ScanRange {
+  return {
+    start: versionsKey(rowNameOf(start), 0, 0),
+    ...(end !== undefined && { end: escapedName(rowBound(end)) }),
+  };
 }
 
 function firstKey(name: string, sections: readonly VersionSection[]): Buffer {

@@ -11,6 +11,8 @@ export interface WatchableEvent {
   readonly main: number;
   /** Encoded mvccpb.KeyValue; of a delete it holds the key and mod_revision alone. */
   readonly kv: Uint8Array;
+  /** Whether the key was live before. */
+  readonly replaces?: boolean;
   /** Encoded KeyValue before the change; undefined when there was none or it is compacted. May be computed on access. */
   readonly prevKv?: Uint8Array | undefined;
 }
@@ -21,10 +23,12 @@ export interface WatchableBatch {
   readonly events: readonly WatchableEvent[];
 }
 
-/** Events of whole revisions, in order, up to but without `nextRevision`. */
+/** Events in order, up to but without `nextRevision`. */
 export interface EventChunk {
   readonly events: readonly WatchableEvent[];
   readonly nextRevision: number;
+  /** Above 0: the events of `nextRevision` before this sub-revision are among them as well. */
+  readonly nextSub?: number;
 }
 
 /** The past, as the store keeps it. */
@@ -32,6 +36,13 @@ export interface EventHistory {
   readonly currentRevision: number;
   /** Events before this revision are gone; those of it are still there. */
   readonly compactRevision: number;
-  /** Events from `revision` on, about `limitBytes` of them but at least one whole revision. */
-  eventsSince(revision: number, limitBytes: number): EventChunk | { readonly error: "compacted" };
+  /**
+   * About `limitBytes` of the events from `revision` on. Without `sub` they are whole revisions, at least one. With it
+   * they may end within a revision; to go on from there gives no more than the rest of that one.
+   */
+  eventsSince(
+    revision: number,
+    limitBytes: number,
+    sub?: number,
+  ): EventChunk | { readonly error: "compacted" };
 }

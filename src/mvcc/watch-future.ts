@@ -1,6 +1,6 @@
 // Watchers that begin at a revision which has not come yet, by that revision.
 
-import type { Watcher } from "./watch-hub.ts";
+import type { Watcher } from "./watcher.ts";
 
 export class FutureWatchers {
   readonly #byStart = new Map<number, Watcher[]>();

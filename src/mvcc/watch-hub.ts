@@ -5,17 +5,28 @@
 // publishing costs the same however slow the consumers are.
 
 import { assert } from "../base/assert.ts";
+import type { Steps } from "../base/steps.ts";
 import type { EventHistory, WatchableBatch, WatchableEvent } from "./watch-event.ts";
 import { FutureWatchers } from "./watch-future.ts";
-import { type WatchGroup, WatchIndex, type WatchRange } from "./watch-index.ts";
+import { Gathering } from "./watch-gathering.ts";
+import { WatchIndex } from "./watch-index.ts";
 import { openEnd } from "./watch-intervals.ts";
 import { EventRun } from "./watch-run.ts";
+import {
+  Watcher,
+  type WatchGroup,
+  type WatchRange,
+  type WatchSink,
+  type WatchSpec,
+} from "./watcher.ts";
 
 /** All runs together; beyond it everything is delivered at once. */
 const pendingBytesMax = 4 * 1024 * 1024;
 /** A catch-up step stops delivering beyond this; the rest of its watchers come in a later step. */
 const stepBytesMax = 4 * 1024 * 1024;
 const idleRunsMax = 64;
+/** A few milliseconds of delivering. */
+export const responsesPerFlush = 4096;
 
 /** Sizes of the hub's steps; what they are changes nothing but speed. */
 export interface WatchHubLimits {
@@ -32,66 +43,6 @@ const defaultLimits: WatchHubLimits = {
   chunkBytes: 64 * 1024,
   cohortWatchersMax: 512,
 };
-
-/** What a watcher asks for. */
-export interface WatchSpec {
-  readonly key: Uint8Array;
-  /** Exclusive. undefined: the one key; empty: every key from `key` on. */
-  readonly rangeEnd: Uint8Array | undefined;
-  /** First revision wanted; 0 or less: from now on. */
-  readonly startRevision: number;
-  readonly prevKv?: boolean;
-  readonly noPut?: boolean;
-  readonly noDelete?: boolean;
-}
-
-/** Where a watcher's events go. Called from `flush` and `catchUp` only; must not call the hub back except `cancel`. */
-export interface WatchSink {
-  /**
-   * Events [from, to) of `run`, whole revisions, at least one event. Returns false when it is full: then nothing
-   * was taken, and the watcher gets nothing more until `resume`. The run's buffer is valid during the call.
-   * A sink may refuse what is live sooner than what was caught up, which comes in larger pieces.
-   */
-  deliver(run: EventRun, from: number, to: number, isLive: boolean): boolean;
-  /** History before `compactRevision` is gone and with it what comes next: the watcher has ended. False: full, as above. */
-  compacted(compactRevision: number): boolean;
-  /** The watcher was behind and has now seen everything up to the current revision. */
-  caughtUp(): void;
-}
-
-type WatcherState = "synced" | "future" | "ready" | "blocked" | "ended";
-
-/** One watch. `state`: synced; future (starts later); ready to be caught up; blocked (behind, sink full); ended. */
-export class Watcher {
-  readonly sink: WatchSink;
-  readonly startRevision: number;
-  /** For the hub. */
-  readonly group: WatchGroup;
-  state: WatcherState = "ready";
-  /** The first revision not yet delivered; kept only while behind. */
-  nextRevision: number;
-  /** Where it stands in `group.synced`. */
-  slot = -1;
-  readonly #hub: WatchHub;
-
-  constructor(hub: WatchHub, group: WatchGroup, startRevision: number, sink: WatchSink) {
-    this.#hub = hub;
-    this.group = group;
-    this.startRevision = startRevision;
-    this.nextRevision = startRevision;
-    this.sink = sink;
-  }
-
-  /** Ends the watcher; its sink is not called again. */
-  cancel(): void {
-    this.#hub.cancel(this);
-  }
-
-  /** The sink has room again. */
-  resume(): void {
-    this.#hub.resume(this);
-  }
-}
 
 export class WatchHub {
   /** Called when `flush` or `catchUp` has something to do, once until it has been done. */
@@ -117,6 +68,9 @@ export class WatchHub {
   /** Set while members of a group are being called: those that leave it are taken out afterwards. */
   #delivering: WatchGroup | undefined;
   #sweepNeeded = false;
+  #catchingUp: { readonly from: number; readonly steps: Steps } | undefined;
+  /** For the next revision. Groups that came `late` for it get it from history. */
+  #prepared: { readonly gathering: Gathering; readonly late: Set<WatchGroup> } | undefined;
 
   constructor(history: EventHistory, limits: WatchHubLimits = defaultLimits) {
     this.#history = history;
@@ -163,6 +117,7 @@ export class WatchHub {
       noPut: spec.noPut === true,
       noDelete: spec.noDelete === true,
     });
+    if (group.watcherCount === 1) this.#prepared?.late.add(group);
     const start = Math.max(0, spec.startRevision);
     const watcher = new Watcher(this, group, start, sink);
     this.#watchers++;
@@ -172,18 +127,37 @@ export class WatchHub {
     return watcher;
   }
 
+  /** Does the work of the next `publish`, which must be of this batch, ahead and in steps. Nobody sees anything yet. */
+  *prepare({ events }: WatchableBatch): Steps {
+    if (this.#watchers === 0) return;
+    const late = new Set<WatchGroup>();
+    const gathering = new Gathering(
+      this.#index,
+      (group) => !late.has(group),
+      () => this.#takeRun(),
+    );
+    this.#prepared = { gathering, late };
+    yield* gathering.add(events);
+  }
+
   /** Takes the events of the next revision. Delivers nothing by itself until `flush`, save when much has piled up. */
   publish(batch: WatchableBatch): void {
     assert(batch.revision > this.#revision || this.#watchers === 0, "revisions must rise");
     const previous = this.#revision;
+    const prepared = this.#prepared;
     this.#revision = batch.revision;
+    this.#prepared = undefined;
     if (this.#watchers === 0) return;
     if (!this.#future.isEmpty) {
       for (const watcher of this.#future.take(previous, this.#revision)) this.#join(watcher);
     }
-    for (const event of batch.events) this.#publishEvent(event, batch.revision);
-    if (this.#pendingBytes > pendingBytesMax) this.flush();
-    else if (this.#dirty.length > 0) this.#signalWork();
+    if (prepared) {
+      this.flush();
+      for (const group of prepared.late) this.#leaveBehind(group, batch.revision);
+      for (const [group, run] of prepared.gathering.runs) this.#beginRun(group, run);
+    } else for (const event of batch.events) this.#publishEvent(event, batch.revision);
+    if (!prepared && this.#pendingBytes > pendingBytesMax) this.flush(responsesPerFlush);
+    if (this.#dirty.length > 0) this.#signalWork();
   }
 
   /**
@@ -191,29 +165,29 @@ export class WatchHub {
    * was level is behind now and gets it from history, like all others who are behind.
    */
   adopt(): void {
+    this.#catchingUp = undefined;
     this.flush();
     const previous = this.#revision;
     const revision = this.#history.currentRevision;
     assert(revision >= previous || this.#watchers === 0, "revisions must rise");
     this.#revision = revision;
     if (revision === previous) return;
-    for (const { synced } of this.#index.groups) {
-      for (const watcher of synced) {
-        watcher.slot = -1;
-        watcher.nextRevision = previous + 1;
-        this.#makeReady(watcher);
-      }
-      synced.length = 0;
-    }
+    for (const group of this.#index.groups) this.#leaveBehind(group, previous + 1);
     for (const watcher of this.#future.take(previous, revision)) this.#makeReady(watcher);
   }
 
-  /** Delivers what was published to all watchers that are synced. */
-  flush(): void {
+  /** Delivers what was published to all watchers that are synced; to no further group after `responsesMax`. */
+  flush(responsesMax = Number.POSITIVE_INFINITY): void {
     this.#workSignalled = false;
     const dirty = this.#dirty;
-    for (let i = 0; i < dirty.length; i++) this.#flushGroup(dirty[i] as WatchGroup);
-    dirty.length = 0;
+    let done = 0;
+    for (let responses = 0; done < dirty.length && responses < responsesMax; done++) {
+      const group = dirty[done] as WatchGroup;
+      if (group.run) responses += group.synced.length;
+      this.#flushGroup(group);
+    }
+    if (done === dirty.length) dirty.length = 0;
+    else dirty.splice(0, done);
   }
 
   /**
@@ -221,19 +195,12 @@ export class WatchHub {
    * serves all that stand within it. Returns true while there is more to do.
    */
   catchUp(): boolean {
-    const first = this.#ready.values().next().value;
-    if (first === undefined) return false;
-    const compactRevision = this.#history.compactRevision;
-    const chunk =
-      first.nextRevision < compactRevision
-        ? ({ error: "compacted" } as const)
-        : this.#history.eventsSince(first.nextRevision, this.#limits.chunkBytes);
-    if ("error" in chunk) {
-      this.#endCompacted(first, compactRevision);
-    } else {
-      assert(chunk.nextRevision > first.nextRevision, "history must go forward");
-      this.#serveCohort(first.nextRevision, chunk.nextRevision, chunk.events);
+    if (this.#catchingUp && this.#catchingUp.from < this.#history.compactRevision) {
+      this.#catchingUp = undefined;
     }
+    const first = this.#ready.values().next().value;
+    if (first) this.#catchingUp ??= { from: first.nextRevision, steps: this.#serveCohort(first) };
+    if (!first || this.#catchingUp?.steps.next().done) this.#catchingUp = undefined;
     return this.#ready.size > 0;
   }
 
@@ -292,14 +259,26 @@ export class WatchHub {
       if (group.synced.length === 0) return;
       run = undefined;
     }
-    if (run === undefined) {
-      run = this.#takeRun();
-      group.run = run;
-      this.#dirty.push(group);
-    }
+    run ??= this.#beginRun(group, this.#takeRun());
     const before = run.sizeBytes;
-    run.append(event, revision, group.prevKv);
+    run.append(event, revision, group.prevKv ? event.prevKv : undefined);
     this.#pendingBytes += run.sizeBytes - before;
+  }
+
+  #beginRun(group: WatchGroup, run: EventRun): EventRun {
+    group.run = run;
+    this.#dirty.push(group);
+    this.#pendingBytes += run.sizeBytes;
+    return run;
+  }
+
+  /** Those that were level get everything from `revision` on from history. */
+  #leaveBehind({ synced }: WatchGroup, revision: number): void {
+    for (const watcher of synced.splice(0)) {
+      watcher.slot = -1;
+      watcher.nextRevision = revision;
+      this.#makeReady(watcher);
+    }
   }
 
   #flushGroup(group: WatchGroup): void {
@@ -338,51 +317,44 @@ export class WatchHub {
     }
   }
 
-  #serveCohort(from: number, next: number, events: readonly WatchableEvent[]): void {
+  *#serveCohort(first: Watcher): Steps {
+    const history = this.#history;
+    const { chunkBytes, cohortWatchersMax } = this.#limits;
+    const from = first.nextRevision;
+    const chunk = history.eventsSince(from, chunkBytes, 0);
+    const to = "error" in chunk ? history.compactRevision : Math.max(chunk.nextRevision, from + 1);
     const cohort: Watcher[] = [];
     for (const watcher of this.#ready) {
-      if (watcher.nextRevision < from || watcher.nextRevision >= next) continue;
-      cohort.push(watcher);
-      watcher.group.cohort.push(watcher);
-      if (cohort.length === this.#limits.cohortWatchersMax) break;
+      if (watcher.nextRevision < from || watcher.nextRevision >= to) continue;
+      if (cohort.push(watcher) === cohortWatchersMax) break;
     }
-    const groups = this.#collect(events);
-    let bytesLeft = stepBytesMax;
+    if ("error" in chunk) {
+      for (const watcher of cohort) this.#endCompacted(watcher, to);
+      return;
+    }
+    const groups = new Set(cohort.map(({ group }) => group));
+    const gathering = new Gathering(
+      this.#index,
+      (group) => groups.has(group),
+      () => this.#takeRun(),
+    );
+    const next = yield* gathering.addHistory(history, chunk, chunkBytes);
+    assert(next > from, "history must go forward");
+    let bytes = 0;
     for (const watcher of cohort) {
-      watcher.group.cohort.length = 0;
-      if (watcher.state !== "ready") continue; // cancelled by a sink in this step
-      if (bytesLeft > 0) bytesLeft -= this.#serve(watcher, next);
+      if (watcher.state !== "ready" || watcher.nextRevision >= next) continue;
+      const lacking = gathering.lackingPrevious.get(watcher.group) ?? -1;
+      if (watcher.nextRevision <= lacking) this.#endCompacted(watcher, lacking + 1);
+      else bytes += this.#serve(watcher, gathering.runs.get(watcher.group), next);
+      if (bytes < stepBytesMax) continue;
+      bytes = 0;
+      yield;
     }
-    for (const group of groups) {
-      this.#giveRun(group.cohortRun as EventRun);
-      group.cohortRun = undefined;
-    }
-  }
-
-  /** Sorts a piece of history into the runs of the groups that are in the cohort. */
-  #collect(events: readonly WatchableEvent[]): WatchGroup[] {
-    const groups: WatchGroup[] = [];
-    const hits = this.#hits;
-    for (const event of events) {
-      this.#index.find(event.keyText, hits);
-      for (let i = 0; i < hits.length; i++) {
-        for (const group of (hits[i] as WatchRange).groups) {
-          if (group.cohort.length === 0 || !group.wants(event)) continue;
-          if (group.cohortRun === undefined) {
-            group.cohortRun = this.#takeRun();
-            groups.push(group);
-          }
-          group.cohortRun.append(event, event.main, group.prevKv);
-        }
-      }
-      hits.length = 0;
-    }
-    return groups;
+    for (const run of gathering.runs.values()) this.#giveRun(run);
   }
 
   /** Gives one watcher its part of the step's events. Returns the bytes delivered. */
-  #serve(watcher: Watcher, next: number): number {
-    const run = watcher.group.cohortRun;
+  #serve(watcher: Watcher, run: EventRun | undefined, next: number): number {
     let bytes = 0;
     if (run !== undefined) {
       const from = run.indexOf(watcher.nextRevision);
@@ -409,6 +381,7 @@ export class WatchHub {
   }
 
   #endCompacted(watcher: Watcher, compactRevision: number): void {
+    if (watcher.state !== "ready") return;
     if (watcher.sink.compacted(compactRevision)) {
       this.cancel(watcher);
     } else if (watcher.state === "ready") {

@@ -3,51 +3,8 @@
 // interval tree; both by latin1 string.
 
 import { assert } from "../base/assert.ts";
-import type { WatchableEvent } from "./watch-event.ts";
-import type { Watcher } from "./watch-hub.ts";
 import { type IntervalEnd, IntervalTree } from "./watch-intervals.ts";
-import type { EventRun } from "./watch-run.ts";
-
-/** Watchers of one range with the same options. Fields belong to the hub. */
-export class WatchGroup {
-  readonly range: WatchRange;
-  readonly prevKv: boolean;
-  readonly noPut: boolean;
-  readonly noDelete: boolean;
-  /** All watchers that refer to this group, whatever their state. */
-  watcherCount = 0;
-  /** Those that have seen everything published so far, `run` excepted. */
-  readonly synced: Watcher[] = [];
-  /** Published and not yet delivered to `synced`. */
-  run: EventRun | undefined;
-  /** Those that the running catch-up step serves, and what it found for them. */
-  readonly cohort: Watcher[] = [];
-  cohortRun: EventRun | undefined;
-
-  constructor(range: WatchRange, options: WatchOptions) {
-    this.range = range;
-    this.prevKv = options.prevKv;
-    this.noPut = options.noPut;
-    this.noDelete = options.noDelete;
-  }
-
-  wants(event: WatchableEvent): boolean {
-    return event.type === 0 ? !this.noPut : !this.noDelete;
-  }
-}
-
-/** One key (`end` undefined), or [start, end); a null end is open. */
-export interface WatchRange {
-  readonly start: string;
-  readonly end: IntervalEnd | undefined;
-  readonly groups: WatchGroup[];
-}
-
-export interface WatchOptions {
-  readonly prevKv: boolean;
-  readonly noPut: boolean;
-  readonly noDelete: boolean;
-}
+import { WatchGroup, type WatchOptions, type WatchRange } from "./watcher.ts";
 
 export class WatchIndex {
   /** All there are. */

@@ -6,8 +6,9 @@ import { expect, test } from "vitest";
 import { byLength } from "../../test/support/length.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { Store } from "./store.ts";
-import { type Watcher, WatchHub } from "./watch-hub.ts";
+import { WatchHub } from "./watch-hub.ts";
 import { ArrayHistory, type Change, RecordingSink, runHub } from "./watch-testing.ts";
+import type { Watcher } from "./watcher.ts";
 
 /** What the test needs of a store. */
 interface Subject {

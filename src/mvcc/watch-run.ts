@@ -27,6 +27,11 @@ export class EventRun {
     return this.ends.length === 0 ? 0 : (this.ends[this.ends.length - 1] as number);
   }
 
+  /** Its buffer is never written again once it is delivered, so sinks may keep it instead of a copy. */
+  get isLarge(): boolean {
+    return this.buffer.length > bufferBytesKept;
+  }
+
   get lastRevision(): number {
     return this.revisions.length === 0 ? 0 : (this.revisions[this.revisions.length - 1] as number);
   }
@@ -48,9 +53,8 @@ export class EventRun {
     return low;
   }
 
-  append(event: WatchableEvent, revision: number, withPrevKv: boolean): void {
+  append(event: WatchableEvent, revision: number, prevKv: Uint8Array | undefined): void {
     const kv = event.kv;
-    const prevKv = withPrevKv ? event.prevKv : undefined;
     let bodySize = 1 + varintSize(kv.length) + kv.length;
     if (event.type !== 0) bodySize += 2;
     if (prevKv !== undefined) bodySize += 1 + varintSize(prevKv.length) + prevKv.length;
@@ -80,7 +84,7 @@ export class EventRun {
   reset(): void {
     this.ends.length = 0;
     this.revisions.length = 0;
-    if (this.buffer.length > bufferBytesKept) {
+    if (this.isLarge) {
       this.buffer = Buffer.allocUnsafeSlow(bufferBytesMin);
     }
   }

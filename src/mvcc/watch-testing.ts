@@ -3,8 +3,9 @@
 
 import { Event, KeyValue } from "../wire/generated/kv.ts";
 import type { EventChunk, EventHistory, WatchableBatch, WatchableEvent } from "./watch-event.ts";
-import type { WatchHub, WatchSink } from "./watch-hub.ts";
+import type { WatchHub } from "./watch-hub.ts";
 import type { EventRun } from "./watch-run.ts";
+import type { WatchSink } from "./watcher.ts";
 
 /** A change to apply; without a value it deletes. */
 export interface Change {

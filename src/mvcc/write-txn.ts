@@ -1,11 +1,14 @@
 // One applied command's changes: all get the same main revision, taken with the first of them, and
 // sub-revisions from 0. Reads within see what was written before. Nothing is undone: a command is checked
-// before it begins to write.
+// before it begins to write. A long one pauses between its steps; meanwhile the store reads as of the revision before.
 
 import { assert } from "../base/assert.ts";
+import { finish, type Steps } from "../base/steps.ts";
 import type { Change } from "./change.ts";
-import { type RangeOptions, type RangeResult, visitRange } from "./range.ts";
-import type { BytesVisitor } from "./reader.ts";
+import { KeyCounts } from "./key-counts.ts";
+import { type KeySpan, spanOf } from "./key-span.ts";
+import { stepBytes } from "./range-scan.ts";
+import { type BytesVisitor, copyInto, type Page } from "./reader.ts";
 import type { KeyMeta } from "./row-codec.ts";
 import type { StoreState } from "./store-state.ts";
 
@@ -17,6 +20,9 @@ export class WriteTxn {
   #changes: readonly Change[] = noChanges;
   #isOpen = false;
   #main = 0;
+  #bytesBefore = 0;
+  /** From the first pause on there are two sets of counts, with and without its changes: the one that is not in use. */
+  #otherCounts: KeyCounts | undefined;
 
   /** Made once by the store and opened again for each command. */
   constructor(state: StoreState, finish: (changes: readonly Change[]) => void) {
@@ -28,13 +34,17 @@ export class WriteTxn {
   open(): this {
     assert(!this.#isOpen, "a write transaction is open");
     this.#isOpen = true;
-    this.#changes = noChanges;
     this.#main = this.#state.currentRevision + 1;
+    this.#bytesBefore = this.#state.active.bytes;
     return this;
   }
 
   get isOpen(): boolean {
     return this.#isOpen;
+  }
+
+  get changes(): readonly Change[] {
+    return this.#changes;
   }
 
   /** The revision of a reply made now: the new one once something changed. */
@@ -68,25 +78,51 @@ export class WriteTxn {
     const sub = this.#changes.length;
     const change = state.active.put(keyText, source, start, end, this.#main, sub, lease, replaced);
     this.#note(change);
+    state.zones.notePut(keyText, change);
     if (!replaced) state.counts.add(keyText, 1);
     const oldLease = replaced ? replaced.lease : 0n;
-    if (oldLease !== lease) state.onLeaseChange?.(change.key, oldLease, lease);
+    if (oldLease !== lease) state.onLeaseChange?.(keyText, oldLease, lease);
     return previous;
   }
 
-  /** Deletes the live keys of a range (as RangeOptions: no end is one key, a zero byte is "to the last"). */
+  /** Deletes a key made by latin1Key. Returns how many that were: 0 or 1. */
+  deleteKey(keyText: string, onPrevious?: BytesVisitor): number {
+    const { reader } = this.#state;
+    const meta = reader.meta(keyText);
+    if (!meta) return 0;
+    if (onPrevious) reader.loadInto(meta, onPrevious);
+    this.#delete(keyText, meta);
+    return 1;
+  }
+
+  /** Deletes the live keys of a range (as RangeOptions: no end is one key, a zero byte is "to the last"); their number. */
+  *deleteInSteps(
+    key: Buffer,
+    rangeEnd: Buffer | undefined,
+    onPrevious?: BytesVisitor,
+  ): Steps<number> {
+    if (!rangeEnd?.length) return this.deleteKey(key.latin1Slice(0, key.length), onPrevious);
+    const { reader, stepKeys } = this.#state;
+    const before = this.#changes.length;
+    for (let span: KeySpan | undefined = spanOf(key, rangeEnd); span; ) {
+      const page: Page = reader.page(span, stepKeys);
+      if (onPrevious) yield* this.#loadAll(page, onPrevious);
+      this.#deleteAll(page);
+      span = page.rest;
+      if (span) yield;
+    }
+    return this.#changes.length - before;
+  }
+
+  /** As `deleteInSteps`, at once. */
   deleteRange(
     key: Buffer,
     rangeEnd: Buffer | undefined,
     needsPrevious: boolean,
   ): { readonly deleted: number; readonly previous: Uint8Array[] } {
-    const found = this.#find(key, rangeEnd);
     const previous: Uint8Array[] = [];
-    for (const [keyText, meta] of found) {
-      if (needsPrevious) previous.push(this.#state.reader.load(meta) as Uint8Array);
-      this.#delete(keyText, meta);
-    }
-    return { deleted: found.length, previous };
+    const keep = needsPrevious ? copyInto(previous) : undefined;
+    return { deleted: finish(this.deleteInSteps(key, rangeEnd, keep)), previous };
   }
 
   /** The encoded KeyValue of a live key, own changes included. */
@@ -95,18 +131,22 @@ export class WriteTxn {
     return meta && this.#state.reader.load(meta);
   }
 
-  range(options: RangeOptions): RangeResult {
-    const kvs: Uint8Array[] = [];
-    const summary = this.visitRange(options, (source, start, end) => {
-      kvs.push(Buffer.from(source.subarray(start, end)));
-    });
-    return "error" in summary ? summary : { ...summary, kvs };
+  /** Hides its changes from all reads. Nothing but `resume` may be called next. */
+  pause(): void {
+    const state = this.#state;
+    this.#swapCounts();
+    const { active } = state;
+    active.keys.place();
+    active.longCommandBytes = Math.max(active.longCommandBytes, active.bytes - this.#bytesBefore);
+    state.reader.horizon = state.currentRevision;
+    state.visibleRevision = state.currentRevision;
   }
 
-  visitRange(options: RangeOptions, visit: BytesVisitor) {
-    const { reader, counts, compactRevision } = this.#state;
-    const view = { reader, counts, compactRevision, currentRevision: this.revision };
-    return visitRange(view, options, visit);
+  resume(): void {
+    const state = this.#state;
+    this.#swapCounts();
+    state.reader.horizon = Number.POSITIVE_INFINITY;
+    state.visibleRevision = this.revision;
   }
 
   /** Makes the changes visible and tells watchers. Returns the revision of the reply. */
@@ -114,40 +154,66 @@ export class WriteTxn {
     assert(this.#isOpen, "no write transaction is open");
     const revision = this.revision;
     this.#isOpen = false;
+    this.#otherCounts = undefined;
     this.#finish(this.#changes);
+    this.#changes = noChanges;
     return revision;
   }
 
   /** Most commands make one change; an array that grows would begin with room for many. */
   #note(change: Change): void {
+    this.#state.visibleRevision = this.#main;
     if (this.#changes === noChanges) this.#changes = [change];
     else (this.#changes as Change[]).push(change);
   }
 
-  #find(key: Buffer, rangeEnd: Buffer | undefined): [string, KeyMeta][] {
-    const start = key.latin1Slice(0, key.length);
-    const { reader } = this.#state;
-    const found: [string, KeyMeta][] = [];
-    if (!rangeEnd || rangeEnd.length === 0) {
-      const meta = reader.meta(start);
-      if (meta) found.push([start, meta]);
-      return found;
+  #swapCounts(): void {
+    const other = this.#otherCounts ?? this.#countsBefore();
+    this.#otherCounts = this.#state.counts;
+    this.#state.counts = other;
+  }
+
+  #countsBefore(): KeyCounts {
+    const counts = new KeyCounts(this.#state.counts);
+    for (const { keyText, isTombstone, version } of this.#changes) {
+      if (isTombstone) counts.add(keyText, 1);
+      else if (version === 1) counts.add(keyText, -1);
     }
-    const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
-    const end = isOpen ? undefined : rangeEnd.latin1Slice(0, rangeEnd.length);
-    if (end !== undefined && end <= start) return found;
-    reader.walk(start, end, (keyText, meta) => {
-      found.push([keyText, meta as KeyMeta]);
-      return undefined;
-    });
-    return found;
+    return counts;
+  }
+
+  *#loadAll({ found }: Page, visit: BytesVisitor): Steps {
+    let bytes = 0;
+    for (const one of found) {
+      bytes += this.#state.reader.loadInto(one, visit);
+      if (bytes < stepBytes) continue;
+      bytes = 0;
+      yield;
+    }
+  }
+
+  #deleteAll({ keys, found }: Page): void {
+    const { active, stepKeys } = this.#state;
+    const metas = found as KeyMeta[];
+    if (keys.length < stepKeys / 2) {
+      for (let i = 0; i < keys.length; i++) this.#delete(keys[i] as string, metas[i] as KeyMeta);
+      return;
+    }
+    const changes = active.deleteAll(keys, this.#main, this.#changes.length, metas);
+    for (let i = 0; i < keys.length; i++)
+      this.#noteDelete(changes[i] as Change, metas[i] as KeyMeta);
   }
 
   #delete(keyText: string, replaced: KeyMeta): void {
+    const change = this.#state.active.delete(keyText, this.#main, this.#changes.length, replaced);
+    this.#noteDelete(change, replaced);
+  }
+
+  #noteDelete(change: Change, replaced: KeyMeta): void {
     const state = this.#state;
-    const change = state.active.delete(keyText, this.#main, this.#changes.length, replaced);
+    const { keyText } = change;
     this.#note(change);
     state.counts.add(keyText, -1);
-    if (replaced.lease !== 0n) state.onLeaseChange?.(change.key, replaced.lease, 0n);
+    if (replaced.lease !== 0n) state.onLeaseChange?.(keyText, replaced.lease, 0n);
   }
 }

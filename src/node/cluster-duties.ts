@@ -21,7 +21,10 @@ export interface ClusterDuties {
 
 /** What the duties need of the replica that has them. */
 export interface DutiesHost {
-  readonly replica: Pick<Replica, "peers" | "raftStatus" | "proposeAsync" | "readIndexAsync"> & {
+  readonly replica: Pick<
+    Replica,
+    "peers" | "raftStatus" | "proposeAsync" | "readIndexAsync" | "canReadNow" | "raftTerm"
+  > & {
     readonly isLeader: boolean;
   };
   readonly leadership: KnownLeader;

@@ -1,17 +1,15 @@
 // What a member does beside commands, in bounded pieces between them: flushing the store and letting
 // go of the log behind it, compaction steps, ending leases, serving watchers that are behind.
 
-import type { AuthStore } from "../auth/auth-store.ts";
 import { failpoints } from "../base/failpoint.ts";
 import type { Logger } from "../base/log.ts";
 import type { Clock } from "../io/clock.ts";
 import { Pace } from "../io/pace.ts";
-import type { Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
-import type { WatchHub } from "../mvcc/watch-hub.ts";
+import { responsesPerFlush, type WatchHub } from "../mvcc/watch-hub.ts";
 import { unlessDamaged } from "../storage/errors.ts";
 import { WalRefusedError } from "../wal/errors.ts";
-import { AlarmRequest, LeaseCheckpointRequest, LeaseRevokeRequest } from "../wire/generated/rpc.ts";
+import { AlarmRequest } from "../wire/generated/rpc.ts";
 import { AlarmType } from "./apply/alarm-set.ts";
 import type { StateMachine } from "./apply/state-machine.ts";
 import { DiskTroubles } from "./disk-troubles.ts";
@@ -21,12 +19,10 @@ import { encodeConfState } from "./members/conf-state.ts";
 import type { ReplicaOptions, ReplicaParts } from "./replica-options.ts";
 import { CommandField, type Replica } from "./replica-types.ts";
 import { CompactionPacer } from "./upkeep/compaction-pacer.ts";
+import { LeaseUpkeep } from "./upkeep/lease-upkeep.ts";
 
 /** About 6 ms of work for the main thread. */
 const flushKeysMax = 4000;
-
-/** Leases that are ended in one tick. */
-const revokesPerTickMax = 200;
 
 /** After a delivery of live events: about what a response costs its reader. */
 const watchPauseMsPerResponse = 0.01;
@@ -44,13 +40,14 @@ export class Housekeeping {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #store: Store;
-  readonly #lessor: Lessor;
+  readonly #leases: LeaseUpkeep;
   readonly #watchHub: WatchHub;
   readonly #metrics: MemberMetrics;
   readonly #stateMachine: StateMachine;
-  readonly #auth: AuthStore;
   readonly #logger: Logger;
   #flushing: Promise<void> | undefined;
+  /** One was due in the middle of a long command. */
+  #isFlushOwed = false;
   #flushedMs = Number.NEGATIVE_INFINITY;
   #snapshotIndex = 0;
   #compactRevision: number;
@@ -69,11 +66,10 @@ export class Housekeeping {
     this.#log = parts.log;
     this.#store = parts.store;
     this.#compactRevision = parts.store.compactRevision;
-    this.#lessor = parts.lessor;
+    this.#leases = new LeaseUpkeep(replica, parts);
     this.#watchHub = parts.watchHub;
     this.#metrics = parts.metrics;
     this.#stateMachine = parts.stateMachine;
-    this.#auth = parts.auth;
     this.#logger = parts.logger;
     this.#compaction = new CompactionPacer(options, parts);
     this.#store.runSteps = (steps) => new Pace(parts.clock).run(steps);
@@ -86,8 +82,9 @@ export class Housekeeping {
 
   /** Called after every batch of applied commands. */
   afterApply(): void {
+    this.#leases.run();
     // A flush that failed is tried again by the tick: not at once, and not for every batch.
-    if (this.#isMuchToFlush() && !this.disk.hasFlushFailed) this.#flush();
+    if (this.#isFlushOwed || (this.#isMuchToFlush() && !this.disk.hasFlushFailed)) this.#flush();
     if (this.#store.compactRevision !== this.#compactRevision) {
       this.#compactRevision = this.#store.compactRevision;
       this.#compaction.begin();
@@ -101,7 +98,7 @@ export class Housekeeping {
     const isDue = this.#store.dirty && this.#isFlushDue();
     if (isDue || this.disk.hasFlushFailed || this.#isLogLong()) this.#flush();
     this.disk.tick();
-    this.#endLeases();
+    this.#leases.run();
   }
 
   /**
@@ -128,7 +125,7 @@ export class Housekeeping {
     this.#compaction.stop();
     this.#watchHub.onWork = undefined;
     await this.#flushing;
-    if (!this.#store.dirty) return;
+    if (!this.#store.dirty || this.#store.openTxn) return;
     // A database that fails does not keep the member from closing: the log holds it all.
     try {
       await this.#store.flush(this.#replica.appliedIndex);
@@ -161,7 +158,8 @@ export class Housekeeping {
   }
 
   #flush(): void {
-    if (this.#flushing || this.#stopped) return;
+    this.#isFlushOwed = this.#store.openTxn !== undefined;
+    if (this.#flushing || this.#stopped || this.#isFlushOwed) return;
     this.#flushing = this.#flushNow().finally(() => {
       this.#flushing = undefined;
     });
@@ -210,27 +208,6 @@ export class Housekeeping {
     await this.#flushing;
   }
 
-  #endLeases(): void {
-    const nowMs = this.#clock.now();
-    if (this.#lessor.nextExpiryMs <= nowMs) {
-      for (const id of this.#lessor.expired(nowMs, revokesPerTickMax)) {
-        this.#metrics.leasesExpired.value += 1;
-        const message = LeaseRevokeRequest.encode(LeaseRevokeRequest.fromPartial({ ID: id }));
-        const bytes = message.finish();
-        // Of whoever's keys hang on it: the cluster itself asks.
-        const asker = this.#auth.ownInfo;
-        this.#replica.propose(CommandField.leaseRevoke, undefined, bytes, 0, bytes.length, asker);
-      }
-    }
-    const due = this.#lessor.dueCheckpoints(nowMs);
-    if (due.length === 0) return;
-    const checkpoints = due.map(({ id, remainingTtl }) => ({ ID: id, remainingTTL: remainingTtl }));
-    const bytes = LeaseCheckpointRequest.encode(
-      LeaseCheckpointRequest.fromPartial({ checkpoints }),
-    ).finish();
-    this.#replica.propose(CommandField.leaseCheckpoint, undefined, bytes, 0, bytes.length);
-  }
-
   /** After the replies of this batch are on their way, and again until every watcher has caught up. */
   #queueWatchWork(): void {
     if (this.#watchWorkQueued || this.#stopped) return;
@@ -251,15 +228,15 @@ export class Housekeeping {
     const nowMs = this.#clock.now();
     if (!hub.needsFlush || nowMs >= this.#watchPauseEndMs) {
       const before = hub.liveResponses;
-      hub.flush();
+      hub.flush(responsesPerFlush);
       const pauseMs = (hub.liveResponses - before) * watchPauseMsPerResponse;
-      this.#watchPauseEndMs = nowMs + Math.min(pauseMs, watchPauseMsMax);
+      if (!hub.needsFlush) this.#watchPauseEndMs = nowMs + Math.min(pauseMs, watchPauseMsMax);
     }
     if (hub.catchUp()) {
       this.#queueWatchWork();
     } else if (hub.needsFlush) {
       this.#watchWorkQueued = true;
-      const waitMs = this.#watchPauseEndMs - nowMs;
+      const waitMs = Math.max(0, this.#watchPauseEndMs - nowMs);
       this.#clock.setTimer(waitMs, this.#watchWork, { unref: true });
     }
   }

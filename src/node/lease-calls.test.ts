@@ -12,12 +12,15 @@ test("a leader that nobody confirms sends its clients away long before a request
   const clock = new ManualClock();
   const calls = new LeaseCalls({
     clock,
-    lessor: {} as Lessor,
+    lessor: { renew: () => 10 } as unknown as Lessor,
+    store: { openTxn: undefined, whenWritten: async () => {} },
     membership: new Membership(undefined),
     leadership: { role: "leader", leader: 1n } as KnownLeader,
     metrics: new MemberMetrics(),
     calls: noPeerCalls,
     replica: {
+      raftTerm: 1,
+      canReadNow: () => false,
       proposeAsync: () => new Promise(() => {}),
       readIndexAsync: () => new Promise(() => {}),
     },

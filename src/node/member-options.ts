@@ -25,6 +25,8 @@ export interface MemberOptions
   /** Linearizable reads trust the leader's clock instead of asking a quorum; absent: they ask. */
   readonly readsByLease?: boolean;
   readonly leaseCheckpointIntervalMs: number;
+  /** As in StoreOptions. */
+  readonly stepKeys?: number | undefined;
   /** Give free space back at the start when it is at least this; 0 or absent: never. */
   readonly bootstrapDefragBytes?: number;
   /** Where the log lies; in the data directory when absent. */
@@ -43,6 +45,8 @@ export interface TransportFacts {
 
 export interface MemberDependencies {
   readonly clock: Clock;
+  /** Time since the machine was started, by which leases go on over a restart; that of `clock` when absent. */
+  readonly uptimeMs?: () => number;
   /** Where the log lies. */
   readonly disk: Disk;
   /** Databases, by path; sorted files on the system's disk when absent. */

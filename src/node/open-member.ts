@@ -104,7 +104,7 @@ function buildReplica(
   const { memberId, clusterId, store, log, hardState, applied } = state;
   const ids = { memberId, clusterId };
   const metrics = new MemberMetrics();
-  const { lessor, watchHub } = openLeasesAndWatches(options, state);
+  const { lessor, watchHub } = openLeasesAndWatches(options, dependencies, state);
   const auth = AuthStore.open({ rows: store, tables: store.backend });
   const membership = new Membership(store.getMeta(MetaKey.members), options);
   const storage = new LogStorage({
@@ -157,7 +157,6 @@ function buildReplica(
       metrics,
       logger: dependencies.logger ?? silentLogger,
     },
-    applied.index,
   );
   // Only a promise: the file is written when it is asked for, and may then be of a later entry.
   storage.snapshotSource = () => {
@@ -197,16 +196,27 @@ function snapshotFiles(
   });
 }
 
-function openLeasesAndWatches(options: MemberOptions, { store }: OpenedState) {
-  const lessor = Lessor.open(
+function openLeasesAndWatches(
+  options: MemberOptions,
+  { clock, uptimeMs }: MemberDependencies,
+  { store, memberId }: OpenedState,
+) {
+  const bootMs = clock.now() - (uptimeMs?.() ?? clock.now());
+  const readClocks = () => {
+    const nowMs = clock.now();
+    return { memberId, nowMs, wallMs: clock.wallNow(), uptimeMs: nowMs - bootMs };
+  };
+  const lessor = new Lessor(
     {
       minTtlSeconds: Math.ceil((3 * options.electionTimeoutMs) / 2 / 1000),
       checkpointIntervalMs: options.leaseCheckpointIntervalMs,
+      graceMs: options.electionTimeoutMs,
     },
-    { rows: store, backend: store.backend },
+    { rows: store, backend: store.backend, readClocks },
   );
   const watchHub = new WatchHub(store);
   store.onEvents = (batch) => watchHub.publish(batch);
+  store.onManyEvents = (batch) => watchHub.prepare(batch);
   store.onLeaseChange = (key, from, to) => {
     if (from !== 0n) lessor.detach(from, key);
     if (to !== 0n) lessor.attach(to, key);

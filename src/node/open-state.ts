@@ -181,8 +181,8 @@ async function restartedState(
   backend: Backend,
   { wal, recovered }: OpenedLog,
 ): Promise<OpenedState> {
-  const { compactionBatchLimit } = options;
-  const store = Store.open({ compactionBatchLimit }, { backend });
+  const { compactionBatchLimit, stepKeys } = options;
+  const store = Store.open({ compactionBatchLimit, stepKeys }, { backend });
   const applied = { ...appliedOf(backend) };
   if (applied.term === 0 && applied.index > 0) {
     // etcd 3.4 has it in the log alone.
@@ -223,7 +223,7 @@ function atLeast(hardState: HardState, commit: number): HardState {
 }
 
 function newState(
-  { compactionBatchLimit }: MemberOptions,
+  { compactionBatchLimit, stepKeys }: MemberOptions,
   beginning: Beginning,
   databases: DatabaseFiles,
   backend: Backend,
@@ -233,7 +233,7 @@ function newState(
     memberId: beginning.memberId,
     clusterId: beginning.clusterId,
     databases,
-    store: Store.open({ compactionBatchLimit }, { backend }),
+    store: Store.open({ compactionBatchLimit, stepKeys }, { backend }),
     log,
     hardState: noState,
     applied: { index: 0, term: 0 },

@@ -11,13 +11,14 @@ import type { LogStorage } from "../raft/log-storage.ts";
 import type { RawNode } from "../raft/raw-node.ts";
 import type { HardState } from "../raft/types.ts";
 import type { StateMachine } from "./apply/state-machine.ts";
+import type { ApplierOptions } from "./loop/applier.ts";
 import type { Log } from "./loop/log.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import type { Membership } from "./members/membership.ts";
 import type { PeerCalls } from "./members/peer-calls.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 
-export interface ReplicaOptions {
+export interface ReplicaOptions extends ApplierOptions {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   /** Bytes of one encoded request, beyond which it is refused. */

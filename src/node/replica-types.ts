@@ -3,13 +3,12 @@
 
 import type { AuthInfo } from "../auth/auth-info.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
-import type { Lessor } from "../lease/lessor.ts";
+import type { LeaseTimes, Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
 import type { WatchHub } from "../mvcc/watch-hub.ts";
 import type { PeerHealth } from "../peer/types.ts";
 import type { RaftStatus } from "../raft/ready.ts";
 import type { Member, ResponseHeader } from "../wire/generated/rpc.ts";
-import type { LeaseCalls } from "./lease-calls.ts";
 import type { Proposer } from "./loop/proposals.ts";
 import type { Reader } from "./loop/read-rounds.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
@@ -135,7 +134,10 @@ export interface Replica {
   /** True once the member has published itself and serves. */
   readonly isReady: boolean;
   /** Leases by the leader's clock, whoever that is. */
-  readonly leaseCalls: Pick<LeaseCalls, "renew" | "times">;
+  readonly leaseCalls: {
+    renew(id: bigint): Promise<number>;
+    times(id: bigint, withKeys: boolean): Promise<LeaseTimes | undefined>;
+  };
   /** Changes of members, and of the leader. */
   readonly reconfigurer: MembershipChanges;
   /** What the core says of itself and, at the leader, of the others. */

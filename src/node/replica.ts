@@ -3,7 +3,6 @@
 
 import type { AuthInfo } from "../auth/auth-info.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
-import { assert } from "../base/assert.ts";
 import { repeat } from "../base/repeat.ts";
 import { StatusError } from "../base/status.ts";
 import type { Clock, Timer } from "../io/clock.ts";
@@ -13,7 +12,6 @@ import type { WatchHub } from "../mvcc/watch-hub.ts";
 import type { PeerHealth, Transport } from "../peer/types.ts";
 import type { RawNode } from "../raft/raw-node.ts";
 import type { RaftStatus, SoftState } from "../raft/ready.ts";
-import type { Entry } from "../raft/types.ts";
 import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../wire/errors.ts";
 import type { Member, ResponseHeader } from "../wire/generated/rpc.ts";
@@ -24,6 +22,7 @@ import { hastenFirstElection } from "./leadership/first-election.ts";
 import { handOver } from "./leadership/hand-over.ts";
 import { KnownLeader } from "./leadership/known-leader.ts";
 import type { LeaseCalls } from "./lease-calls.ts";
+import { Applier } from "./loop/applier.ts";
 import type { Log } from "./loop/log.ts";
 import { outcomeOf, Proposals, type Proposer } from "./loop/proposals.ts";
 import { RaftLoop } from "./loop/raft-loop.ts";
@@ -74,7 +73,7 @@ export class MemberReplica implements Replica {
   readonly #leadership: KnownLeader;
   readonly #loop: RaftLoop;
   readonly #duties: ClusterDuties;
-  #appliedIndex: number;
+  readonly #applier: Applier;
   /** The term in which this member, as the leader, has applied an entry of its own. */
   #leadsSinceTerm = 0;
   #isStarted = false;
@@ -89,7 +88,7 @@ export class MemberReplica implements Replica {
   /** Called when the cluster has removed this member; perhaps more than once. */
   onRemoved: (() => void) | undefined;
 
-  constructor(options: ReplicaOptions, parts: ReplicaParts, appliedIndex: number) {
+  constructor(options: ReplicaOptions, parts: ReplicaParts) {
     this.clusterId = options.clusterId;
     this.memberId = options.memberId;
     this.store = parts.store;
@@ -105,19 +104,24 @@ export class MemberReplica implements Replica {
     this.#membership = parts.membership;
     this.#stateMachine = parts.stateMachine;
     this.#snapshots = parts.snapshots;
-    this.#appliedIndex = appliedIndex;
     const { clock, metrics } = parts;
     const ids = new RequestIds(options.memberId, clock.wallNow());
     this.#proposals = new Proposals(options, { ids, clock, failed: metrics.proposalsFailed });
     this.#reads = new ReadRounds(options.maxPendingProposals, ids, metrics);
     this.#leadership = new KnownLeader({ ...parts, ...options, peers: () => this.peers() });
+    this.#applier = new Applier(options, {
+      ...parts,
+      proposals: this.#proposals,
+      onApplied: () => this.#onApplied(),
+      guard: (slice) => this.#loop.tell(slice),
+    });
     this.#loop = new RaftLoop({
       ...parts,
+      applier: this.#applier,
       kept: options,
       proposals: this.#proposals,
       reads: this.#reads,
       handler: {
-        apply: (entries) => this.#apply(entries),
         onTick: () => this.#leadership.onTick(),
         onSoftState: (state) => this.#onSoftState(state),
         sendSnapshot: (message) => this.#snapshots.send(message),
@@ -160,7 +164,7 @@ export class MemberReplica implements Replica {
 
   /** Of the last entry that is applied. */
   get appliedIndex(): number {
-    return this.#appliedIndex;
+    return this.#applier.index;
   }
 
   get raftTerm(): number {
@@ -191,6 +195,7 @@ export class MemberReplica implements Replica {
     this.#loop.run();
     if (this.#loop.isAlone) await this.#leadership.whenBegun();
     this.#isStarted = true;
+    this.#applier.takesTurns = true;
     this.#serving = true;
     this.#housekeeping.start();
     this.#duties.versions.start();
@@ -269,7 +274,7 @@ export class MemberReplica implements Replica {
       store: this.store,
       raw: this.#raw,
       quotaBytes: this.#space.quotaBytes,
-      appliedIndex: this.#appliedIndex,
+      appliedIndex: this.#applier.index,
       isLearner: this.isLearner,
       alarms: shownAlarms(this),
       fullDisk: this.fullDisk,
@@ -416,7 +421,7 @@ export class MemberReplica implements Replica {
   /** The store goes on from another state: all that is kept beside it follows at once. */
   onStoreAdopted(): void {
     this.#stateMachine.reload();
-    this.#appliedIndex = this.store.consistentIndex;
+    this.#applier.index = this.store.consistentIndex;
   }
 
   /** Called by the state machine when a change of members is applied. */
@@ -453,20 +458,8 @@ export class MemberReplica implements Replica {
     this.onFatal?.(error);
   }
 
-  #apply(entries: readonly Entry[]): void {
-    const machine = this.#stateMachine;
-    const term = this.#raw.term;
-    const { applyTimes } = this.metrics;
-    applyTimes.begin(this.#clock.now());
-    for (const entry of entries) {
-      assert(entry.index === this.#appliedIndex + 1, "an entry is out of order");
-      const refusal = machine.apply(entry, term);
-      this.#appliedIndex = entry.index;
-      const proposer = this.#proposals.take(machine.idPrefix, machine.idCounter);
-      if (refusal) proposer?.fail(refusal.code, refusal.message);
-      else proposer?.reply(machine.writer.buffer, machine.writer.start, machine.writer.end);
-    }
-    applyTimes.end(this.#clock.now());
+  #onApplied(): void {
+    const { term } = this.#raw;
     const leads = this.isLeader && this.#stateMachine.appliedTerm === term;
     if (leads && this.#leadsSinceTerm !== term) this.#beginToLead(term);
     this.#housekeeping.afterApply();
@@ -475,7 +468,7 @@ export class MemberReplica implements Replica {
   /** The first entry of this leader's term is applied. */
   #beginToLead(term: number): void {
     this.#leadsSinceTerm = term;
-    this.#leadership.begin(this.#loop.isAlone);
+    this.#leadership.begin();
     if (!this.#loop.isAlone) void this.#duties.versions.check();
   }
 

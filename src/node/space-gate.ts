@@ -42,7 +42,9 @@ export class SpaceGate {
       if (!this.#alarms.has(AlarmType.noSpace)) this.#housekeeping.raiseNoSpace();
       return EtcdErrors.noSpace;
     }
-    if (this.#store.overlayBytes <= this.#overlayBytesMax) return undefined;
+    const excessBytes = this.#store.overlayBytes - this.#overlayBytesMax;
+    // One delete of a million keys is no sign that the database falls behind.
+    if (excessBytes <= 0 || excessBytes <= this.#store.longCommandBytes) return undefined;
     return this.#housekeeping.disk.isDatabaseFull ? EtcdErrors.noSpace : EtcdErrors.tooManyRequests;
   }
 }

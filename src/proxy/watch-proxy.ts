@@ -108,6 +108,7 @@ class ClientStream implements RawStreamHandler, ReceiverStream {
   #session: WatchSession | undefined;
   #nextId = 0;
   #wantsProgress = false;
+  #isHalfClosed = false;
   #isClosed = false;
 
   constructor(proxy: WatchProxy, call: RawStreamCall) {
@@ -132,7 +133,10 @@ class ClientStream implements RawStreamHandler, ReceiverStream {
     }
   }
 
-  onHalfClose(): void {}
+  onHalfClose(): void {
+    this.#isHalfClosed = true;
+    if (this.#receivers.size === 0) this.end(Status.OK, "");
+  }
 
   onCancel(): void {
     this.#close();
@@ -150,6 +154,8 @@ class ClientStream implements RawStreamHandler, ReceiverStream {
 
   forget(receiver: WatchReceiver): void {
     this.#receivers.delete(receiver.id);
+    // After its last response.
+    if (this.#isHalfClosed) queueMicrotask(() => this.onHalfClose());
   }
 
   tellProgress(header: ResponseHeader | undefined): void {

@@ -1,6 +1,7 @@
 // Starts a member and everything that clients see of it: opens the data directory, registers the
 // services, listens on every address, publishes the member. The one place where all parts meet.
 
+import { uptime } from "node:os";
 import { registerNetworkMetrics } from "../api/network-metrics.ts";
 import { formatDuration } from "../base/durations.ts";
 import type { Logger } from "../base/log.ts";
@@ -94,6 +95,7 @@ export async function startServer(
   try {
     parts.member = await openMember(memberOptions(config, options.memory === true), {
       clock: systemClock,
+      uptimeMs: () => uptime() * 1000,
       disk,
       logger: log,
       ...(config.discovery && { discover: discoverBy(config.discovery, log, options) }),

@@ -41,6 +41,15 @@ export interface ScanRange {
 /** What a scan calls for each entry; returning false ends the scan. The buffers are valid only during the call. */
 export type ScanVisitor = (key: Buffer, value: Buffer) => boolean | undefined;
 
+/** key[0, keyLength) and source[valueStart, valueEnd), valid only during the visit. */
+export interface ScannedRow {
+  readonly key: Buffer;
+  readonly keyLength: number;
+  readonly source: Buffer;
+  readonly valueStart: number;
+  readonly valueEnd: number;
+}
+
 /** The longest key a table takes; what is longer must be folded by the caller. */
 export const backendKeyBytesMax = 1978;
 
@@ -63,6 +72,9 @@ export interface Backend {
 
   /** Visits entries of the last committed state in key order. Synchronous; holds no snapshot afterwards. */
   scan(table: TableName, range: ScanRange, visit: ScanVisitor): void;
+
+  /** As `scan`, without making two Buffers a row, which for short rows is a third of the time. */
+  scanRows?(table: TableName, range: ScanRange, visit: (row: ScannedRow) => undefined): void;
 
   /** As `scan`, without touching the values. */
   scanKeys(table: TableName, range: ScanRange, visit: (key: Buffer) => boolean | undefined): void;

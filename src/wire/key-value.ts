@@ -57,8 +57,9 @@ export function writeKeyValueStart(
   if (key.length > 0) {
     target[at++] = keyTag;
     at = writeVarint(target, at, key.length);
-    target.latin1Write(key, at, key.length);
-    at += key.length;
+    // For short keys a loop is quicker than the call.
+    if (key.length > 24) at += target.latin1Write(key, at, key.length);
+    else for (let i = 0; i < key.length; i++) target[at++] = key.charCodeAt(i);
   }
   if (createRevision !== 0) {
     target[at++] = createTag;

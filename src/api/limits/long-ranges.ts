@@ -20,6 +20,12 @@ export const defaultLongRangeLimits: LongRangeLimits = {
 
 /** A few milliseconds of reading. */
 const readBytesPerTurn = 4 << 20;
+/** What a step of the store and a key cost, as bytes that could be copied instead. */
+const stepCostBytes = 128 * 1024;
+const keyCostBytes = 512;
+
+/** Steps of the store that a read takes before others get a turn: a millisecond or two. */
+export const stepsPerPiece = 4;
 
 export class LongRanges {
   readonly turns: Turns;
@@ -40,9 +46,9 @@ export class LongRanges {
   }
 
   /** So much was read at once, outside of the turns. */
-  noteRead(bytes: number): void {
+  noteRead(steps: number, keys: number, bytes: number): void {
     if (this.#readBytes === 0) setImmediate(() => this.#endTurn());
-    this.#readBytes += Math.max(1, bytes);
+    this.#readBytes += (steps - 1) * stepCostBytes + (keys + 1) * keyCostBytes + bytes;
   }
 
   #endTurn(): void {

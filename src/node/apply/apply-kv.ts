@@ -1,9 +1,12 @@
 // Applies the key-value commands: put, delete, transaction, compaction. Each leaves its encoded reply
 // in the writer, or returns why it failed; a command that fails changes nothing.
 
-import { asBuffer } from "../../base/bytes.ts";
+import { failpoints } from "../../base/failpoint.ts";
+import { Status } from "../../base/status.ts";
+import type { Steps } from "../../base/steps.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
+import type { WriteTxn } from "../../mvcc/write-txn.ts";
 import { decodeRequest } from "../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
 import { CompactionRequest, DeleteRangeRequest, TxnRequest } from "../../wire/generated/rpc.ts";
@@ -11,10 +14,15 @@ import { KeyValueView } from "../../wire/key-value.ts";
 import { PutView } from "../../wire/kv-requests.ts";
 import { bytesFieldSize, type HeaderEncoder, type ReplyWriter } from "../../wire/reply-writer.ts";
 import type { AuthGate } from "./auth-gate.ts";
-import { endTxn } from "./end-txn.ts";
-import { rangeEndOf } from "./range-options.ts";
-import { runTxn } from "./txn.ts";
-import { deleteBodySize, writeDeleteBody, writeTxnResponse } from "./txn-result.ts";
+import type { Applying, Outcome } from "./outcome.ts";
+import { replyBytesMax } from "./packed-key-values.ts";
+import { TxnRun } from "./txn.ts";
+import { writeResponse } from "./txn-result.ts";
+
+const appliedWithoutReply: EtcdError = {
+  code: Status.RESOURCE_EXHAUSTED,
+  message: "portal: the request was carried out, but its reply is over 2 GiB and can not be sent",
+};
 
 export class KvApplier {
   readonly #store: Store;
@@ -66,29 +74,14 @@ export class KvApplier {
     return undefined;
   }
 
-  deleteRange(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
+  deleteRange(source: Buffer, start: number, end: number, term: number): Applying {
     const request = decodeRequest(DeleteRangeRequest, source, start, end);
-    const refusal = this.#gate.deleteRange(request);
-    if (refusal) return refusal;
-    const txn = this.#store.begin();
-    const key = asBuffer(request.key);
-    const body = txn.deleteRange(key, rangeEndOf(request.rangeEnd), request.prevKv);
-    const revision = endTxn(txn);
-    const writer = this.#writer;
-    writer.begin(this.#header.size(revision, term) + deleteBodySize(body));
-    this.#header.write(writer, revision, term);
-    writeDeleteBody(writer, body);
-    return undefined;
+    return this.#gate.deleteRange(request) ?? this.#run(request, term);
   }
 
-  txn(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
+  txn(source: Buffer, start: number, end: number, term: number): Applying {
     const request = decodeRequest(TxnRequest, source, start, end);
-    const refusal = this.#gate.txn(request);
-    if (refusal) return refusal;
-    const outcome = runTxn(this.#store, this.#lessor, request);
-    if ("error" in outcome) return outcome.error;
-    writeTxnResponse(this.#writer, this.#header, outcome.revision, term, outcome.result);
-    return undefined;
+    return this.#gate.txn(request) ?? this.#run(request, term);
   }
 
   compact(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
@@ -102,6 +95,23 @@ export class KvApplier {
     return undefined;
   }
 
+  *#run(request: TxnRequest | DeleteRangeRequest, term: number): Steps<Outcome> {
+    const txn = this.#store.begin();
+    const run = new TxnRun(this.#store, this.#lessor, txn);
+    const result = yield* "compare" in request ? run.run(request) : run.deleteRange(request);
+    if (!("kind" in result)) {
+      txn.end();
+      return result;
+    }
+    const fits = run.replyBytes <= replyBytesMax;
+    const copying = fits && writeResponse(this.#writer, this.#header, txn.revision, term, result);
+    if (copying) yield* copying;
+    const announcing = this.#store.announce();
+    if (announcing) yield* announcing;
+    endTxn(txn);
+    return fits ? undefined : appliedWithoutReply;
+  }
+
   #writePutResponse(revision: number, term: number, previous: Uint8Array | undefined): void {
     const writer = this.#writer;
     const size = this.#header.size(revision, term);
@@ -109,4 +119,12 @@ export class KvApplier {
     this.#header.write(writer, revision, term);
     if (previous) writer.bytesField(0x12, previous);
   }
+}
+
+/** The moment at which a command's changes become visible to readers. Returns the revision. */
+function endTxn(txn: WriteTxn): number {
+  failpoints.beforeWritebackBuf?.reachNow();
+  const revision = txn.end();
+  failpoints.afterWritebackBuf?.reachNow();
+  return revision;
 }

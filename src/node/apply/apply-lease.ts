@@ -1,6 +1,7 @@
 // Applies the lease commands: grant, revoke (which deletes the lease's keys in one transaction),
 // checkpoint. Each leaves its encoded reply in the writer, or returns why it failed.
 
+import type { Steps } from "../../base/steps.ts";
 import { varintSizeBig } from "../../base/varint.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
@@ -13,6 +14,7 @@ import {
 } from "../../wire/generated/rpc.ts";
 import { type HeaderEncoder, numberFieldSize, type ReplyWriter } from "../../wire/reply-writer.ts";
 import type { AuthGate } from "./auth-gate.ts";
+import type { Applying } from "./outcome.ts";
 
 export class LeaseApplier {
   readonly #store: Store;
@@ -63,19 +65,21 @@ export class LeaseApplier {
     return undefined;
   }
 
-  revoke(source: Uint8Array, start: number, end: number, term: number): EtcdError | undefined {
+  revoke(source: Uint8Array, start: number, end: number, term: number): Applying {
     const request = decodeRequest(LeaseRevokeRequest, source, start, end);
-    const refusal = this.#gate.leaseRevoke(request);
-    if (refusal) return refusal;
-    const result = this.#lessor.revoke(request.ID);
-    if ("error" in result) return EtcdErrors.leaseNotFound;
-    if (result.keys.length > 0) {
-      const txn = this.#store.begin();
-      for (const key of result.keys) txn.deleteRange(key, undefined, false);
-      txn.end();
-    }
-    this.#writeHeaderOnly(term);
-    return undefined;
+    if (!this.#lessor.has(request.ID)) return EtcdErrors.leaseNotFound;
+    return this.#gate.leaseRevoke(request) ?? this.#revoke(request.ID, term);
+  }
+
+  /** For the first entry of a term. */
+  *beginTerm(): Steps<undefined> {
+    const txn = this.#store.begin();
+    yield* this.#lessor.beginTerm(this.#now());
+    txn.end();
+  }
+
+  pledge(): void {
+    this.#lessor.pledge();
   }
 
   checkpoint(source: Uint8Array, start: number, end: number, term: number): EtcdError | undefined {
@@ -86,6 +90,23 @@ export class LeaseApplier {
     }
     this.#writeHeaderOnly(term);
     return undefined;
+  }
+
+  *#revoke(id: bigint, term: number): Steps<undefined> {
+    const store = this.#store;
+    const txn = store.begin();
+    // Each key is looked up, and has a row more than one of a range.
+    const keysPerStep = Math.ceil(store.stepKeys / 4);
+    let deleted = 0;
+    for (const key of yield* this.#lessor.keysInOrder(id)) {
+      txn.deleteKey(key);
+      if (++deleted % keysPerStep === 0) yield;
+    }
+    const announcing = store.announce();
+    if (announcing) yield* announcing;
+    this.#lessor.revoke(id);
+    txn.end();
+    this.#writeHeaderOnly(term);
   }
 
   #writeHeaderOnly(term: number): void {

@@ -16,12 +16,13 @@ export interface AppliedKind {
 
 export class ApplyTimes {
   readonly slow = new Counter();
-  /** Told of runs of commands of one kind that together took longer than `warnMs`: the member served nobody else. */
+  /** Told of runs of commands of one kind that together took longer than `warnMs`: other writes have waited. */
   onSlow: ((field: number, commands: number, totalMs: number) => void) | undefined;
   warnMs = slowMs;
   readonly #kinds = new Map<number, AppliedKind>();
   /** The run under way; 0: none. */
   #field = 0;
+  #isApplying = false;
   #succeeded = 0;
   #refused = 0;
   #startedMs = 0;
@@ -38,13 +39,16 @@ export class ApplyTimes {
 
   /** A command of this kind is about to be applied. */
   next(field: number, now: () => number): void {
+    this.#isApplying = true;
     if (field === this.#field) return;
     this.end(now());
     this.#field = field;
   }
 
-  /** The command is applied, or was refused. */
+  /** The command is applied, or was refused. An entry without a command does not count. */
   count(success: boolean): void {
+    if (!this.#isApplying) return;
+    this.#isApplying = false;
     if (success) this.#succeeded++;
     else this.#refused++;
   }

@@ -3,6 +3,7 @@
 
 import { type AuthInfo, nobody } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
+import { keyAfter } from "../../auth/key-ranges.ts";
 import { asBuffer } from "../../base/bytes.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { EtcdError } from "../../wire/errors.ts";
@@ -139,6 +140,10 @@ export function checkLease(
   if (auth.checkAdmin(asker) === undefined) return undefined;
   const permissions = auth.permissionsOf(asker ?? nobody);
   if (lessor.isVouched(id, permissions)) return auth.checkRevision(asker);
+  // Mostly one permission covers them all, and then their number does not matter.
+  const { lowestKey = "", highestKey = "" } = lessor.boundsOf(id) ?? {};
+  if (permissions.writes.hasRange(lowestKey, keyAfter(highestKey)))
+    return auth.checkRevision(asker);
   for (const key of keys) {
     const refusal = auth.checkPutText(asker, key);
     if (refusal) return refusal;

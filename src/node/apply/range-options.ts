@@ -1,7 +1,8 @@
 // The wire's form of a range in the store's words.
 
 import { asBuffer } from "../../base/bytes.ts";
-import type { RangeOptions } from "../../mvcc/range.ts";
+import type { RangeFailure, RangeOptions } from "../../mvcc/range.ts";
+import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
 import type { RangeRequest } from "../../wire/generated/rpc.ts";
 
 /** A decoded RangeRequest in the store's form. */
@@ -26,4 +27,8 @@ export function rangeOptionsOf(request: RangeRequest): RangeOptions {
 /** The wire's range end in the store's form: absent for one key, one zero byte for "to the last key". */
 export function rangeEndOf(bytes: Uint8Array): Buffer | undefined {
   return bytes.length === 0 ? undefined : asBuffer(bytes);
+}
+
+export function rangeErrorOf({ error }: RangeFailure): EtcdError {
+  return error === "compacted" ? EtcdErrors.compacted : EtcdErrors.futureRevision;
 }

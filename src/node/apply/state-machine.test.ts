@@ -3,6 +3,7 @@
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Status } from "../../base/status.ts";
+import { finish } from "../../base/steps.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import { AlarmRequest, AlarmResponse, TxnRequest } from "../../wire/generated/rpc.ts";
 import { CommandField } from "../replica-types.ts";
@@ -14,7 +15,7 @@ import {
   putCommand,
   turns,
 } from "../testing/member-world.ts";
-import { runReadOnlyTxn } from "./txn.ts";
+import { TxnRun } from "./txn.ts";
 
 let world: MemberWorld;
 
@@ -230,19 +231,16 @@ describe("transactions", () => {
     await world.put("a", "1");
     const index = world.replica.appliedIndex;
     const { store, lessor } = world.replica;
-    const read = (request: Txn) => runReadOnlyTxn(store, lessor, TxnRequest.fromPartial(request));
+    const read = (request: Txn) =>
+      finish(new TxnRun(store, lessor).run(TxnRequest.fromPartial(request)));
     expect(read({ compare: [compareValue("a", "=", "1")], success: [range("a")] })).toMatchObject({
-      revision: 2,
-      result: { succeeded: true, responses: [{ kind: "range", body: { count: 1 } }] },
+      succeeded: true,
+      responses: [{ kind: "range", revision: 2, count: 1 }],
     });
-    expect(read({ success: [range("a", { revision: 99 })] })).toEqual({
-      error: EtcdErrors.futureRevision,
-    });
+    expect(read({ success: [range("a", { revision: 99 })] })).toBe(EtcdErrors.futureRevision);
     await world.put("a", "2");
     await world.compact(3);
-    expect(read({ success: [range("a", { revision: 2 })] })).toEqual({
-      error: EtcdErrors.compacted,
-    });
+    expect(read({ success: [range("a", { revision: 2 })] })).toBe(EtcdErrors.compacted);
     expect(world.replica.appliedIndex).toBe(index + 2);
   });
 
@@ -277,7 +275,7 @@ describe("leases", () => {
     await world.grant(10n, 1000);
     await world.pass(301_000, 1000);
     await world.reopen();
-    const left = (id: bigint) => world.replica.lessor.timeToLive(id, world.clock.now(), false)?.ttl;
+    const left = (id: bigint) => world.replica.lessor.timeToLive(id, world.clock.now())?.ttl;
     expect(left(9n)).toBe(700);
     await world.replica.leaseCalls.renew(9n);
     await world.reopen();

@@ -5,6 +5,7 @@ import { nobody } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import { asBuffer } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoint.ts";
+import type { Steps } from "../../base/steps.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
 import {
@@ -35,6 +36,7 @@ import { LeaseApplier } from "./apply-lease.ts";
 import { Askers } from "./askers.ts";
 import { AuthGate } from "./auth-gate.ts";
 import { CommandView, v2RequestField } from "./command.ts";
+import { type Applying, isUnfinished, type Outcome } from "./outcome.ts";
 import { costOfTxn } from "./quota.ts";
 
 export interface StateMachineOptions {
@@ -145,12 +147,9 @@ export class StateMachine {
     this.alarms.load(this.#store.getMeta(MetaKey.alarms));
   }
 
-  /** Applies one entry. Returns why its command was refused, or undefined; `term` goes into the reply. */
-  apply(entry: Entry, term: number): EtcdError | undefined {
-    if (entry.term !== this.#appliedTerm) {
-      this.#appliedTerm = entry.term;
-      this.#store.setMeta(MetaKey.term, Buffer.from(String(entry.term)));
-    }
+  /** Applies one entry. `term` goes into the reply. No other may be applied before its steps are run, if it has any. */
+  apply(entry: Entry, term: number): Applying {
+    if (entry.term !== this.#appliedTerm) return this.#applyFirstOfTerm(entry, term);
     this.idPrefix = 0;
     this.idCounter = 0;
     if (entry.type !== EntryType.normal) return this.#applyConfChange(entry);
@@ -160,21 +159,17 @@ export class StateMachine {
     this.idPrefix = command.idPrefix;
     this.idCounter = command.idCounter;
     const data = asBuffer(entry.data);
-    const { applyTimes } = this.#metrics;
-    applyTimes.next(command.field, this.#now);
-    let refusal: EtcdError | undefined;
+    this.#metrics.applyTimes.next(command.field, this.#now);
     try {
       this.#gate.asker = this.#auth.enabled
         ? this.#askers.read(data, command.askerStart, command.askerEnd)
         : nobody;
-      refusal = this.#dispatch(command, data, entry.index, term);
+      return this.#dispatch(command, data, entry.index, term);
     } catch (error) {
       // A request that can not be read is refused before it changed anything, and again at every replay.
       if (!(error instanceof UnreadableRequest)) throw error;
-      refusal = { code: error.code, message: error.message };
+      return { code: error.code, message: error.message };
     }
-    applyTimes.count(refusal === undefined);
-    return refusal;
   }
 
   /** What a member tells the cluster when it starts: its name and where clients reach it. */
@@ -201,12 +196,20 @@ export class StateMachine {
     return [CommandField.downgradeInfoSet, DowngradeInfoSetRequest.encode(request).finish()];
   }
 
+  *#applyFirstOfTerm(entry: Entry, term: number): Steps<Outcome> {
+    yield* this.#lease.beginTerm();
+    this.#appliedTerm = entry.term;
+    this.#store.setMeta(MetaKey.term, Buffer.from(String(entry.term)));
+    const applying = this.apply(entry, term);
+    return isUnfinished(applying) ? yield* applying : applying;
+  }
+
   #dispatch(
     { field, start, end }: CommandView,
     data: Buffer,
     index: number,
     term: number,
-  ): EtcdError | undefined {
+  ): Applying {
     if (this.alarms.has(AlarmType.corrupt) && refusedWhenCorrupt.has(field)) {
       return EtcdErrors.corrupt;
     }
@@ -216,7 +219,9 @@ export class StateMachine {
         this.#metrics.putBytes.value += end - start;
         return this.#isFull() ? EtcdErrors.noSpace : this.#kv.put(data, start, end, term);
       case CommandField.txn:
-        this.#metrics.txns.value += 1;
+        // An empty one is a leader's pledge: no client's comes into the log, and to an etcd it means nothing.
+        if (start === end) this.#lease.pledge();
+        else this.#metrics.txns.value += 1;
         return this.#txn(data, start, end, term);
       case CommandField.deleteRange:
         this.#metrics.deletes.value += 1;
@@ -268,7 +273,7 @@ export class StateMachine {
     return this.alarms.has(AlarmType.noSpace);
   }
 
-  #txn(data: Buffer, start: number, end: number, term: number): EtcdError | undefined {
+  #txn(data: Buffer, start: number, end: number, term: number): Applying {
     if (this.#isFull() && costOfTxn(decodeRequest(TxnRequest, data, start, end)) > 0) {
       return EtcdErrors.noSpace;
     }

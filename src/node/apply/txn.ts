@@ -1,46 +1,29 @@
-// Runs one transaction: evaluates the compares of every level against the state before the whole
+// Runs one transaction, in steps: evaluates the compares of every level against the state before the whole
 // transaction, checks the operations of the branches that will run, then runs them. What is refused is
-// refused before anything changed.
+// refused before anything changed. One that only reads sees the state at its start, whatever is written meanwhile.
 
-import { asBuffer, compareBytes } from "../../base/bytes.ts";
+import { assert } from "../../base/assert.ts";
+import { asBuffer } from "../../base/bytes.ts";
+import type { Steps } from "../../base/steps.ts";
 import type { Lessor } from "../../lease/lessor.ts";
-import type { RangeOptions, RangeResult } from "../../mvcc/range.ts";
+import type { RangeFailure, RangeOptions, ReadPoint } from "../../mvcc/range.ts";
+import type { RangeScan } from "../../mvcc/range-scan.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { WriteTxn } from "../../mvcc/write-txn.ts";
-import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
+import { type EtcdError, EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import type {
   Compare,
+  DeleteRangeRequest,
   PutRequest,
   RangeRequest,
   RequestOp,
   TxnRequest,
 } from "../../wire/generated/rpc.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
-import { endTxn } from "./end-txn.ts";
-import { rangeEndOf, rangeOptionsOf } from "./range-options.ts";
-import type { OperationResult, TxnResult } from "./txn-result.ts";
-
-export type TxnOutcome =
-  | { readonly revision: number; readonly result: TxnResult }
-  | { readonly error: EtcdError };
-
-/** Runs a transaction that may write. */
-export function runTxn(store: Store, lessor: Lessor, request: TxnRequest): TxnOutcome {
-  const plan = planOf(store, request);
-  const error = checkPlan(store, lessor, plan);
-  if (error) return { error };
-  const txn = store.begin();
-  const result = runWrites(txn, plan);
-  return { revision: endTxn(txn), result };
-}
-
-/** Runs a transaction that only reads; the same plan and checks, no write transaction. */
-export function runReadOnlyTxn(store: Store, lessor: Lessor, request: TxnRequest): TxnOutcome {
-  const plan = planOf(store, request);
-  const error = checkPlan(store, lessor, plan);
-  if (error) return { error };
-  return { revision: store.currentRevision, result: runReads(store, plan) };
-}
+import { holdsFor, holdsForMissing, needsValue } from "./compare.ts";
+import { KeyValuesTag, PackedKeyValues, replyBytesMax } from "./packed-key-values.ts";
+import { rangeEndOf, rangeErrorOf, rangeOptionsOf } from "./range-options.ts";
+import type { OperationResult } from "./txn-result.ts";
 
 /** The branch that a transaction takes, and those of the transactions nested in it. */
 interface Plan {
@@ -50,74 +33,187 @@ interface Plan {
   readonly nested: readonly (Plan | undefined)[];
 }
 
-interface Readable {
-  range(options: RangeOptions): RangeResult;
-}
+/** An operation costs about as much as passing so many keys of a range, and one more for so many bytes. */
+const keysPerOperation = 4;
+const bytesPerKey = 512;
 
-function planOf(store: Store, request: TxnRequest): Plan {
-  const succeeded = request.compare.every((compare) => holds(store, compare));
-  const operations = succeeded ? request.success : request.failure;
-  const nested = operations.map(({ request: operation }) =>
-    operation?.$case === "requestTxn" ? planOf(store, operation.value) : undefined,
-  );
-  return { succeeded, operations, nested };
-}
+export class TxnRun {
+  readonly #store: Store;
+  readonly #lessor: Lessor;
+  readonly #txn: WriteTxn | undefined;
+  readonly #start: ReadPoint;
+  /** Since the last step ended, in keys. */
+  #work = 0;
+  /** Of the answers before `#packing`. */
+  #packedBytes = 0;
+  #packing: PackedKeyValues | undefined;
+  #scan: RangeScan | undefined;
 
-function checkPlan(store: Store, lessor: Lessor, plan: Plan): EtcdError | undefined {
-  for (const [i, { request }] of plan.operations.entries()) {
-    const nested = plan.nested[i];
-    let error: EtcdError | undefined;
-    if (nested) error = checkPlan(store, lessor, nested);
-    else if (request?.$case === "requestRange")
-      error = checkRevision(store, request.value.revision);
-    else if (request?.$case === "requestPut") error = checkPut(store, lessor, request.value);
-    if (error) return error;
+  /** Without `txn` it may only read. Then its steps throw a StatusError when the history that they need is gone. */
+  constructor(store: Store, lessor: Lessor, txn?: WriteTxn) {
+    this.#store = store;
+    this.#lessor = lessor;
+    this.#txn = txn;
+    this.#start = store.point;
   }
-  return undefined;
-}
 
-function checkRevision(store: Store, revision: number): EtcdError | undefined {
-  if (revision === 0) return undefined;
-  if (revision > store.currentRevision) return EtcdErrors.futureRevision;
-  return revision < store.compactRevision ? EtcdErrors.compacted : undefined;
-}
+  /** Of the KeyValues in the answers so far. Beyond `replyBytesMax` the result is incomplete. */
+  get replyBytes(): number {
+    return this.#packedBytes + (this.#packing?.bytes ?? 0);
+  }
 
-function checkPut(store: Store, lessor: Lessor, request: PutRequest): EtcdError | undefined {
-  if (request.lease !== 0n && !lessor.has(request.lease)) return EtcdErrors.leaseNotFound;
-  if (!request.ignoreValue && !request.ignoreLease) return undefined;
-  return store.getCurrent(asBuffer(request.key)) ? undefined : EtcdErrors.keyNotFound;
-}
+  /** Memory in use, about. */
+  get heldBytes(): number {
+    return this.replyBytes + (this.#scan?.heldBytes ?? 0);
+  }
 
-function runWrites(txn: WriteTxn, plan: Plan): TxnResult {
-  const responses = plan.operations.map(({ request }, i): OperationResult => {
-    switch (request?.$case) {
-      case "requestPut":
-        return runPut(txn, request.value);
-      case "requestDeleteRange": {
-        const { key, rangeEnd, prevKv } = request.value;
-        const result = txn.deleteRange(asBuffer(key), rangeEndOf(rangeEnd), prevKv);
-        return { kind: "delete", revision: txn.revision, ...result };
-      }
-      case "requestRange":
-        return runRange(txn, request.value);
-      default:
-        return runWrites(txn, plan.nested[i] as Plan);
+  *run(request: TxnRequest): Steps<OperationResult | EtcdError> {
+    const plan = yield* this.#plan(request);
+    return this.#check(plan) ?? (yield* this.#execute(plan));
+  }
+
+  *deleteRange({ key, rangeEnd, prevKv }: DeleteRangeRequest): Steps<OperationResult> {
+    const txn = this.#txn as WriteTxn;
+    const previous = prevKv ? this.#pack(KeyValuesTag.deleted) : undefined;
+    const deleted = yield* txn.deleteInSteps(asBuffer(key), rangeEndOf(rangeEnd), previous?.add);
+    this.#work += deleted + (previous?.bytes ?? 0) / bytesPerKey;
+    return { kind: "delete", revision: txn.revision, deleted, previous };
+  }
+
+  *#plan(request: TxnRequest): Steps<Plan> {
+    let succeeded = true;
+    for (let i = 0; succeeded && i < request.compare.length; i++) {
+      const compare = request.compare[i] as Compare;
+      const isNewest = this.#store.currentRevision === this.#start.revision;
+      const isPlain = isNewest && compare.rangeEnd.length === 0;
+      succeeded = isPlain ? this.#holdsNow(compare) : yield* this.#holdsForAll(compare);
+      if (this.#endsStep()) yield;
     }
-  });
-  return { kind: "txn", succeeded: plan.succeeded, responses };
+    const operations = succeeded ? request.success : request.failure;
+    const nested: Plan[] = [];
+    for (let i = 0; i < operations.length; i++) {
+      const operation = (operations[i] as RequestOp).request;
+      if (operation?.$case === "requestTxn") nested[i] = yield* this.#plan(operation.value);
+    }
+    return { succeeded, operations, nested };
+  }
+
+  #holdsNow(compare: Compare): boolean {
+    const current = this.#store.getCurrent(asBuffer(compare.key));
+    if (!current) return holdsForMissing(compare);
+    this.#work += current.length / bytesPerKey;
+    return holdsFor(compare, new KeyValueView().read(current), current);
+  }
+
+  *#holdsForAll(compare: Compare): Steps<boolean> {
+    const [key, rangeEnd] = [asBuffer(compare.key), asBuffer(compare.rangeEnd)];
+    const scan = this.#scanOf({ key, rangeEnd, keysOnly: !needsValue(compare) }, this.#start);
+    const view = new KeyValueView();
+    let holds = true;
+    const steps = scan.read((source, start, end) => {
+      this.#work += 1 + (end - start) / bytesPerKey;
+      holds &&= holdsFor(compare, view.read(source, start, end), source);
+    });
+    for (let step = steps.next(); holds; step = steps.next()) {
+      throwOn(step.value);
+      if (step.done) return scan.count > 0 || holdsForMissing(compare);
+      yield;
+    }
+    return false;
+  }
+
+  #check({ operations, nested }: Plan): EtcdError | undefined {
+    for (let i = 0; i < operations.length; i++) {
+      const { request } = operations[i] as RequestOp;
+      let error: EtcdError | undefined;
+      if (request?.$case === "requestTxn") error = this.#check(nested[i] as Plan);
+      else if (request?.$case === "requestRange") error = this.#checkRange(request.value);
+      else if (request?.$case === "requestPut") error = this.#checkPut(request.value);
+      if (error) return error;
+    }
+    return undefined;
+  }
+
+  #checkRange({ revision }: RangeRequest): EtcdError | undefined {
+    if (revision === 0) return undefined;
+    if (revision > this.#start.revision) return EtcdErrors.futureRevision;
+    return revision < this.#start.compactRevision ? EtcdErrors.compacted : undefined;
+  }
+
+  #checkPut({ key, lease, ignoreValue, ignoreLease }: PutRequest): EtcdError | undefined {
+    if (lease !== 0n && !this.#lessor.has(lease)) return EtcdErrors.leaseNotFound;
+    if (!ignoreValue && !ignoreLease) return undefined;
+    return this.#store.getCurrent(asBuffer(key)) ? undefined : EtcdErrors.keyNotFound;
+  }
+
+  *#execute({ succeeded, operations, nested }: Plan): Steps<OperationResult> {
+    const responses: OperationResult[] = [];
+    for (let i = 0; i < operations.length; i++) {
+      const { request } = operations[i] as RequestOp;
+      switch (request?.$case) {
+        case "requestPut":
+          responses.push(this.#put(request.value));
+          break;
+        case "requestDeleteRange":
+          responses.push(yield* this.deleteRange(request.value));
+          break;
+        case "requestRange":
+          responses.push(yield* this.#range(request.value));
+          break;
+        default:
+          responses.push(yield* this.#execute(nested[i] as Plan));
+      }
+      if (this.#endsStep()) yield;
+    }
+    return { kind: "txn", succeeded, responses };
+  }
+
+  #put(request: PutRequest): OperationResult {
+    const txn = this.#txn as WriteTxn;
+    const previous = runPut(txn, request);
+    if (previous) {
+      this.#packedBytes += previous.length;
+      this.#work += previous.length / bytesPerKey;
+    }
+    return { kind: "put", revision: txn.revision, previous };
+  }
+
+  *#range(request: RangeRequest): Steps<OperationResult> {
+    const point = this.#txn ? this.#store.point : this.#start;
+    const scan = this.#scanOf(rangeOptionsOf(request), point);
+    const kvs = this.#pack(KeyValuesTag.range);
+    throwOn(yield* scan.read(kvs.add));
+    this.#work += scan.count + kvs.bytes / bytesPerKey;
+    return { kind: "range", revision: point.revision, kvs, more: scan.more, count: scan.count };
+  }
+
+  #scanOf(options: RangeOptions, point: ReadPoint): RangeScan {
+    const scan = this.#store.scan(options, point);
+    assert(!("error" in scan), "a checked range failed");
+    this.#scan = scan;
+    return scan;
+  }
+
+  #pack(tag: number): PackedKeyValues {
+    this.#packedBytes = this.replyBytes;
+    this.#packing = new PackedKeyValues(tag, replyBytesMax - this.#packedBytes);
+    return this.#packing;
+  }
+
+  /** Counts one operation. */
+  #endsStep(): boolean {
+    this.#work += keysPerOperation;
+    if (this.#work < this.#store.stepKeys) return false;
+    this.#work = 0;
+    return true;
+  }
 }
 
-function runReads(store: Store, plan: Plan): TxnResult {
-  const responses = plan.operations.map(
-    ({ request }, i): OperationResult =>
-      request?.$case === "requestRange"
-        ? runRange(store, request.value)
-        : runReads(store, plan.nested[i] as Plan),
-  );
-  return { kind: "txn", succeeded: plan.succeeded, responses };
+function throwOn(failure: RangeFailure | undefined): void {
+  if (failure) throw toStatusError(rangeErrorOf(failure));
 }
 
-function runPut(txn: WriteTxn, request: PutRequest): OperationResult {
+function runPut(txn: WriteTxn, request: PutRequest): Uint8Array | undefined {
   const key = asBuffer(request.key);
   let { value, lease } = request;
   if (request.ignoreValue || request.ignoreLease) {
@@ -129,80 +225,5 @@ function runPut(txn: WriteTxn, request: PutRequest): OperationResult {
       if (request.ignoreLease) lease = old.lease;
     }
   }
-  const previous = txn.put(key, value, lease, request.prevKv);
-  return { kind: "put", revision: txn.revision, previous };
-}
-
-function runRange(view: Readable, request: RangeRequest): OperationResult {
-  const result = view.range(rangeOptionsOf(request));
-  if ("error" in result) throw new Error(`a checked range failed: ${result.error}`);
-  return { kind: "range", revision: result.revision, body: result };
-}
-
-/** A compare holds when it holds for every key of its range; a missing key counts as one with zeros. */
-function holds(store: Store, compare: Compare): boolean {
-  const key = asBuffer(compare.key);
-  const rangeEnd = rangeEndOf(compare.rangeEnd);
-  const view = new KeyValueView();
-  if (!rangeEnd) {
-    const current = store.getCurrent(key);
-    return current ? holdsFor(compare, view.read(current), current) : holdsForMissing(compare);
-  }
-  const result = store.range({ key, rangeEnd });
-  if ("error" in result) return false;
-  if (result.kvs.length === 0) return holdsForMissing(compare);
-  return result.kvs.every((kv) => holdsFor(compare, view.read(kv), kv));
-}
-
-function holdsForMissing(compare: Compare): boolean {
-  // A missing key has no value to compare with, not even an empty one.
-  if (compare.target === 3) return false;
-  return compareNumbers(compare, 0n);
-}
-
-function holdsFor(compare: Compare, kv: KeyValueView, bytes: Uint8Array): boolean {
-  switch (compare.target) {
-    case 0:
-      return compareNumbers(compare, BigInt(kv.version));
-    case 1:
-      return compareNumbers(compare, BigInt(kv.createRevision));
-    case 2:
-      return compareNumbers(compare, BigInt(kv.modRevision));
-    case 3: {
-      const union = compare.targetUnion;
-      const wanted = union?.$case === "value" ? union.value : new Uint8Array(0);
-      const actual = bytes.subarray(kv.valueStart, kv.valueEnd);
-      return outcomeHolds(compare.result, compareBytes(actual, wanted));
-    }
-    case 4:
-      return compareNumbers(compare, kv.lease);
-    default:
-      // An unknown target compares nothing with nothing, as in etcd.
-      return outcomeHolds(compare.result, 0);
-  }
-}
-
-const numberCases = ["version", "createRevision", "modRevision", "value", "lease"] as const;
-
-function compareNumbers(compare: Compare, actual: bigint): boolean {
-  const union = compare.targetUnion;
-  // The number counts only when it was given for the target that is compared; otherwise it is 0.
-  const given = union && union.$case === numberCases[compare.target as number];
-  const wanted = given && typeof union.value === "bigint" ? union.value : 0n;
-  return outcomeHolds(compare.result, actual < wanted ? -1 : actual > wanted ? 1 : 0);
-}
-
-function outcomeHolds(wanted: number, order: number): boolean {
-  switch (wanted) {
-    case 0:
-      return order === 0;
-    case 1:
-      return order > 0;
-    case 2:
-      return order < 0;
-    case 3:
-      return order !== 0;
-    default:
-      return true;
-  }
+  return txn.put(key, value, lease, request.prevKv);
 }

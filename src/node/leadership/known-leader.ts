@@ -27,7 +27,7 @@ export class KnownLeader {
   #electedMs = Number.NEGATIVE_INFINITY;
   #lostMs: number;
   #tickedMs = Number.POSITIVE_INFINITY;
-  readonly #waiters: (() => void)[] = [];
+  readonly #listeners = new Set<() => void>();
   readonly #begun = deferred();
 
   constructor(parts: KnownLeaderParts) {
@@ -64,7 +64,7 @@ export class KnownLeader {
     if (this.#role === "leader" && state.role !== "leader") lessor.demote();
     this.#leader = state.leader;
     this.#role = state.role;
-    if (isChange) for (const wake of this.#waiters.splice(0)) wake();
+    if (isChange) for (const listener of this.#listeners) listener();
     return isChange;
   }
 
@@ -80,12 +80,10 @@ export class KnownLeader {
 
   /**
    * The first entry of this leader's term is applied, and so everything that any leader before has acknowledged: it
-   * lets leases run from now on. Clients may have renewed at the leader before, so each gets an election's time on
-   * top, unless there was no other member that could have led.
+   * lets leases run from now on.
    */
-  begin(isAlone: boolean): void {
-    const { lessor, clock, electionTimeoutMs } = this.#parts;
-    lessor.promote(clock.now(), isAlone ? 0 : electionTimeoutMs);
+  begin(): void {
+    this.#parts.lessor.promote(this.#parts.clock.now());
     this.#begun.resolve();
   }
 
@@ -102,12 +100,20 @@ export class KnownLeader {
   /** Resolves at the next change of leader, or after `timeoutMs`. */
   changed(timeoutMs: number): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.#parts.clock.setTimer(timeoutMs, resolve, { unref: true });
-      this.#waiters.push(() => {
+      const wake = () => {
         timer.cancel();
+        stop();
         resolve();
-      });
+      };
+      const timer = this.#parts.clock.setTimer(timeoutMs, wake, { unref: true });
+      const stop = this.onChange(wake);
     });
+  }
+
+  /** Calls `listener` at each change of leader, until the result is called. */
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   /** What to say to a request that began at `startedMs` and got no outcome in time: as etcd says it. */

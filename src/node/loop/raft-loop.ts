@@ -15,8 +15,9 @@ import {
 } from "../../raft/message.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Ready, SoftState } from "../../raft/ready.ts";
-import type { Entry, HardState } from "../../raft/types.ts";
+import type { HardState } from "../../raft/types.ts";
 import type { WalRefusedError } from "../../wal/errors.ts";
+import type { Applier } from "./applier.ts";
 import { HeldApply } from "./held-apply.ts";
 import type { Log } from "./log.ts";
 import { LogWriter } from "./log-writer.ts";
@@ -24,8 +25,6 @@ import type { Proposals } from "./proposals.ts";
 import type { ReadRounds } from "./read-rounds.ts";
 
 export interface RaftLoopHandler {
-  /** Applies committed entries, in order, each once. */
-  apply(entries: readonly Entry[]): void;
   /** The core's time goes on: a leader's heartbeats are about to go out. */
   onTick(): void;
   /** The leader or this member's role changed. */
@@ -59,6 +58,7 @@ export interface RaftLoopParts {
   readonly clock: Clock;
   readonly proposals: Proposals;
   readonly reads: ReadRounds;
+  readonly applier: Pick<Applier, "add" | "isIdle" | "whenIdle">;
   readonly handler: RaftLoopHandler;
   readonly kept: KeptLog;
 }
@@ -79,6 +79,7 @@ export class RaftLoop {
   readonly #clock: Clock;
   readonly #proposals: Proposals;
   readonly #reads: ReadRounds;
+  readonly #applier: RaftLoopParts["applier"];
   readonly #handler: RaftLoopHandler;
   readonly #writer: LogWriter;
   readonly #kept: KeptLog;
@@ -101,6 +102,7 @@ export class RaftLoop {
     this.#clock = parts.clock;
     this.#proposals = parts.proposals;
     this.#reads = parts.reads;
+    this.#applier = parts.applier;
     this.#handler = parts.handler;
     this.#kept = parts.kept;
     this.#writer = new LogWriter(parts.log, parts.hardState, parts.clock, {
@@ -109,15 +111,18 @@ export class RaftLoop {
         this.#handler.onLogWritten(ms, bytes);
         this.run();
       },
-      installSnapshot: (snapshot, hardState) => this.#handler.installSnapshot(snapshot, hardState),
+      installSnapshot: async (snapshot, hardState) => {
+        await this.#applier.whenIdle();
+        await this.#handler.installSnapshot(snapshot, hardState);
+      },
       onRefused: (error) => this.#onLogRefused(error),
       onFailed: (error) => this.#fail(error),
     });
   }
 
-  /** Nothing is being written and nothing waits to be. */
+  /** Nothing is being written or applied, and nothing waits to be. */
   get isIdle(): boolean {
-    return this.#isStopped || this.#writer.isIdle;
+    return this.#isStopped || (this.#writer.isIdle && this.#applier.isIdle);
   }
 
   /** There is no space for the log. */
@@ -247,10 +252,11 @@ export class RaftLoop {
   #apply(message: Message): void {
     // The others may begin on what is to be written while this member applies.
     this.#flush();
-    this.#handler.apply(message.entries);
-    this.#deliver(message.responses);
-    this.#compact();
-    this.#reads.release(this.#raw.applied);
+    this.#applier.add(message.entries, () => {
+      this.#deliver(message.responses);
+      this.#compact();
+      this.#reads.release(this.#raw.applied);
+    });
   }
 
   /**
@@ -302,6 +308,8 @@ export class RaftLoop {
   }
 
   #onLogRefused(error: WalRefusedError): boolean {
+    // What is committed must not be refused with the rest: the write is tried again when that is applied.
+    if (this.isAlone && this.#raw.applied < this.#raw.commit) return false;
     if (!this.#handler.onLogRefused(error)) return false;
     this.#raw.abandonUnstable();
     // Nothing is left to do until something comes: a run now would only find the disk full again.

@@ -36,7 +36,7 @@ export class RemoteMembers implements PeerCalls {
       return {
         ttl: answer.TTL,
         grantedTtl: answer.grantedTTL,
-        keys: answer.keys.map(asBuffer),
+        keys: answer.keys.map((key) => asBuffer(key).latin1Slice(0, key.length)),
       };
     } catch (error) {
       if (error instanceof StatusError && error.code === Status.NOT_FOUND) return undefined;

@@ -5,6 +5,7 @@
 
 import { join } from "node:path";
 import type { Histogram } from "../../base/instruments.ts";
+import { orAborted } from "../../base/or-aborted.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
@@ -55,7 +56,7 @@ export class MemberSnapshots implements SnapshotFiles {
   readonly #closing = new Set<Promise<void>>();
   #readers = 0;
   #sequence = 0;
-  #isClosed = false;
+  readonly #closed = new AbortController();
 
   constructor(parts: MemberSnapshotsParts) {
     this.#parts = parts;
@@ -77,6 +78,7 @@ export class MemberSnapshots implements SnapshotFiles {
     await this.#takeTurn(signal);
     try {
       const { store, appliedIndex } = this.#parts;
+      while (store.openTxn) await orAborted(store.whenWritten(), this.#closed.signal);
       await store.flush(appliedIndex());
       await this.#requireSpace();
       return await this.#write(path, signal, writeFile);
@@ -119,7 +121,7 @@ export class MemberSnapshots implements SnapshotFiles {
     signal: AbortSignal | undefined,
     writeFile: typeof writeDatabaseFile,
   ): Promise<DatabaseFileFacts> {
-    if (this.#isClosed) throw toStatusError(EtcdErrors.stopped);
+    if (this.#closed.signal.aborted) throw toStatusError(EtcdErrors.stopped);
     const { store, disk, clock, writeSeconds } = this.#parts;
     const startedMs = clock.now();
     const abort = new AbortController();
@@ -158,8 +160,8 @@ export class MemberSnapshots implements SnapshotFiles {
 
   /** Gives up what is being written and built; resolves when only the store's own database is open. */
   async close(): Promise<void> {
-    this.#isClosed = true;
     const stopped = toStatusError(EtcdErrors.stopped);
+    this.#closed.abort(stopped);
     for (const { fail } of this.#waiting.splice(0)) fail(stopped);
     for (const { abort } of this.#writing.values()) abort.abort(stopped);
     await this.#installer.close();
@@ -189,7 +191,7 @@ export class MemberSnapshots implements SnapshotFiles {
   }
 
   async #takeTurn(signal: AbortSignal | undefined): Promise<void> {
-    if (this.#isClosed) throw toStatusError(EtcdErrors.stopped);
+    if (this.#closed.signal.aborted) throw toStatusError(EtcdErrors.stopped);
     if (this.#writes < writesMax) {
       this.#writes++;
       return;

@@ -9,6 +9,7 @@ import { encodeUser } from "../../auth/auth-rows.ts";
 import { systemClock } from "../../io/clock.ts";
 import { systemDisk } from "../../io/disk.ts";
 import { MemoryDisk } from "../../io/disk-memory.ts";
+import { withoutEnd } from "../../lease/lease.ts";
 import { Lessor } from "../../lease/lessor.ts";
 import { readMarks } from "../../mvcc/export.ts";
 import { Store } from "../../mvcc/store.ts";
@@ -31,6 +32,7 @@ import type { SnapshotPoint } from "./snapshot-files.ts";
 import { removeLeftovers } from "./snapshot-reader.ts";
 import { writeDatabaseFile } from "./write-database-file.ts";
 
+const readClocks = () => ({ memberId: 1n, nowMs: 0, wallMs: 0, uptimeMs: 0 });
 const clock = systemClock;
 const bytes = (text: string) => Buffer.from(text);
 const confState = {
@@ -55,7 +57,7 @@ async function makeFolder(): Promise<string> {
 /** A state with something in every bucket. */
 async function filledStore(backend: Backend, puts = 50): Promise<Store> {
   const store = Store.open({}, { backend });
-  const lessor = Lessor.open({ minTtlSeconds: 1 }, { rows: store, backend });
+  const lessor = new Lessor({ minTtlSeconds: 1 }, { rows: store, backend, readClocks });
   store.onLeaseChange = (key, from, to) => {
     if (from !== 0n) lessor.detach(from, key);
     if (to !== 0n) lessor.attach(to, key);
@@ -125,18 +127,21 @@ function rootUser(): Uint8Array {
   });
 }
 
+/** Without the ends of leases: etcd's file has no place for them. */
 function rowsOf(backend: Backend, table: Parameters<Backend["scan"]>[0]): [string, string][] {
   const rows: [string, string][] = [];
   backend.scan(table, {}, (key, value) => {
-    rows.push([key.toString("latin1"), value.toString("latin1")]);
+    const row = table === "lease" ? withoutEnd(value) : value;
+    rows.push([key.toString("latin1"), row.toString("latin1")]);
     return undefined;
   });
-  return rows;
+  return rows.filter(([key]) => key !== "leaseAnchor");
 }
 
 function leasesOf(backend: Backend): unknown {
-  const lessor = Lessor.open({ minTtlSeconds: 1 }, { rows: { stage: () => {} }, backend });
-  return [lessor.size, lessor.timeToLive(77n, 0, true), lessor.timeToLive(-1n, 0, true)];
+  const rows = { stage: () => {} };
+  const lessor = new Lessor({ minTtlSeconds: 1 }, { rows, backend, readClocks });
+  return lessor.leases().map((id) => [id, lessor.timeToLive(id, 0), lessor.keysOf(id)]);
 }
 
 /** Tables that must come out as they went in; where history lies in its chunks may differ. */

@@ -6,6 +6,7 @@ import { storageVersionIn } from "../../base/versions.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
 import { Pace } from "../../io/pace.ts";
+import { withoutEnd } from "../../lease/lease.ts";
 import { HistoryExport, readMarks, type StoreMarks } from "../../mvcc/export.ts";
 import type { BackendSnapshot, TableName } from "../../storage/backend.ts";
 import { type BboltBucket, BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
@@ -142,7 +143,8 @@ async function copyTable(
     snapshot.scan(table, { start, limit: pieceRows }, (key, value) => {
       rows++;
       last = Buffer.concat([key, Buffer.alloc(1)]);
-      bucket.addRange(key, 0, key.length, value, 0, value.length);
+      const row = table === "lease" ? withoutEnd(value) : value;
+      bucket.addRange(key, 0, key.length, row, 0, row.length);
       return undefined;
     });
     start = rows < pieceRows ? undefined : last;

@@ -153,11 +153,14 @@ export interface RawStreamCall extends ServerCall {
   writeParts(parts: readonly Uint8Array[]): boolean;
   /**
    * Several messages back to back, each behind its 5-byte prefix (0, length): what a stream with many small
-   * messages gathers and hands over at once. Sent as they are, without compression or a size check.
+   * messages gathers and hands over at once. Sent as they are, without compression or a size check. The last one may
+   * be completed by the next call, with 0 `messages`.
    */
   writeFramed(source: Uint8Array, start: number, end: number, messages: number): boolean;
   /** Ends the call; nothing is written or received afterwards. */
   end(code: StatusCode, message: string, trailers?: MetadataLike): void;
+  /** As `end`, for a client that does not read: what waits for it is dropped, and it sees INTERNAL. */
+  abort(reason: string): void;
   /** Stops messages from being delivered, and in the end the peer from sending. */
   pause(): void;
   resume(): void;

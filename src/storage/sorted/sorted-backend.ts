@@ -9,6 +9,7 @@ import {
   type Backend,
   type BackendSnapshot,
   backendKeyBytesMax,
+  type ScannedRow,
   type ScanRange,
   type ScanVisitor,
   type TableName,
@@ -63,6 +64,10 @@ export class SortedBackend implements Backend {
 
   scan(table: TableName, range: ScanRange, visit: ScanVisitor): void {
     this.#scan(this.versions.current, table, range, (row) => visit(keyOf(row), valueIn(row)));
+  }
+
+  scanRows(table: TableName, range: ScanRange, visit: (row: ScannedRow) => undefined): void {
+    this.#scan(this.versions.current, table, range, visit);
   }
 
   scanKeys(table: TableName, range: ScanRange, visit: (key: Buffer) => boolean | undefined): void {

@@ -4,6 +4,7 @@
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HeaderList, Http2Stream } from "../../http2/types.ts";
+import { ErrorCode } from "../../http2/types.ts";
 import { MessageReader, tooLongToSendText, writeFrameHeader } from "../message-reader.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
 import type { RawStreamCall, RawStreamHandler, RawStreamOpener } from "../types.ts";
@@ -127,6 +128,12 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
     this.#reader.release();
     this.#single = undefined;
     this.sendStatus(code, message, own);
+  }
+
+  abort(reason: string): void {
+    if (!this.beginAnswer(Status.INTERNAL, reason)) return;
+    this.#reader.release();
+    this.stream.reset(ErrorCode.INTERNAL_ERROR);
   }
 
   pause(): void {

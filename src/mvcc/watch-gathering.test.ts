@@ -1,0 +1,72 @@
+// Watchers that catch up from a real store: with previous values, and through very large revisions.
+
+import { expect, test } from "vitest";
+import { MemoryBackend } from "../storage/memory-backend.ts";
+import { Store } from "./store.ts";
+import { WatchHub } from "./watch-hub.ts";
+
+const open = () => Store.open({}, { backend: new MemoryBackend() });
+
+function write(store: Store, keys: readonly string[], value?: string): void {
+  const txn = store.begin();
+  for (const key of keys) {
+    if (value === undefined) txn.deleteKey(key);
+    else txn.put(Buffer.from(key), Buffer.from(value), 0n, false);
+  }
+  txn.end();
+}
+
+/** Of a watcher of all keys from `key` on: the events of each response, how it ended, and the steps that this took. */
+function catchUp(store: Store, key: string, startRevision: number, prevKv: boolean) {
+  const hub = new WatchHub(store);
+  const seen = { responses: [] as number[], compactRevision: 0, steps: 0 };
+  hub.watch(
+    { key: Buffer.from(key), rangeEnd: Buffer.alloc(0), startRevision, prevKv },
+    {
+      deliver: (_, from, to) => seen.responses.push(to - from) > 0,
+      compacted: (revision) => {
+        seen.compactRevision = revision;
+        return true;
+      },
+      caughtUp: () => {},
+    },
+  );
+  while (hub.catchUp()) seen.steps++;
+  return seen;
+}
+
+test.each(["new", undefined])(
+  "who wants a previous value that is compacted is told where to go on (%s)",
+  async (value) => {
+    const store = open();
+    write(store, ["a"], "old");
+    write(store, ["a", "b"], value);
+    write(store, ["a"], "later");
+    store.compact(3);
+    await store.flush(1);
+    while (store.compactionStep()) await new Promise((resolve) => setImmediate(resolve));
+    expect(catchUp(store, "a", 3, true)).toMatchObject({ responses: [], compactRevision: 4 });
+    expect(catchUp(store, "a", 4, true)).toMatchObject({ responses: [1], compactRevision: 0 });
+    expect(catchUp(store, "a", 3, false).compactRevision).toBe(0);
+    expect(catchUp(store, "b", 3, true).compactRevision).toBe(0);
+  },
+);
+
+test("small events with large previous values do not pile up in one response", () => {
+  const store = open();
+  write(store, ["a", "b", "c"], "v".repeat(300_000));
+  for (const key of ["a", "b", "c"]) write(store, [key]);
+  expect(catchUp(store, "a", 3, true).responses).toEqual([1, 1, 1]);
+});
+
+test("a large revision is read in steps and delivered whole", () => {
+  const store = open();
+  write(
+    store,
+    Array.from({ length: 20_000 }, (_, i) => `k${i}`),
+    "v",
+  );
+  const { responses, steps } = catchUp(store, "a", 1, false);
+  expect(responses).toEqual([20_000]);
+  expect(steps).toBeGreaterThan(10);
+});

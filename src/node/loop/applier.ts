@@ -1,0 +1,158 @@
+// Applies committed entries, in order and each once, and tells who proposed them. What takes long, one entry or many,
+// is done in slices with a turn of the event loop between them: the core goes on, and reads see the state after the last
+// whole entry. The core hands out no more entries than its own bound before it hears that they are applied.
+
+import { assert } from "../../base/assert.ts";
+import type { Steps } from "../../base/steps.ts";
+import type { Clock } from "../../io/clock.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { Entry } from "../../raft/types.ts";
+import { isUnfinished, type Outcome } from "../apply/outcome.ts";
+import type { StateMachine } from "../apply/state-machine.ts";
+import type { MemberMetrics } from "../member-metrics.ts";
+import type { Proposals } from "./proposals.ts";
+
+export interface ApplierOptions {
+  /** For simulations, where work takes no time: every step of an entry is a slice, and this time passes after it. */
+  readonly applyPauseMs?: number | undefined;
+}
+
+export interface ApplierParts {
+  readonly clock: Clock;
+  readonly store: Store;
+  readonly stateMachine: StateMachine;
+  readonly proposals: Proposals;
+  readonly metrics: MemberMetrics;
+  readonly raw: { readonly term: number };
+  /** After a slice that has ended between two entries. */
+  onApplied(): void;
+  /** Runs a later slice, unless the member has stopped; what it throws ends the member. */
+  guard(slice: () => void): void;
+}
+
+interface Batch {
+  readonly entries: readonly Entry[];
+  readonly onDone: () => void;
+}
+
+/** Usual batches fit into the first slice, and cost no further turn. */
+const sliceMsMax = 4;
+const sliceMsMin = 0.25;
+/** Of short entries; a put takes hardly longer than reading the clock. */
+const entriesPerLook = 64;
+
+export class Applier {
+  /** Of the last entry that is applied. */
+  index: number;
+  /** While nobody is served, nobody needs a turn. */
+  takesTurns = false;
+  readonly #pauseMs: number | undefined;
+  readonly #parts: ApplierParts;
+  readonly #batches: Batch[] = [];
+  /** Where it stands in the first batch, and what is left of that entry. */
+  #at = 0;
+  #steps: Steps<Outcome> | undefined;
+  #sliceEndMs = 0;
+  readonly #idleWaiters: (() => void)[] = [];
+
+  constructor(options: ApplierOptions, parts: ApplierParts) {
+    this.#pauseMs = options.applyPauseMs;
+    this.#parts = parts;
+    this.index = parts.store.consistentIndex;
+  }
+
+  get isIdle(): boolean {
+    return this.#batches.length === 0;
+  }
+
+  /** Calls `onDone` when they are applied: mostly before it returns. */
+  add(entries: readonly Entry[], onDone: () => void): void {
+    if (this.#batches.push({ entries, onDone }) === 1) this.#runSlice(sliceMsMax);
+  }
+
+  /** Never resolves for a member that stops first. */
+  async whenIdle(): Promise<void> {
+    while (!this.isIdle) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
+  }
+
+  #runSlice(ms: number): void {
+    const { clock, metrics } = this.#parts;
+    const nowMs = clock.now();
+    this.#sliceEndMs = this.takesTurns ? nowMs + ms : Number.POSITIVE_INFINITY;
+    const { entries, onDone } = this.#batches[0] as Batch;
+    if (this.#steps) {
+      // The slice ends with this entry: a flush must find a gap between long ones.
+      this.#parts.store.openTxn?.resume();
+      this.#runSteps(this.#steps);
+    } else {
+      metrics.applyTimes.begin(nowMs);
+      this.#applySome(entries);
+    }
+    if (!this.#steps) {
+      metrics.applyTimes.end(clock.now());
+      this.#parts.onApplied();
+    }
+    if (this.#at === entries.length) {
+      this.#at = 0;
+      onDone();
+      this.#batches.shift();
+    }
+    if (!this.isIdle) this.#askForTurn();
+    else while (this.#idleWaiters.length > 0) this.#idleWaiters.pop()?.();
+  }
+
+  #applySome(entries: readonly Entry[]): void {
+    const { stateMachine, raw } = this.#parts;
+    const { term } = raw;
+    while (this.#at < entries.length) {
+      const entry = entries[this.#at] as Entry;
+      assert(entry.index === this.index + 1, "an entry is out of order");
+      const applying = stateMachine.apply(entry, term);
+      if (isUnfinished(applying)) this.#runSteps(applying);
+      else this.#conclude(applying);
+      if (this.#steps) return;
+      const looks = applying !== undefined || this.#at % entriesPerLook === 0;
+      if (looks && this.#isTimeUp()) return;
+    }
+  }
+
+  #runSteps(steps: Steps<Outcome>): void {
+    const pausesAlways = this.takesTurns && this.#pauseMs !== undefined;
+    do {
+      const step = steps.next();
+      if (step.done) return this.#conclude(step.value);
+    } while (!pausesAlways && !this.#isTimeUp());
+    const txn = this.#parts.store.openTxn;
+    assert(txn !== undefined, "an entry pauses outside of a transaction");
+    txn.pause();
+    this.#steps = steps;
+  }
+
+  #conclude(refusal: Outcome): void {
+    const { stateMachine, proposals, metrics } = this.#parts;
+    const { idPrefix, idCounter, writer } = stateMachine;
+    this.#steps = undefined;
+    this.#at++;
+    this.index++;
+    metrics.applyTimes.count(refusal === undefined);
+    const proposer = proposals.take(idPrefix, idCounter);
+    if (refusal) proposer?.fail(refusal.code, refusal.message);
+    else proposer?.reply(writer.buffer, writer.start, writer.end);
+  }
+
+  #isTimeUp(): boolean {
+    return this.#parts.clock.now() >= this.#sliceEndMs;
+  }
+
+  /** The next slice is nearly as long as the others take meanwhile: a lone reader hardly waits, and many do not starve writes. */
+  #askForTurn(): void {
+    const { clock, guard } = this.#parts;
+    const pausedMs = clock.now();
+    const slice = () => {
+      const othersMs = this.#steps ? 0.75 * (clock.now() - pausedMs) : sliceMsMax;
+      this.#runSlice(Math.min(sliceMsMax, Math.max(sliceMsMin, othersMs)));
+    };
+    if (this.#pauseMs === undefined) setImmediate(guard, slice);
+    else clock.setTimer(this.#pauseMs, () => guard(slice));
+  }
+}
