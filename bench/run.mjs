@@ -25,7 +25,7 @@ import { rateRows, tlsRows, userRows, valueRows } from "./rows.mjs";
 
 const say = (text) => console.log(`bench: ${text}`);
 const here = dirname(fileURLToPath(import.meta.url));
-if (["rpc", "start", "store"].includes(process.argv[2])) {
+if (["large", "rpc", "start", "store"].includes(process.argv[2])) {
   await import(`./${process.argv[2]}.mjs`);
   process.exit();
 }

@@ -1,0 +1,87 @@
+// `npm run bench -- large`: what one large request costs, and what a probe that reads all the time sees meanwhile. Every
+// trial runs at its usual size and at ten times that, each time on a new member. Some four minutes.
+//
+//   npm run bench -- large [--only NAME,...] [--times 1,10] [--server portal|etcd] [--limit-mb N] [--out FILE]
+//     --only        of the groups in large-trials.mjs; then the rows are printed and no file is written
+//     --limit-mb N  Portal gets no more memory, the kernel's cache of its files included; takes root
+import { once } from "node:events";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { Worker } from "node:worker_threads";
+import { binary } from "../test/interop/binaries.mjs";
+import { portalScript, startEtcd, startPortal } from "../test/support/servers.mjs";
+import { ensureBuilt } from "../tools/build.mjs";
+import { root } from "../tools/support.mjs";
+import { describeMachine } from "./machine.mjs";
+import { withinMemory } from "./memory-limit.mjs";
+import { cpuSeconds, memoryMegabytes } from "./process-stats.mjs";
+import { formatNumber, writeTables } from "./report.mjs";
+
+const text = (value) => ({ type: "string", ...(value && { default: value }) });
+const { values: options } = parseArgs({
+  allowPositionals: true,
+  options: {
+    ...{ only: text(), times: text("1,10"), server: text("portal"), "limit-mb": text() },
+    out: text(join(root, "bench/RESULTS.md")),
+  },
+});
+ensureBuilt();
+const { LargeLoad } = await import("./large-load.mjs");
+const { trials } = await import("./large-trials.mjs");
+
+const limit = options["limit-mb"] ? withinMemory(Number(options["limit-mb"])) : [];
+const args = [`--quota-backend-bytes=${2 ** 33}`, "--max-txn-ops=10000"];
+const lines = [
+  "| What | Size | Takes, ms | Processor, ms | Probe p99, ms | Longest, ms | Own memory, MiB |",
+  "|---|---:|---:|---:|---:|---:|---:|",
+];
+for (const name of options.only?.split(",") ?? Object.keys(trials)) {
+  for (const times of options.times.split(",")) await runTrial(trials[name], Number(times));
+}
+if (!options.only) {
+  writeTables(
+    options.out,
+    `${describeMachine().join("; ")}.\n\n${lines.join("\n")}`,
+    "npm run bench -- large",
+  );
+}
+
+async function runTrial(trial, times) {
+  const server = await (options.server === "etcd"
+    ? startEtcd({ args, binary: binary("etcd") })
+    : startPortal({ args, command: [...limit, portalScript, "server"] }));
+  const load = new LargeLoad(server.endpoint);
+  const probe = new Worker(new URL("./large-probe.mjs", import.meta.url), {
+    workerData: server.endpoint,
+  });
+  try {
+    await once(probe, "message");
+    await trial(load, times, async (title, size, work) => {
+      const figures = await measure(server.pid, probe, work);
+      lines.push(
+        `| ${[title, size.toLocaleString("en"), ...figures.map(formatNumber)].join(" | ")} |`,
+      );
+      console.log(lines.at(-1));
+    });
+  } finally {
+    await probe.terminate();
+    load.close();
+    await server.stop();
+  }
+}
+
+async function measure(pid, probe, work) {
+  let megabytes = 0;
+  const weigh = () => {
+    megabytes = Math.max(megabytes, memoryMegabytes(pid).anonymous);
+  };
+  const weighing = setInterval(weigh, 50);
+  probe.postMessage("start");
+  const [startedMs, cpuBefore] = [performance.now(), cpuSeconds(pid)];
+  await work().finally(() => clearInterval(weighing));
+  const spent = [performance.now() - startedMs, 1000 * (cpuSeconds(pid) - cpuBefore)];
+  weigh();
+  probe.postMessage("stop");
+  const [waits] = await once(probe, "message");
+  return [...spent, waits[Math.floor(waits.length * 0.99)], waits.at(-1), megabytes];
+}
