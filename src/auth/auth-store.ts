@@ -19,7 +19,7 @@ import {
   encodeRole,
   encodeUser,
 } from "./auth-rows.ts";
-import { compilePermissions, endOf, keyText, type UserPermissions } from "./user-permissions.ts";
+import { endOf, keyText, PermissionCompiler, type UserPermissions } from "./user-permissions.ts";
 
 /** Has to exist, and to have the role of this name, for authentication to be turned on. */
 export const rootUser = "root";
@@ -42,6 +42,7 @@ export class AuthStore {
   readonly #rows: AuthRows;
   readonly #users = new Map<string, AuthUser>();
   readonly #roles = new Map<string, AuthRole>();
+  readonly #compiler = new PermissionCompiler();
   readonly #permissions = new Map<string, UserPermissions>();
   #enabled = false;
   #revision = 0;
@@ -243,7 +244,7 @@ export class AuthStore {
     if (known !== undefined && known.state === this.#state) return known;
     let permissions = this.#permissions.get(info.user);
     if (permissions === undefined) {
-      permissions = compilePermissions(this.#state, this.#users.get(info.user), this.#roles);
+      permissions = this.#compiler.compile(this.#state, this.#users.get(info.user), this.#roles);
       if (permissions.exists) this.#permissions.set(info.user, permissions);
     }
     info.permissions = permissions;

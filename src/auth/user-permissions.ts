@@ -20,20 +20,47 @@ export interface UserPermissions {
 
 const nothing = new KeyRanges([]);
 
-export function compilePermissions(
-  state: object,
-  user: AuthUser | undefined,
-  roles: ReadonlyMap<string, AuthRole>,
-): UserPermissions {
-  if (user === undefined) {
-    return { state, exists: false, isRoot: false, reads: nothing, writes: nothing };
+type Granted = Pick<UserPermissions, "reads" | "writes">;
+type Roles = readonly (AuthRole | undefined)[];
+
+/** Beyond so many sets of roles all are forgotten. */
+const roleSetsMax = 4096;
+
+/**
+ * Users with the same roles share their ranges, and those outlast changes of other users and roles: else every change
+ * would have each user's next request sort all the keys of its roles again.
+ */
+export class PermissionCompiler {
+  readonly #known = new Map<string, { readonly roles: Roles; readonly granted: Granted }>();
+
+  /** A role that has changed must be another object. */
+  compile(
+    state: object,
+    user: AuthUser | undefined,
+    all: ReadonlyMap<string, AuthRole>,
+  ): UserPermissions {
+    if (user === undefined || user.roles.includes(rootRole)) {
+      const exists = user !== undefined;
+      return { state, exists, isRoot: exists, reads: nothing, writes: nothing };
+    }
+    const name = JSON.stringify(user.roles);
+    const roles = user.roles.map((role) => all.get(role));
+    let known = this.#known.get(name);
+    if (!known?.roles.every((role, i) => role === roles[i])) {
+      if (this.#known.size >= roleSetsMax) this.#known.clear();
+      known = { roles, granted: grantedBy(roles) };
+      this.#known.set(name, known);
+    }
+    const { reads, writes } = known.granted;
+    return { state, exists: true, isRoot: false, reads, writes };
   }
-  const isRoot = user.roles.includes(rootRole);
-  if (isRoot) return { state, exists: true, isRoot, reads: nothing, writes: nothing };
+}
+
+function grantedBy(roles: Roles): Granted {
   const reads: KeyRange[] = [];
   const writes: KeyRange[] = [];
-  for (const name of user.roles) {
-    for (const permission of roles.get(name)?.permissions ?? []) {
+  for (const role of roles) {
+    for (const permission of role?.permissions ?? []) {
       const range = rangeOf(permission);
       const { permType } = permission;
       const isBoth = permType === Permission_Type.READWRITE;
@@ -41,13 +68,7 @@ export function compilePermissions(
       if (isBoth || permType === Permission_Type.WRITE) writes.push(range);
     }
   }
-  return {
-    state,
-    exists: true,
-    isRoot,
-    reads: new KeyRanges(reads),
-    writes: new KeyRanges(writes),
-  };
+  return { reads: new KeyRanges(reads), writes: new KeyRanges(writes) };
 }
 
 function rangeOf(permission: Permission): KeyRange {
