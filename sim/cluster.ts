@@ -12,7 +12,7 @@ import { checkRegisters } from "./checkers/registers.ts";
 import { checkRevisionOrder } from "./checkers/revision-order.ts";
 import { checkWatch } from "./checkers/watch-order.ts";
 import { Caller, History, KvClient, LeaseClient } from "./clients.ts";
-import { Faults } from "./faults.ts";
+import { type FaultKind, Faults } from "./faults.ts";
 import { Machine, type MachineOptions, type MachineParts } from "./machine.ts";
 import { MembershipChanges } from "./membership-changes.ts";
 import { digestOf, Observer } from "./observer.ts";
@@ -25,6 +25,8 @@ import { Turns } from "./world/turns.ts";
 
 export interface ClusterSeedOptions {
   readonly isTold?: boolean;
+  /** Only these go wrong. */
+  readonly faults?: readonly FaultKind[] | undefined;
   /** Makes every member of something else, for planted bugs. */
   readonly plant?: MachineParts["plant"];
   readonly filter?: (message: Message) => Message | undefined;
@@ -46,7 +48,7 @@ const clientsMs = 1500;
 /** Without faults, a cluster leads, commits, brings everybody up to date and ends its leases within this time. */
 export const livenessMs = 20_000;
 const watchPatienceMs = 5000;
-/** Leases start anew with a new leader, with an election's time on top. */
+/** At worst leases start anew with a new leader, with an election's time on top. */
 const leaseGraceMs = 4000;
 
 /** Runs one seed to its end, or to the first thing that must not be. */
@@ -81,7 +83,10 @@ class Cluster {
     this.story.note("checker", () => `${violation.property}: ${violation.text}`);
   };
 
-  constructor(seed: number, { isTold = false, plant, filter, onOpened }: ClusterSeedOptions) {
+  constructor(
+    seed: number,
+    { isTold = false, plant, filter, onOpened, faults }: ClusterSeedOptions,
+  ) {
     this.#random = new Random(seed);
     const random = this.#random;
     this.story = new Story(isTold, () => this.queue.nowMs);
@@ -114,7 +119,7 @@ class Cluster {
     this.#changes = new MembershipChanges(this, random.fork());
     this.#addClients(random, founders);
     if (Administrator.isIn(seed)) this.#addAdministrator(seed, founders);
-    this.#faults = new Faults({ ...this, changes: this.#changes }, random.fork());
+    this.#faults = new Faults({ ...this, changes: this.#changes }, random.fork(), faults);
   }
 
   async run(): Promise<void> {

@@ -48,7 +48,7 @@ export class Faults {
   #isOver = false;
   #hasDamaged = false;
 
-  constructor(world: FaultsWorld, random: Random) {
+  constructor(world: FaultsWorld, random: Random, only?: readonly FaultKind[]) {
     this.#world = world;
     this.#random = random;
     // Some kinds of fault, and the undoing of what cuts the network.
@@ -56,6 +56,7 @@ export class Faults {
     this.#kinds.push("openNetwork");
     if (random.chance(0.3)) this.#kinds.push("members", "members", "moveLeader");
     if (random.chance(0.3)) this.#kinds.push("pause", "pause");
+    if (only) this.#kinds = [...only];
     this.#intervalMs = random.pick([400, 900, 2000]);
     this.#next();
   }

@@ -29,7 +29,9 @@ describe("bugs planted in a cluster are found", () => {
     it.skipIf(isShort)(bug.name, async () => {
       const needed = await seedsNeeded(bug);
       expect(needed, `not found within ${bug.seedsMax} seeds`).toBeDefined();
-      expect((await runClusterSeed(needed as number)).violation).toBeUndefined();
+      expect(
+        (await runClusterSeed(needed as number, { faults: bug.options?.faults })).violation,
+      ).toBeUndefined();
     });
   }
 });

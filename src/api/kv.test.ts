@@ -2,6 +2,8 @@
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Status } from "../base/status.ts";
+import { decodeTxn } from "../node/apply/decode-txn.ts";
+import { CommandField } from "../node/replica-types.ts";
 import { MemberWorld } from "../node/testing/member-world.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../rpc/grpc/types.ts";
@@ -144,4 +146,20 @@ it("a long transaction that only reads lets others in, and sees the state at its
     response?.$case === "responseRange" ? response.value.kvs : [],
   );
   expect(kvs.filter((kv) => Buffer.from(kv.value).toString() === value).length).toBe(101);
+});
+
+it("a transaction of thousands of operations is read in steps, or refused as soon as they are too many", async () => {
+  const keys = Array.from({ length: 2000 }, (_, i) => Buffer.from(`many/${i}`));
+  const success = keys.map((key) => ({
+    request: { $case: "requestPut" as const, value: { key } },
+  }));
+  const request = TxnRequest.fromPartial({ compare: keys.map((key) => ({ key })), success });
+  const message = Buffer.from(TxnRequest.encode(request).finish());
+  expect(await call("Txn", message)).toEqual(tooManyOperations);
+  expect([...decodeTxn(message, 0, message.length)]).toHaveLength(7);
+  await expect(
+    world.replica.proposeAsync(CommandField.txn, message.subarray(0, -3)),
+  ).rejects.toThrow("malformed");
+  expect((await world.txn(request)).responses).toHaveLength(2000);
+  expect(world.all()).toHaveLength(2003);
 });

@@ -4,6 +4,7 @@
 import type { AuthInfo } from "../auth/auth-info.ts";
 import { StatusError } from "../base/status.ts";
 import { checkTxn as checkTxnAuth } from "../node/apply/auth-gate.ts";
+import { decodeTxn, fieldsPerStep, promptTxnBytes } from "../node/apply/decode-txn.ts";
 import { rangeOptionsOf } from "../node/apply/range-options.ts";
 import { CommandField, type Replica } from "../node/replica-types.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
@@ -105,7 +106,32 @@ export class KvService {
   }
 
   #onTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
-    const request = decodeRequest(TxnRequest, message, start, end);
+    if (end - start <= promptTxnBytes) {
+      this.#takeTxn(call, decodeRequest(TxnRequest, message, start, end), message, start, end);
+      return;
+    }
+    const decoding = decodeTxn(message, start, end);
+    let steps = 0;
+    const goOn = failing(
+      guarded(() => {
+        const step = decoding.next();
+        if (step.done) this.#takeTxn(call, step.value, message, start, end);
+        // Each of its three lists may be as long as the limit. Beyond that, what is decoded would only take memory.
+        else if (++steps * fieldsPerStep > 3 * this.#options.maxTxnOps)
+          refuse(call, EtcdErrors.tooManyOperations);
+        else if (!call.cancelled) this.#longRanges.turns.add(() => goOn(call, message, start, end));
+      }),
+    );
+    goOn(call, message, start, end);
+  }
+
+  #takeTxn(
+    call: RawUnaryCall,
+    request: TxnRequest,
+    message: Buffer,
+    start: number,
+    end: number,
+  ): void {
     const error = checkTxn(request, this.#options.maxTxnOps);
     if (error) {
       refuse(call, error);

@@ -11,6 +11,7 @@ import type { RawStreamCall, RawStreamHandler } from "../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../wire/errors.ts";
 import { type HeaderEncoder, numberFieldSize, type ReplyWriter } from "../wire/reply-writer.ts";
 import type { CallerSource, StreamCaller } from "./auth/caller.ts";
+import type { TurnQuota } from "./limits/turn-quota.ts";
 
 /** What renewals need of the member. */
 export type RenewingReplica = Pick<
@@ -24,6 +25,7 @@ export interface KeepAliveShared {
   readonly header: HeaderEncoder;
   readonly writer: ReplyWriter;
   readonly reader: FieldReader;
+  readonly quota: TurnQuota;
 }
 
 /** At the leader they share entries of the log; elsewhere each takes a connection to the leader. */
@@ -48,6 +50,8 @@ export class KeepAliveStream implements RawStreamHandler {
   readonly #header: HeaderEncoder;
   readonly #writer: ReplyWriter;
   readonly #reader: FieldReader;
+  readonly #quota: TurnQuota;
+  #awaitsTurn = false;
   #ended = false;
   readonly #waiting: Renewal[] = [];
   #isHalfClosed = false;
@@ -68,6 +72,7 @@ export class KeepAliveStream implements RawStreamHandler {
     this.#header = shared.header;
     this.#writer = shared.writer;
     this.#reader = shared.reader;
+    this.#quota = shared.quota;
   }
 
   onMessage(message: Buffer, start: number, end: number): void {
@@ -85,6 +90,7 @@ export class KeepAliveStream implements RawStreamHandler {
     if (ttl > 0) this.#reply(id, ttl, revision, term);
     else if (ttl === RenewResult.notFound) this.#reply(id, 0, revision, term);
     else this.#renewLater({ id, revision, term, ttl: undefined });
+    if (!this.#quota.take(1)) this.#awaitTurn();
   }
 
   onHalfClose(): void {
@@ -145,6 +151,15 @@ export class KeepAliveStream implements RawStreamHandler {
     });
   }
 
+  #awaitTurn(): void {
+    this.#awaitsTurn = true;
+    this.#call.pause();
+    this.#quota.later(() => {
+      this.#awaitsTurn = false;
+      this.#resume();
+    });
+  }
+
   #answer(): void {
     if (this.#ended) return;
     const waiting = this.#waiting;
@@ -175,7 +190,7 @@ export class KeepAliveStream implements RawStreamHandler {
   }
 
   #resume(): void {
-    if (!this.#full && this.#hasRoom) this.#call.resume();
+    if (!this.#full && !this.#awaitsTurn && this.#hasRoom) this.#call.resume();
   }
 
   get #hasRoom(): boolean {

@@ -22,9 +22,11 @@ import type { CallerSource } from "./auth/caller.ts";
 import { checkLeasesReadable } from "./auth/lease-keys.ts";
 import { failWith, guarded } from "./failed-calls.ts";
 import { type KeepAliveShared, KeepAliveStream } from "./lease-keep-alive.ts";
+import { TurnQuota } from "./limits/turn-quota.ts";
 
 const servicePath = "/etcdserverpb.Lease/";
 const grantIdField = 2;
+const renewalsPerTurn = 256;
 const itemsPerStep = 512;
 
 /** What the service needs of the member. */
@@ -61,6 +63,7 @@ export class LeaseService {
     this.#shared = {
       callers,
       header: new HeaderEncoder(replica.clusterId, replica.memberId),
+      quota: new TurnQuota(renewalsPerTurn),
       writer: new ReplyWriter(),
       reader: new FieldReader(new Uint8Array(0)),
     };

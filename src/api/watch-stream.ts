@@ -12,8 +12,10 @@ import { type EtcdError, EtcdErrors } from "../wire/errors.ts";
 import type { StreamCaller } from "./auth/caller.ts";
 import { watchRefusalText } from "./auth/watch-refusal.ts";
 import { ClientAccount } from "./limits/in-flight.ts";
+import type { TurnQuota } from "./limits/turn-quota.ts";
 import type { OutputPool } from "./watch-output.ts";
 import { type WatchId, WatchRequestView } from "./watch-request.ts";
+import { type SenderLimits, WatchSender } from "./watch-sender.ts";
 import type { UnreadResponses } from "./watch-unread.ts";
 
 /** The id in answers that concern no watcher, or all of the stream. */
@@ -29,12 +31,12 @@ const request = new WatchRequestView();
 const empty = Buffer.alloc(0);
 
 /** What a stream needs of the WatchService. */
-interface WatchStreamHost {
+interface WatchStreamHost extends SenderLimits {
   readonly hub: WatchHub;
   readonly outputs: OutputPool;
   readonly unread: UnreadResponses;
   readonly fragmentBytes: number;
-  readonly streamBytesMax: number;
+  readonly requestQuota: TurnQuota;
   readonly isGuarded: boolean;
   callerOf(call: RawStreamCall): StreamCaller;
   refusal(caller: StreamCaller, key: Buffer, rangeEnd: Buffer): EtcdError | undefined;
@@ -86,13 +88,7 @@ class Subscription implements WatchSink {
 }
 
 export class WatchStream implements RawStreamHandler {
-  /**
-   * The client does not keep up. Live events are left to history then: they come later in fewer and larger
-   * responses, which cost the client less than many small ones.
-   */
-  isCongested = false;
-  /** The output is over its bound. */
-  isFull = false;
+  readonly #sender: WatchSender;
   readonly #service: WatchStreamHost;
   readonly #call: RawStreamCall;
   /** Where its watchers are counted. */
@@ -114,7 +110,12 @@ export class WatchStream implements RawStreamHandler {
   constructor(service: WatchStreamHost, call: RawStreamCall) {
     this.#service = service;
     this.#call = call;
+    this.#sender = new WatchSender(call, service, () => this.#onRoom());
     this.#account = call.account instanceof ClientAccount ? call.account : undefined;
+  }
+
+  get isFull(): boolean {
+    return this.#sender.isFull;
   }
 
   get isClosed(): boolean {
@@ -130,6 +131,12 @@ export class WatchStream implements RawStreamHandler {
     if (request.kind === "create") this.#create();
     else if (request.kind === "cancel") this.#cancel(request.watchId);
     else if (request.kind === "progress") this.#requestProgress();
+    const quota = this.#service.requestQuota;
+    if (quota.take(1)) return;
+    this.#call.pause();
+    quota.later(() => {
+      if (!this.isFull) this.#call.resume();
+    });
   }
 
   /** A client that sends nothing more still wants its events. */
@@ -143,7 +150,11 @@ export class WatchStream implements RawStreamHandler {
   }
 
   onDrain(): void {
-    this.isCongested = this.isFull = false;
+    this.#sender.onDrain();
+  }
+
+  #onRoom(): void {
+    if (this.#closed) return;
     this.#service.unread.release(this);
     this.#call.resume();
     this.resumeWatchers();
@@ -151,13 +162,13 @@ export class WatchStream implements RawStreamHandler {
     this.#endIfOver();
   }
 
-  get bufferedBytes(): number {
-    return this.#call.bufferedBytes;
+  get unreadBytes(): number | undefined {
+    return this.#sender.unreadBytes;
   }
 
   /** Whether there is room for the events of `run` from `from` on. */
   takes(run: EventRun, from: number, isLive: boolean): boolean {
-    if (isLive ? this.isCongested : this.isFull) return false;
+    if (isLive ? this.#sender.isCongested : this.isFull) return false;
     const isShared = run.sizeBytes - run.startOf(from) > gatherBytesMax;
     return !isShared || this.#service.unread.admits(this, run.buffer);
   }
@@ -181,6 +192,7 @@ export class WatchStream implements RawStreamHandler {
   end(code: StatusCode, message: string): void {
     if (this.#closed) return;
     this.send();
+    this.#sender.flush();
     this.#close();
     this.#call.end(code, message);
   }
@@ -252,7 +264,8 @@ export class WatchStream implements RawStreamHandler {
     if (sharedBytes === 0) return this.#finish(at + run.buffer.copy(out, at, start, end));
     this.#finish(at);
     this.send();
-    if (!this.#write(run.buffer, start, end, 0)) this.#service.unread.hold(this, run.buffer);
+    this.#sender.writeLarge(run.buffer, start, end);
+    if (this.#sender.isCongested && !this.#closed) this.#service.unread.hold(this, run.buffer);
   }
 
   /** As `writeEvents`, in several responses when one would be too large; all but the last say so. */
@@ -278,23 +291,12 @@ export class WatchStream implements RawStreamHandler {
     const messages = this.#gatheredMessages;
     this.#gathered = undefined;
     this.#gatheredEnd = this.#gatheredMessages = 0;
-    this.#write(bytes.source, bytes.start, bytes.end, messages);
-  }
-
-  /** False when it has to wait for the client. */
-  #write(source: Buffer, start: number, end: number, messages: number): boolean {
-    if (this.#closed || this.#call.writeFramed(source, start, end, messages)) return true;
-    this.isCongested = true;
-    if (!this.isFull && this.#call.bufferedBytes > this.#service.streamBytesMax) {
-      this.isFull = true;
-      this.#call.pause();
-    }
-    return false;
+    if (!this.#closed) this.#sender.write(bytes.source, bytes.start, bytes.end, messages);
   }
 
   /** No watcher is left and none can come. What is unread stays counted until it is read. */
   #endIfOver(): void {
-    if (this.#isHalfClosed && this.#subscriptions.size === 0 && !this.isCongested)
+    if (this.#isHalfClosed && this.#subscriptions.size === 0 && !this.#sender.isCongested)
       this.end(Status.OK, "");
   }
 

@@ -8,7 +8,8 @@ export const unreadBytesMaxDefault = 256 * 1024 * 1024;
 export const stallMs = 2000;
 
 export interface UnreadStream {
-  readonly bufferedBytes: number;
+  /** undefined while the client is not to blame. */
+  readonly unreadBytes: number | undefined;
   /** There is memory again. */
   resumeWatchers(): void;
   /** Drops what it has not sent, and ends. */
@@ -67,14 +68,14 @@ export class UnreadResponses {
     const before = Array.from(this.#buffersOf, ([stream, buffers]) => ({
       stream,
       buffers,
-      bytes: stream.bufferedBytes,
+      bytes: stream.unreadBytes,
     }));
     const look = () => {
       this.#timer = undefined;
       if (this.#waiting.size === 0) return;
       for (const { stream, buffers, bytes } of before) {
-        if (this.#buffersOf.get(stream) === buffers && stream.bufferedBytes === bytes)
-          stream.cutOff();
+        if (bytes === undefined || this.#buffersOf.get(stream) !== buffers) continue;
+        if (stream.unreadBytes === bytes) stream.cutOff();
       }
       this.#resumeAll();
     };

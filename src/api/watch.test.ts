@@ -428,6 +428,24 @@ describe("large events", () => {
     expect(bench.service.unread.bytes).toBe(0);
   });
 
+  test("go to a few streams in a turn, and before what follows them", async () => {
+    const bench = new Bench();
+    const clients = Array.from({ length: 50 }, () => watching(bench, "k", false));
+    bench.history.put("k", value);
+    bench.hub.flush();
+    expect(clients.filter(({ call }) => call.messages.length > 1).length).toBeLessThan(25);
+    bench.history.put("k", "small");
+    await settle(10);
+    for (const client of clients) {
+      expect(await client.received()).toMatchObject([
+        { created: true },
+        { events: [`2 k=${value}`] },
+        { events: ["3 k=small"] },
+      ]);
+    }
+    expect(bench.service.unread.bytes).toBe(0);
+  });
+
   test("are bounded for all: who reads nothing is cut off, and the others miss nothing", async () => {
     const bench = new Bench({ unreadBytesMax: 150_000 });
     const [deaf, slow, quick] = [

@@ -10,6 +10,7 @@ import type { RawStreamCall } from "../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors } from "../wire/errors.ts";
 import { HeaderEncoder, ReplyWriter } from "../wire/reply-writer.ts";
 import { CallerRefusedError, type CallerSource, type StreamCaller } from "./auth/caller.ts";
+import { TurnQuota } from "./limits/turn-quota.ts";
 import { OutputPool } from "./watch-output.ts";
 import { WatchStream } from "./watch-stream.ts";
 import { UnreadResponses, unreadBytesMaxDefault } from "./watch-unread.ts";
@@ -20,6 +21,9 @@ const progressIntervalMsMin = 100;
 const streamBytesMin = 64 * 1024;
 const streamBytesMax = 1024 * 1024;
 const allStreamsBytesMax = 256 * 1024 * 1024;
+/** A few milliseconds each, for all streams together. */
+const requestsPerTurn = 256;
+const largeBytesPerTurn = 2 * 1024 * 1024;
 
 export interface WatchServiceOptions {
   /** How often quiet watchers that asked for it are told the revision. Default 10 minutes; at least 100 ms. */
@@ -39,6 +43,8 @@ export interface WatchServiceParts {
 export class WatchService {
   readonly hub: WatchHub;
   readonly outputs = new OutputPool();
+  readonly requestQuota = new TurnQuota(requestsPerTurn);
+  readonly largeQuota = new TurnQuota(largeBytesPerTurn);
   readonly unread: UnreadResponses;
   readonly fragmentBytes: number;
   readonly #parts: WatchServiceParts;

@@ -50,6 +50,7 @@ export class CurrentTable {
       const { source, valueStart, valueEnd } = row;
       rows++;
       lastName = row.key.latin1Slice(0, row.keyLength);
+      if (row.isTombstone) return;
       if (!isFolded(lastName)) {
         keys.push(lastName);
         metas.push(this.#read(source, valueStart));
@@ -68,8 +69,8 @@ export class CurrentTable {
   startOfLast(span: KeySpan, limit: number): string | undefined {
     let rows = 0;
     let start: string | undefined;
-    this.#backend.scanKeys("current", { ...rowsOf(span, limit), reverse: true }, (name) => {
-      if (++rows === limit) start = name.latin1Slice(0, name.length);
+    this.#scan({ ...rowsOf(span, limit), reverse: true }, ({ key, keyLength }) => {
+      if (++rows === limit) start = key.latin1Slice(0, keyLength);
       return undefined;
     });
     return start;
@@ -79,7 +80,14 @@ export class CurrentTable {
     const backend = this.#backend;
     if (backend.scanRows) return backend.scanRows("current", range, visit);
     backend.scan("current", range, (key, source) =>
-      visit({ key, keyLength: key.length, source, valueStart: 0, valueEnd: source.length }),
+      visit({
+        key,
+        keyLength: key.length,
+        isTombstone: false,
+        source,
+        valueStart: 0,
+        valueEnd: source.length,
+      }),
     );
   }
 

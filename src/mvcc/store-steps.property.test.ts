@@ -6,7 +6,11 @@ import { byLength } from "../../test/support/length.ts";
 import { latin1Bytes } from "../base/bytes.ts";
 import { Random } from "../base/random.ts";
 import { finish, type Steps } from "../base/steps.ts";
+import { MemoryDisk } from "../io/disk-memory.ts";
+import type { Backend } from "../storage/backend.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
+import { SortedDatabases } from "../storage/sorted/sorted-databases.ts";
+import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
 import { KeyValue } from "../wire/generated/kv.ts";
 import { WatchResponse } from "../wire/generated/rpc.ts";
 import { type ModelOperation, type ModelRange, StoreModel } from "./model.ts";
@@ -29,12 +33,9 @@ class World {
   readonly #events: { key: string; main: number; line: string }[] = [];
   #index = 0;
 
-  constructor(seed: number) {
+  constructor(seed: number, backend: Backend) {
     this.#random = new Random(BigInt(seed));
-    this.#store = Store.open(
-      { stepKeys: this.#random.pick([1, 2, 3, 8]) },
-      { backend: new MemoryBackend() },
-    );
+    this.#store = Store.open({ stepKeys: this.#random.pick([1, 2, 3, 8]) }, { backend });
     this.#hub = new WatchHub(this.#store, {
       runBytesMax: 100,
       chunkBytes: 100,
@@ -62,6 +63,7 @@ class World {
     for (const read of this.#reads) finish(read);
     while (this.#hub.catchUp());
     this.#hub.flush();
+    await store.close();
     for (const { start, from, seen, isCompacted } of this.#watches) {
       const due = this.#events
         .filter(({ key, main }) => key >= start && main >= from)
@@ -213,5 +215,8 @@ const length = Number(process.env.STORE_RUNS ?? byLength({ short: 8, full: 30 })
 
 test.each(Array.from({ length }, (_, seed) => seed))(
   "steps in any order give what the model gives, seed %i",
-  (seed) => new World(seed).run(),
+  async (seed) => {
+    const databases = new SortedDatabases(tinyTuning, { disk: new MemoryDisk(seed) });
+    await new World(seed, seed % 2 ? new MemoryBackend() : await databases.open("/data/db")).run();
+  },
 );

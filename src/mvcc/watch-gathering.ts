@@ -70,6 +70,7 @@ export class Gathering {
   #append(group: WatchGroup, event: WatchableEvent): void {
     let run = this.runs.get(group);
     if (!run) {
+      this.#work += 4 * lookBytes;
       run = this.#takeRun();
       this.runs.set(group, run);
     }

@@ -26,7 +26,7 @@ const pendingBytesMax = 4 * 1024 * 1024;
 const stepBytesMax = 4 * 1024 * 1024;
 const idleRunsMax = 64;
 /** A few milliseconds of delivering. */
-export const responsesPerFlush = 4096;
+export const responsesPerFlush = 2048;
 
 /** Sizes of the hub's steps; what they are changes nothing but speed. */
 export interface WatchHubLimits {

@@ -6,6 +6,9 @@ import { assert } from "../base/assert.ts";
 import { type IntervalEnd, IntervalTree } from "./watch-intervals.ts";
 import { WatchGroup, type WatchOptions, type WatchRange } from "./watcher.ts";
 
+/** A group is served at once, so more that want the same form another. */
+const groupWatchersMax = 2048;
+
 export class WatchIndex {
   /** All there are. */
   readonly groups = new Set<WatchGroup>();
@@ -20,7 +23,9 @@ export class WatchIndex {
       if (end === undefined) this.#keys.set(start, range);
       else this.#ranges.insert(start, end, range);
     }
-    let group = range.groups.find((other) => sameOptions(other, options));
+    let group = range.groups.findLast(
+      (other) => other.watcherCount < groupWatchersMax && sameOptions(other, options),
+    );
     if (group === undefined) {
       group = new WatchGroup(range, options);
       range.groups.push(group);

@@ -5,7 +5,8 @@
 import { varintSize, writeVarint } from "../base/varint.ts";
 import type { WatchableEvent } from "./watch-event.ts";
 
-const bufferBytesMin = 1024;
+/** One delete may make a run for each of 100,000 groups. */
+const bufferBytesMin = 64;
 /** A buffer that grew beyond this is given up on reset instead of being kept for the next run. */
 const bufferBytesKept = 64 * 1024;
 
@@ -15,7 +16,7 @@ const prevKvTag = 0x1a; // Event.prev_kv = 3
 
 export class EventRun {
   /** Events i lies at buffer[ends[i - 1] or 0, ends[i]), with tag and length. */
-  buffer: Buffer = Buffer.allocUnsafeSlow(bufferBytesMin);
+  buffer: Buffer = Buffer.allocUnsafe(bufferBytesMin);
   readonly ends: number[] = [];
   readonly revisions: number[] = [];
 
@@ -85,13 +86,13 @@ export class EventRun {
     this.ends.length = 0;
     this.revisions.length = 0;
     if (this.isLarge) {
-      this.buffer = Buffer.allocUnsafeSlow(bufferBytesMin);
+      this.buffer = Buffer.allocUnsafe(bufferBytesMin);
     }
   }
 
   #reserve(size: number): void {
     if (size <= this.buffer.length) return;
-    const grown = Buffer.allocUnsafeSlow(Math.max(size, this.buffer.length * 2));
+    const grown = Buffer.allocUnsafe(Math.max(size, this.buffer.length * 2));
     this.buffer.copy(grown, 0, 0, this.sizeBytes);
     this.buffer = grown;
   }

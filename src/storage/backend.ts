@@ -45,6 +45,7 @@ export type ScanVisitor = (key: Buffer, value: Buffer) => boolean | undefined;
 export interface ScannedRow {
   readonly key: Buffer;
   readonly keyLength: number;
+  readonly isTombstone: boolean;
   readonly source: Buffer;
   readonly valueStart: number;
   readonly valueEnd: number;
@@ -73,7 +74,10 @@ export interface Backend {
   /** Visits entries of the last committed state in key order. Synchronous; holds no snapshot afterwards. */
   scan(table: TableName, range: ScanRange, visit: ScanVisitor): void;
 
-  /** As `scan`, without making two Buffers a row, which for short rows is a third of the time. */
+  /**
+   * As `scan`, without making two Buffers a row, which for short rows is a third of the time.
+   * Deleted rows that are not merged away yet are visited too, so that `limit` bounds the work.
+   */
   scanRows?(table: TableName, range: ScanRange, visit: (row: ScannedRow) => undefined): void;
 
   /** As `scan`, without touching the values. */

@@ -7,13 +7,14 @@ import type { Steps } from "../../base/steps.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { WriteTxn } from "../../mvcc/write-txn.ts";
-import { decodeRequest } from "../../wire/decode-request.ts";
+import { decodeRequest, UnreadableRequest } from "../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
 import { CompactionRequest, DeleteRangeRequest, TxnRequest } from "../../wire/generated/rpc.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { PutView } from "../../wire/kv-requests.ts";
 import { bytesFieldSize, type HeaderEncoder, type ReplyWriter } from "../../wire/reply-writer.ts";
 import type { AuthGate } from "./auth-gate.ts";
+import { decodeTxn, promptTxnBytes } from "./decode-txn.ts";
 import type { Applying, Outcome } from "./outcome.ts";
 import { replyBytesMax } from "./packed-key-values.ts";
 import { TxnRun } from "./txn.ts";
@@ -80,6 +81,7 @@ export class KvApplier {
   }
 
   txn(source: Buffer, start: number, end: number, term: number): Applying {
+    if (end - start > promptTxnBytes) return this.#largeTxn(decodeTxn(source, start, end), term);
     const request = decodeRequest(TxnRequest, source, start, end);
     return this.#gate.txn(request) ?? this.#run(request, term);
   }
@@ -93,6 +95,20 @@ export class KvApplier {
     this.#writer.begin(this.#header.size(revision, term));
     this.#header.write(this.#writer, revision, term);
     return undefined;
+  }
+
+  *#largeTxn(decoding: Steps<TxnRequest>, term: number): Steps<Outcome> {
+    const txn = this.#store.begin();
+    let request: TxnRequest;
+    try {
+      request = yield* decoding;
+    } catch (error) {
+      if (!(error instanceof UnreadableRequest)) throw error;
+      return error;
+    } finally {
+      txn.end();
+    }
+    return this.#gate.txn(request) ?? (yield* this.#run(request, term));
   }
 
   *#run(request: TxnRequest | DeleteRangeRequest, term: number): Steps<Outcome> {

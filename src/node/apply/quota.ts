@@ -29,7 +29,8 @@ export class Quota {
     // Far from the limit, nothing has to be worked out.
     if (used + 2 * (end - start) + 128 * keyOverheadBytes < this.bytesMax) return true;
     const cost = costOf(field, message, start, end);
-    return cost === 0 || used + cost < this.bytesMax;
+    // What a large delete holds in memory must not raise the alarm that it may be meant to prevent.
+    return cost === 0 || used - this.#store.longCommandBytes + cost < this.bytesMax;
   }
 }
 

@@ -67,7 +67,7 @@ export class SortedBackend implements Backend {
   }
 
   scanRows(table: TableName, range: ScanRange, visit: (row: ScannedRow) => undefined): void {
-    this.#scan(this.versions.current, table, range, visit);
+    this.#scan(this.versions.current, table, range, visit, true);
   }
 
   scanKeys(table: TableName, range: ScanRange, visit: (key: Buffer) => boolean | undefined): void {
@@ -205,9 +205,10 @@ export class SortedBackend implements Backend {
     table: TableName,
     range: ScanRange,
     visit: (row: RunCursor) => boolean | undefined,
+    withTombstones = false,
   ): void {
     try {
-      const wasted = this.#reader.scan(version[table], range, visit);
+      const wasted = this.#reader.scan(version[table], range, visit, withTombstones);
       if (wasted > 0 && version === this.versions.current) this.#merger.noteWaste(table, wasted);
     } catch (error) {
       throw this.#noted(error);

@@ -52,6 +52,7 @@ export class TableReader {
     runs: readonly Run[],
     range: ScanRange,
     visit: (row: RunCursor) => boolean | undefined,
+    withTombstones = false,
   ): number {
     const { start, end, reverse = false, limit = Number.POSITIVE_INFINITY } = range;
     const direction = reverse ? -1 : 1;
@@ -72,7 +73,7 @@ export class TableReader {
         if (isBelow === reverse) break;
       }
       if (row.isTombstone) tombstones++;
-      else if (visit(row) === false || --left === 0) break;
+      if ((withTombstones || !row.isTombstone) && (visit(row) === false || --left === 0)) break;
       rows.next();
     }
     this.#idle.push(...cursors);
