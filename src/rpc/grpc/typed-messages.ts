@@ -1,6 +1,7 @@
 // Messages to bytes and back, by the codecs of a method's definition, for both ends.
 
 import { Status } from "../../base/status.ts";
+import { SpareWriter } from "../../wire/spare-writer.ts";
 import { RpcError, textOf } from "./rpc-error.ts";
 import type { MessageType } from "./types.ts";
 
@@ -23,13 +24,24 @@ export function decodeMessage<Message>(
   }
 }
 
-/** Throws for a promise or a stream, of which codecs make an empty message. */
-export function encodeMessage<Message>(type: MessageType<Message>, partial: unknown): Uint8Array {
-  if (isPromise(partial)) throw new TypeError("A message can not be a promise: wait for it first");
-  if (typeof partial === "object" && partial !== null && Symbol.asyncIterator in partial) {
-    throw new TypeError("A message can not be a stream: this side of the method is one message");
+/** For one side of one method. */
+export class MessageEncoder {
+  readonly #type: MessageType<unknown>;
+  readonly #writer = new SpareWriter();
+
+  constructor(type: MessageType<unknown>) {
+    this.#type = type;
   }
-  return type.encode(type.fromPartial(partial ?? {})).finish();
+
+  /** Throws for a promise or a stream, of which codecs make an empty message. */
+  encode(partial: unknown): Uint8Array {
+    if (isPromise(partial))
+      throw new TypeError("A message can not be a promise: wait for it first");
+    if (typeof partial === "object" && partial !== null && Symbol.asyncIterator in partial) {
+      throw new TypeError("A message can not be a stream: this side of the method is one message");
+    }
+    return this.#writer.bytesOf(this.#type, this.#type.fromPartial(partial ?? {}));
+  }
 }
 
 export function isPromise(value: unknown): value is Promise<unknown> {

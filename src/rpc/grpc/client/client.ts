@@ -2,7 +2,7 @@
 
 import { describeMethod } from "../method-info.ts";
 import { checkArgument, serviceKind } from "../option-kinds.ts";
-import { decodeMessage, encodeMessage } from "../typed-messages.ts";
+import { decodeMessage, MessageEncoder } from "../typed-messages.ts";
 import type {
   CallOptions,
   Client,
@@ -36,12 +36,13 @@ const channelKind = {
 
 function clientMethod(channel: Channel, definition: MethodDefinition, info: MethodInfo): unknown {
   if (info.kind === "unary") return unaryMethod(channel, definition, info);
+  const encoder = new MessageEncoder(definition.requestType);
   const open = (options?: CallOptions) =>
-    new TypedClientStream(channel, definition, info, options ?? noOptions);
+    new TypedClientStream(channel, definition, encoder, info, options ?? noOptions);
   if (definition.requestStream) return open;
   return (request: unknown, options?: CallOptions) => {
     // First: what can not be encoded must not leave a call behind that nobody ends.
-    const message = encodeMessage(definition.requestType, request);
+    const message = encoder.encode(request);
     const stream = open(options);
     stream.writeOnly(message);
     return stream;
@@ -49,13 +50,14 @@ function clientMethod(channel: Channel, definition: MethodDefinition, info: Meth
 }
 
 function unaryMethod(channel: Channel, definition: MethodDefinition, info: MethodInfo): unknown {
+  const encoder = new MessageEncoder(definition.requestType);
   const decode = (source: Buffer, start: number, end: number) =>
     decodeMessage(definition.responseType, source, start, end);
   return (request: unknown, given?: CallOptions, list?: unknown) =>
     new Promise((resolve, reject) => {
       // `requests.map(client.method)` gives the index and the list.
       const options = Array.isArray(list) ? noOptions : (given ?? noOptions);
-      const message = encodeMessage(definition.requestType, request);
+      const message = encoder.encode(request);
       const listener = new UnaryListener(decode, options, resolve, reject);
       listener.begin(channel.start(info, options, listener), message);
     });

@@ -7,7 +7,7 @@ import { tell } from "../../../base/tell.ts";
 import { MessageQueue } from "../message-queue.ts";
 import { Metadata } from "../metadata.ts";
 import { RpcError, statusOfError } from "../rpc-error.ts";
-import { decodeMessage, encodeMessage } from "../typed-messages.ts";
+import { decodeMessage, type MessageEncoder } from "../typed-messages.ts";
 import type {
   BidiStream,
   CallOptions,
@@ -33,6 +33,7 @@ export class TypedClientStream
   readonly headers: Promise<Metadata>;
   readonly trailers: Promise<Metadata>;
   readonly #definition: MethodDefinition;
+  readonly #encoder: MessageEncoder;
   readonly #options: CallOptions;
   readonly #call: ClientCallHandle;
   readonly #responses: MessageQueue<unknown>;
@@ -49,10 +50,12 @@ export class TypedClientStream
   constructor(
     channel: Channel,
     definition: MethodDefinition,
+    encoder: MessageEncoder,
     info: MethodInfo,
     options: CallOptions,
   ) {
     this.#definition = definition;
+    this.#encoder = encoder;
     this.#options = options;
     this.headers = mayBeIgnored(
       new Promise((resolve, reject) => {
@@ -94,7 +97,7 @@ export class TypedClientStream
     if (this.#isHalfClosed) {
       return refused(new RpcError(Status.FAILED_PRECONDITION, "Cannot write after end()"));
     }
-    const bytes = encodeMessage(this.#definition.requestType, request);
+    const bytes = this.#encoder.encode(request);
     if (this.#call.write(bytes, 0, bytes.length, options)) return written;
     return mayBeIgnored(new Promise((resolve, reject) => this.#drains.push({ resolve, reject })));
   }

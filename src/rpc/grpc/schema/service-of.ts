@@ -1,21 +1,23 @@
 // Services as protoc-gen-es writes them (@bufbuild/protobuf 2, `GenService`), as this library wants them. The
-// functions that read and write messages are the caller's: so the generated code and its package stay one version.
+// functions that make and read messages are the caller's: so the generated code and its package stay one version.
 
 import type * as Protobuf from "@bufbuild/protobuf";
+import type { BinaryWriter } from "@bufbuild/protobuf/wire";
 import type { FileInit } from "../../../wire/file-descriptors.ts";
+import { messageWriter } from "../../../wire/message-writer.ts";
 import type { MessageType } from "../types.ts";
 
 /** What is needed of the package; `import * as protobuf from "@bufbuild/protobuf"` has it. */
 export type ProtobufFunctions = Pick<typeof Protobuf, "create" | "fromBinary" | "toBinary">;
 
-interface GeneratedMethod {
+export interface GeneratedMethod {
   readonly name: string;
   readonly methodKind: "unary" | "server_streaming" | "client_streaming" | "bidi_streaming";
   readonly input: Protobuf.DescMessage;
   readonly output: Protobuf.DescMessage;
 }
 
-interface GeneratedFile {
+export interface GeneratedFile {
   readonly name: string;
   readonly proto: unknown;
   readonly dependencies: readonly GeneratedFile[];
@@ -28,12 +30,12 @@ export interface GeneratedService {
   readonly method: Readonly<Record<string, GeneratedMethod>>;
 }
 
-interface GeneratedType<Schema extends Protobuf.DescMessage>
+export interface GeneratedType<Schema extends Protobuf.DescMessage>
   extends MessageType<Protobuf.MessageShape<Schema>> {
   fromPartial(init: Protobuf.MessageInitShape<Schema>): Protobuf.MessageShape<Schema>;
 }
 
-interface AdaptedMethod<Method extends GeneratedMethod> {
+export interface AdaptedMethod<Method extends GeneratedMethod> {
   readonly name: string;
   readonly requestType: GeneratedType<Method["input"]>;
   readonly requestStream: Method["methodKind"] extends "client_streaming" | "bidi_streaming"
@@ -79,10 +81,15 @@ export function serviceOf<Service extends GeneratedService>(
 
 function codecOf<Schema extends Protobuf.DescMessage>(
   schema: Schema,
-  { create, fromBinary, toBinary }: ProtobufFunctions,
+  protobuf: ProtobufFunctions,
 ): GeneratedType<Schema> {
+  const { create, fromBinary, toBinary } = protobuf;
+  // Who gives functions one by one may have put others in their place.
+  const isWholePackage = Symbol.toStringTag in protobuf || "__esModule" in protobuf;
+  const write = isWholePackage ? messageWriter(schema) : undefined;
   return {
-    encode: (message) => ({ finish: () => toBinary(schema, message) }),
+    encode: (message, writer?: BinaryWriter) =>
+      write?.(message, writer) ?? { finish: () => toBinary(schema, message) },
     decode: (bytes) => fromBinary(schema, bytes),
     fromPartial: (init) => create(schema, init),
   };

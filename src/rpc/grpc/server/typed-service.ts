@@ -3,7 +3,7 @@
 
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageQueue } from "../message-queue.ts";
-import { decodeMessage, encodeMessage, isPromise } from "../typed-messages.ts";
+import { decodeMessage, isPromise, MessageEncoder } from "../typed-messages.ts";
 import type {
   AnyHandler,
   CallContext,
@@ -34,12 +34,13 @@ export function typedUnary(
   handler: AnyHandler,
   endWithError: EndWithError,
 ): RawUnaryHandler {
+  const encoder = new MessageEncoder(definition.responseType);
   return (call, message, start, end) => {
     const request = decodeMessage(definition.requestType, message, start, end);
     const result: unknown = handler(request, call as unknown as CallContext);
     const send = (response: unknown) => {
       if (call.cancelled) return;
-      const bytes = encodeMessage(definition.responseType, response);
+      const bytes = encoder.encode(response);
       call.reply(bytes, 0, bytes.length);
     };
     if (!isPromise(result)) {
@@ -56,12 +57,14 @@ export function typedStream(
   handler: AnyHandler,
   endWithError: EndWithError,
 ): RawStreamOpener {
-  return (call) => new TypedStream(call, definition, handler, endWithError);
+  const encoder = new MessageEncoder(definition.responseType);
+  return (call) => new TypedStream(call, definition, encoder, handler, endWithError);
 }
 
 class TypedStream implements RawStreamHandler {
   readonly #call: RawStreamCall;
   readonly #definition: MethodDefinition;
+  readonly #encoder: MessageEncoder;
   readonly #handler: AnyHandler;
   readonly #endWithError: EndWithError;
   /** Undefined for a method that takes one request. */
@@ -74,11 +77,13 @@ class TypedStream implements RawStreamHandler {
   constructor(
     call: RawStreamCall,
     definition: MethodDefinition,
+    encoder: MessageEncoder,
     handler: AnyHandler,
     endWithError: EndWithError,
   ) {
     this.#call = call;
     this.#definition = definition;
+    this.#encoder = encoder;
     this.#handler = handler;
     this.#endWithError = endWithError;
     if (!definition.requestStream) return;
@@ -159,7 +164,7 @@ class TypedStream implements RawStreamHandler {
   /** False when the next one has to wait. */
   #send(response: unknown): boolean {
     if (this.#cancelled) return true;
-    const bytes = encodeMessage(this.#definition.responseType, response);
+    const bytes = this.#encoder.encode(response);
     return this.#call.write(bytes, 0, bytes.length);
   }
 }
