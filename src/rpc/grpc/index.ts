@@ -1,19 +1,11 @@
 // What programs import from "portal-kv/grpc": gRPC servers and clients, code out of .proto files, and the services that
 // tools expect of a server. docs/grpc.md shows it.
 
+// For users
+
 export { Status, type StatusCode, StatusError } from "../../base/status.ts";
-export type { HttpHandler } from "../http2/http-handler.ts";
 export type { Listener } from "../http2/listener.ts";
-export type { Http2Options } from "../http2/types.ts";
-export type {
-  Balancer,
-  BalancerFactory,
-  Balancers,
-  BalancerWorld,
-  PickedCall,
-} from "./balancer/balancer.ts";
-export type { BalancerChoice } from "./balancer/choose-balancer.ts";
-export { type Picker, SpreadBalancer } from "./balancer/spread-balancer.ts";
+export type { BalancerChoice, BuiltInBalancer } from "./balancer/choose-balancer.ts";
 export { ChannelzService } from "./channelz/channelz-service.ts";
 export type { BackoffOptions } from "./client/backoff.ts";
 export {
@@ -23,28 +15,20 @@ export {
   type WaitOptions,
 } from "./client/channel.ts";
 export { createClient } from "./client/client.ts";
-export type { MethodConfig, ServiceConfig } from "./client/service-config.ts";
+export type {
+  ConfigDuration,
+  LoadBalancingConfig,
+  MethodConfig,
+  ServiceConfig,
+  StatusName,
+} from "./client/service-config.ts";
 export type { StateChange, StateHistoryStatistics } from "./client/state-history.ts";
-export type { EndpointTraits, Subchannel } from "./client/subchannel.ts";
 export type { SubchannelStatistics } from "./client/subchannels.ts";
 export type { ConnectionStatistics } from "./connection-statistics.ts";
 export type { KeepaliveOptions, PingPolicy } from "./keepalive.ts";
-export {
-  Metadata,
-  type MetadataInit,
-  type MetadataLike,
-  type MetadataValue,
-} from "./metadata.ts";
+export { Metadata, type MetadataInit, type MetadataLike, type MetadataValue } from "./metadata.ts";
 export { type ReflectionOptions, ReflectionService } from "./reflection/reflection-service.ts";
-export type {
-  Resolution,
-  ResolvedEndpoint,
-  Resolver,
-  ResolverFactory,
-  ResolverListener,
-  Resolvers,
-  ResolverWorld,
-} from "./resolver/resolver.ts";
+export type { DnsResolverOptions } from "./resolver/dns-resolver.ts";
 export { RpcError } from "./rpc-error.ts";
 export {
   type LoadedMessage,
@@ -53,7 +37,7 @@ export {
   type LoadProtoOptions,
   loadProto,
 } from "./schema/load-proto.ts";
-export { type AdaptedService, type ProtobufFunctions, serviceOf } from "./schema/service-of.ts";
+export { type AdaptedService, serviceOf } from "./schema/service-of.ts";
 export type { ConnectionLimits } from "./server/connection-age.ts";
 export { HealthService, type ServingStatus } from "./server/health.ts";
 export {
@@ -64,32 +48,97 @@ export {
 } from "./server/on-call.ts";
 export { type GrpcListenOptions, GrpcServer, type GrpcServerOptions } from "./server/server.ts";
 export type { CallCounts, MethodStatistics, ServerStatistics } from "./server/server-statistics.ts";
+export type { SlowCallOptions } from "./server/slow-calls.ts";
 export type {
   BidiStream,
-  CallAccount,
-  CallAdmission,
   CallContext,
   CallCredentials,
-  CallObserver,
   CallOptions,
   CallReport,
   ChannelState,
   Client,
-  ClientCallHandle,
-  ClientCallListener,
   ClientInterceptor,
   ClientStream,
   Encoding,
-  MessageType,
-  MethodDefinition,
+  MessageInit,
+  MessageOf,
+  MethodHandler,
   MethodInfo,
   MethodKind,
   Peer,
-  ServerCall,
   ServerInterceptor,
   ServerStream,
   ServiceDefinition,
   ServiceHandlers,
-  StartCall,
   WriteOptions,
+} from "./types.ts";
+
+// For those who build on it: balancers, resolvers, calls on bytes, HTTP/2, and the parts of the types above
+
+export type { RejectedConnection, TlsRules } from "../../io/tls-door.ts";
+export type { FileInit } from "../../wire/file-descriptors.ts";
+export type { HttpHandler, HttpRefusal, HttpReply, HttpRequest } from "../http2/http-handler.ts";
+export type { Acceptor, ListenOptions } from "../http2/listener.ts";
+export type {
+  HeaderList,
+  Http2Options,
+  Http2Session,
+  Http2Stream,
+  PreparedHeaders,
+  ServerHandler,
+  SessionEvents,
+  StreamReceiver,
+} from "../http2/types.ts";
+export type {
+  Balancer,
+  BalancerFactory,
+  Balancers,
+  BalancerWorld,
+  PickedCall,
+} from "./balancer/balancer.ts";
+export { type Picker, SpreadBalancer } from "./balancer/spread-balancer.ts";
+export type { ChannelDependencies } from "./client/channel.ts";
+export type { ConnectorOptions } from "./client/connector.ts";
+export type { EndpointTraits, Subchannel } from "./client/subchannel.ts";
+export type {
+  Resolution,
+  ResolvedEndpoint,
+  Resolver,
+  ResolverFactory,
+  ResolverListener,
+  Resolvers,
+  ResolverWorld,
+} from "./resolver/resolver.ts";
+export type {
+  AdaptedMethod,
+  GeneratedFile,
+  GeneratedMethod,
+  GeneratedService,
+  GeneratedType,
+  ProtobufFunctions,
+} from "./schema/service-of.ts";
+export type { ClientCalls, MethodStats } from "./server/method-table.ts";
+export type { GrpcServerDependencies } from "./server/server.ts";
+export type { ConnectionOptions } from "./server/server-connections.ts";
+export type { Endpoint, TargetUri } from "./target.ts";
+export type {
+  AnyClientMethod,
+  AnyHandler,
+  CallAccount,
+  CallAdmission,
+  CallObserver,
+  ClientCallHandle,
+  ClientCallListener,
+  ClientMethod,
+  KnownClientMethod,
+  KnownHandler,
+  MessageType,
+  MethodDefinition,
+  RawStreamCall,
+  RawStreamHandler,
+  RawStreamOpener,
+  RawUnaryCall,
+  RawUnaryHandler,
+  ServerCall,
+  StartCall,
 } from "./types.ts";

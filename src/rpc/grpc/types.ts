@@ -196,7 +196,7 @@ export type MethodHandler<Method extends MethodDefinition> = boolean extends Met
   ? AnyHandler
   : KnownHandler<Method>;
 
-type KnownHandler<Method extends MethodDefinition> = Method["requestStream"] extends true
+export type KnownHandler<Method extends MethodDefinition> = Method["requestStream"] extends true
   ? Method["responseStream"] extends true
     ? (
         requests: AsyncIterable<MessageOf<Method["requestType"]>>,
@@ -333,25 +333,26 @@ export type ClientMethod<Method extends MethodDefinition> = boolean extends Meth
   : KnownClientMethod<Method>;
 
 // biome-ignore lint/suspicious/noExplicitAny: nobody knows the messages before the file is read
-type AnyClientMethod = (...args: any[]) => any;
+export type AnyClientMethod = (...args: any[]) => any;
 
-type KnownClientMethod<Method extends MethodDefinition> = Method["requestStream"] extends true
-  ? Method["responseStream"] extends true
-    ? (
-        options?: CallOptions,
-      ) => BidiStream<MessageInit<Method["requestType"]>, MessageOf<Method["responseType"]>>
-    : (
-        options?: CallOptions,
-      ) => ClientStream<MessageInit<Method["requestType"]>, MessageOf<Method["responseType"]>>
-  : Method["responseStream"] extends true
-    ? (
-        request: MessageInit<Method["requestType"]>,
-        options?: CallOptions,
-      ) => ServerStream<MessageOf<Method["responseType"]>>
-    : (
-        request: MessageInit<Method["requestType"]>,
-        options?: CallOptions,
-      ) => Promise<MessageOf<Method["responseType"]>>;
+export type KnownClientMethod<Method extends MethodDefinition> =
+  Method["requestStream"] extends true
+    ? Method["responseStream"] extends true
+      ? (
+          options?: CallOptions,
+        ) => BidiStream<MessageInit<Method["requestType"]>, MessageOf<Method["responseType"]>>
+      : (
+          options?: CallOptions,
+        ) => ClientStream<MessageInit<Method["requestType"]>, MessageOf<Method["responseType"]>>
+    : Method["responseStream"] extends true
+      ? (
+          request: MessageInit<Method["requestType"]>,
+          options?: CallOptions,
+        ) => ServerStream<MessageOf<Method["responseType"]>>
+      : (
+          request: MessageInit<Method["requestType"]>,
+          options?: CallOptions,
+        ) => Promise<MessageOf<Method["responseType"]>>;
 
 export type Client<Service extends ServiceDefinition> = {
   readonly [Name in keyof Service["methods"]]: ClientMethod<Service["methods"][Name]>;

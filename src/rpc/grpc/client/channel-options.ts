@@ -69,10 +69,15 @@ export interface ChannelOptions extends ConnectorOptions {
 export interface ChannelDependencies {
   readonly clock?: Clock;
   readonly random?: () => number;
+  /** @internal */
   readonly network?: Network;
+  /** @internal */
   readonly hostNames?: HostNames;
+  /** @internal */
   readonly textRecords?: TextRecords;
+  /** @internal */
   readonly connector?: Connector;
+  /** @internal */
   readonly environment?: Environment;
 }
 

@@ -59,6 +59,7 @@ export class Subchannel {
   callsFailed = 0;
   /** On the clock. */
   lastCallStartedMs = 0;
+  /** @deprecated Use `lastStates` of `channel.statistics()`. */
   readonly history: StateHistory;
   readonly #options: SubchannelOptions;
   readonly #dependencies: SubchannelDependencies;
@@ -77,6 +78,7 @@ export class Subchannel {
   #backoffTimer: Timer | undefined;
   #lastError = "";
 
+  /** @internal */
   constructor(
     id: number,
     endpoint: Endpoint,
@@ -97,7 +99,7 @@ export class Subchannel {
     return this.#state;
   }
 
-  /** Set while READY. */
+  /** @deprecated Use `isUsable` and `connections`: the session is the channel's. */
   get session(): ClientHttp2Session | undefined {
     return this.#session;
   }

@@ -41,6 +41,7 @@ export interface GrpcServerOptions extends ConnectionOptions {
 
 export interface GrpcServerDependencies {
   readonly clock?: Clock;
+  /** @internal */
   readonly network?: Network;
   /** For the jitter of connections' age. */
   readonly random?: () => number;

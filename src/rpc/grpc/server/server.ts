@@ -279,15 +279,15 @@ export class GrpcServer {
     return this.shutdown();
   }
 
-  /** Watches over a new connection. For sessions that `listen` did not make. */
+  /** @deprecated Use `acceptor`. This is for the listeners of this package: it watches over a new connection. */
   onSession(session: Http2Session): void {
     this.#connections.add(session);
   }
 
-  /** Also for such sessions. */
+  /** @deprecated Use `acceptor`. */
   readonly sessionEvents: SessionEvents;
 
-  /** Takes a request of a session. */
+  /** @deprecated Use `acceptor`. This is for the listeners of this package: it takes a request of a session. */
   readonly onStream = (
     stream: Http2Stream,
     headers: HeaderList,
