@@ -62,7 +62,7 @@ export function checkedOptions(given: CallInit | undefined): CallOptions {
   if (given === noOptions) return noOptions;
   const fault = rules.faultIn(given);
   if (fault !== undefined) throw new RpcError(Status.INVALID_ARGUMENT, fault, new UnsentTrailers());
-  let options = givenOptions(given);
+  let options = givenOptions(plainOf(given));
   // Named and left empty, they turn those of the channel off.
   if (given && options !== given && "credentials" in given) {
     options = { ...options, credentials: options.credentials } as CallInit;
@@ -76,6 +76,13 @@ export function checkedOptions(given: CallInit | undefined): CallOptions {
     if (!(error instanceof StatusError)) throw error;
     throw new RpcError(error.code, error.message, new UnsentTrailers(), { cause: error });
   }
+}
+
+/** A handler's context may be handed on as it is. A copy of it, as interceptors make, would lack metadata and signal. */
+function plainOf(given: CallInit | undefined): CallInit | undefined {
+  if (!given || given.constructor === Object) return given;
+  const names = Object.keys(kinds).filter((name) => name in given) as (keyof CallInit)[];
+  return { ...given, ...Object.fromEntries(names.map((name) => [name, given[name]])) };
 }
 
 /** The same for what interceptors hand on, who may have added notes of their own for each other and for a balancer. */

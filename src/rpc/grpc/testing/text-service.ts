@@ -8,7 +8,8 @@ const textType = {
   fromPartial: (partial: string) => partial,
 };
 
-interface TextMethod<Requests extends boolean, Responses extends boolean> extends MethodDefinition {
+export interface TextMethod<Requests extends boolean, Responses extends boolean>
+  extends MethodDefinition {
   readonly requestType: typeof textType;
   readonly requestStream: Requests;
   readonly responseType: typeof textType;

@@ -1,0 +1,118 @@
+// The answer counts, however early or long it is; and where there is none, the error says why.
+
+import net from "node:net";
+import { expect, it, onTestFinished } from "vitest";
+import { Status, StatusError } from "../../base/status.ts";
+import { makeCertificate } from "../../peer/testing/certificates.ts";
+import type { ChannelOptions } from "./client/channel.ts";
+import { RpcError } from "./rpc-error.ts";
+import { statusHeaders } from "./server/status-headers.ts";
+import { listenOnLoopback, never, openText, readAll, serveText } from "./testing/loopback.ts";
+import { MemoryServices, settle } from "./testing/memory-services.ts";
+
+it.each([1, 200_000])(
+  "who writes all and reads then gets an early answer of %i bytes",
+  async (bytes) => {
+    const answer = "a".repeat(bytes);
+    const { address } = await serveText({
+      up: async () => answer,
+      async *both() {
+        yield answer;
+      },
+    });
+    const { client } = openText(address);
+    const [up, both] = [client.up(), client.both()];
+    for (const call of [up, both]) {
+      for (let i = 0; i < 40; i++) await call.write("x".repeat(100_000));
+      call.end();
+    }
+    await up.trailers;
+    expect([await up.response, await readAll(both)]).toEqual([answer, [answer]]);
+  },
+);
+
+it("a long error text arrives whole, or with its code and beginning where the client takes less", async () => {
+  const message = " zu groß ".repeat(20_000);
+  const { address } = await serveText({
+    one: () => Promise.reject(new StatusError(Status.NOT_FOUND, message)),
+  });
+  const code = Status.NOT_FOUND;
+  await expect(openText(address).client.one("")).rejects.toMatchObject({ code, message });
+  const { client } = openText(address, { http2Options: { headerListBytesMax: 8_192 } });
+  const cut = expect.stringMatching(/^( zu groß ){500}.*\(cut short\)$/);
+  await expect(client.one("")).rejects.toMatchObject({ code, message: cut });
+  for (let limit = 200; limit < 220; limit++) {
+    const text = statusHeaders([], code, "€".repeat(99), [], limit).at(-1) as string;
+    expect(decodeURIComponent(text)).toMatch(/^€+\.\.\./);
+  }
+});
+
+it("metadata that the client can not take is named, and an error keeps its code", async () => {
+  const large = { note: "a".repeat(100_000) };
+  const { address } = await serveText({
+    one(text, context) {
+      if (text === "error") throw new RpcError(Status.NOT_FOUND, "nobody", large);
+      if (text === "headers") context.sendHeaders(large);
+      if (text === "trailers") context.setTrailers(large);
+      return text;
+    },
+  });
+  const { client } = openText(address, { http2Options: { headerListBytesMax: 8_192 } });
+  const message = expect.stringContaining("larger than the client takes");
+  for (const text of ["error", "headers", "trailers"]) {
+    const code = text === "error" ? Status.NOT_FOUND : Status.RESOURCE_EXHAUSTED;
+    await expect(client.one(text)).rejects.toMatchObject({ code, message });
+  }
+  expect(await openText(address).client.one("trailers")).toBe("trailers");
+});
+
+it("a deadline or a signal says what the call was waiting for", async () => {
+  const secure = await serveText({}, {}, { tls: await makeCertificate("unknown") });
+  const { channel, client } = openText(secure.address, { tls: {} });
+  await expect(client.one("")).rejects.toThrow("certificate");
+  for (const limit of [() => ({ timeoutMs: 20 }), () => ({ signal: AbortSignal.timeout(20) })]) {
+    await expect(client.one("", { waitForReady: true, ...limit() })).rejects.toThrow("certificate");
+    await expect(channel.waitForReady(limit())).rejects.toThrow("certificate");
+  }
+  const late = (target: string, options?: ChannelOptions) =>
+    expect(openText(target, options).client.one("", { timeoutMs: 20 })).rejects;
+  const silent = await listenOnLoopback(net.createServer());
+  await late(silent).toThrow(`still connecting to ${silent}`);
+  await late(silent, { credentials: never }).toThrow("credentials have not come");
+  const resolvers = { own: () => ({ resolveNow() {}, close() {} }) };
+  await late("own:///name", { resolvers }).toThrow("not been resolved");
+  const full = openText((await serveText({}, { maxConcurrentStreams: 1 })).address);
+  full.client.both();
+  await full.channel.waitForReady();
+  await expect(full.client.one("", { timeoutMs: 20 })).rejects.toThrow("takes 1 calls at once");
+});
+
+it("a deadline between two attempts tells how the last one failed", async () => {
+  const world = new MemoryServices();
+  onTestFinished(() => world.close());
+  world.serve("a:1", (call) => call.fail(Status.UNAVAILABLE, "the database is down"));
+  const pauses = { initialBackoff: "1s", maxBackoff: "1s", backoffMultiplier: 1 };
+  const retryPolicy = { ...pauses, maxAttempts: 3, retryableStatusCodes: ["UNAVAILABLE"] };
+  const serviceConfig = JSON.stringify({ methodConfig: [{ name: [{}], retryPolicy }] });
+  const asked = world
+    .open(["a:1"], { serviceConfig })
+    .rawUnary("/t.T/Ask", Buffer.alloc(0), { timeoutMs: 100 });
+  const failed = expect(asked).rejects.toThrow("the database is down");
+  await settle();
+  world.clock.advance(200);
+  await failed;
+});
+
+it("closing a channel cancels streams, and keeps answers that have come", async () => {
+  const { address } = await serveText({
+    async *down() {
+      yield* "a".repeat(100);
+    },
+  });
+  const { channel, client } = openText(address);
+  const [open, done] = [client.both(), client.down("")];
+  await expect.poll(() => channel.statistics().callsSucceeded).toBe(1);
+  await channel.close();
+  await expect(readAll(open)).rejects.toMatchObject({ code: Status.CANCELLED });
+  expect(await readAll(done)).toHaveLength(100);
+});

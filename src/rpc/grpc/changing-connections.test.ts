@@ -1,0 +1,150 @@
+// Connections come and go, and many calls share one: neither is the callers' affair.
+
+import http2 from "node:http2";
+import { expect, it, onTestFinished } from "vitest";
+import { Status } from "../../base/status.ts";
+import { Metadata } from "./metadata.ts";
+import { listenOnLoopback, never, openText, serveText } from "./testing/loopback.ts";
+import { ask, MemoryServices, settle } from "./testing/memory-services.ts";
+
+/** A server on node:http2. `onRequest` gets the number of the request on its connection; false leaves it unanswered. */
+function foreignServer(
+  onRequest: (session: http2.ServerHttp2Session, count: number) => unknown,
+  settings: http2.Settings = {},
+) {
+  const server = http2.createServer({ settings, maxSessionMemory: 1_000 });
+  server.on("session", (session) => {
+    let count = 0;
+    session.on("error", () => {});
+    session.on("stream", (stream) => {
+      stream.on("error", () => {});
+      if (onRequest(session, ++count) === false) return;
+      stream.resume().on("end", () => {
+        if (stream.destroyed || stream.closed) return;
+        stream.respond({ "content-type": "application/grpc" }, { waitForTrailers: true });
+        stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" }));
+        stream.end(Buffer.alloc(5));
+      });
+    });
+  });
+  return listenOnLoopback(server);
+}
+
+const renewing = (settings?: http2.Settings) =>
+  foreignServer((session, count) => count !== 3 || session.close(), settings);
+
+it.each(["pick_first", "round_robin"])("renewed connections fail no call: %s", async (balancer) => {
+  for (const settings of [{}, { maxConcurrentStreams: 2 }]) {
+    const { client } = openText(await renewing(settings), { balancer });
+    for (let i = 0; i < 40; i++) expect(await client.one("x")).toBe("");
+    const texts = Array.from({ length: 50 }, (_, i) => "x".repeat(i % 10 === 9 ? 400_000 : 1));
+    expect(await Promise.all(texts.map((text) => client.one(text)))).toHaveLength(50);
+  }
+});
+
+function memoryWorld() {
+  const world = new MemoryServices();
+  onTestFinished(() => world.close());
+  return world;
+}
+
+it("a server that restarts again and again is there for each next call", async () => {
+  const world = memoryWorld();
+  world.serve("a:1");
+  const channel = world.open(["a:1"]);
+  for (let i = 0; i < 20; i++) {
+    expect(await ask(channel)).toBe("a:1");
+    world.cut("a:1");
+    await settle();
+  }
+});
+
+it("a server that closes every connection at once is asked once a second, and calls wait for that", async () => {
+  const world = memoryWorld();
+  world.serve("a:1");
+  const channel = world.open(["a:1"], { balancer: "round_robin" });
+  channel.connect();
+  for (let i = 0; i < 20; i++) {
+    await settle();
+    world.cut("a:1");
+  }
+  expect(world.connects).toHaveLength(8);
+  const asked = ask(channel);
+  world.clock.advance(1_000);
+  expect(await asked).toBe("a:1");
+});
+
+it("an endpoint whose backoff ended while another one hung is tried again", async () => {
+  const world = memoryWorld();
+  let giveUp = (_error: Error) => {};
+  const hanging = new Promise<never>((_, reject) => {
+    giveUp = reject;
+  });
+  const connect: MemoryServices["connect"] = (to) =>
+    to.host === "b" ? hanging : world.connect(to);
+  const channel = world.open(["a:1", "b:1"], {}, { network: { listen: never, connect } });
+  const asked = ask(channel, { waitForReady: true });
+  await settle();
+  world.clock.advance(5_000);
+  world.serve("a:1");
+  giveUp(new Error("unreachable"));
+  expect(await asked).toBe("a:1");
+});
+
+it("GOAWAY with an error ends the calls with its reason, also when the server stays", async () => {
+  const { client } = openText(
+    await foreignServer((session, count) => {
+      if (count === 2) session.goaway(2, 0, Buffer.from("out of order"));
+      return count !== 2;
+    }),
+  );
+  await client.one("x");
+  const message = expect.stringMatching(/INTERNAL_ERROR.*out of order/);
+  await expect(client.one("x")).rejects.toMatchObject({ code: Status.UNAVAILABLE, message });
+  expect(await client.one("x")).toBe("");
+});
+
+it("metadata over the server's limit fails its own call, named limit or not", async () => {
+  const metadata = new Metadata({ token: "a".repeat(200_000) });
+  const failure = { code: Status.RESOURCE_EXHAUSTED, message: expect.stringContaining("metadata") };
+  const own = openText((await serveText()).address);
+  for (const { client } of [own, openText(await foreignServer(() => true))]) {
+    await expect(client.one("", { metadata })).rejects.toMatchObject(failure);
+    expect(await client.one("")).toBe("");
+  }
+  expect(own.channel.statistics().subchannels[0]?.connections).toMatchObject([{ id: 1 }]);
+});
+
+it("streams that nobody reads, at either end, leave the connection to the others", async () => {
+  const piece = "x".repeat(100_000);
+  const { server, address } = await serveText({
+    up: never,
+    async *down() {
+      for (;;) yield piece;
+    },
+  });
+  const { client } = openText(address);
+  for (let i = 0; i < 12; i++) {
+    client.down("");
+    const up = client.up();
+    for (let n = 0; n < 10; n++) await up.write(piece);
+  }
+  const sent = () => server.statistics().connections[0]?.messagesSent;
+  await expect.poll(sent).toBeGreaterThanOrEqual(120);
+  expect(await client.one("still")).toBe("still");
+});
+
+it("a listener sends its clients away and takes them again; methods come and go", async () => {
+  const { server, listener, address } = await serveText({
+    one: (_, { headers }) => headers.join(),
+  });
+  const { client } = openText(address);
+  expect(await client.one("", { authority: "shop", encoding: "deflate" })).toMatch(
+    /:authority,shop,.*grpc-encoding,deflate/,
+  );
+  await listener.drain(Number.POSITIVE_INFINITY);
+  for (let i = 0; i < 3; i++) await client.one("");
+  expect(server.statistics().connections).toMatchObject([{ id: 2 }]);
+  expect(server.removeMethod("/test.Text/One")).toBe(true);
+  await expect(client.one("")).rejects.toMatchObject({ code: Status.UNIMPLEMENTED });
+});

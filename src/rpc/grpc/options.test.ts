@@ -1,0 +1,111 @@
+// Options and arguments as programs without types give them: understood, or refused by name.
+
+import { expect, it } from "vitest";
+import { Status, StatusError } from "../../base/status.ts";
+import { Channel } from "./client/channel.ts";
+import { createClient } from "./client/client.ts";
+import { HealthService } from "./server/health.ts";
+import { GrpcServer } from "./server/server.ts";
+import { never, openText, readAll, serveText } from "./testing/loopback.ts";
+import { TextDefinition } from "./testing/text-service.ts";
+import type { ClientInterceptor } from "./types.ts";
+
+it("what is unknown or of another type is refused by name", async () => {
+  const { address, server } = await serveText();
+  const { channel, client } = openText(address);
+  const call = (given: never) => client.one("", given);
+  const makeChannel = (given: never) => new Channel(address, given);
+  const makeServer = (given: never) => new GrpcServer(given);
+  const listen = (given: never) => server.listen(given);
+  const refusals: [(given: never) => unknown, unknown, string][] = [
+    [call, { timeout: 5 }, "did you mean timeoutMs"],
+    [call, { timeoutMs: "1000" }, "option timeoutMs"],
+    [call, { timeoutMs: Date.now() + 500 }, "is a deadline"],
+    [call, { deadline: 500 }, "is timeoutMs"],
+    [call, { deadline: new Date("soon") }, "option deadline"],
+    [call, { signal: new AbortController() }, "option signal"],
+    [call, { encoding: "br" }, "option encoding"],
+    [call, () => {}, "options of a call"],
+    [(given) => client.up(given), ["a", "b"], "options of a call"],
+    [(given) => channel.waitForReady(given), { timeout: 5 }, '"timeout"'],
+    [(given) => channel.watchState(given), 2, "state to watch"],
+    [(given) => channel.close(given), { graceMs: 5 }, "graceMs"],
+    [makeChannel, { "grpc.max_receive_message_length": 5 }, "maxReceiveMessageBytes"],
+    [makeChannel, { maxSendMessageBytes: -1 }, "Infinity for no limit"],
+    [makeChannel, { keepalive: { time: 5 } }, "timeMs"],
+    [(given) => new Channel(given), undefined, "host:port"],
+    [(given) => createClient(TextDefinition, given), address, "a Channel"],
+    [makeServer, { port: 1 }, "listen()"],
+    [makeServer, { interceptors: [async () => {}] }, "onCall"],
+    [makeServer, { maxConcurrentStreams: 0 }, "maxConcurrentStreams"],
+    [listen, 0, "options of listen()"],
+    [listen, { http2Options: { maxFrameBytes: 5 } }, "maxFrameBytes"],
+    [(given) => new GrpcServer().addService(TextDefinition, given), { one: "x" }, "handler one"],
+    [(given) => new HealthService().setStatus("", given), "serving", '"SERVING"'],
+  ];
+  for (const [use, given, text] of refusals) {
+    const failure = { code: Status.INVALID_ARGUMENT, message: expect.stringContaining(text) };
+    await expect(async () => use(given as never), text).rejects.toMatchObject(failure);
+  }
+  expect(await client.one("x")).toBe("x");
+});
+
+it("a point in time ends a call, in each of its forms; one that has passed sends nothing", async () => {
+  const { channel, client } = openText((await serveText({ one: never })).address);
+  await channel.waitForReady();
+  const code = Status.DEADLINE_EXCEEDED;
+  const soon = Date.now() + 30;
+  const limits = [
+    { deadline: new Date(soon) },
+    { deadline: soon },
+    { deadlineMs: soon },
+    { deadlineMs: channel.nowMs() + 30 },
+  ];
+  await Promise.all(
+    limits.map((limit) => expect(client.one("", limit)).rejects.toMatchObject({ code })),
+  );
+  await expect(client.one("", { timeoutMs: 0 })).rejects.toMatchObject({ code, notExecuted: true });
+});
+
+it("null is no option, a handler's context is options, and interceptors may add their own", async () => {
+  const noting: ClientInterceptor = (next) => (method, options, listener) =>
+    next(method, { ...options, ...{ note: 1 } }, listener);
+  const { address } = await serveText(
+    { one: (_, { metadata }) => metadata.get("who") ?? "x" },
+    {},
+    { port: "0" as never },
+  );
+  const { client } = openText(address, { interceptors: [noting], keepalive: null as never });
+  const none = { timeoutMs: null, signal: null, metadata: null, credentials: null } as never;
+  expect(await client.one("", none)).toBe("x");
+  const front = await serveText({ one: (text, context) => client.one(text, context) });
+  const metadata = { who: "Ann" } as never;
+  expect(await openText(front.address).client.one("", { metadata })).toBe("Ann");
+});
+
+it("handlers of the wrong shape fail their own call, and the server's owner hears why", async () => {
+  const told: unknown[] = [];
+  const down = async (text: string) => {
+    if (text === "throws") throw new StatusError(Status.NOT_FOUND, "nobody");
+    return text === "list" ? ["a", "b"] : { text };
+  };
+  async function* one() {
+    yield "a";
+  }
+  const { server, address } = await serveText({ down, one } as never, {
+    onHandlerError: (error) => told.push(error),
+  });
+  server.addRawUnary("/raw.Raw/Late", () => Promise.reject(new Error("a bug")));
+  const { channel, client } = openText(address);
+  expect(await readAll(client.down("list"))).toEqual(["a", "b"]);
+  await expect(readAll(client.down("throws"))).rejects.toThrow("nobody");
+  await expect(readAll(client.down("single"))).rejects.toThrow("internal error");
+  await expect(client.one("")).rejects.toThrow("internal error");
+  await expect(channel.rawUnary("/raw.Raw/Late", Buffer.alloc(0))).rejects.toThrow(
+    "internal error",
+  );
+  expect(told.join()).toMatch(/yield them.*one message.*a bug/);
+  const both = client.both();
+  both.end();
+  await expect(both.write("lost")).rejects.toThrow("after end()");
+});

@@ -1,0 +1,34 @@
+// What busy, well-meaning peers do, and what must therefore be cheap and allowed.
+
+import { expect, it } from "vitest";
+import { FrameType } from "./frames.ts";
+import { RawPeer, Recorder, uint32 } from "./session-testing.ts";
+import { ErrorCode } from "./types.ts";
+
+it("answers to PINGs that measure bandwidth leave with other output, or a millisecond later", async () => {
+  const peer = new RawPeer();
+  for (let id = 1; id < 40; id += 2) {
+    peer.request(id, true);
+    await peer.settle();
+    peer.frame(FrameType.PING, 0, 0, Buffer.alloc(8));
+    await peer.settle();
+  }
+  expect(peer.ofType(FrameType.PING)).toHaveLength(19);
+  peer.clock.advance(1);
+  await peer.settle();
+  expect(peer.ofType(FrameType.PING)).toHaveLength(20);
+});
+
+it("a client may give up all its long calls at once, and its GOAWAY with an error ends the rest", async () => {
+  const peer = new RawPeer({ http2: { resetsPerSecondMax: 10 }, onStream: () => new Recorder() });
+  for (let id = 1; id < 200; id += 2) peer.request(id, false);
+  await peer.settle();
+  peer.clock.advance(1_000);
+  for (let id = 3; id < 200; id += 2)
+    peer.frame(FrameType.RST_STREAM, 0, id, uint32(ErrorCode.CANCEL));
+  await peer.settle();
+  expect([peer.goAwayCode, peer.session.activeStreams]).toEqual([-1, 1]);
+  peer.frame(FrameType.GOAWAY, 0, 0, Buffer.concat([uint32(0), uint32(ErrorCode.INTERNAL_ERROR)]));
+  await peer.settle();
+  expect([peer.closed, peer.session.activeStreams]).toEqual([true, 0]);
+});
