@@ -1,13 +1,15 @@
-// An echo service and a client for it on three gRPC libraries for Node, which rpc.mjs runs as processes of their own. All
-// of them read and write messages with @bufbuild/protobuf, so that only the libraries differ.
+// An echo service and a client for it on the gRPC libraries for Node, which rpc.mjs runs as processes of their own. All of
+// them have their messages from @bufbuild/protobuf. LIBRARY is portal, portal/grpc-js, grpc-js or connect-node.
 //
-//   node bench/rpc-peers.mjs portal|grpc-js|connect-node server              prints the port
-//   node bench/rpc-peers.mjs portal|grpc-js|connect-node unary|stream ADDRESS CONNECTIONS CALLS SECONDS
+//   node bench/rpc-peers.mjs LIBRARY server              prints the port
+//   node bench/rpc-peers.mjs LIBRARY unary|stream ADDRESS CONNECTIONS CALLS SECONDS
+//   node --expose-gc bench/rpc-peers.mjs LIBRARY memory CONNECTIONS CALLS
 //
-// The client does and prints what the one in test/interop/go/grpc-echo does.
+// Each does and prints what test/interop/go/grpc-echo does.
 import { once } from "node:events";
 import http2 from "node:http2";
 import { fileURLToPath } from "node:url";
+import { GCProfiler } from "node:v8";
 import * as protobuf from "@bufbuild/protobuf";
 import {
   BytesValueSchema,
@@ -37,16 +39,19 @@ const Echo = protobuf
 
 const message = { value: new Uint8Array(100) };
 
-/** Each: serve() -> port; dial(address) -> { unary() -> promise, stream() -> function that sends one and waits for it }. */
+/**
+ * Each: serve(hold) -> port, where unary calls wait for the promise of `hold()` if that is given; dial(address) ->
+ * { unary() -> promise, stream() -> function that sends one and waits for it }.
+ */
 const libraries = {
   async portal() {
     const { Channel, createClient, GrpcServer, serviceOf } = await import("portal-kv/grpc");
     const service = serviceOf(Echo, protobuf);
     return {
-      async serve() {
+      async serve(hold) {
         const server = new GrpcServer();
         server.addService(service, {
-          unary: (request) => request,
+          unary: (request) => (hold ? hold().then(() => request) : request),
           async *stream(requests) {
             for await (const request of requests) yield request;
           },
@@ -70,67 +75,17 @@ const libraries = {
     };
   },
 
-  async "grpc-js"() {
-    const { default: grpc } = await import("@grpc/grpc-js");
-    const write = (value) => Buffer.from(protobuf.toBinary(BytesValueSchema, value));
-    const read = (bytes) => protobuf.fromBinary(BytesValueSchema, bytes);
-    const define = (name, isStream) => ({
-      ...{ path: `/bench.Echo/${name}`, requestStream: isStream, responseStream: isStream },
-      ...{ requestSerialize: write, requestDeserialize: read },
-      ...{ responseSerialize: write, responseDeserialize: read },
-    });
-    const service = { unary: define("Unary", false), stream: define("Stream", true) };
-    return {
-      serve() {
-        const server = new grpc.Server();
-        server.addService(service, {
-          unary: (call, reply) => reply(null, call.request),
-          stream(call) {
-            call.on("data", (request) => call.write(request));
-            call.on("end", () => call.end());
-          },
-        });
-        const credentials = grpc.ServerCredentials.createInsecure();
-        return new Promise((resolve, reject) => {
-          server.bindAsync("127.0.0.1:0", credentials, (error, port) =>
-            error ? reject(error) : resolve(port),
-          );
-        });
-      },
-      dial(address) {
-        const Client = grpc.makeGenericClientConstructor(service, "Echo");
-        // Otherwise all clients of an address share one connection.
-        const options = { "grpc.use_local_subchannel_pool": 1 };
-        const client = new Client(address, grpc.credentials.createInsecure(), options);
-        const init = () => protobuf.create(BytesValueSchema, message);
-        return {
-          unary: () =>
-            new Promise((resolve, reject) => {
-              client.unary(init(), (error, reply) => (error ? reject(error) : resolve(reply)));
-            }),
-          stream() {
-            const call = client.stream();
-            let received = () => {};
-            call.on("data", (reply) => received(reply));
-            return () =>
-              new Promise((resolve) => {
-                received = resolve;
-                call.write(init());
-              });
-          },
-        };
-      },
-    };
-  },
+  "portal/grpc-js": async () => grpcJsLibrary(await import("portal-kv/grpc-js")),
+  "grpc-js": async () => grpcJsLibrary((await import("@grpc/grpc-js")).default),
 
   async "connect-node"() {
     const { createClient } = await import("@connectrpc/connect");
     const { connectNodeAdapter, createGrpcTransport } = await import("@connectrpc/connect-node");
     return {
-      async serve() {
+      async serve(hold) {
         const routes = (router) =>
           router.service(Echo, {
-            unary: (request) => request,
+            unary: (request) => (hold ? hold().then(() => request) : request),
             async *stream(requests) {
               for await (const request of requests) yield request;
             },
@@ -169,6 +124,59 @@ const libraries = {
   },
 };
 
+function grpcJsLibrary(grpc) {
+  const write = (value) => Buffer.from(protobuf.toBinary(BytesValueSchema, value));
+  const read = (bytes) => protobuf.fromBinary(BytesValueSchema, bytes);
+  const define = (name, isStream) => ({
+    ...{ path: `/bench.Echo/${name}`, requestStream: isStream, responseStream: isStream },
+    ...{ requestSerialize: write, requestDeserialize: read },
+    ...{ responseSerialize: write, responseDeserialize: read },
+  });
+  const service = { unary: define("Unary", false), stream: define("Stream", true) };
+  return {
+    serve(hold) {
+      const server = new grpc.Server();
+      server.addService(service, {
+        unary: (call, reply) =>
+          hold ? hold().then(() => reply(null, call.request)) : reply(null, call.request),
+        stream(call) {
+          call.on("data", (request) => call.write(request));
+          call.on("end", () => call.end());
+        },
+      });
+      const credentials = grpc.ServerCredentials.createInsecure();
+      return new Promise((resolve, reject) => {
+        server.bindAsync("127.0.0.1:0", credentials, (error, port) =>
+          error ? reject(error) : resolve(port),
+        );
+      });
+    },
+    dial(address) {
+      const Client = grpc.makeGenericClientConstructor(service, "Echo");
+      // Otherwise all clients of an address share one connection.
+      const options = { "grpc.use_local_subchannel_pool": 1 };
+      const client = new Client(address, grpc.credentials.createInsecure(), options);
+      const init = () => protobuf.create(BytesValueSchema, message);
+      return {
+        unary: () =>
+          new Promise((resolve, reject) => {
+            client.unary(init(), (error, reply) => (error ? reject(error) : resolve(reply)));
+          }),
+        stream() {
+          const call = client.stream();
+          let received = () => {};
+          call.on("data", (reply) => received(reply));
+          return () =>
+            new Promise((resolve) => {
+              received = resolve;
+              call.write(init());
+            });
+        },
+      };
+    },
+  };
+}
+
 async function load(library, kind, address, [connections, calls, seconds]) {
   const clients = Array.from({ length: connections }, () => library.dial(address));
   const run = async (forSeconds) => {
@@ -196,9 +204,50 @@ async function load(library, kind, address, [connections, calls, seconds]) {
   process.exit();
 }
 
+async function measureMemory(library, connections, calls) {
+  let hold;
+  const port = await library.serve(() => hold());
+  const clients = Array.from({ length: connections }, () => library.dial(`127.0.0.1:${port}`));
+  /** Resolves with the memory in use when the server has all the calls. */
+  const round = async (count) => {
+    let release;
+    let arrived = 0;
+    const released = new Promise((resolve) => {
+      release = resolve;
+    });
+    hold = () => {
+      if (++arrived === count) setImmediate(() => release(liveMemory()));
+      return released;
+    };
+    await Promise.all(Array.from({ length: count }, (_, i) => clients[i % connections].unary()));
+    return released;
+  };
+  await round(100);
+  const before = liveMemory();
+  const profiler = new GCProfiler();
+  profiler.start();
+  const during = await round(calls);
+  liveMemory();
+  const used = ({ heapStatistics }) => heapStatistics.usedHeapSize;
+  const freed = profiler.stop().statistics.map((one) => used(one.beforeGC) - used(one.afterGC));
+  const result = {
+    liveBytes: during.heapUsed + during.external - before.heapUsed - before.external,
+    residentBytes: during.rss - before.rss,
+    garbageBytes: freed.reduce((sum, bytes) => sum + bytes, 0),
+  };
+  console.log(JSON.stringify(result));
+  process.exit();
+}
+
+function liveMemory() {
+  globalThis.gc();
+  return process.memoryUsage();
+}
+
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [name, kind, address, ...numbers] = process.argv.slice(2);
   const library = await libraries[name]();
   if (kind === "server") console.log(await library.serve());
+  else if (kind === "memory") await measureMemory(library, Number(address), Number(numbers[0]));
   else await load(library, kind, address, numbers.map(Number));
 }

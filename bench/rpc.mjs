@@ -1,5 +1,6 @@
 // `npm run bench -- rpc`: the gRPC library beside grpc-js, connect-node and grpc-go: unary and streaming echo of 100 bytes,
 // one after the other, several rounds, medians. Each server gets the same load, and each client asks the same server.
+// Then the memory of 10,000 calls under way.
 //
 //   npm run bench -- rpc [--quick] [--rounds N] [--seconds N] [--out FILE]
 //
@@ -35,16 +36,22 @@ const rounds = Number(options.rounds ?? (options.quick ? 1 : 3));
 const seconds = Number(options.seconds ?? (options.quick ? 1 : 4));
 const connections = 4;
 const calls = 64;
+const heldCalls = 10_000;
 
 ensureBuilt();
 requireH2load();
 const goEcho = binary("grpc-echo");
-const peers = ["portal", "grpc-js", "connect-node", "grpc-go"];
+const peers = ["portal", "portal/grpc-js", "grpc-js", "connect-node", "grpc-go"];
 const rows = {
   "server-unary": "server, unary",
   "server-stream": "server, streams",
   "client-unary": "client, unary",
   "client-stream": "client, streams",
+};
+const memoryRows = {
+  liveBytes: "in use after a collection",
+  residentBytes: "resident",
+  garbageBytes: "garbage on the heap, start to end",
 };
 const found = [];
 const loadBefore = loadNow();
@@ -61,12 +68,13 @@ for (let round = 1; round <= rounds; round += 1) {
     await measureClient(peer);
   }
 }
+for (const peer of peers) await measureMemory(peer);
 report();
 
 /** How a peer is run, with what rpc-peers.mjs takes. */
 function commandOf(peer, ...args) {
   if (peer === "grpc-go") return [goEcho, args];
-  return [process.execPath, [join(here, "rpc-peers.mjs"), peer, ...args]];
+  return [process.execPath, ["--expose-gc", join(here, "rpc-peers.mjs"), peer, ...args]];
 }
 
 async function measureServer(peer) {
@@ -84,14 +92,23 @@ async function measureServer(peer) {
       const result = await h2load({ ...load, streams, count });
       return { requests: count, seconds: count / result.rate };
     });
-    await noteServer(peer, "server-stream", server.pid, async () => {
-      const results = await askWith("grpc-go", "stream", server.address);
-      const sum = (name) => results.reduce((total, result) => total + result[name], 0);
-      return { requests: sum("requests"), seconds: sum("seconds") };
-    });
+    note(peer, "server-stream", await streamTo(server));
   } finally {
     await server.stop();
   }
+}
+
+/** The client's first line is the end of warming up: the server's CPU time counts from there. */
+async function streamTo({ address, pid }) {
+  const args = ["stream", address, connections, calls, seconds].map(String);
+  const client = spawn(goEcho, args, { stdio: ["ignore", "pipe", "inherit"], timeout: 60_000 });
+  let cpuBefore;
+  for await (const line of createInterface(client.stdout)) {
+    if (cpuBefore !== undefined)
+      return { ...JSON.parse(line), cpuSeconds: cpuSeconds(pid) - cpuBefore };
+    cpuBefore = cpuSeconds(pid);
+  }
+  throw new Error("the client for streams ended without its figures");
 }
 
 async function measureClient(peer) {
@@ -102,6 +119,14 @@ async function measureClient(peer) {
     }
   } finally {
     await server.stop();
+  }
+}
+
+async function measureMemory(peer) {
+  const [command, args] = commandOf(peer, "memory", connections, heldCalls);
+  const output = await capture(command, args.map(String), { timeoutMs: 120_000 });
+  for (const [row, bytes] of Object.entries(JSON.parse(output))) {
+    found.push({ peer, row, mebibytes: bytes / 2 ** 20 });
   }
 }
 
@@ -148,18 +173,22 @@ function report() {
     formatNumber(
       median(found.filter((one) => one.peer === peer && one.row === row).map((one) => one[name])),
     );
-  const headings = ["", ...peers.map((peer) => `${peer} /s`), ...peers.map((peer) => `${peer} µs`)];
-  const lines = Object.entries(rows).map(([row, title]) => [
-    title,
-    ...peers.map((peer) => pick(peer, row, "rate")),
-    ...peers.map((peer) => pick(peer, row, "cpuMicros")),
-  ]);
+  const tableOf = (heading, titles, name) =>
+    table(
+      [heading, ...peers],
+      Object.entries(titles).map(([row, title]) => [
+        title,
+        ...peers.map((peer) => pick(peer, row, name)),
+      ]),
+    );
   const [cores, , node] = describeMachine();
   const tables = [
     `Measured on ${new Date().toISOString().slice(0, 10)}: ${rounds} round${rounds === 1 ? "" : "s"}, medians; requests a ` +
       "second, and CPU time of the measured process for each.",
     `- ${cores}\n- ${node}\n- load of the machine at the beginning and at the end: ${loadBefore}, ${loadNow()}`,
-    table(headings, lines),
+    tableOf("a second", rows, "rate"),
+    tableOf("CPU µs each", rows, "cpuMicros"),
+    tableOf(`MiB for ${formatNumber(heldCalls)} calls under way`, memoryRows, "mebibytes"),
   ].join("\n\n");
   const file = options.out ?? join(here, options.quick ? ".cache/rpc.md" : "RESULTS.md");
   mkdirSync(dirname(file), { recursive: true });

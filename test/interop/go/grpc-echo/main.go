@@ -3,6 +3,7 @@
 //
 //	grpc-echo server                                   prints the port
 //	grpc-echo unary|stream ADDRESS CONNECTIONS CALLS SECONDS
+//	grpc-echo memory CONNECTIONS CALLS                 see memory.go
 //
 // CALLS are under way at a time, over all connections. A stream sends its next message when the last one has come back.
 // The client prints {"requests":N,"seconds":S,"cpuSeconds":S} for half the time, to warm up, and for SECONDS.
@@ -44,11 +45,15 @@ var service = grpc.ServiceDesc{
 
 func main() {
 	if len(os.Args) == 2 && os.Args[1] == "server" {
-		serve()
+		fmt.Println(serve(func() {}).Port)
+		select {}
+	}
+	if len(os.Args) == 4 && os.Args[1] == "memory" {
+		measureMemory(number(os.Args[2]), number(os.Args[3]))
 		return
 	}
 	if len(os.Args) != 6 {
-		log.Fatal("usage: grpc-echo server | grpc-echo unary|stream ADDRESS CONNECTIONS CALLS SECONDS")
+		log.Fatal("usage: grpc-echo server | grpc-echo unary|stream ADDRESS CONNECTIONS CALLS SECONDS | grpc-echo memory CONNECTIONS CALLS")
 	}
 	load(os.Args[1], os.Args[2], number(os.Args[3]), number(os.Args[4]), number(os.Args[5]))
 }
@@ -61,20 +66,23 @@ func number(text string) int {
 	return value
 }
 
-func serve() {
+// serve calls hold before it answers a unary call.
+func serve(hold func()) *net.TCPAddr {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(listener.Addr().(*net.TCPAddr).Port)
 	server := grpc.NewServer()
-	server.RegisterService(&service, struct{}{})
-	log.Fatal(server.Serve(listener))
+	server.RegisterService(&service, hold)
+	go func() { log.Fatal(server.Serve(listener)) }()
+	return listener.Addr().(*net.TCPAddr)
 }
 
-func echoUnary(_ any, _ context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+func echoUnary(hold any, _ context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 	message := new(wrapperspb.BytesValue)
-	return message, decode(message)
+	err := decode(message)
+	hold.(func())()
+	return message, err
 }
 
 func echoStream(_ any, stream grpc.ServerStream) error {
@@ -91,8 +99,7 @@ func echoStream(_ any, stream grpc.ServerStream) error {
 	}
 }
 
-func load(kind, address string, connections, calls, seconds int) {
-	var clients []*grpc.ClientConn
+func dial(address string, connections int) (clients []*grpc.ClientConn) {
 	for range connections {
 		client, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
@@ -100,6 +107,11 @@ func load(kind, address string, connections, calls, seconds int) {
 		}
 		clients = append(clients, client)
 	}
+	return clients
+}
+
+func load(kind, address string, connections, calls, seconds int) {
+	clients := dial(address, connections)
 	ask := askUnary
 	if kind == "stream" {
 		ask = askStream
