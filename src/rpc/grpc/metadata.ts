@@ -39,7 +39,7 @@ const transportNames: ReadonlySet<string> = new Set([
 
 export class Metadata {
   /** name, value, name, value ... */
-  readonly #entries: MetadataValue[] = [];
+  #entries: MetadataValue[] = [];
 
   /** Throws a StatusError INTERNAL that names what can not be sent. */
   constructor(init?: MetadataLike) {
@@ -128,7 +128,7 @@ export class Metadata {
 
   clone(): Metadata {
     const copy = new Metadata();
-    copy.merge(this);
+    copy.#entries = this.#entries.slice();
     return copy;
   }
 

@@ -4,6 +4,7 @@ import { expect, it } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { Channel } from "./client/channel.ts";
 import { createClient } from "./client/client.ts";
+import { Metadata } from "./metadata.ts";
 import { HealthService } from "./server/health.ts";
 import { GrpcServer } from "./server/server.ts";
 import { never, openText, readAll, serveText } from "./testing/loopback.ts";
@@ -108,4 +109,25 @@ it("handlers of the wrong shape fail their own call, and the server's owner hear
   const both = client.both();
   both.end();
   await expect(both.write("lost")).rejects.toThrow("after end()");
+});
+
+it("a call has its metadata as it was given, also when it has to wait", async () => {
+  const { address } = await serveText({ one: (_, { metadata }) => `${metadata.get("who")}` });
+  const { client } = openText(address);
+  const metadata = new Metadata();
+  const calls = ["Ann", "Bob"].map((name) => {
+    metadata.set("who", name);
+    return client.one("", { metadata });
+  });
+  expect(await Promise.all(calls)).toEqual(["Ann", "Bob"]);
+});
+
+it("an interceptor that fails after it has begun its call leaves none open", async () => {
+  const failing: ClientInterceptor = (next) => (method, options, listener) => {
+    next(method, options, listener);
+    throw new Error("a bug");
+  };
+  const { channel, client } = openText((await serveText()).address, { interceptors: [failing] });
+  await expect(client.one("")).rejects.toThrow("a bug");
+  await expect.poll(() => channel.statistics().callsFailed).toBe(1);
 });

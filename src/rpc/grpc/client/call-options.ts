@@ -7,7 +7,7 @@ import type { Clock } from "../../../io/clock.ts";
 import { Metadata } from "../metadata.ts";
 import { byteLimitKind, headerTextKind } from "../option-kinds.ts";
 import { RpcError, UnsentTrailers } from "../rpc-error.ts";
-import type { CallInit, CallOptions, WriteOptions } from "../types.ts";
+import type { CallContext, CallInit, CallOptions, WriteOptions } from "../types.ts";
 
 /** The year 2001. No process has run so long, so a larger number counts from 1970. */
 const wallTimeFromMs = 1e12;
@@ -62,14 +62,15 @@ export function checkedOptions(given: CallInit | undefined): CallOptions {
   if (given === noOptions) return noOptions;
   const fault = rules.faultIn(given);
   if (fault !== undefined) throw new RpcError(Status.INVALID_ARGUMENT, fault, new UnsentTrailers());
-  let options = givenOptions(plainOf(given));
+  let options = givenOptions(given);
   // Named and left empty, they turn those of the channel off.
   if (given && options !== given && "credentials" in given) {
     options = { ...options, credentials: options.credentials } as CallInit;
   }
   const { metadata } = options;
-  // As it mostly is.
-  if (metadata === undefined || metadata instanceof Metadata) return options as CallOptions;
+  if (metadata === undefined) return options as CallOptions;
+  // The caller may change it for the next call while this one waits for a connection.
+  if (metadata instanceof Metadata) return { ...options, metadata: metadata.clone() };
   try {
     return { ...options, metadata: Metadata.from(metadata) };
   } catch (error) {
@@ -78,11 +79,12 @@ export function checkedOptions(given: CallInit | undefined): CallOptions {
   }
 }
 
-/** A handler's context may be handed on as it is. A copy of it, as interceptors make, would lack metadata and signal. */
-function plainOf(given: CallInit | undefined): CallInit | undefined {
-  if (!given || given.constructor === Object) return given;
-  const names = Object.keys(kinds).filter((name) => name in given) as (keyof CallInit)[];
-  return { ...given, ...Object.fromEntries(names.map((name) => [name, given[name]])) };
+/** A handler's context may be handed on as it is: it stands for its metadata, signal and deadline. */
+export function optionsOf(given: CallOptions | undefined): CallOptions {
+  if (given === undefined || given === null) return noOptions;
+  if (typeof (given as Partial<CallContext>).setTrailers !== "function") return given;
+  const { metadata, signal, deadlineMs } = given as CallContext;
+  return { metadata, signal, deadlineMs };
 }
 
 /** The same for what interceptors hand on, who may have added notes of their own for each other and for a balancer. */

@@ -25,7 +25,7 @@ import type {
   StartCall,
 } from "../types.ts";
 import { connectionBackoff } from "./backoff.ts";
-import { deadlineKind, deadlineOf, noOptions, timeoutKind } from "./call-options.ts";
+import { deadlineKind, deadlineOf, optionsOf, timeoutKind } from "./call-options.ts";
 import { closingText } from "./call-watch.ts";
 import { ChannelCalls } from "./channel-calls.ts";
 import { type ChannelDependencies, type ChannelOptions, channelRules } from "./channel-options.ts";
@@ -201,13 +201,14 @@ export class Channel {
 
   /** Begins a call on bytes, through the interceptors. */
   start(method: MethodInfo, options: CallOptions, listener: ClientCallListener): ClientCallHandle {
-    return this.#start(method, options, listener);
+    return this.#start(method, optionsOf(options), listener);
   }
 
   /** A unary call on bytes. Rejects with an RpcError. */
-  rawUnary(path: string, message: Uint8Array, options: CallOptions = noOptions): Promise<Buffer> {
+  rawUnary(path: string, message: Uint8Array, given?: CallOptions): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       checkArgument("The message", bytesKind, message);
+      const options = optionsOf(given);
       const listener = new UnaryListener(
         (source, start, end) => source.subarray(start, end),
         options,
@@ -219,12 +220,8 @@ export class Channel {
   }
 
   /** A streaming call on bytes. */
-  rawStream(
-    path: string,
-    listener: ClientCallListener,
-    options: CallOptions = noOptions,
-  ): ClientCallHandle {
-    return this.#start(methodInfoOf(path, "bidi"), options, listener);
+  rawStream(path: string, listener: ClientCallListener, given?: CallOptions): ClientCallHandle {
+    return this.#start(methodInfoOf(path, "bidi"), optionsOf(given), listener);
   }
 
   /** The time that `deadlineMs` of a call is on. */

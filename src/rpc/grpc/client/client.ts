@@ -10,7 +10,7 @@ import type {
   MethodInfo,
   ServiceDefinition,
 } from "../types.ts";
-import { noOptions } from "./call-options.ts";
+import { noOptions, optionsOf } from "./call-options.ts";
 import type { Channel } from "./channel.ts";
 import { TypedClientStream } from "./typed-stream.ts";
 import { UnaryListener } from "./unary-listener.ts";
@@ -38,7 +38,7 @@ function clientMethod(channel: Channel, definition: MethodDefinition, info: Meth
   if (info.kind === "unary") return unaryMethod(channel, definition, info);
   const encoder = new MessageEncoder(definition.requestType);
   const open = (options?: CallOptions) =>
-    new TypedClientStream(channel, definition, encoder, info, options ?? noOptions);
+    new TypedClientStream(channel, definition, encoder, info, optionsOf(options));
   if (definition.requestStream) return open;
   return (request: unknown, options?: CallOptions) => {
     // First: what can not be encoded must not leave a call behind that nobody ends.
@@ -56,7 +56,7 @@ function unaryMethod(channel: Channel, definition: MethodDefinition, info: Metho
   return (request: unknown, given?: CallOptions, list?: unknown) =>
     new Promise((resolve, reject) => {
       // `requests.map(client.method)` gives the index and the list.
-      const options = Array.isArray(list) ? noOptions : (given ?? noOptions);
+      const options = Array.isArray(list) ? noOptions : optionsOf(given);
       const message = encoder.encode(request);
       const listener = new UnaryListener(decode, options, resolve, reject);
       listener.begin(channel.start(info, options, listener), message);

@@ -19,7 +19,7 @@ import { PassingListener } from "./passing-listener.ts";
 /** In the options that interceptors pass on: who waits for the call. */
 const waits = Symbol("waits");
 
-type MarkedOptions = CallOptions & { readonly [waits]?: ClientCallListener };
+type MarkedOptions = CallOptions & { readonly [waits]?: FirstEnd };
 
 /** Begins a call; `outermost` is who waits for it, where the listener may be an interceptor's. */
 export type StartInnermost = (
@@ -37,13 +37,12 @@ export function intercepted(
   if (interceptors.length === 0) {
     return (method, options, listener) => innermost(method, checkedOptions(options), listener);
   }
-  let start: StartCall = (method, options, listener) =>
-    innermost(
-      method,
-      checkedAfterInterceptors(options),
-      listener,
-      (options as MarkedOptions | undefined)?.[waits],
-    );
+  let start: StartCall = (method, options, listener) => {
+    const outermost = (options as MarkedOptions | undefined)?.[waits];
+    const call = innermost(method, checkedAfterInterceptors(options), listener, outermost);
+    if (outermost !== undefined) outermost.begun = call;
+    return call;
+  };
   for (const interceptor of interceptors.toReversed()) {
     start = interceptor(start);
     if (typeof start === "function") continue;
@@ -53,16 +52,27 @@ export function intercepted(
   return (method, options, listener) => {
     const outermost = new FirstEnd(listener);
     const marked: MarkedOptions = { ...checkedOptions(options), [waits]: outermost };
-    const call = start(method, marked, outermost);
-    if (typeof call?.halfClose === "function") return call;
-    if (call instanceof Promise) mayBeIgnored(call);
-    throw new RpcError(Status.INTERNAL, "an interceptor returned no call: return what next() gave");
+    try {
+      const call = start(method, marked, outermost);
+      if (typeof call?.halfClose === "function") return call;
+      if (call instanceof Promise) mayBeIgnored(call);
+      throw new RpcError(
+        Status.INTERNAL,
+        "an interceptor returned no call: return what next() gave",
+      );
+    } catch (error) {
+      // Nobody holds it, and it would stay open for ever. Later: the caller is to hear of the error, not of this.
+      queueMicrotask(() => outermost.begun?.cancel());
+      throw error;
+    }
   };
 }
 
 /** Passes everything on, and of several ends the first. */
 class FirstEnd extends PassingListener implements OwnListener {
   readonly isQuiet: boolean;
+  /** What the interceptors have begun last. */
+  begun: ReturnType<StartCall> | undefined;
   #hasEnded = false;
 
   constructor(listener: ClientCallListener) {

@@ -47,7 +47,11 @@ it("the proxy looks the name up, and a refusal names it without the password", a
   const { asked, address } = await startProxy(server.listener.port);
   const call = (target: string, login: string) => {
     const environment = { https_proxy: `http://${login}@${address}` };
-    return openText(target, {}, { environment, hostNames: { addressesOf: never } }).client.one("x");
+    return openText(
+      target,
+      {},
+      { environment, hostNames: { addressesOf: never, namesOf: never } },
+    ).client.one("x");
   };
   expect(await call("shop.test", "ann:p%40ss")).toBe("x");
   expect(asked).toEqual(["shop.test:443"]);

@@ -232,8 +232,7 @@ export class Subchannel {
     } catch (error) {
       if (this.#attempt !== attempt) return;
       this.#attempt = undefined;
-      const reason = attempt.signal.aborted ? attempt.signal.reason : error;
-      this.#onFailed(textOf(reason));
+      this.#onFailed(textOf(error));
     } finally {
       timer.cancel();
     }

@@ -28,7 +28,7 @@ export interface GrpcServerOptions extends ConnectionOptions {
   readonly maxConcurrentStreams?: number;
   /** Told of unary calls that took longer than a threshold. */
   readonly slowCalls?: SlowCallOptions;
-  /** Asked when a call fails with this message; what it returns, printable ASCII, is the trailer `portal-cause`. Must not throw. */
+  /** Asked when a call fails with this message; what it returns, printable ASCII, is the trailer `portal-cause`. */
   readonly causeOfFailure?: (message: string) => string | undefined;
   /** Told of exceptions out of handlers that are no StatusError. Default: a process warning, at most one a second. */
   readonly onHandlerError?: (error: unknown, method: MethodInfo) => void;

@@ -4,10 +4,11 @@
 
 import type { SecureContextOptions } from "node:tls";
 import { ByteBudget } from "../../../base/byte-budget.ts";
+import { inOwnContext } from "../../../base/call-context.ts";
 import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
 import { givenOptions, Kind } from "../../../base/option-rules.ts";
 import { Status } from "../../../base/status.ts";
-import { tell } from "../../../base/tell.ts";
+import { tell, warn } from "../../../base/tell.ts";
 import { systemClock } from "../../../io/clock.ts";
 import type { HttpHandler } from "../../http2/http-handler.ts";
 import {
@@ -103,7 +104,7 @@ export class GrpcServer {
       admission: options.admission,
       slow: options.slowCalls && new SlowCalls(options.slowCalls, clock),
       onHandlerError: (error, method) => tell(onHandlerError, error, method),
-      causeOfFailure: options.causeOfFailure,
+      causeOfFailure: guarded(options.causeOfFailure, undefined),
       sharesContext: options.sharesContext ?? false,
     };
     this.#connections = new ServerConnections(options, dependencies);
@@ -236,6 +237,7 @@ export class GrpcServer {
   #listenOptions(given: GrpcListenOptions): ListenOptions {
     listenRules.check(given);
     const options = givenOptions(given);
+    const admits = guarded(options.onSession, false);
     const { maxConcurrentStreams } = this.#options;
     return {
       httpHandler: refuseHttp,
@@ -247,7 +249,7 @@ export class GrpcServer {
       onGrpcStream: this.onStream,
       sessionEvents: this.#connections,
       onSession: (session) => {
-        if (options.onSession?.(session) === false) return false;
+        if (admits?.(session) === false) return false;
         this.#connections.add(session);
         return true;
       },
@@ -360,6 +362,22 @@ function refuseStrayHandlers(
   const known = Object.keys(service.methods).join(", ");
   const name = service.fullName;
   throw new Error(`Cannot register service ${name}: it has no method ${stray}, only ${known}`);
+}
+
+/** For what is asked from a socket: it runs in a context of its own, and its failure is a warning and `fallback`. */
+function guarded<Question, Answer>(
+  ask: ((question: Question) => Answer) | undefined,
+  fallback: Answer,
+) {
+  if (ask === undefined) return undefined;
+  return (question: Question): Answer => {
+    try {
+      return inOwnContext(ask, undefined, question);
+    } catch (error) {
+      warn(error);
+      return fallback;
+    }
+  };
 }
 
 /** A class with static methods is one too. */
