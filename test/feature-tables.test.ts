@@ -20,8 +20,8 @@ test("the toolkit's table names tests that are there", () => {
   }
 });
 
-test("grpc.md names tests that are there", () => {
-  const page = readFileSync(join(docs, "grpc.md"), "utf8");
+test("grpc-features.md names tests that are there", () => {
+  const page = readFileSync(join(docs, "grpc-features.md"), "utf8");
   const rows = [...page.matchAll(/ \| (`(?:src|test)\/[^|]*) \|$/gm)];
   expect(rows.length).toBeGreaterThan(30);
   for (const [, shownBy = ""] of rows) {

@@ -43,6 +43,7 @@ export class SpreadBalancer implements Balancer {
     return this.#readyCount === 0 ? undefined : this.#picker.pick(call);
   }
 
+  /** @deprecated Use `update` of a Picker to hear of changes, or call this through the type Balancer. */
   onSubchannelChange(subchannel: Subchannel): void {
     if (this.#state === "IDLE") return;
     this.#refresh();
