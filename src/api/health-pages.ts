@@ -1,6 +1,7 @@
 // /health, /livez and /readyz with etcd's bodies: whether this member can be used, and what is wrong
 // when it can not.
 
+import { errorText } from "../base/error-text.ts";
 import { Counter } from "../base/instruments.ts";
 import type { Logger } from "../base/log.ts";
 import { getOnly, type Page, type PageReply, reply, textReply } from "./http-page.ts";
@@ -123,7 +124,7 @@ export class HealthPages {
       await this.#source.read(serializable);
       return "";
     } catch (error) {
-      return `RANGE ERROR:${error instanceof Error ? error.message : String(error)}`;
+      return `RANGE ERROR:${errorText(error)}`;
     }
   }
 
@@ -159,7 +160,7 @@ export class HealthPages {
     } catch (error) {
       result.error++;
       result.last = 0;
-      return error instanceof Error ? error.message : String(error);
+      return errorText(error);
     }
   }
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { Status, type StatusCode } from "../base/status.ts";
-import type { Clock } from "../io/clock.ts";
+import { ManualClock } from "../io/testing/manual-clock.ts";
 import { Lessor, type LessorOptions } from "../lease/lessor.ts";
 import { Store } from "../mvcc/store.ts";
 import type { KnownLeader } from "../node/leadership/known-leader.ts";
@@ -29,7 +29,7 @@ import { FakeStreamCall, settle } from "./stream-testing.ts";
 
 /** A member whose proposals are written down. */
 class FakeMember {
-  nowMs = 0;
+  readonly clock = new ManualClock();
   readable = true;
   readonly proposed: { readonly field: number; readonly message: Buffer }[] = [];
   readonly lessor: Lessor;
@@ -45,11 +45,7 @@ class FakeMember {
       { rows: store, backend: store.backend, readClocks },
     );
     this.lessor.promote(0);
-    const clock: Clock = {
-      now: () => this.nowMs,
-      wallNow: () => 1_700_000_000_000,
-      setTimer: () => ({ cancel: () => {} }),
-    };
+    const { clock } = this;
     this.replica = {
       clusterId: 11n,
       memberId: 22n,
@@ -67,7 +63,7 @@ class FakeMember {
         this.proposed.push({ field, message: Buffer.from(message) });
         const request = LeaseCheckpointRequest.decode(message);
         for (const { ID, remainingTTL } of request.checkpoints) {
-          this.lessor.checkpoint(ID, remainingTTL, this.nowMs);
+          this.lessor.checkpoint(ID, remainingTTL, clock.now());
         }
         return Promise.resolve(new Uint8Array(0));
       },
@@ -85,7 +81,7 @@ class FakeMember {
       role: "leader",
       leader: 22n,
       changed: async (ms: number) => {
-        this.nowMs += ms;
+        clock.stall(ms);
       },
     };
     const calls = new LeaseCalls({
@@ -189,7 +185,7 @@ test("time to live, with and without keys, and of no lease", async () => {
   member.lessor.grant(7n, 60, 0);
   member.lessor.attach(7n, "b");
   member.lessor.attach(7n, "a");
-  member.nowMs = 1500;
+  member.clock.stall(1500);
   const ask = async (ID: bigint, keys: boolean) => {
     const request = LeaseTimeToLiveRequest.encode({ ID, keys }).finish();
     const reply = await member.call("LeaseTimeToLive", request);
@@ -295,7 +291,7 @@ describe("keepalive", () => {
   test("an expired lease is answered when it is revoked", async () => {
     const member = new FakeMember();
     member.lessor.grant(7n, 10, 0);
-    member.nowMs = 10_000;
+    member.clock.stall(10_000);
     const client = member.keepAlive();
     client.send(7n);
     expect(await client.received()).toEqual([]);

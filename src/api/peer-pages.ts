@@ -3,6 +3,7 @@
 // members ask and answer the same.
 
 import { latin1Bytes } from "../base/bytes.ts";
+import { errorText } from "../base/error-text.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { Replica } from "../node/replica-types.ts";
 import { hashKvInTurns } from "../node/upkeep/hash-in-turns.ts";
@@ -103,7 +104,7 @@ export class PeerPages {
       const members = (await replica.reconfigurer.promoteMember(id, { token })).map(memberJson);
       return json(`[${members.join(",")}]\n`, headers);
     } catch (error) {
-      switch (messageOf(error)) {
+      switch (errorText(error)) {
         case EtcdErrors.memberNotFound.message:
           return failure(404, "membership: ID not found", headers);
         case EtcdErrors.memberNotLearner.message:
@@ -179,7 +180,7 @@ export class PeerPages {
     try {
       await this.#source.replica.readIndexAsync();
     } catch (error) {
-      return failure(500, `failed linearized read: ${messageOf(error)}`, headers);
+      return failure(500, `failed linearized read: ${errorText(error)}`, headers);
     }
     const body = String(this.#source.isDowngrading());
     return { status: 200, headers: { ...headers, "content-type": "text/plain" }, body };
@@ -221,10 +222,6 @@ function readRevision(body: Uint8Array): number | undefined {
   } catch {
     return undefined;
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 function json(body: string, headers: Readonly<Record<string, string>> = {}): PeerPageReply {

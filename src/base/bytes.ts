@@ -122,6 +122,15 @@ export function prefixEnd(prefix: Uint8Array): Buffer | undefined {
   return end;
 }
 
+/** All of `bytes` as a key of a Map. */
+export function latin1(bytes: Uint8Array): string {
+  return asBuffer(bytes).toString("latin1");
+}
+
+export function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
 /** Copies source[start, end) to target at `at`; returns the offset after it. */
 export function copyRange(
   source: Uint8Array,

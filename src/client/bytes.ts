@@ -31,7 +31,3 @@ export function concatBytes(left: Uint8Array, right: Uint8Array): Uint8Array {
   joined.set(right, left.length);
   return joined;
 }
-
-export function compareBytes(left: Uint8Array, right: Uint8Array): number {
-  return Buffer.compare(left, right);
-}

@@ -3,6 +3,7 @@
 
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { errorText } from "../base/error-text.ts";
 import { pemBlocks, tidyPem } from "../io/pem.ts";
 import { ConfigError, whyUnreadable } from "./config-error.ts";
 import { describeContents, describeLapse, isCertificate, isPrivateKey } from "./pem-contents.ts";
@@ -115,7 +116,7 @@ export function readRevocations(file: string, flag: string): RevokedSerials {
   try {
     return parseRevocationList(Buffer.from(tidyPem(bytes)));
   } catch (error) {
-    const found = `(${reasonOf(error)}): it ${describeContents(bytes)}`;
+    const found = `(${errorText(error)}): it ${describeContents(bytes)}`;
     throw new ConfigError(`${flag}: ${file} holds no certificate revocation list ${found}`);
   }
 }
@@ -155,11 +156,7 @@ function certificatesIn(bytes: Buffer, file: string, flag: string): string[] {
       new X509Certificate(text);
       return text;
     } catch (error) {
-      throw refusal(`is damaged: certificate ${index + 1} can not be read (${reasonOf(error)})`);
+      throw refusal(`is damaged: certificate ${index + 1} can not be read (${errorText(error)})`);
     }
   });
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

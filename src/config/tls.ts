@@ -10,6 +10,7 @@ import type {
   SecureVersion,
   TlsOptions,
 } from "node:tls";
+import { errorText } from "../base/error-text.ts";
 import { checkTlsOptions } from "../io/tls-door.ts";
 import { type CertificateRules, refusal } from "./certificate-names.ts";
 import { fingerprintOf } from "./certificate-watch.ts";
@@ -148,7 +149,7 @@ export function checkContext(options: SecureContextOptions, file: string): void 
   try {
     checkTlsOptions(options);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorText(error);
     throw new ConfigError(`TLS can not be set up with ${file}: ${reason}`);
   }
 }

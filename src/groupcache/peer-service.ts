@@ -1,6 +1,7 @@
 // What other processes can ask of this one. Nothing here asks a further peer for a value: whoever is asked answers from
 // its caches or loads, so that peers whose lists differ never wait for each other in a circle.
 
+import { errorText } from "../base/error-text.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { CallContext } from "../rpc/grpc/types.ts";
@@ -69,7 +70,7 @@ export class PeerService {
     } catch (error) {
       if (group.isClosed) throw new StatusError(Status.UNAVAILABLE, "The peer is ending");
       const code = error instanceof StatusError ? error.code : Status.UNKNOWN;
-      const message = error instanceof Error ? error.message : String(error);
+      const message = errorText(error);
       const failure = { code, message: message.slice(0, failureLengthMax) };
       return { value: undefined, ttlMs: 0, mayKeep: false, epoch: group.epoch, failure };
     }

@@ -5,6 +5,7 @@
 // publishing costs the same however slow the consumers are.
 
 import { assert } from "../base/assert.ts";
+import { latin1 } from "../base/bytes.ts";
 import type { Steps } from "../base/steps.ts";
 import type { EventHistory, WatchableBatch, WatchableEvent } from "./watch-event.ts";
 import { FutureWatchers } from "./watch-future.ts";
@@ -440,10 +441,6 @@ export class WatchHub {
     this.#workSignalled = true;
     this.onWork?.();
   }
-}
-
-function latin1(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("latin1");
 }
 
 function latin1End(rangeEnd: Uint8Array | undefined): string | typeof openEnd | undefined {

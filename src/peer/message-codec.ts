@@ -21,6 +21,7 @@ import type {
   SnapshotMetadata,
 } from "../raft/message.ts";
 import type { Entry } from "../raft/types.ts";
+import { bytesFieldSize, numberFieldSize } from "../wire/reply-writer.ts";
 
 /** Responses hold responses only by mistake. */
 const nestingMax = 3;
@@ -57,23 +58,18 @@ export function messageSize(message: Message): number {
     varintSize(message.type) +
     idSize(message.to) +
     idSize(message.from) +
-    numberSize(message.term) +
-    numberSize(message.logTerm) +
-    numberSize(message.index) +
-    numberSize(message.commit) +
-    numberSize(message.rejectHint) +
+    numberFieldSize(message.term) +
+    numberFieldSize(message.logTerm) +
+    numberFieldSize(message.index) +
+    numberFieldSize(message.commit) +
+    numberFieldSize(message.rejectHint) +
     idSize(message.vote) +
     (message.reject ? 2 : 0) +
     bytesSize(message.context);
-  for (const entry of message.entries) size += nestedSize(entrySize(entry));
-  if (message.snapshot !== undefined) size += nestedSize(snapshotSize(message.snapshot));
-  for (const response of message.responses) size += nestedSize(messageSize(response));
+  for (const entry of message.entries) size += bytesFieldSize(entrySize(entry));
+  if (message.snapshot !== undefined) size += bytesFieldSize(snapshotSize(message.snapshot));
+  for (const response of message.responses) size += bytesFieldSize(messageSize(response));
   return size;
-}
-
-/** Of a field with a number up to 15: tag and varint, nothing for 0. */
-function numberSize(value: number): number {
-  return value === 0 ? 0 : 1 + varintSize(value);
 }
 
 function idSize(id: bigint): number {
@@ -81,22 +77,18 @@ function idSize(id: bigint): number {
 }
 
 function bytesSize(bytes: Uint8Array): number {
-  return bytes.length === 0 ? 0 : nestedSize(bytes.length);
-}
-
-function nestedSize(length: number): number {
-  return 1 + varintSize(length) + length;
+  return bytes.length === 0 ? 0 : bytesFieldSize(bytes.length);
 }
 
 function snapshotSize(snapshot: Snapshot): number {
-  return bytesSize(snapshot.data) + nestedSize(metadataSize(snapshot.metadata));
+  return bytesSize(snapshot.data) + bytesFieldSize(metadataSize(snapshot.metadata));
 }
 
 function metadataSize(metadata: SnapshotMetadata): number {
   return (
-    nestedSize(confStateSize(metadata.confState)) +
-    numberSize(metadata.index) +
-    numberSize(metadata.term)
+    bytesFieldSize(confStateSize(metadata.confState)) +
+    numberFieldSize(metadata.index) +
+    numberFieldSize(metadata.term)
   );
 }
 

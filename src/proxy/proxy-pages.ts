@@ -3,6 +3,7 @@
 
 import { getOnly, notFound, type Page, reply } from "../api/http-page.ts";
 import { type MetricRegistry, metricsContentType } from "../api/metrics.ts";
+import { errorText } from "../base/error-text.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { RangeRequest, WatchRequest } from "../wire/generated/rpc.ts";
 import type { FetchedPage } from "./fetch-page.ts";
@@ -57,7 +58,7 @@ async function health(check: () => Promise<void>) {
     await check();
     return reply(200, JSON.stringify({ health: "true", reason: "" }), "application/json");
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorText(error);
     return reply(503, JSON.stringify({ health: "false", reason }), "application/json");
   }
 }

@@ -2,6 +2,8 @@
 // this proxy passes on a write to its range, not when somebody else writes: serializable reads may be old. Bounded in
 // entries and bytes; the one used least recently goes first.
 
+import { latin1 } from "../base/bytes.ts";
+
 interface Entry {
   readonly id: string;
   /** latin1. "" as the end: the one key. */
@@ -145,8 +147,4 @@ function overlap(a: Keys, b: Keys): boolean {
 function isBelowEnd(key: string, keys: Keys): boolean {
   if (keys.end === "\0") return true;
   return keys.end === "" ? key <= keys.key : key < keys.end;
-}
-
-function latin1(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
 }

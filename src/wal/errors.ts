@@ -1,5 +1,6 @@
 // What can go wrong with the log, as types: callers tell them apart with instanceof, never by text.
 
+import { errorText } from "../base/error-text.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { isNoSpace } from "../io/no-space.ts";
 
@@ -52,7 +53,7 @@ export class WalDescriptorsError extends WalRefusedError {
  */
 export class WalFailedError extends StatusError {
   constructor(file: string, cause: unknown) {
-    const text = cause instanceof Error ? cause.message : String(cause);
+    const text = errorText(cause);
     super(
       Status.UNAVAILABLE,
       `Cannot append to ${file}: the disk failed (${text}); restart this member when the disk is sound`,

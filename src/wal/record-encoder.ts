@@ -2,6 +2,7 @@
 // again. The checksum is computed in place after the data is copied, so an entry costs one copy and no object.
 // Invariant: `crc` is the rolling checksum after the last record in the buffer.
 
+import { viewOf } from "../base/bytes.ts";
 import { updateCrc32cView } from "../base/crc32c.ts";
 import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../base/varint.ts";
 import {
@@ -191,10 +192,6 @@ export class RecordEncoder {
     this.#buffer = Buffer.allocUnsafeSlow(size);
     this.#view = viewOf(this.#buffer);
   }
-}
-
-function viewOf(buffer: Buffer): DataView {
-  return new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
 }
 
 /** Writes the head and the zero padding of the record that ends at `recordEnd`; returns where the next frame begins. */

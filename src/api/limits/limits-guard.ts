@@ -1,6 +1,7 @@
 // Applies the limits file to calls of the KV service, before their handlers: rates, and quotas of keys under a prefix. A
 // quota is looked at where a call comes in; writes that are under way at that moment may go a little beyond it.
 
+import { latin1 } from "../../base/bytes.ts";
 import type { LimitRules, QuotaRule } from "../../base/limit-rules.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type {
@@ -164,10 +165,6 @@ function useOf(
   const end = latin1(range.rangeEnd);
   const key = latin1(range.key);
   return { isWrite, key, end: isWrite && end === "" ? `${key}\0` : end };
-}
-
-function latin1(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("latin1");
 }
 
 /** All keys that begin with a prefix of latin1 text. */

@@ -1,6 +1,7 @@
 // Brings finished spans to the collector: in batches, from a bounded queue. A collector that is away or slow costs
 // spans, never memory and never a client's time.
 
+import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Clock, Timer } from "../../io/clock.ts";
 import type { ExportTraceServiceRequest, KeyValue, Span } from "../../wire/generated/otlp.ts";
@@ -98,7 +99,7 @@ export class SpanExporter {
     const { clock, log } = this.#parts;
     if (clock.now() - this.#complainedMs < complaintMs) return;
     this.#complainedMs = clock.now();
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorText(error);
     log.warn("traces could not be sent to the collector", { reason, dropped: this.dropped });
   }
 }

@@ -5,6 +5,7 @@ import { randomFillSync } from "node:crypto";
 import { Status, type StatusCode } from "../../base/status.ts";
 import type { CallObserver, ServerCall, ServerInterceptor } from "../../rpc/grpc/types.ts";
 import type { Span } from "../../wire/generated/otlp.ts";
+import { clientOf } from "../limits/client-of.ts";
 import { numberAttribute, textAttribute } from "./span-exporter.ts";
 import { type TraceContext, traceContextOf } from "./trace-context.ts";
 
@@ -67,7 +68,6 @@ export class Tracer implements ServerInterceptor {
   ): Span {
     const { path, service, name } = call.method;
     const { address } = call.peer;
-    const colon = address.lastIndexOf(":");
     const failed = serverFailures.has(code);
     return {
       traceId: context.traceId,
@@ -83,7 +83,7 @@ export class Tracer implements ServerInterceptor {
         textAttribute("rpc.service", service),
         textAttribute("rpc.method", name),
         numberAttribute("rpc.grpc.status_code", code),
-        textAttribute("network.peer.address", colon < 0 ? address : address.slice(0, colon)),
+        textAttribute("network.peer.address", clientOf(address)),
       ],
       status: failed ? { code: errorCode, message } : undefined,
       flags: 1,

@@ -1,10 +1,10 @@
 // Makes one database file out of a full backup and its increments, with the store as it was at any revision that
 // they hold. Works in bounded memory. What comes out is a backup like any other: etcd's tools restore it, too.
 
-import { createHash } from "node:crypto";
 import { dirname } from "node:path";
 import { latin1Bytes } from "../../base/bytes.ts";
-import type { Disk, DiskFile } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk.ts";
+import { hashOf } from "../../node/snapshot/file-hash.ts";
 import { Bucket } from "../../node/snapshot/schema.ts";
 import type { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import { type BboltBucket, BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
@@ -27,7 +27,6 @@ export interface MergedBackup {
 
 /** For leases that nobody noted: long enough for their holders to come back, and no key stays for ever. */
 export const UNKNOWN_LEASE_TTL_SECONDS = 60;
-const HASH_READ_BYTES = 1024 * 1024;
 
 export interface MergeRequest {
   readonly chain: Chain;
@@ -201,15 +200,4 @@ async function appendHash(disk: Disk, path: string): Promise<void> {
     await file.close();
   }
   await disk.syncFolder(dirname(path));
-}
-
-async function hashOf(file: DiskFile, end: number): Promise<Buffer> {
-  const hash = createHash("sha256");
-  const buffer = Buffer.alloc(HASH_READ_BYTES);
-  for (let at = 0; at < end; ) {
-    const count = await file.read(buffer, at);
-    hash.update(buffer.subarray(0, count));
-    at += count;
-  }
-  return hash.digest();
 }

@@ -5,6 +5,7 @@ import { formatDuration } from "../duration.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { goJson } from "../output/go-json.ts";
 import { withSpinner } from "../progress-bar.ts";
+import { chosenEndpoints } from "./chosen-endpoints.ts";
 import { type Cli, type CommandRun, clientCommand } from "./command-run.ts";
 
 interface DefragFlags {
@@ -41,7 +42,7 @@ async function defrag(run: CommandRun, words: string[], flags: DefragFlags): Pro
   }
   const isJson = run.globals.writeOut === "json";
   const results = [];
-  for (const endpoint of await endpointsOf(run, flags)) {
+  for (const endpoint of await chosenEndpoints(run, flags)) {
     const startedMs = performance.now();
     const failure = await defragOne(run, endpoint);
     const took = formatDuration(performance.now() - startedMs);
@@ -70,12 +71,4 @@ async function defragOne(run: CommandRun, endpoint: string): Promise<string | un
     const { message, hint } = error as CommandError;
     return hint ? `${message}: ${hint}` : message;
   }
-}
-
-async function endpointsOf(run: CommandRun, flags: DefragFlags): Promise<readonly string[]> {
-  if (!flags.cluster) return run.globals.endpoints;
-  return run.withClient(async (client) => {
-    const { members } = await client.cluster.memberList(run.callOptions);
-    return members.flatMap((member) => member.clientUrls);
-  });
 }

@@ -6,6 +6,7 @@ import type { Alarm } from "../../client/maintenance.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import type { EndpointHash, EndpointHealth, EndpointStatus } from "../output/printer.ts";
 import { integerOption } from "../parse-number.ts";
+import { chosenEndpoints } from "./chosen-endpoints.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "./command-run.ts";
 
 interface EndpointFlags {
@@ -154,12 +155,4 @@ async function askEach(
     }
   }
   return failures;
-}
-
-async function chosenEndpoints(run: CommandRun, flags: EndpointFlags): Promise<readonly string[]> {
-  if (!flags.cluster) return run.globals.endpoints;
-  return run.withClient(async (client) => {
-    const { members } = await client.cluster.memberList(run.callOptions);
-    return members.flatMap((member) => member.clientUrls);
-  });
 }

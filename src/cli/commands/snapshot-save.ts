@@ -3,6 +3,7 @@
 
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
+import { errorText } from "../../base/error-text.ts";
 import type { Client } from "../../client/client.ts";
 import type { SnapshotPart } from "../../client/maintenance.ts";
 import { type DiskFile, systemDisk } from "../../io/disk.ts";
@@ -125,7 +126,7 @@ async function onDisk<Result>(path: string, act: () => Promise<Result>): Promise
     return await act();
   } catch (error) {
     if (error instanceof CommandError) throw error;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorText(error);
     throw new CommandError(ExitCode.interrupted, `can not save to ${path}: ${reason}`);
   }
 }

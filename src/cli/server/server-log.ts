@@ -1,6 +1,7 @@
 // Where the server's log goes: standard error, standard output, files, as --log-outputs says.
 
 import { openSync, writeSync } from "node:fs";
+import { errorText } from "../../base/error-text.ts";
 import { createLogger, type Logger } from "../../base/log.ts";
 import { ConfigError } from "../../config/config-error.ts";
 import type { LogSettings } from "../../config/log-settings.ts";
@@ -42,7 +43,7 @@ function writerTo(
   try {
     return orElse(fileWriter(output, rotation), output, stderr);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorText(error);
     throw new ConfigError(`--log-outputs: ${output} can not be opened: ${reason}`);
   }
 }

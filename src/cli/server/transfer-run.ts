@@ -3,6 +3,7 @@
 
 import { hostname } from "node:os";
 import { parseAddress } from "../../base/address.ts";
+import { errorText } from "../../base/error-text.ts";
 import { createLogger, type Logger } from "../../base/log.ts";
 import type { Client } from "../../client/client.ts";
 import { type Clock, fineWallClock } from "../../io/clock.ts";
@@ -131,10 +132,10 @@ async function startAgent(
       },
       { store: new ClientStore(client), log: log.named("scheduler/agent"), clock },
     );
-    agent.ended.catch((error: unknown) => log.error(`the agent has ended: ${textOf(error)}`));
+    agent.ended.catch((error: unknown) => log.error(`the agent has ended: ${errorText(error)}`));
     return { end: () => agent.end("stop-workers").catch(() => undefined) };
   } catch (error) {
-    log.error(`this machine runs no workers: ${textOf(error)}`);
+    log.error(`this machine runs no workers: ${errorText(error)}`);
     return undefined;
   }
 }
@@ -165,8 +166,4 @@ function explainListen({ listen }: TransferFlags) {
       "choose another address with --listen; port 0 takes any that is free",
     );
   };
-}
-
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

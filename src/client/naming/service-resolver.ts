@@ -1,6 +1,7 @@
 // Finds the endpoints of a service in the store and follows them, for gRPC channels: targets like
 // `portal:///shop/orders`. A store that is away costs nothing but news: the last list stays in use.
 
+import { errorText } from "../../base/error-text.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import type { Clock, Timer } from "../../io/clock.ts";
 import type {
@@ -117,7 +118,7 @@ function tellingFailures(store: KeySource, onFailed: (reason: string) => void): 
       try {
         return await store.read(prefixes);
       } catch (error) {
-        onFailed(error instanceof Error ? error.message : String(error));
+        onFailed(errorText(error));
         throw error;
       }
     },

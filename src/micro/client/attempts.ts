@@ -1,6 +1,7 @@
 // Where a call goes, and where next when that fails. A node that certainly has not acted on the call costs no retry: the next one is
 // asked at once. Everything else is tried again only when doing it twice does no harm, after a pause, and on another node if there is one.
 
+import { errorText } from "../../base/error-text.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { Retries, type RetryRule } from "../../rpc/retry/retries.ts";
@@ -192,6 +193,6 @@ function circuitsAreOpen(call: Call): StatusError {
 
 function toStatusError(error: unknown): StatusError {
   if (error instanceof StatusError) return error;
-  const text = error instanceof Error ? error.message : String(error);
+  const text = errorText(error);
   return new StatusError(Status.UNKNOWN, text, { cause: error });
 }

@@ -3,6 +3,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { asBuffer } from "../../base/bytes.ts";
+import { errorText } from "../../base/error-text.ts";
 import { toJson } from "../../base/given-json.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Codec, ProtoType } from "./codec.ts";
@@ -42,7 +43,7 @@ function parse(text: string): unknown {
     return isSuspect ? JSON.parse(text, refusePrototype) : JSON.parse(text);
   } catch (error) {
     if (error instanceof StatusError) throw error;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorText(error);
     throw invalid(`Cannot read the message as JSON: ${reason}`, error);
   }
 }

@@ -1,5 +1,6 @@
 // Messages as protobuf, by the type that the contract names. The same bytes go by several content types.
 
+import { errorText } from "../../base/error-text.ts";
 import { isThenable } from "../../base/given-json.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Codec, ProtoType } from "./codec.ts";
@@ -56,7 +57,7 @@ function typeOf(type: ProtoType | undefined, contentType: string): ProtoType {
 }
 
 function invalid(what: string, error: unknown, notExecuted = false): StatusError {
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = errorText(error);
   return new StatusError(Status.INVALID_ARGUMENT, `${what}: ${reason}`, {
     cause: error,
     notExecuted,

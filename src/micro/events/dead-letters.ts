@@ -1,6 +1,7 @@
 // Messages that failed too often: each group of a topic has a topic for them, which is read like any other. They carry
 // in their headers where they come from and why.
 
+import { errorText } from "../../base/error-text.ts";
 import type { TakenMessage, TopicMessage, Topics } from "./topics.ts";
 
 const infix = "/dead/";
@@ -22,7 +23,7 @@ export function deadLetter(
   { message, attempt }: TakenMessage,
   error: unknown,
 ): { readonly topic: string; readonly message: TopicMessage } {
-  const text = error instanceof Error ? error.message : String(error);
+  const text = errorText(error);
   const headers = {
     ...message.headers,
     [`${headerPrefix}id`]: message.id,

@@ -11,6 +11,7 @@ import {
   type Tracer,
   trace,
 } from "@opentelemetry/api";
+import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { formatTraceParent, parseTraceParent } from "../../base/trace-parent.ts";
 import type { Call } from "../call/call.ts";
@@ -67,7 +68,7 @@ function tellParent(call: Call, span: Span): void {
 
 function end(span: Span, error: unknown): void {
   if (error !== undefined) {
-    const message = error instanceof Error ? error.message : String(error);
+    const message = errorText(error);
     const code = error instanceof StatusError ? error.code : Status.INTERNAL;
     span.setAttribute("rpc.grpc.status_code", code);
     span.setStatus({ code: SpanStatusCode.ERROR, message });

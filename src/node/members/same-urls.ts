@@ -1,6 +1,7 @@
 // Whether two lists of URLs lead to the same places: equal as texts, or after names were looked up.
 
 import { formatAddress, isHostName, parseAddress, splitScheme } from "../../base/address.ts";
+import { errorText } from "../../base/error-text.ts";
 
 type LookUpHost = (name: string) => Promise<string>;
 
@@ -26,7 +27,7 @@ export async function whyDifferent(
     return pair && `resolved urls: ${JSON.stringify(pair[0])} != ${JSON.stringify(pair[1])}`;
   } catch (error) {
     // A name that nobody knows leads nowhere.
-    return error instanceof Error ? error.message : String(error);
+    return errorText(error);
   }
 }
 

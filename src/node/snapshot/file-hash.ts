@@ -1,6 +1,7 @@
 // The SHA-256 that follows a database file when it is a snapshot that a client was sent.
 
 import { createHash } from "node:crypto";
+import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk, DiskFile } from "../../io/disk.ts";
 
@@ -43,7 +44,7 @@ export async function verifyFileHash(disk: Disk, path: string, isSkipped: boolea
   }
 }
 
-async function hashOf(file: DiskFile, end: number): Promise<Buffer> {
+export async function hashOf(file: DiskFile, end: number): Promise<Buffer> {
   const hash = createHash("sha256");
   const buffer = Buffer.alloc(readBytes);
   for (let at = 0; at < end; ) {
@@ -61,7 +62,7 @@ async function openFile(disk: Disk, path: string): Promise<DiskFile> {
     return await disk.open(path, "read");
   } catch (error) {
     const isMissing = (error as NodeJS.ErrnoException).code === "ENOENT";
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorText(error);
     throw new StatusError(isMissing ? Status.NOT_FOUND : Status.UNKNOWN, reason, { cause: error });
   }
 }

@@ -72,11 +72,6 @@ export function targetText(endpoint: Endpoint): string {
   return scheme + endpointText(endpoint);
 }
 
-/** Neither empty nor an address. */
-export function isHostName(host: string): boolean {
-  return host !== "" && !host.includes(":") && !/^[0-9.]+$/.test(host);
-}
-
 export function invalidTarget(target: string, why: string): StatusError {
   return new StatusError(
     Status.INVALID_ARGUMENT,

@@ -2,6 +2,7 @@
 // hangs on one lease. When that is in doubt the work ends; when it is lost, the agent registers again.
 
 import { Backoff } from "../../base/backoff.ts";
+import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log.ts";
 import type { PortalError } from "../../client/index.ts";
 import { LiveView } from "../../client/live-view.ts";
@@ -199,7 +200,7 @@ export class Agent {
           this.#tellRefusal(error, "it tries again");
           if (this.#isLeftAlone) this.#cutOff?.noteLeftAlone(askedAtMs);
         }
-        const reason = error instanceof Error ? error.message : String(error);
+        const reason = errorText(error);
         if (reason !== told && !isRefusal(error))
           this.#log.warn(`cannot register yet, trying again: ${reason}`);
         told = reason;

@@ -1,6 +1,7 @@
 // One order that this agent has, from its arrival until nothing is left of it. What is wanted of it may change at any
 // time; one loop (`#step`) brings about what is wanted now, and never begins a process before the last one has ended.
 
+import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Clock } from "../../io/clock.ts";
 import { Bell } from "../bell.ts";
@@ -170,7 +171,7 @@ export class Assignment {
       try {
         if (await this.#step()) break;
       } catch (error) {
-        this.#say(`Cannot go on yet: ${error instanceof Error ? error.message : String(error)}`);
+        this.#say(`Cannot go on yet: ${errorText(error)}`);
         await this.#bell.wait(TRY_AGAIN_MS);
       }
     }

@@ -2,6 +2,7 @@
 // a schema alone can not tell.
 
 import type { z } from "zod";
+import { errorText } from "../../base/error-text.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { createRequestSchema } from "../transfer/api.ts";
 import { nextRunAt } from "../view/next-run.ts";
@@ -45,7 +46,7 @@ function checkSense({ name, kind, run, schedule, dependsOn }: WorkerSpec): void 
     }
   } catch (error) {
     if (error instanceof ControlError) throw error;
-    const text = error instanceof Error ? error.message : String(error);
+    const text = errorText(error);
     if (/timezone/i.test(text)) {
       throw wrong("schedule.timeZone", `"${schedule.timeZone}" is none; one is "Europe/Berlin"`);
     }

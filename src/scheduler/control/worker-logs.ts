@@ -1,6 +1,7 @@
 // The logs of a worker's instances as one text: that of one as it is, those of several with the instance in front of
 // each line; one after the other, or, when they are followed, as they come.
 
+import { errorText } from "../../base/error-text.ts";
 import { instanceId } from "../model/names.ts";
 import type { Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
@@ -72,7 +73,7 @@ async function* labelled(chunks: Chunks, label: string): Chunks {
   try {
     yield* linesOf(chunks, { label });
   } catch (error) {
-    yield Buffer.from(`${label}(${error instanceof Error ? error.message : String(error)})\n`);
+    yield Buffer.from(`${label}(${errorText(error)})\n`);
   }
 }
 

@@ -1,6 +1,7 @@
 // Asking an instance once whether it is well: by a command, HTTP, TCP or gRPC.
 
 import { hostOf, parseAddress } from "../../base/address.ts";
+import { errorText } from "../../base/error-text.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { Connection, Network, NetworkConnectOptions } from "../../io/network.ts";
 import type { CommandOptions, Processes } from "../../io/processes.ts";
@@ -44,7 +45,7 @@ export function createProbes(
         return askGrpc(probe, timeoutMs, dependencies);
       });
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return errorText(error);
     }
   };
 }

@@ -2,6 +2,7 @@
 // so each is begun once or left out, whoever plans, and however often the planner changes in between.
 
 import { Cron } from "croner";
+import { errorText } from "../../base/error-text.ts";
 import { keys } from "../model/keys.ts";
 import type { ScheduleRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
@@ -169,7 +170,7 @@ function timesOf(schedule: Schedule, after: number): Known | string {
       const next = cron.nextRun(new Date(after * 1000));
       times = { cron, after, nextMs: next?.getTime() ?? Number.POSITIVE_INFINITY };
     } catch (error) {
-      times = error instanceof Error ? error.message : String(error);
+      times = errorText(error);
     }
     known.set(schedule, times);
   }

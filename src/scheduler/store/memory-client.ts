@@ -2,7 +2,7 @@
 // are carried out and their replies get lost; a lease is renewed by this process's clock, and missed when it stands.
 
 import { Status } from "../../base/status.ts";
-import { LeaseLostError, PortalError } from "../../client/index.ts";
+import { isDeadlineExceeded, LeaseLostError, PortalError } from "../../client/index.ts";
 import type { Clock, Timer } from "../../io/clock.ts";
 import { delay } from "../../io/delay.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
@@ -165,7 +165,7 @@ export class MemoryClient implements Store {
         throw leaseNotFound();
       } catch (error) {
         if (lease.lost.aborted) throw lease.lost.reason;
-        if (!isTimeout(error)) throw error;
+        if (!isDeadlineExceeded(error)) throw error;
       }
     }
   }
@@ -180,7 +180,8 @@ export class MemoryClient implements Store {
         if (Math.min(...candidates) === ours) return;
         for await (const _ of this.watch(prefix, revision, signal)) break;
       } catch (error) {
-        const isPassing = isTimeout(error) || (error as PortalError).reason === "compacted";
+        const isPassing =
+          isDeadlineExceeded(error) || (error as PortalError).reason === "compacted";
         if (!isPassing) throw error;
       }
     }
@@ -340,10 +341,6 @@ function settled<Value>(run: () => Value): Settled<Value> {
   } catch (error) {
     return { error };
   }
-}
-
-function isTimeout(error: unknown): boolean {
-  return error instanceof PortalError && error.code === Status.DEADLINE_EXCEEDED;
 }
 
 function cancelled(signal: AbortSignal): PortalError {

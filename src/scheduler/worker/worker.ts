@@ -1,6 +1,7 @@
 // What a program sees of the agent that runs it. Outside of an agent everything is there as well, and does what makes
 // sense: a worker can be tried by hand.
 
+import { errorText } from "../../base/error-text.ts";
 import type { Client, ClientOptions } from "../../client/client.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { AgentLink } from "./agent-link.ts";
@@ -121,7 +122,7 @@ export class Worker {
     const candidate = `${this.name}/${this.slot}`;
     const { clock, reportError } = this.#dependencies;
     const onWaiting = (error: unknown): void => {
-      const why = error instanceof Error ? error.message : String(error);
+      const why = errorText(error);
       const where = client.endpoints.join(", ");
       reportError(`portal-kv/worker: waits for ${where} to lead "${name}": ${why}`);
     };

@@ -3,6 +3,7 @@
 // change meanwhile. Bytes after the last page, such as a snapshot's SHA-256, are not looked at.
 
 import { compareBytes } from "../../base/bytes.ts";
+import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk, DiskFile } from "../../io/disk.ts";
 import { checkFreePages, PageSet } from "./check-pages.ts";
@@ -239,7 +240,7 @@ async function openForReading(disk: Disk, path: string): Promise<DiskFile> {
   } catch (error) {
     const isMissing = (error as NodeJS.ErrnoException).code === "ENOENT";
     const code = isMissing ? Status.NOT_FOUND : Status.UNKNOWN;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorText(error);
     throw new StatusError(code, `can not open the database file: ${reason}`, { cause: error });
   }
 }

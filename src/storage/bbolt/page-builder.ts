@@ -2,6 +2,7 @@
 // is written. The entries' bytes may exceed a page: then the page takes the ones that follow it as well.
 
 import { assert } from "../../base/assert.ts";
+import { viewOf } from "../../base/bytes.ts";
 import type { ChunkOutput } from "./chunk-output.ts";
 import {
   elementBytes,
@@ -185,8 +186,4 @@ export class PageBuilder {
     // One huge record must not keep its memory for the rest of the file.
     if (this.#bytes.length > 1024 * 1024) this.#bytes = Buffer.allocUnsafe(pageSizeBytes);
   }
-}
-
-function viewOf(buffer: Buffer): DataView {
-  return new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
 }

@@ -1,6 +1,7 @@
 // Pages of a database file as they are asked for by id. Ids outside the file are refused, and so is a page that
 // claims more bytes than its entries take, so that no damaged number decides how much memory is taken.
 
+import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { DiskFile } from "../../io/disk.ts";
 import { damaged, firstDataPage } from "./format.ts";
@@ -92,7 +93,7 @@ export async function readExactly(
   try {
     count = await file.read(target, position);
   } catch (error) {
-    const cause = error instanceof Error ? error.message : String(error);
+    const cause = errorText(error);
     throw new StatusError(Status.DATA_LOSS, `can not read page ${pageId}: ${cause}`, {
       cause: error,
     });

@@ -1,7 +1,7 @@
 // A leaf or branch page as it lies in a buffer. Every count, offset and size is checked against the bytes that are
 // there, and keys must ascend: what does not fit is refused as damage. What `parsePage` lets through is safe to use.
 
-import { compareRanges } from "../../base/bytes.ts";
+import { compareRanges, viewOf } from "../../base/bytes.ts";
 import {
   bucketFlag,
   damaged,
@@ -174,8 +174,4 @@ export class Entries {
   #bound(slot: number): number {
     return this.bounds[slot] as number;
   }
-}
-
-function viewOf(buffer: Buffer): DataView {
-  return new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
 }

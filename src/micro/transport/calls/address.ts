@@ -5,12 +5,13 @@ import type { ConnectionOptions, TlsOptions } from "node:tls";
 import {
   formatAddress,
   hostOf,
+  isHostName,
   isWildcardHost,
   parseAddress,
   splitScheme,
 } from "../../../base/address.ts";
 import type { NetworkAddress } from "../../../io/network.ts";
-import { type Endpoint, isHostName, parseTargets } from "../../../rpc/grpc/target.ts";
+import { type Endpoint, parseTargets } from "../../../rpc/grpc/target.ts";
 import type { TransportTls } from "../transport.ts";
 
 /** Throws a StatusError INVALID_ARGUMENT when it is none. */

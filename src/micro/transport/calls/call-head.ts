@@ -66,12 +66,6 @@ export function checkHeaders(headers: Headers): void {
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
-/** In a list of name, value, name, value ...; undefined when it is not there. */
-export function findHeader(list: readonly string[], name: string): string | undefined {
-  for (let i = 0; i + 1 < list.length; i += 2) if (list[i] === name) return list[i + 1];
-  return undefined;
-}
-
 function invalid(what: string, value: unknown, allowed: string): StatusError {
   const shown = String(value).slice(0, 100);
   return new StatusError(

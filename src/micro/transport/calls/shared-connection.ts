@@ -2,6 +2,7 @@
 // while it is being made wait for it together; when it can not be made, all of them fail as not executed.
 
 import { outsideOfCalls } from "../../../base/call-context.ts";
+import { errorText } from "../../../base/error-text.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/clock.ts";
 import type { Connection as ByteConnection } from "../../../io/network.ts";
@@ -128,7 +129,7 @@ export class SharedConnection implements Connection {
       session = await this.#open(attempt.signal);
       this.#keep(session);
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorText(error);
       failure = notExecutedError(`Cannot connect to ${this.#address}: ${reason}`, error);
     }
     timer.cancel();

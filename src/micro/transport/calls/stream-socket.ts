@@ -1,6 +1,7 @@
 // One end of a streaming call as its user sees it, on whatever carries the messages. It exists before there is a
 // connection: what is sent until then waits, and so does its sender.
 
+import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageQueue } from "../../../rpc/grpc/message-queue.ts";
 import type { Socket } from "../transport.ts";
@@ -71,7 +72,7 @@ export class StreamSocket implements Socket {
       this.#sendsInRow = 0;
       return new Promise((resolve) => setImmediate(resolve));
     }
-    return handled(
+    return mayBeIgnored(
       new Promise((resolve, reject) => {
         this.#waiters.push({ resolve, reject });
       }),
@@ -121,11 +122,5 @@ export class StreamSocket implements Socket {
 }
 
 function rejected(error: StatusError): Promise<void> {
-  return handled(Promise.reject(error));
-}
-
-/** Who does not wait for its message to go out must not end the process when it can not. */
-function handled(promise: Promise<void>): Promise<void> {
-  promise.catch(() => undefined);
-  return promise;
+  return mayBeIgnored(Promise.reject(error));
 }

@@ -11,6 +11,7 @@ import type {
   RawUnaryCall,
   ServerCall,
 } from "../../../rpc/grpc/types.ts";
+import { findHeader } from "../../../rpc/http2/header-rules.ts";
 import { type Listener, listen } from "../../../rpc/http2/listener.ts";
 import { ignoringReceiver } from "../../../rpc/http2/stream.ts";
 import {
@@ -21,7 +22,7 @@ import {
 } from "../../../rpc/http2/types.ts";
 import { placeOf, tlsForListener } from "../calls/address.ts";
 import { cancelledError, unknownEndpoint } from "../calls/call-error.ts";
-import { findHeader, messageBytesMaxDefault } from "../calls/call-head.ts";
+import { messageBytesMaxDefault } from "../calls/call-head.ts";
 import { type RunningCall, RunningCalls, runningMax } from "../calls/running-calls.ts";
 import { serveStream, serveUnary } from "../calls/serve-call.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";

@@ -3,8 +3,8 @@
 // protocol has them.
 
 import { Status } from "../../../base/status.ts";
-import { joinedValue } from "../../../rpc/http2/header-rules.ts";
-import { findHeader, isReserved } from "../calls/call-head.ts";
+import { findHeader, joinedValue } from "../../../rpc/http2/header-rules.ts";
+import { isReserved } from "../calls/call-head.ts";
 import type { CallFailure, CallHead, Headers } from "../transport.ts";
 
 const timeoutName = "connect-timeout-ms";

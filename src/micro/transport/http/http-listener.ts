@@ -8,6 +8,7 @@ import {
   type NetworkListener,
   systemNetwork,
 } from "../../../io/network.ts";
+import { findHeader } from "../../../rpc/http2/header-rules.ts";
 import type { HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import {
   type ListenOptions as Http2ListenOptions,
@@ -23,7 +24,7 @@ import {
 } from "../../../rpc/http2/types.ts";
 import { placeOf, tlsForListener } from "../calls/address.ts";
 import { cancelledError, deadlineError, otherKind, unknownEndpoint } from "../calls/call-error.ts";
-import { findHeader, messageBytesMaxDefault } from "../calls/call-head.ts";
+import { messageBytesMaxDefault } from "../calls/call-head.ts";
 import { RunningCalls } from "../calls/running-calls.ts";
 import { serveStream, serveUnary } from "../calls/serve-call.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";

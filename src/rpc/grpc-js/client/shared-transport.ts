@@ -2,9 +2,10 @@
 // share their connections there: programs that make a client for each request, and close none, rely on it.
 
 import type { ConnectionOptions } from "node:tls";
+import { isHostName } from "../../../base/address.ts";
 import { nodeTls } from "../../../io/node-modules.ts";
 import { Channel as Transport } from "../../grpc/client/channel.ts";
-import { isHostName } from "../../grpc/target.ts";
+
 import { listed } from "../channelz.ts";
 import { type ChannelOptions, channelSettings, numberOf } from "../options.ts";
 import { standardConfig } from "./service-config.ts";

@@ -2,9 +2,10 @@
 // one port; it is bound when one of them is.
 
 import { isDeepStrictEqual } from "node:util";
+import { isHostName } from "../../../base/address.ts";
 import { systemHostNames } from "../../../io/host-names.ts";
 import type { GrpcListenOptions, GrpcServer } from "../../grpc/server/server.ts";
-import { type Endpoint, endpointText, isHostName, parseTargets } from "../../grpc/target.ts";
+import { type Endpoint, endpointText, parseTargets } from "../../grpc/target.ts";
 import type { Listener } from "../../http2/listener.ts";
 import { messageOf } from "../statuses.ts";
 

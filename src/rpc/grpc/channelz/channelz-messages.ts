@@ -1,5 +1,6 @@
 // The statistics of servers, channels and connections as messages of grpc.channelz.v1.
 
+import { parseAddress } from "../../../base/address.ts";
 import {
   ChannelConnectivityState_State,
   ChannelTraceEvent_Severity,
@@ -130,12 +131,13 @@ function severityOf(state: ChannelState): ChannelTraceEvent_Severity {
 
 /** "127.0.0.1:80", "[::1]:80" or "unix:". */
 function addressMessage(text: string): SocketMessage["local"] {
-  const [, v6, v4, port] = /^(?:\[(.*)\]|([^:]*)):(\d+)$/.exec(text) ?? [];
-  if (port === undefined) {
+  const parsed = parseAddress(text);
+  if (typeof parsed === "string") {
     return { address: { $case: "udsAddress", value: { filename: text.replace(/^unix:/, "") } } };
   }
-  const ipAddress = v4 !== undefined ? v4Bytes(v4) : v6Bytes(v6 ?? "::");
-  return { address: { $case: "tcpipAddress", value: { ipAddress, port: Number(port) } } };
+  const { host, port } = parsed;
+  const ipAddress = host.includes(":") ? v6Bytes(host) : v4Bytes(host);
+  return { address: { $case: "tcpipAddress", value: { ipAddress, port } } };
 }
 
 function v4Bytes(text: string): Uint8Array {

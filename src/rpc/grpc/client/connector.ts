@@ -2,13 +2,13 @@
 // counts once the server's SETTINGS have come.
 
 import type { ConnectionOptions } from "node:tls";
-import { hostOf } from "../../../base/address.ts";
+import { hostOf, isHostName } from "../../../base/address.ts";
 import type { Network } from "../../../io/network.ts";
 import { connect } from "../../http2/connect.ts";
 import { withHighWater } from "../../http2/options.ts";
 import { SessionHost } from "../../http2/session-host.ts";
 import type { ClientHandler, ClientHttp2Session, Http2Options } from "../../http2/types.ts";
-import { type Endpoint, isHostName } from "../target.ts";
+import type { Endpoint } from "../target.ts";
 import type { Connector } from "./subchannel.ts";
 
 export interface ConnectorOptions {

@@ -2,6 +2,7 @@
 // specification. It is checked as a whole before any of it is used; what is not known here is ignored, as
 // the specification asks, and what is known must be right.
 
+import { errorText } from "../../../base/error-text.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { MethodInfo } from "../types.ts";
 import type { BackoffOptions } from "./backoff.ts";
@@ -166,7 +167,7 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorText(error);
     throw new StatusError(
       Status.INVALID_ARGUMENT,
       `Cannot use the service config: it is no JSON: ${why}`,

@@ -3,6 +3,7 @@
 // at growing intervals.
 
 import { backoffDelayMs } from "../../../base/backoff.ts";
+import { errorText } from "../../../base/error-text.ts";
 import type { Clock, Timer } from "../../../io/clock.ts";
 import type { HostNames } from "../../../io/host-names.ts";
 import type { TextRecords } from "../../../io/text-records.ts";
@@ -84,7 +85,7 @@ export class DnsResolver implements Resolver {
       addresses = await hostNames.addressesOf(host);
       if (addresses.length > 0) await configRead;
     } catch (error) {
-      reason = error instanceof Error ? error.message : String(error);
+      reason = errorText(error);
     }
     this.#isAsking = false;
     if (this.#isClosed) return;
