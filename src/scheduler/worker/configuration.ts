@@ -59,7 +59,7 @@ export class Configuration implements AsyncIterable<ConfigurationChange> {
     }
   }
 
-  /** @internal For who hears of them. */
+  /** @deprecated Not for programs: change the worker's configuration in the scheduler. */
   update(values: ConfigurationChange): void {
     const changed = Object.entries(values).filter(([name, value]) => {
       return value !== (this.#values[name] ?? this.#environment[name]);
