@@ -39,6 +39,8 @@ test.each<[string, () => unknown]>([
   ],
   ['"isLearner" is not', () => client.cluster.memberAdd([], js({ isLearner: true }))],
   ["no choice", () => client.auth.roleGrantPermission("r", js("WRITE"), "kept")],
+  ["give its id", () => client.leases.revoke(js(Promise.resolve()))],
+  ["give a revision", () => client.kv.compact(js(undefined))],
   ["give a client", () => new KeptKeys(js({}))],
 ])("refused before anything is sent: %s", async (text, call) => {
   const { revision } = await client.put("kept", "1");

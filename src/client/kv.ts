@@ -3,9 +3,10 @@
 import { Kind } from "../base/option-rules.ts";
 import type { Bytes } from "./bytes.ts";
 import type { CallOptions } from "./call-options.ts";
-import { ClientRules, callKinds } from "./call-options.ts";
+import { ClientRules, callKinds, wholeNumber } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
 import { type DeleteOptions, deleteRules } from "./delete-options.ts";
+import { invalidArgument } from "./errors.ts";
 import { type KeyRange, type KeySelector, keyAfter, toWireRange } from "./key-range.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
@@ -134,6 +135,7 @@ export class Kv {
     revision: number,
     options: CallOptions & { readonly physical?: boolean } = {},
   ): Promise<ResponseHeader> {
+    if (!wholeNumber.accepts(revision)) throw invalidArgument("Cannot compact: give a revision");
     const request = { revision, physical: options.physical ?? false };
     const response = await this.#caller.unary(
       (rpc) => this.#caller.transport.kv.compact(request, rpc),

@@ -1,6 +1,7 @@
 // The lease calls.
 
 import { AsyncResource } from "node:async_hooks";
+import { typeName } from "../base/given-bytes.ts";
 import { mayBeIgnored } from "../base/may-be-ignored.ts";
 import { Kind } from "../base/option-rules.ts";
 import { Status } from "../base/status.ts";
@@ -109,10 +110,11 @@ export class Leases {
   }
 
   async #keepAliveOnce(id: bigint, options: CallOptions, rules = callRules): Promise<LeaseRenewal> {
+    const ID = checkedId(id);
     const response = await this.#caller.unary(
       async (rpc) => {
         const stream = this.#caller.transport.lease.leaseKeepAlive(rpc);
-        stream.write({ ID: id }).catch(() => {}); // The loop below rejects as well.
+        stream.write({ ID }).catch(() => {}); // The loop below rejects as well.
         for await (const answer of stream) return answer;
         throw new PortalError(Status.UNAVAILABLE, "Keep-alive stream ended without an answer");
       },
@@ -131,8 +133,9 @@ export class Leases {
   }
 
   async #revoke(id: bigint, options: CallOptions): Promise<ResponseHeader> {
+    const ID = checkedId(id);
     const response = await this.#caller.unary(
-      (rpc) => this.#caller.transport.lease.leaseRevoke({ ID: id }, rpc),
+      (rpc) => this.#caller.transport.lease.leaseRevoke({ ID }, rpc),
       "write",
       options,
     );
@@ -143,7 +146,7 @@ export class Leases {
     id: bigint,
     options: CallOptions & { readonly keys?: boolean } = {},
   ): Promise<LeaseTimeToLive> {
-    const request = { ID: id, keys: options.keys ?? false };
+    const request = { ID: checkedId(id), keys: options.keys ?? false };
     const response = await this.#caller.unary(
       (rpc) => this.#caller.transport.lease.leaseTimeToLive(request, rpc),
       "read",
@@ -217,4 +220,10 @@ function wholeSeconds(ttlSeconds: number): number {
   if (Number.isSafeInteger(seconds)) return seconds;
   const text = `Cannot grant a lease for ${ttlSeconds} seconds: give a number`;
   throw invalidArgument(text);
+}
+
+/** A message without an id would ask about the lease 0. */
+function checkedId(id: bigint): bigint {
+  if (["bigint", "number", "string"].includes(typeof id)) return id;
+  throw invalidArgument(`Cannot tell which lease is meant by ${typeName(id)}: give its id`);
 }

@@ -29,6 +29,8 @@ interface PendingReply {
 const replyBytesMax = 0xffff_ffff;
 /** No version of the protocol has such types; the first bytes of HTTP and TLS are read as one. */
 const foreignTypesFrom = 256;
+const foreignText =
+  "the other end does not speak the native protocol (port 2378 by default), or wants TLS";
 
 export class ClientConnection implements FrameLinkOwner {
   readonly link: FrameLink;
@@ -172,10 +174,11 @@ export class ClientConnection implements FrameLinkOwner {
   }
 
   #lose(cause: Error | undefined): void {
-    const isForeign = this.link.lastType >= foreignTypesFrom;
-    const why = isForeign
-      ? "the other end does not speak the native protocol; its port is 2378 by default, and may want TLS"
-      : cause?.message;
+    const { lastType } = this.link;
+    // Replies have odd types: with 0, none has ever come.
+    const doubt =
+      lastType >= foreignTypesFrom ? foreignText : lastType === 0 && `perhaps ${foreignText}`;
+    const why = [cause?.message, doubt].filter(Boolean).join("; ");
     this.#fail(
       new StatusError(Status.UNAVAILABLE, `the connection was lost${why ? `: ${why}` : ""}`, {
         cause,

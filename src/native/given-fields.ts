@@ -6,6 +6,8 @@ import { Status, StatusError } from "../base/status.ts";
 import type { DeepPartial } from "../wire/generated/portal.ts";
 import type { Exchange } from "./exchanges.ts";
 
+const textFields: ReadonlySet<string> = new Set(["$case", "name", "password", "token"]);
+
 type Fields = Record<string, unknown>;
 
 /** The whole request, with texts as their bytes. Throws INVALID_ARGUMENT with the path of what can not be sent. */
@@ -38,12 +40,18 @@ function takeOver(given: unknown, taken: Fields, path: string): void {
     if (taken[name] === undefined)
       throw refusal(here, "give { $case, value }, with a $case that portal.proto has");
     if (isBytesField(taken, name)) taken[name] = bytesOf(value, `Cannot send ${here}`);
-    else if (typeof taken[name] !== "object") continue;
+    else if (typeof taken[name] !== "object") checkSingle(name, value, here);
     // Messages and lists are copied by the codec, single values are not.
     else if (taken[name] === value)
       throw refusal(here, `it is ${typeName(value)}; give a single value`);
     else takeOver(value, taken[name] as Fields, here);
   }
+}
+
+/** The text "false" would be sent as true. */
+function checkSingle(name: string, value: unknown, path: string): void {
+  if (typeof value !== "string" || textFields.has(name) || !Number.isNaN(Number(value))) return;
+  throw refusal(path, "it is a string; give a number, or true or false");
 }
 
 function isBytesField(message: Fields, name: string): boolean {

@@ -190,6 +190,9 @@ test("fields that a request does not have are refused with their path; texts are
   await client.txn({
     success: [{ operation: { $case: "set", value: { key: "f/1", value: "7" } } }],
   } as never);
+  await expect(client.range({ key: "f/", sortOrder: "DESCEND" } as never)).rejects.toThrow(
+    "request.sortOrder",
+  );
   const { kvs } = await client.range({ key: "f/", rangeEnd: "f0" } as never);
   expect(kvs.map(({ value }) => text(value))).toEqual(["7"]);
 });
