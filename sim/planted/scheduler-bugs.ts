@@ -34,8 +34,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   {
     // One of these conditions alone stands in for the others most of the time.
     name: "the planner does not ask whether its news are old",
-    seedsMax: 200,
-    likelySeed: 156,
+    seedsMax: 20,
     plant: () =>
       withoutConditions((one) =>
         ["claims", "agents", "planner"].some((kind) => keyOf(one).startsWith(`scheduler/${kind}/`)),

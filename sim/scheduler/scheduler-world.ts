@@ -14,6 +14,7 @@ import { ProcessLife } from "../world/process-life.ts";
 import { Turns } from "../world/turns.ts";
 import { whatIsMissing } from "./completeness.ts";
 import { Demands } from "./demands.ts";
+import { LatePlans } from "./late-plans.ts";
 import { SimMachine } from "./sim-machine.ts";
 
 export interface SchedulerSeedOptions {
@@ -75,6 +76,7 @@ class SchedulerWorld {
   readonly #store: MemoryStore;
   readonly #machines: SimMachine[];
   readonly #demands: Demands;
+  readonly #latePlans = new LatePlans();
   #leader: string | undefined;
   #isHealed = false;
 
@@ -90,6 +92,7 @@ class SchedulerWorld {
     const leaseTtlMs = random.pick([6_000, 10_000, 20_000]);
     const machineWorld = {
       ...{ queue: this.queue, random: random.fork(), store: this.#store },
+      onCommit: this.#latePlans.note,
       onBegin: (machine: string, started: InstanceOptions) => this.#onBegin(machine, started),
     };
     this.#machines = Array.from({ length: random.between(2, 4) }, (_, i) => {
@@ -248,6 +251,7 @@ class SchedulerWorld {
     this.#isHealed = true;
     this.#store.users = undefined;
     this.story.note("world", () => "all is healed");
+    this.#latePlans.deliver(this.#store);
     this.#demands.startAll(this.#machines.length);
     const drains = this.#store.read([prefixes.drains]).entries.map(({ key }) => ({ delete: key }));
     this.#store.commit([], drains);

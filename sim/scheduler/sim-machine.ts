@@ -17,6 +17,7 @@ import type { CreateInstance, InstanceOptions } from "../../src/scheduler/instan
 import { PlannerDuty } from "../../src/scheduler/planner/planner-duty.ts";
 import type { MemoryClient } from "../../src/scheduler/store/memory-client.ts";
 import type { MemoryStore } from "../../src/scheduler/store/memory-store.ts";
+import type { Change, Condition } from "../../src/scheduler/store/store.ts";
 import type { EventQueue } from "../world/event-queue.ts";
 import { type MachineTime, MemberClock } from "../world/member-clock.ts";
 import { ProcessLife } from "../world/process-life.ts";
@@ -34,6 +35,8 @@ export interface SimMachineWorld {
   readonly store: MemoryStore;
   /** A process of a worker begins, before it counts as living. */
   readonly onBegin: (machine: string, options: InstanceOptions) => void;
+  /** A transaction is sent, whatever becomes of it. */
+  readonly onCommit: (conditions: readonly Condition[], changes: readonly Change[]) => void;
 }
 
 class WatchedProcesses extends FakeProcesses {
@@ -111,6 +114,11 @@ export class SimMachine {
       delayMs: () => random.between(0, this.slowMs > 0 && random.chance(0.2) ? this.slowMs : 20),
       losesReply: () => this.loss > 0 && random.chance(this.loss),
     });
+    const commit = client.commit.bind(client);
+    client.commit = (conditions, changes) => {
+      this.#world.onCommit(conditions, changes);
+      return commit(conditions, changes);
+    };
     const duty = new PlannerDuty({ name: `agent ${this.name}` }, { store: client, clock });
     this.#running = { life, client, duty };
     const drawWord = () => `word of ${this.name}`;

@@ -130,6 +130,7 @@ class FakeInstance implements Instance {
   #killTimer: Timer | undefined;
   #isLeft = false;
   #isStopped = false;
+  readonly #onLeft = () => this.leave();
 
   constructor(
     options: InstanceOptions,
@@ -139,7 +140,7 @@ class FakeInstance implements Instance {
     this.#options = options;
     this.#host = host;
     this.#world = world;
-    host.left.addEventListener("abort", () => this.leave());
+    host.left.addEventListener("abort", this.#onLeft);
     this.ended = new Promise((resolve) => {
       this.#settleEnded = resolve;
     });
@@ -171,7 +172,7 @@ class FakeInstance implements Instance {
   async stop(graceMs = this.#options.spec.stop.timeoutMs): Promise<void> {
     this.#isStopped = true;
     const process = this.#world.processes.at(this.#options.folder);
-    if (process === undefined) return;
+    if (process === undefined) return this.noteGone();
     this.#set({ ...this.facts, phase: "stopping", ready: false });
     const delayMs = Math.min(graceMs, process.stopTakesMs);
     this.#killTimer?.cancel();
@@ -223,6 +224,7 @@ class FakeInstance implements Instance {
   }
 
   noteGone(): void {
+    if (this.#isStopped) this.#host.left.removeEventListener("abort", this.#onLeft);
     for (const resolve of this.#whenGone.splice(0)) resolve();
   }
 

@@ -1,0 +1,28 @@
+// Copies of what planners have sent, which arrive when their senders lead no more. By delays alone that happens to a
+// placement once in some hundred seeds.
+
+import { plannerElection, prefixes } from "../../src/scheduler/model/keys.ts";
+import type { MemoryStore } from "../../src/scheduler/store/memory-store.ts";
+import type { Change, Condition } from "../../src/scheduler/store/store.ts";
+
+export class LatePlans {
+  /** With the key of the mandate that they rest on. */
+  readonly #sent: {
+    readonly mandate: string;
+    readonly transaction: Parameters<MemoryStore["commit"]>;
+  }[] = [];
+
+  readonly note = (conditions: readonly Condition[], changes: readonly Change[]): void => {
+    const mandate = conditions
+      .flatMap((one) => ("key" in one ? one.key : []))
+      .find((key) => key.startsWith(plannerElection));
+    const isPlacement = changes.some((one) => "put" in one && one.put.startsWith(prefixes.claims));
+    if (mandate && isPlacement) this.#sent.push({ mandate, transaction: [conditions, changes] });
+  };
+
+  deliver(store: MemoryStore): void {
+    for (const { mandate, transaction } of this.#sent.splice(0)) {
+      if (store.read([mandate]).entries.length === 0) store.commit(...transaction);
+    }
+  }
+}
