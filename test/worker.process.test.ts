@@ -89,9 +89,10 @@ test("threads are ready together, fail alone, and end in order", async () => {
   const restart = { minDelayMs: 10 };
   const { instance, messages, log } = await start({ run, restart, checks: readyByMessage });
   await vi.waitFor(() => expect(instance.facts.ready).toBe(true), patience);
+  // What a thread prints takes another way than its "ready".
+  await vi.waitFor(() => expect(log().match(/main of \d true\n/g)).toHaveLength(3), patience);
   expect(log()).toContain("Error: as it was told to");
   expect(log().match(/thread 1 of 3\n/g)).toHaveLength(2);
-  expect(log().match(/main of \d true\n/g)).toHaveLength(3);
   expect(log()).toMatch(/thread 1 ended with exit code 1; starts again in \d+ ms/);
   expect(messages.filter(({ type }) => type === "ready")).toHaveLength(1);
   await vi.waitFor(() => expect(instance.facts.progress).toBeCloseTo(1 / 3), patience);
@@ -105,7 +106,7 @@ test("a thread that follows nothing but its configuration ends at once", async (
   const run = { module: "test/support/worker-listener.mjs" };
   const { instance, log } = await start({ run, checks: readyByMessage });
   await vi.waitFor(() => expect(instance.facts.ready).toBe(true), patience);
-  expect(log()).toBe("hello\n");
+  await vi.waitFor(() => expect(log()).toBe("hello\n"), patience);
   await instance.stop();
   expect(instance.facts).toMatchObject({ exitCode: 0 });
 });

@@ -1,6 +1,7 @@
 // What test/worker.process.test.ts runs in a thread: it does nothing but wait for its end.
 export default async function main(worker) {
+  const { signal } = worker;
   worker.ready();
-  await new Promise((resolve) => worker.signal.addEventListener("abort", resolve));
+  await new Promise((resolve) => signal.addEventListener("abort", resolve));
   console.log("good bye");
 }
