@@ -33,12 +33,12 @@ export interface ClientStoreOptions {
 export class ClientStore implements Store {
   readonly #client: KeyspaceClient;
   readonly #source: ClientKeySource;
-  readonly #electionTtlSeconds: number;
+  readonly #electionTtlMs: number;
 
   constructor(client: KeyspaceClient, options: ClientStoreOptions = {}) {
     this.#client = client;
     this.#source = new ClientKeySource(client);
-    this.#electionTtlSeconds = toSeconds(options.electionTtlMs ?? 10_000);
+    this.#electionTtlMs = options.electionTtlMs ?? 10_000;
   }
 
   read(prefixes: readonly string[]): Promise<Snapshot> {
@@ -73,7 +73,7 @@ export class ClientStore implements Store {
   }
 
   async grantLease(ttlMs: number): Promise<StoreLease> {
-    return new HeldLease(await this.#client.lease(toSeconds(ttlMs)));
+    return new HeldLease(await this.#client.lease({ ttlMs }));
   }
 
   async resumeLease(id: bigint): Promise<StoreLease | undefined> {
@@ -98,7 +98,7 @@ export class ClientStore implements Store {
   async campaign(name: string, value: string, signal: AbortSignal): Promise<Mandate> {
     const leadership = await this.#client
       .election(name)
-      .campaign(value, { signal, ttlSeconds: this.#electionTtlSeconds });
+      .campaign(value, { signal, ttlMs: this.#electionTtlMs });
     return {
       isOurs: { key: leadership.key, createRevision: leadership.revision },
       lost: leadership.signal,
@@ -119,7 +119,7 @@ class HeldLease implements StoreLease {
   }
 
   get ttlMs(): number {
-    return this.#lease.grantedTtlSeconds * 1000;
+    return this.#lease.grantedTtlMs;
   }
 
   get safeUntilMs(): number {
@@ -155,8 +155,4 @@ function toOperation(change: Change): Operation<unknown> {
   if ("delete" in change) return op.delete(change.delete);
   const { put, value, lease } = change;
   return op.put(put, value, lease === undefined ? {} : { lease });
-}
-
-function toSeconds(ms: number): number {
-  return Math.max(1, Math.ceil(ms / 1000));
 }
