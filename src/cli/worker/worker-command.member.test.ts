@@ -117,3 +117,10 @@ test("an import writes over no worker unasked, and its dry run is a file for app
   const { out } = await run("worker apply -", (await run("worker import - --dry-run", file)).out);
   expect(out).toBe("first: there already, just so\nsecond: there already, just so\n");
 });
+
+test("a file of Portal's own stays one, whatever its texts look like", async () => {
+  const worker = (name: string) => `---\nname: ${name}\nrun:\n  shell: |\n    [Service]\n`;
+  expect((await run("worker apply -", worker("x") + worker("y"))).out).toBe(
+    "x: created\ny: created\n",
+  );
+});

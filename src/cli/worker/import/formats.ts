@@ -34,8 +34,9 @@ export function formatOf({ path, text }: Pick<Source, "path" | "text">): Format 
 }
 
 function firstItem(text: string) {
+  const first = text.split(/^---/m).find((document) => /^[ \t]*[^\s#%]/m.test(document));
   try {
-    return listOf(parseData(text)).find(isFields) ?? {};
+    return listOf(parseData(first ?? "")).find(isFields) ?? {};
   } catch {
     return {};
   }
