@@ -46,7 +46,9 @@ export function AgentPage({ name }: { readonly name: string }) {
         lead={
           <>
             <Pill tone={agentTone(agent.state)}>{agent.state}</Pill> {agent.host}
-            {agent.reportedAt !== undefined && ` · heard of ${formatAgo(agent.reportedAt)}`}
+            {agent.platform && ` · ${agent.platform}`}
+            {agent.reportedAt !== undefined && ` · heard of ${formatAgo(agent.reportedAt)} `}
+            <Labels labels={agent.labels ?? {}} />
           </>
         }
       >
@@ -72,7 +74,7 @@ export function AgentPage({ name }: { readonly name: string }) {
           <InstanceTable instances={agent.instances} of="agent" />
         )}
       </section>
-      {agent.state !== "lost" && <UsagePlots of="agents" name={name} />}
+      {agent.state !== "lost" && <UsagePlots of="agents" name={name} cores={agent.cpus} />}
     </>
   );
 }
@@ -99,7 +101,6 @@ function Machine({ agent }: { readonly agent: AgentView }) {
       formatBytes(agent.reservedMemoryBytes),
     ],
     ["Agent", agent.version, startedAt && `up ${formatDuration(Date.now() - startedAt)}`],
-    ["System", agent.platform, <Labels labels={agent.labels ?? {}} />],
   ] as const;
   return (
     <dl class="card facts machine">

@@ -114,7 +114,6 @@ export function Used(props: {
 
 export function Labels({ labels }: { readonly labels: Readonly<Record<string, string>> }) {
   const texts = labelTexts(labels);
-  if (texts.length === 0) return <span class="muted">–</span>;
   return (
     <span class="labels">
       {texts.map((text) => (

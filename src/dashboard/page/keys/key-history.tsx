@@ -100,7 +100,7 @@ function Version(props: KeyHistoryProps & { readonly entry: HistoryEntry }) {
         return;
       }
       const done = `${name} holds again what it held at revision ${formatCount(entry.modRevision)}`;
-      await putKey({ key: name, value: old.value, seen: current, mayWrite, onChanged }, done);
+      await putKey({ key: name, value: old.value, seen: current, onChanged }, done);
     });
   return (
     <li>

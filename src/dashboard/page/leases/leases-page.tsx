@@ -7,12 +7,13 @@ import { request } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
 import { attempt, tell } from "../lib/toasts.ts";
 import { useResource } from "../lib/use-resource.ts";
+import { useRights } from "../lib/use-rights.ts";
 import { Confirm } from "../parts/confirm.tsx";
 import { Empty } from "../parts/empty.tsx";
 import { Header } from "../parts/header.tsx";
 import { Loading } from "../parts/loading.tsx";
-import { FailureNotice } from "../parts/notice.tsx";
 import { SearchField } from "../parts/search-field.tsx";
+import { LeasesNotice } from "./leases-notice.tsx";
 
 const INTERVAL_MS = 3_000;
 const KEYS_SHOWN = 3;
@@ -20,6 +21,7 @@ const KEYS_SHOWN = 3;
 export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
   const { value, failure, reload } = useResource<LeasesView>("/api/leases", INTERVAL_MS);
   const [search, setSearch] = useState(id);
+  const { mayWrite } = useRights();
   const [ending, setEnding] = useState<LeaseView>();
   const leases = (value?.leases ?? [])
     .filter((lease) => lease.id.includes(search) || lease.keys.some((key) => key.includes(search)))
@@ -27,9 +29,9 @@ export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
   return (
     <>
       <Header title="Leases" lead={value && formatNumberOf(value.count, "lease")}>
-        <SearchField value={search} onInput={setSearch} label="Lease or key" />
+        {value && <SearchField value={search} onInput={setSearch} label="Lease or key" />}
       </Header>
-      <FailureNotice failure={failure} isOld={value !== undefined} />
+      <LeasesNotice failure={failure} isOld={value !== undefined} />
       {!value && !failure && <Loading />}
       {value && value.leases.length === 0 && (
         <Empty title="No lease is held" command="portal lease grant 60">
@@ -52,7 +54,11 @@ export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
             </thead>
             <tbody>
               {leases.map((lease) => (
-                <LeaseRow key={lease.id} lease={lease} onEnd={() => setEnding(lease)} />
+                <LeaseRow
+                  key={lease.id}
+                  lease={lease}
+                  onEnd={lease.keys.every(mayWrite) ? () => setEnding(lease) : undefined}
+                />
               ))}
             </tbody>
           </table>
@@ -66,7 +72,13 @@ export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
   );
 }
 
-function LeaseRow({ lease, onEnd }: { readonly lease: LeaseView; readonly onEnd: () => void }) {
+function LeaseRow({
+  lease,
+  onEnd,
+}: {
+  readonly lease: LeaseView;
+  readonly onEnd: (() => void) | undefined;
+}) {
   const more = lease.keyCount - KEYS_SHOWN;
   return (
     <tr>
@@ -88,15 +100,17 @@ function LeaseRow({ lease, onEnd }: { readonly lease: LeaseView; readonly onEnd:
       <td data-label="Of" class="number">
         {formatDuration(lease.grantedTtlSeconds * 1000)}
       </td>
-      <td class="row-actions">
-        <button
-          type="button"
-          class="link danger"
-          onClick={onEnd}
-          aria-label={`End lease ${lease.id}`}
-        >
-          End
-        </button>
+      <td class="row-actions state">
+        {onEnd && (
+          <button
+            type="button"
+            class="link danger"
+            onClick={onEnd}
+            aria-label={`End lease ${lease.id}`}
+          >
+            End
+          </button>
+        )}
       </td>
     </tr>
   );

@@ -8,8 +8,9 @@ import { useResource } from "../lib/use-resource.ts";
 import { Empty } from "../parts/empty.tsx";
 import { Header } from "../parts/header.tsx";
 import { Loading } from "../parts/loading.tsx";
-import { FailureNotice, Notice } from "../parts/notice.tsx";
+import { Notice } from "../parts/notice.tsx";
 import { SearchField } from "../parts/search-field.tsx";
+import { LeasesNotice } from "./leases-notice.tsx";
 
 const INTERVAL_MS = 2_000;
 
@@ -25,9 +26,9 @@ export function LocksPage() {
           value && formatNumberOf(value.locks.length, "lock or election", "locks and elections")
         }
       >
-        <SearchField value={search} onInput={setSearch} label="Name" />
+        {value && <SearchField value={search} onInput={setSearch} label="Name" />}
       </Header>
-      <FailureNotice failure={failure} isOld={value !== undefined} />
+      <LeasesNotice failure={failure} isOld={value !== undefined} />
       {!value && !failure && <Loading />}
       {value && !value.complete && (
         <Notice tone="warn">
@@ -83,7 +84,7 @@ function ContenderLine({ contender }: { readonly contender: Contender }) {
       <a data-row href={linkTo(["keys"], { key, prefix: key.slice(0, key.lastIndexOf("/") + 1) })}>
         {value || `lease ${lease}`}
       </a>{" "}
-      <span class="muted">{formatDuration(ttlSeconds * 1000)} left</span>
+      <span class="muted">· {formatDuration(ttlSeconds * 1000)} left</span>
     </>
   );
 }

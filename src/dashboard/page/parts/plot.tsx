@@ -117,9 +117,10 @@ function plotOptions(
       {
         ...axis,
         grid: { show: false },
-        size: 22,
+        size: 26,
+        gap: 9,
         space: 70,
-        values: (_, ticks) => ticks.map(timeLabel),
+        values: (_, ticks) => timeLabels(ticks),
       },
       {
         ...axis,
@@ -144,8 +145,9 @@ function plotOptions(
   };
 }
 
-function timeLabel(seconds: number): string {
-  return formatClock(seconds * 1000).replace(/:00$/, "");
+function timeLabels(seconds: readonly number[]): string[] {
+  const length = seconds.every((at) => at % 60 === 0) ? "12:00".length : undefined;
+  return seconds.map((at) => formatClock(at * 1000).slice(0, length));
 }
 
 /** A value between two gaps is on no line, and would not be seen. */

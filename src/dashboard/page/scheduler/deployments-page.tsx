@@ -11,6 +11,7 @@ import { Pill, type Tone } from "../parts/pill.tsx";
 import { useScheduler } from "./live-scheduler.ts";
 import { ReasonRow } from "./reason-row.tsx";
 import { SchedulerNotice } from "./scheduler-notice.tsx";
+import { reasonsOf } from "./troubles.ts";
 
 type Deployed = WorkerView & { readonly deployment: DeploymentView };
 
@@ -91,7 +92,7 @@ function DeploymentRow({ worker }: { readonly worker: Deployed }) {
         <td data-label="State" class="state">
           <Pill tone={TONES[state] ?? "quiet"}>{state.replace("-", " ")}</Pill>
         </td>
-        <td data-label="Replaced" class={isRolling ? "wide" : "aside"}>
+        <td data-label="Replaced" class={isRolling ? undefined : "aside"}>
           {isRolling ? (
             <Meter isGoal share={wanted === 0 ? 1 : done / wanted} text={`${done} of ${wanted}`} />
           ) : (
@@ -111,7 +112,11 @@ function DeploymentRow({ worker }: { readonly worker: Deployed }) {
         </td>
       </tr>
       {state !== "succeeded" && (
-        <ReasonRow columns={7} reasons={[message]} lastLines={worker.lastWords?.lines} />
+        <ReasonRow
+          columns={7}
+          reasons={message ? [message] : reasonsOf(worker, Date.now())}
+          lastLines={worker.lastWords?.lines}
+        />
       )}
     </>
   );

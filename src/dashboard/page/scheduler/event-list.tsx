@@ -4,6 +4,7 @@ import type { EventView } from "../../../scheduler/transfer/api.ts";
 import { formatClock, formatDate } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { Sentence } from "../parts/sentence.tsx";
+import { withoutName } from "./slot-names.ts";
 
 interface EventListProps {
   /** In the order of time. */
@@ -14,7 +15,7 @@ export function EventList({ events }: EventListProps) {
   return (
     <ol class="events">
       {events.toReversed().map((event) => (
-        <li key={event.id}>
+        <li key={event.id} class={toneOf(event)}>
           <time
             class="number"
             dateTime={new Date(event.at).toISOString()}
@@ -29,10 +30,18 @@ export function EventList({ events }: EventListProps) {
             )}
           </span>
           <span>
-            <Sentence text={event.message} />
+            <Sentence text={withoutName(event.message, event.worker)} />
           </span>
         </li>
       ))}
     </ol>
   );
+}
+
+/** Troubles, and what people have done, stand out from the daily round. */
+function toneOf({ kind, message }: EventView): string | undefined {
+  if (kind === "change") return "changed";
+  const isTrouble = ["failed", "lost", "restarting", "unready", "roll-back"].includes(kind);
+  // Jobs and deployments have one kind for all their ends.
+  return isTrouble || message.includes(" has failed") ? "troubled" : undefined;
 }

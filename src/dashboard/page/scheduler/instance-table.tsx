@@ -1,11 +1,12 @@
 // Instances of a worker, or those on a machine: how each fares, and the way to what it prints.
 
 import type { InstanceView } from "../../../scheduler/transfer/api.ts";
-import { formatBytes, formatDate, formatDuration, formatShare } from "../lib/format.ts";
+import { formatBytes, formatDuration, formatShare } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { Pill } from "../parts/pill.tsx";
 import { phaseTone, phaseWord } from "./phases.ts";
 import { ReasonRow } from "./reason-row.tsx";
+import { slotName } from "./slot-names.ts";
 import { countingDown } from "./troubles.ts";
 
 interface InstanceTableProps {
@@ -104,11 +105,4 @@ export function AgentCell({ agent }: { readonly agent: string | undefined }) {
       {agent ? <a href={linkTo(["agents", agent])}>{agent}</a> : "–"}
     </td>
   );
-}
-
-/** A run of a schedule is known by when it was due. */
-export function slotName(slot: string): string {
-  const due = /^at-(\d+)(-\d+)?$/.exec(slot);
-  if (!due) return `Instance ${slot}`;
-  return `${formatDate(Number(due[1]) * 1000)}${due[2] ?? ""}`;
 }

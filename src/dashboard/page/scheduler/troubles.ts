@@ -2,6 +2,7 @@
 
 import type { InstanceView, RunView, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatDuration, formatNumberOf } from "../lib/format.ts";
+import { withoutName } from "./slot-names.ts";
 
 /** One that crashes again and again looks well for a moment after each start, and must not jump about in a list. */
 const SETTLED_MS = 30_000;
@@ -15,6 +16,10 @@ export function isTroubled(worker: WorkerView, now: number): boolean {
 
 /** The most important first. */
 export function reasonsOf(worker: WorkerView, now: number): string[] {
+  return sentencesOf(worker, now).map((sentence) => withoutName(sentence, worker.name));
+}
+
+function sentencesOf(worker: WorkerView, now: number): string[] {
   const { problems, instances } = worker;
   if (problems.length > 0) {
     const about = (problem: string) => instances.find(({ id }) => id === problem.split(/[,:]/)[0]);
@@ -24,7 +29,7 @@ export function reasonsOf(worker: WorkerView, now: number): string[] {
   if (last?.state === "failed" && !worker.stopped) return [`The last run failed: ${last.message}`];
   const shaky = instances.find((one) => isShaky(one, now));
   return shaky
-    ? [`${shaky.id}: has just started again, after ${formatNumberOf(shaky.restarts, "end")}`]
+    ? [`${shaky.id} has just started again: ${formatNumberOf(shaky.restarts, "restart")} so far`]
     : [];
 }
 

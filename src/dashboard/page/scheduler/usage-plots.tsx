@@ -4,6 +4,7 @@ import { useMemo, useState } from "preact/hooks";
 import type { UsageView } from "../../../scheduler/transfer/api.ts";
 import { formatBytes, formatShare } from "../lib/format.ts";
 import { useResource } from "../lib/use-resource.ts";
+import { useRights } from "../lib/use-rights.ts";
 import { Choice } from "../parts/choice.tsx";
 import { Loading } from "../parts/loading.tsx";
 import { FailureNotice, Notice } from "../parts/notice.tsx";
@@ -12,17 +13,20 @@ import { Plot } from "../parts/plot.tsx";
 /** Each question goes through the store to the agents. */
 const INTERVAL_MS = 30_000;
 
-export function UsagePlots({
-  of,
-  name,
-}: {
+interface UsagePlotsProps {
   readonly of: "workers" | "agents";
   readonly name: string;
-}) {
+  /** Of a machine, whose processor is shown as a share of all. */
+  readonly cores?: number | undefined;
+}
+
+export function UsagePlots({ of, name, cores }: UsagePlotsProps) {
+  const mayAsk = useRights().mayWrite("scheduler/log-requests/");
   const [span, setSpan] = useState<"hour" | "day">("hour");
   const url = `/manage/${of}/${encodeURIComponent(name)}/usage?span=${span}`;
-  const { value, failure } = useResource<UsageView>(url, INTERVAL_MS);
-  const plots = useMemo(() => value && <Plots usage={value} />, [value]);
+  const { value, failure } = useResource<UsageView>(mayAsk ? url : undefined, INTERVAL_MS);
+  const plots = useMemo(() => value && <Plots usage={value} cores={cores} />, [value, cores]);
+  if (!mayAsk) return null;
   return (
     <section aria-label="Usage">
       <header class="section-head">
@@ -45,9 +49,16 @@ export function UsagePlots({
   );
 }
 
-function Plots({ usage: { at, cpuUsed, memoryBytes, stepMs } }: { readonly usage: UsageView }) {
+function Plots({
+  usage,
+  cores,
+}: {
+  readonly usage: UsageView;
+  readonly cores: number | undefined;
+}) {
+  const { at, cpuUsed, memoryBytes, stepMs } = usage;
   const from = memoryBytes.findIndex((bytes) => bytes !== null);
-  if (from < 0) return <p class="hint">Nothing was measured in this time.</p>;
+  if (from < 0) return <p class="card empty">Nothing ran for long enough to be measured.</p>;
   // The newest step may not have been measured yet.
   const to = memoryBytes.at(-1) === null ? -1 : undefined;
   const line = (values: UsageView["cpuUsed"]) => [{ label: "", values: values.slice(from, to) }];
@@ -55,8 +66,8 @@ function Plots({ usage: { at, cpuUsed, memoryBytes, stepMs } }: { readonly usage
   return (
     <div class="plots">
       <Plot
-        title="Processor, of one core"
-        lines={line(cpuUsed)}
+        title={cores ? "Processor" : "Processor, of one core"}
+        lines={line(cpuUsed.map((used) => used && used / (cores || 1)))}
         format={formatShare}
         atLeast={0.1}
         {...shared}

@@ -2,6 +2,7 @@
 
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { terminalText } from "../lib/terminal-text.ts";
+import { withShortTimes } from "../scheduler/slot-names.ts";
 import type { LogLine } from "./use-log.ts";
 
 interface LogLinesProps {
@@ -62,14 +63,17 @@ function Line({
 }) {
   // Among several logs the server says in front of each line whose it is.
   const end = text.startsWith(`${name}/`) ? text.indexOf(" | ") : -1;
+  const source = end < 0 ? "" : text.slice(name.length + 1, end);
   const own = end < 0 ? text : text.slice(end + 3);
   // What was searched for may be in a part that was written over.
   const shown = terminalText(search === "" ? own : own.replaceAll("\r", " "));
   const parts =
     search === "" ? [shown] : shown.split(new RegExp(`(${search.replace(/\W/g, "\\$&")})`, "i"));
   return (
-    <span class="log-line">
-      {end >= 0 && <span class="log-source">{text.slice(name.length + 1, end)}</span>}
+    <span class={source.includes(" stderr") ? "log-line stderr" : "log-line"}>
+      {end >= 0 && (
+        <span class="log-source">{withShortTimes(source.replace(" stderr", "")).trim()}</span>
+      )}
       <span>
         {parts.map((part, index) => (index % 2 ? <mark key={`${index}`}>{part}</mark> : part))}
         {"\n"}

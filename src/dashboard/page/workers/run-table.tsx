@@ -4,8 +4,9 @@ import type { RunView } from "../../../scheduler/transfer/api.ts";
 import { formatAgo, formatDuration, formatMs, formatShare } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { Pill, type Tone } from "../parts/pill.tsx";
-import { AgentCell, slotName } from "../scheduler/instance-table.tsx";
+import { AgentCell } from "../scheduler/instance-table.tsx";
 import { ReasonRow } from "../scheduler/reason-row.tsx";
+import { slotName } from "../scheduler/slot-names.ts";
 
 const TONES: Readonly<Record<RunView["state"], Tone>> = {
   waiting: "quiet",

@@ -62,7 +62,7 @@ function Generation(props: {
       <div class="generation-head">
         <strong class="number">{generation}</strong>
         <span>
-          {reason} <span class="muted">by {by || "somebody"}</span>{" "}
+          {reason} <span class="muted">by {by || "somebody"} ·</span>{" "}
           <time class="muted" title={formatDate(at)}>
             {formatAgo(at)}
           </time>

@@ -12,7 +12,7 @@ import { Icon } from "../parts/icon.tsx";
 import { Notice } from "../parts/notice.tsx";
 import { Pill } from "../parts/pill.tsx";
 import { SearchField } from "../parts/search-field.tsx";
-import { slotName } from "../scheduler/instance-table.tsx";
+import { slotName } from "../scheduler/slot-names.ts";
 import { addressOf } from "./change-worker.ts";
 import { LogLines } from "./log-lines.tsx";
 import { type Log, useLog } from "./use-log.ts";
@@ -79,7 +79,7 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
         <SearchField value={typed} onInput={setTyped} label="In the whole log" />
         <State log={log} follows={follows} isRunning={slot ? isThere(slot) : !!worker?.running} />
         <a class="button" href={withQuery(address, { slot, stream, download: "true" })} download>
-          <Icon name="download" /> <span>Download</span>
+          <Icon name="download" /> <span class="roomy">Download</span>
         </a>
       </div>
       {log.problem && <Notice tone="warn">{log.problem}</Notice>}
@@ -93,7 +93,7 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
       {worker && !worker.spec.logs.stderrApart && (
         <p class="hint">
           To see errors apart from other output:{" "}
-          <code>portal worker set {name} logs.stderrApart=true</code>
+          <code>portal worker set {name} --stderr-apart</code>
         </p>
       )}
     </div>

@@ -1,7 +1,7 @@
 // What a worker runs, and its instances or runs.
 
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
-import { formatBytes, formatDate, formatShare } from "../lib/format.ts";
+import { formatAgo, formatBytes, formatDate, formatShare } from "../lib/format.ts";
 import { Empty } from "../parts/empty.tsx";
 import { InstanceTable } from "../scheduler/instance-table.tsx";
 import { RunTable } from "./run-table.tsx";
@@ -24,7 +24,8 @@ export function WorkerOverview({ worker }: { readonly worker: WorkerView }) {
   );
 }
 
-function Facts({ worker: { spec, nextRunAt } }: { readonly worker: WorkerView }) {
+function Facts({ worker }: { readonly worker: WorkerView }) {
+  const { spec, nextRunAt, generation, changedAt, changedBy } = worker;
   const { run, directory, user, schedule, resources, dependsOn } = spec;
   const facts = {
     Command: <code title={commandOf(run)}>{commandOf(run)}</code>,
@@ -41,6 +42,8 @@ function Facts({ worker: { spec, nextRunAt } }: { readonly worker: WorkerView })
     "Processor limit": resources.cpuMax && formatShare(resources.cpuMax),
     "Memory limit": resources.memoryBytesMax && formatBytes(resources.memoryBytesMax),
     "Starts after": dependsOn.join(", "),
+    Generation: generation,
+    Changed: changedAt > 0 && `${formatAgo(changedAt)}${changedBy && ` by ${changedBy}`}`,
   };
   return (
     <dl class="facts worker-facts">

@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
-import { formatAgo, formatDuration } from "../lib/format.ts";
+import { formatDuration } from "../lib/format.ts";
 import { linkTo, type Route } from "../lib/route.ts";
 import { useNow } from "../lib/use-now.ts";
 import { useMayChangeWorker } from "../lib/use-rights.ts";
@@ -102,15 +102,14 @@ function Tab(props: { readonly worker: WorkerView; readonly query: Route["query"
   }
 }
 
-function Lead({ worker }: { readonly worker: WorkerView }) {
-  const { status, ready, wanted, generation, changedAt, changedBy, nextRunAt } = worker;
+function Lead({ worker: { status, ready, wanted, nextRunAt } }: { readonly worker: WorkerView }) {
+  const parts = [
+    wanted > 0 && `${ready} of ${wanted} ready`,
+    nextRunAt && `next run in ${formatDuration(nextRunAt - Date.now())}`,
+  ];
   return (
     <>
-      <Pill tone={statusTone(status)}>{status}</Pill>{" "}
-      {wanted > 0 && `${ready} of ${wanted} ready · `}
-      {nextRunAt !== undefined && `next run in ${formatDuration(nextRunAt - Date.now())} · `}
-      generation {generation} · changed {formatAgo(changedAt)}
-      {changedBy !== "" && ` by ${changedBy}`}
+      <Pill tone={statusTone(status)}>{status}</Pill> {parts.filter(Boolean).join(" · ")}
     </>
   );
 }

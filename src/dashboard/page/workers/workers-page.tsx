@@ -44,8 +44,9 @@ export function WorkersPage() {
           title="Nothing runs here yet"
           command="portal worker create hello --count 2 -- node hello.js"
         >
-          A worker is a program that is kept running, on one machine or on many. Make one with{" "}
-          <kbd>n</kbd>, or in a terminal:
+          A worker is a program that is kept running, on one machine or on many.{" "}
+          <code>portal worker import</code> reads the files of pm2, supervisord and others. Or make
+          one with <kbd>n</kbd>, or in a terminal:
         </Empty>
       )}
       {workers.length > 0 && <WorkerTable workers={workers} now={now} />}
