@@ -32,6 +32,7 @@ export type { DnsResolverOptions } from "./resolver/dns-resolver.ts";
 export { RpcError } from "./rpc-error.ts";
 export {
   type LoadedMessage,
+  type LoadedMethod,
   type LoadedProto,
   type LoadedService,
   type LoadProtoOptions,

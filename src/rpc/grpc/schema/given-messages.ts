@@ -35,6 +35,7 @@ interface FieldPlan {
 /** What there is to do for one type of message; worked out once. */
 interface Plan {
   readonly type: protobuf.Type;
+  readonly Message: new () => LoadedMessage;
   readonly fields: ReadonlyMap<string, FieldPlan>;
   /** Other properties that it may have. */
   readonly passed: ReadonlySet<string>;
@@ -59,18 +60,17 @@ export class GivenMessages {
   /** Throws a TypeError that names the first value that does not fit. What it has returned passes as it is. */
   read(type: protobuf.Type, given: unknown): LoadedMessage {
     try {
-      return this.#message(type, given, 0);
+      return this.#message(this.#planOf(type), given, 0);
     } catch (error) {
       if (!(error instanceof Misfit)) throw error;
       throw new TypeError(`${type.fullName.slice(1)}${error.path} ${error.message}`);
     }
   }
 
-  #message(type: protobuf.Type, value: unknown, depth: number): LoadedMessage {
-    const Message = type.ctor;
-    if (value instanceof Message) return value;
+  #message(plan: Plan, value: unknown, depth: number): LoadedMessage {
+    const { type, Message } = plan;
+    if ((value as object | undefined)?.constructor === Message) return value as LoadedMessage;
     checkDepth(depth);
-    const plan = this.#plans.get(type) ?? this.#makePlan(type);
     const given = this.#fieldsOf(plan, value, depth);
     const isPlain = isPlainObject(given);
     if (!isPlain && !isRecord(given)) throw misfit(type.name, value);
@@ -123,9 +123,13 @@ export class GivenMessages {
     return {
       typeUrl: name === url ? `type.googleapis.com/${type.fullName.slice(1)}` : url,
       value: type
-        .encode(this.#message(type, isWrapped ? fields.value : fields, depth + 1))
+        .encode(this.#message(this.#planOf(type), isWrapped ? fields.value : fields, depth + 1))
         .finish(),
     };
+  }
+
+  #planOf(type: protobuf.Type): Plan {
+    return this.#plans.get(type) ?? this.#makePlan(type);
   }
 
   #makePlan(type: protobuf.Type): Plan {
@@ -143,6 +147,7 @@ export class GivenMessages {
     const isAny = type.fullName === anyName;
     const plan: Plan = {
       ...{ type, fields, passed, plainForm, isAny },
+      Message: type.ctor,
       oneofs: type.oneofsArray
         .map(({ name, fieldsArray }) => ({
           name,
@@ -163,7 +168,7 @@ export class GivenMessages {
     const { resolvedType, type } = field;
     const one: Reader =
       resolvedType instanceof this.#protobuf.Type
-        ? (value, depth) => this.#message(resolvedType, value, depth + 1)
+        ? (value, depth) => this.#message(this.#planOf(resolvedType), value, depth + 1)
         : checked(type, resolvedType ? enumReader(resolvedType) : scalarReader(type));
     if (field instanceof this.#protobuf.MapField) return mapReader(field.keyType, one);
     return field.repeated ? listReader(one) : one;
@@ -235,15 +240,18 @@ function listReader(read: Reader): Reader {
   };
 }
 
+/** Any text can be a key above it, and such objects are quicker than those without a prototype. */
+const noProperties = Object.create(null);
+
 function mapReader(keyType: string, read: Reader): Reader {
   const readKey = checked(`a key of ${keyType}`, keyReader(keyType));
   return (value, depth) => {
-    const map: LoadedMessage = Object.create(null);
+    const map: LoadedMessage = Object.create(noProperties);
     if (value === false) return map;
-    const entries =
-      isPlainObject(value) || isRecord(value) ? Object.entries(value) : types.isMap(value) && value;
-    if (!entries) throw misfit("a map", value, "give an object or a Map");
-    for (const [key, item] of entries) {
+    const asMap = !isRecord(value) && types.isMap(value) ? value : undefined;
+    if (!asMap && !isRecord(value)) throw misfit("a map", value, "give an object or a Map");
+    for (const key of asMap ? [...asMap.keys()] : Object.keys(value as object)) {
+      const item = asMap ? asMap.get(key) : (value as LoadedMessage)[key as string];
       try {
         if (item !== undefined) map[readKey(key, depth) as string] = read(item, depth);
       } catch (error) {

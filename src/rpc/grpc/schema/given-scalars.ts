@@ -52,7 +52,8 @@ function smallInteger(least: number): ScalarReader {
 
 function largeInteger(isUnsigned: boolean): ScalarReader {
   return (value) => {
-    if (Number.isSafeInteger(value)) return isUnsigned && (value as number) < 0 ? undefined : value;
+    const small = typeof value === "bigint" ? Number(value) : value;
+    if (Number.isSafeInteger(small)) return isUnsigned && (small as number) < 0 ? undefined : small;
     if (isLong(value)) return value;
     const whole = bigintOf(value);
     if (

@@ -76,6 +76,16 @@ export interface LoadedProto {
 }
 
 /** Rejects with a StatusError that names the file when one is missing or is not protobuf. */
+export function loadProto(
+  files: string | URL | readonly (string | URL)[],
+  options?: LoadProtoOptions,
+): Promise<LoadedProto>;
+/** @deprecated Give files that are not on the disk as the option `sources`. */
+export function loadProto(
+  files: string | readonly string[],
+  options?: LoadProtoOptions,
+  dependencies?: { readonly disk?: Disk },
+): Promise<LoadedProto>;
 export async function loadProto(
   files: string | URL | readonly (string | URL)[],
   options: LoadProtoOptions = {},
@@ -172,7 +182,8 @@ class ParsedServices implements LoadedProto {
     const known = this.#types.get(type);
     if (known !== undefined) return known;
     const codec: MessageType<LoadedMessage> = {
-      encode: (message) => type.encode(this.#given.read(type, message)),
+      encode: (message) =>
+        type.encode(message instanceof type.ctor ? message : this.#given.read(type, message)),
       decode: (bytes) => this.#received.decode(type, bytes),
       fromPartial: (partial) => this.#given.read(type, partial),
     };

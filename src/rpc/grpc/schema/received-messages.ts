@@ -61,8 +61,11 @@ export class ReceivedMessages {
       const inner = resolvedType as protobuf.Type;
       if (isMissing(value)) continue;
       if (!repeated && !map) message[name] = this.#complete(inner, value, depth + 1);
+      else if (repeated)
+        for (let at = 0; at < value.length; at++)
+          value[at] = this.#complete(inner, value[at], depth + 1);
       else
-        for (const key of map ? Object.keys(value) : value.keys())
+        for (const key of Object.keys(value))
           value[key] = this.#complete(inner, value[key], depth + 1);
     }
     if (toPlain !== undefined) return toPlain(message, depth);

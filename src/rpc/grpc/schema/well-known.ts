@@ -30,18 +30,18 @@ export function plainFormOf(fullName: string): PlainForm | undefined {
 /** Also when it was made in another realm. */
 export function isPlainObject(value: unknown): value is LoadedMessage {
   if (typeof value !== "object" || value === null) return false;
-  const prototype: unknown = Object.getPrototypeOf(value);
+  const prototype: object | null = Object.getPrototypeOf(value);
   return (
     prototype === Object.prototype ||
     prototype === null ||
-    (Object.getPrototypeOf(prototype) === null &&
-      Object.hasOwn(prototype as object, "isPrototypeOf"))
+    Object.hasOwn(prototype, "isPrototypeOf")
   );
 }
 
 /** Whether its properties are what it holds: not so with a Date, a Map or bytes. */
 export function isRecord(value: unknown): value is LoadedMessage {
   if (typeof value !== "object" || value === null) return false;
+  if (value.constructor === Object) return true;
   return !(Array.isArray(value) || ArrayBuffer.isView(value) || opaque.some((is) => is(value)));
 }
 
