@@ -142,6 +142,54 @@ describe.each(libraries)("%s", (_, grpc) => {
     }
   });
 
+  it("lets promises run between the events of a call", async () => {
+    const { client } = await start(grpc, {
+      async both(call) {
+        call.resume();
+        await Promise.resolve();
+        call.on("data", async (request) => call.write(await request)).on("end", () => call.end());
+      },
+    });
+    const call = client.both();
+    call.write(1);
+    call.end(2);
+    const seen = [];
+    for (const name of ["metadata", "data", "data", "status"])
+      seen.push(...(await once(call, name)));
+    expect(seen).toMatchObject([{}, 1, 2, { code: 0 }]);
+  });
+
+  it("ends a handler's requests when the caller leaves, but not after one that was refused", async () => {
+    const events: string[] = [];
+    const both = (call: layer.ServerDuplexStream<unknown, unknown>) => {
+      for (const name of ["end", "close"]) call.on(name, () => events.push(name));
+      call.on("data", (request) => call.write(request));
+    };
+    const { client } = await start(grpc, { both }, { "grpc.max_receive_message_length": 9 });
+    for (const [request, told] of [
+      ["short", ["end", "close"]],
+      ["far too long", ["close"]],
+    ]) {
+      events.length = 0;
+      const call = client.both().on("error", () => {});
+      call.on("data", () => call.cancel()).write(request);
+      await expect.poll(() => events).toEqual(told);
+    }
+  });
+
+  it("serves a path of one part, and an error that follows the end", async () => {
+    const { server, client } = await start(grpc, {});
+    const handler = (call: layer.ServerWritableStream<unknown, unknown>) => {
+      call.write(1);
+      call.end();
+      call.emit("error", { code: 5 });
+    };
+    server.register("/late", handler, encode, decode, "serverStream");
+    expect(await eventsOf(client.makeServerStreamRequest("/late", encode, decode, 1))).toContain(
+      "status 5",
+    );
+  });
+
   it("holds a writer back until the reader reads, and loses nothing", async () => {
     const { client } = await start(grpc, echo);
     const call = client.both();

@@ -65,16 +65,20 @@ describe.each(libraries)("%s", (_, grpc) => {
     const folder = mkdtempSync(join(tmpdir(), "portal-js-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const address = `unix:${folder}/s`;
-    const client = dial(grpc, address, {
+    const options = {
       "grpc.initial_reconnect_backoff_ms": 10,
       "grpc.max_reconnect_backoff_ms": 20,
-    });
+    };
+    const [client, closed] = [dial(grpc, address, options), dial(grpc, address, options)];
+    const givenUp = ask(closed, 1, new grpc.Metadata({ waitForReady: true }));
     expect((await ask(client, 1)).message).toMatch(
       /^14 UNAVAILABLE: No connection established.*ENOENT/,
     );
     await expect(promisify(grpc.waitForClientReady)(client, Date.now() + 5)).rejects.toThrow(
       "Failed to connect before the deadline",
     );
+    closed.close();
+    expect((await givenUp).message).toBe("14 UNAVAILABLE: Channel closed before call started");
     const patient = ask(client, 2, new grpc.Metadata({ waitForReady: true }));
     expect(await bind((await start(grpc, echo)).server, address)).toBe(1);
     expect(await patient).toBe(2);

@@ -4,7 +4,9 @@
 import type { ChannelOptions as TransportOptions } from "../grpc/client/channel-options.ts";
 import type { GrpcServerOptions } from "../grpc/server/server.ts";
 import type { Http2Options } from "../http2/types.ts";
+import { LogVerbosity } from "./constants.ts";
 import type { Untyped } from "./definitions.ts";
+import { log } from "./logging.ts";
 
 type TextOption =
   | "grpc.default_authority"
@@ -97,13 +99,13 @@ export function http2Settings(options: ChannelOptions): Http2Options {
   return given({ streamWindowBytes: bytes, connectionWindowBytes: bytes });
 }
 
-/** Also takes the text of one, as it comes out of the environment. Throws for all else. */
+/** Also takes the text of one, as it comes out of the environment. All else is logged: grpc-js runs with it. */
 export function numberOf(options: ChannelOptions, name: NumberOption): number | undefined {
   const value = options[name];
   if (value === undefined || value === null) return undefined;
-  if (Number.isNaN(Number(value)))
-    throw new TypeError(`The option ${name} must be a number, and is ${value}`);
-  return Math.min(Math.ceil(Number(value)), unlimited);
+  if (!Number.isNaN(Number(value))) return Math.min(Math.ceil(Number(value)), unlimited);
+  log(LogVerbosity.ERROR, `The option ${name} is ignored: it must be a number, and is ${value}`);
+  return undefined;
 }
 
 /** Zero and less leave the default. */
@@ -113,8 +115,10 @@ function amountOf(options: ChannelOptions, name: NumberOption): number | undefin
 }
 
 function messageLimits(options: ChannelOptions) {
-  const limitOf = (name: NumberOption) =>
-    numberOf(options, name) === -1 ? unlimited : numberOf(options, name);
+  const limitOf = (name: NumberOption) => {
+    const bytes = numberOf(options, name);
+    return bytes === -1 ? unlimited : bytes;
+  };
   return {
     maxReceiveMessageBytes: limitOf("grpc.max_receive_message_length"),
     maxSendMessageBytes: limitOf("grpc.max_send_message_length"),

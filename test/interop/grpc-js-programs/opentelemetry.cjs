@@ -51,6 +51,7 @@ async function main() {
   const counter = new Counter(address, grpc.credentials.createInsecure());
   await promisify(counter.next).call(counter, { value: 1 });
   await provider.forceFlush();
+  console.log(kept.getFinishedSpans().length); // -> 2
   const [served, called] = kept.getFinishedSpans();
   console.log(served.parentSpanContext.spanId === called.spanContext().spanId); // -> true
   console.log(exported[0].metadata.get("team"), exported[0].request.includes("demo.Counter/Next")); // -> [ 'shop' ] true

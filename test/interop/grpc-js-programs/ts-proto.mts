@@ -51,14 +51,12 @@ const error = await new Promise<ServiceError | null>((resolve) =>
 );
 console.log(error && status[error.code], error?.details); // -> OUT_OF_RANGE ann 9
 const total = await new Promise((resolve) => {
-  const twice = client
-    .twice()
-    .on("status", ({ code }) => console.log(code))
-    .on("error", resolve); // -> 0
-  client
-    .upTo({ value: 100 })
-    .pipe(twice)
-    .pipe(client.sum((_, sum) => resolve(sum.value)));
+  const twice = client.twice();
+  const sum = client.sum((_, { value }) => resolve(value));
+  twice.on("status", ({ code }) => console.log(code)); // -> 0
+  twice.on("data", (count) => sum.write(count)).on("end", () => sum.end());
+  const upTo = client.upTo({ value: 100 });
+  upTo.on("data", (count) => twice.write(count)).on("end", () => twice.end());
 });
 console.log(total); // -> 10100
 client.close();

@@ -142,7 +142,7 @@ export function streamListener(
     onReceiveMetadata(metadata) {
       stream.emit("metadata", metadata);
       // An error comes behind the messages: also who reads none of them shall hear of it.
-      inflow.ask();
+      inflow.askLater();
     },
     onReceiveMessage: (message) => inflow.push(message),
     onReceiveStatus(status) {

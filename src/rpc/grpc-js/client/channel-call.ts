@@ -10,6 +10,7 @@ import type { OwnListener } from "../../grpc/client/caller-listener.ts";
 import type { Channel as Transport } from "../../grpc/client/channel.ts";
 import type { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
 import type { CallOptions, ClientCallHandle, Encoding } from "../../grpc/types.ts";
+import { afterPromises } from "../after-promises.ts";
 import { type AuthContext, authContextOf } from "../auth-context.ts";
 import { Status } from "../constants.ts";
 import type { Deadline, WriteCallback } from "../definitions.ts";
@@ -35,6 +36,8 @@ export interface CallRoute {
   readonly target: string;
   readonly authority: string;
   readonly credentials: CallCredentials | undefined;
+  /** Of calls that wait for ready; called when the channel is closed, since its transport may go on for others. */
+  readonly waiting: Set<() => void>;
   readonly encoding: Encoding | undefined;
 }
 
@@ -74,6 +77,7 @@ export class ChannelCall implements BytesCall, OwnListener {
   #unasked: Buffer | undefined;
   #onWritten: WriteCallback | undefined;
   #lateWrites = 0;
+  #leaveChannel: (() => void) | undefined;
   #leaveParent: (() => void) | undefined;
 
   constructor(route: CallRoute, path: string, deadlineMs: number, host: string | undefined) {
@@ -97,13 +101,14 @@ export class ChannelCall implements BytesCall, OwnListener {
   start(metadata: Metadata, listener: InterceptingListener): void {
     this.#context = new AsyncResource("PortalCall", contextOptions);
     this.#listener = listener;
-    if (this.#status !== undefined) return process.nextTick(ChannelCall.#tellEnd, this);
+    if (this.#status !== undefined) return this.#tellEnd();
     const options = this.#optionsWith(metadata);
     if (options.timeoutMs === 0)
       return this.cancelWithStatus(
         Status.DEADLINE_EXCEEDED,
         "Deadline exceeded before the call began",
       );
+    if (options.waitForReady) this.#waitUntilClosed();
     try {
       this.#handle = this.#route.transport.rawStream(this.#path, this, options);
     } catch (error) {
@@ -186,6 +191,16 @@ export class ChannelCall implements BytesCall, OwnListener {
     return options;
   }
 
+  #waitUntilClosed(): void {
+    const { waiting } = this.#route;
+    const giveUp = () => {
+      if (!this.#handle?.peer)
+        this.cancelWithStatus(Status.UNAVAILABLE, "Channel closed before call started");
+    };
+    waiting.add(giveUp);
+    this.#leaveChannel = () => waiting.delete(giveUp);
+  }
+
   async #authorize(credentials: CallCredentials, service: string) {
     const url = `https://${hostOf(this.#host ?? this.#route.authority)}/${service}`;
     try {
@@ -222,12 +237,15 @@ export class ChannelCall implements BytesCall, OwnListener {
     this.#status = status;
     this.#unasked = undefined;
     this.#leaveParent?.();
-    if (this.#listener !== undefined) process.nextTick(ChannelCall.#tellEnd, this);
+    this.#leaveChannel?.();
+    if (this.#listener !== undefined) this.#tellEnd();
   }
 
-  static #tellEnd(call: ChannelCall): void {
-    call.#tell(call.#listener?.onReceiveStatus, call.#status as StatusObject);
-    call.onDrain();
+  #tellEnd(): void {
+    afterPromises(() => {
+      this.#tell(this.#listener?.onReceiveStatus, this.#status as StatusObject);
+      this.onDrain();
+    });
   }
 
   /** What the program throws is uncaught, as with grpc-js, but does not pass through the connection that others share. */

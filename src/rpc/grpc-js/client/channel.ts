@@ -36,6 +36,7 @@ export class Channel {
       target: read.name,
       authority: options["grpc.default_authority"] ?? read.host,
       credentials: credentials.callCredentials,
+      waiting: new Set(),
       encoding: algorithm ? (CompressionAlgorithms[algorithm] as Encoding) : undefined,
     };
     setMaxListeners(0, this.#closing.signal);
@@ -45,6 +46,7 @@ export class Channel {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#closing.abort();
+    for (const giveUp of this.#route.waiting) giveUp();
     this.#share.release();
   }
 

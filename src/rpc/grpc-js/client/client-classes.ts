@@ -25,6 +25,14 @@ export interface GrpcObject {
   [name: string]: GrpcObject | ServiceClientConstructor | ProtobufTypeDefinition;
 }
 
+/** As they are before a tracing library wraps them: it wraps the methods of services too, and would count calls twice. */
+const {
+  makeUnaryRequest,
+  makeClientStreamRequest,
+  makeServerStreamRequest,
+  makeBidiStreamRequest,
+} = Client.prototype;
+
 const unsafeNames: ReadonlySet<string> = new Set(["__proto__", "prototype", "constructor"]);
 
 export function makeClientConstructor(
@@ -69,9 +77,9 @@ function isType(definition: PackageDefinition[string]): definition is ProtobufTy
 
 function clientMethod(definition: MethodDefinition) {
   const { path, requestStream, responseStream, requestSerialize, responseDeserialize } = definition;
-  const base = Client.prototype;
-  const ofStream = responseStream ? base.makeBidiStreamRequest : base.makeClientStreamRequest;
-  const ofOne = responseStream ? base.makeServerStreamRequest : base.makeUnaryRequest;
+
+  const ofStream = responseStream ? makeBidiStreamRequest : makeClientStreamRequest;
+  const ofOne = responseStream ? makeServerStreamRequest : makeUnaryRequest;
   const make: ServiceClient[string] = requestStream ? ofStream : ofOne;
   return function (this: Client, ...args: unknown[]) {
     return make.call(this, path, requestSerialize, responseDeserialize, ...args);

@@ -56,5 +56,7 @@ export function standardConfig(
   const balancers = (config.loadBalancingConfig ?? []).flatMap(
     (one) => one.outlier_detection?.child_policy ?? one,
   );
+  // For when none of them is known.
+  if (balancers.length > 0) balancers.push({ pick_first: {} });
   return { ...config, methodConfig, loadBalancingConfig: balancers } as TransportConfig;
 }

@@ -130,6 +130,7 @@ function respondBy(
   call: ServerInterceptingCallInterface,
 ): void {
   let status: PartialStatusObject = { code: Status.OK, details: "OK" };
+  let isWritten = false;
   let isSent = false;
   const send = () => {
     if (isSent || stream.cancelled) return;
@@ -139,17 +140,18 @@ function respondBy(
   const end = stream.end.bind(stream);
   stream._write = (message, _encoding, callback) => call.sendMessage(message, callback);
   stream._final = (callback) => {
+    isWritten = true;
     callback();
-    send();
+    // An error that is emitted right after `end()` still counts.
+    process.nextTick(send);
   };
   stream.end = (...args: Untyped[]) => {
     if (isMetadata(args[0])) status.metadata = args.shift();
     return end(...args);
   };
   stream._destroy = (error, callback) => {
-    status = error
-      ? statusOfFailure(error)
-      : { code: Status.CANCELLED, details: "Cancelled on server" };
+    if (error) status = statusOfFailure(error);
+    else if (!isWritten) status = { code: Status.CANCELLED, details: "Cancelled on server" };
     send();
     callback(error);
   };

@@ -2,6 +2,7 @@
 // reads a stream of them.
 
 import { type Readable, Stream } from "node:stream";
+import { afterPromises } from "../after-promises.ts";
 import { Status } from "../constants.ts";
 import type { ServiceDefinition, Untyped } from "../definitions.ts";
 import { Inflow } from "../inflow.ts";
@@ -62,7 +63,8 @@ export interface ServiceHost {
 }
 
 export interface ServedMethod extends MethodSettings {
-  readonly handler: (call: Untyped, callback?: Untyped) => unknown;
+  /** Under this name, tracing libraries put their own in its place. */
+  func: (call: Untyped, callback?: Untyped) => unknown;
   /** The first is nearest to the network. */
   readonly interceptors: readonly ServerInterceptor[];
 }
@@ -103,7 +105,7 @@ class HandlerRun implements InterceptingServerListener {
   }
 
   onReceiveHalfClose(): void {
-    if (this.#inflow !== undefined) this.#inflow.push(null);
+    if (this.#inflow !== undefined) afterPromises(() => this.#inflow?.push(null));
     else this.#begin();
   }
 
@@ -117,11 +119,12 @@ class HandlerRun implements InterceptingServerListener {
 
   #begin(): void {
     const call = this.#call;
-    const { definition, handler } = this.#method;
+    const { definition, func: handler } = this.#method;
     const held = handlerCall(definition, call, this.#metadata as Metadata, this.#request);
     this.#held = held;
     if (definition.requestStream)
       this.#inflow = new Inflow(held as ServerReadableStream<unknown, unknown>, call);
+    this.#inflow?.askLater();
     try {
       const result = definition.responseStream ? handler(held) : handler(held, callbackOf(call));
       if (result instanceof Promise)

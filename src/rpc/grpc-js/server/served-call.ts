@@ -7,6 +7,7 @@ import type { StatusCode } from "../../../base/status.ts";
 import { systemClock } from "../../../io/clock.ts";
 import { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
 import type {
+  CallContext,
   RawStreamCall,
   RawStreamHandler,
   RawUnaryCall,
@@ -220,7 +221,17 @@ export class ServedUnaryCall extends ServedCall<RawUnaryCall> {
 }
 
 export class ServedStreamCall extends ServedCall<RawStreamCall> implements RawStreamHandler {
-  #onWritten: (() => void)[] = [];
+  readonly #onWritten: (() => void)[] = [];
+
+  constructor(raw: RawStreamCall, method: MethodSettings) {
+    super(raw, method);
+    if (!method.definition.requestStream) return;
+    // In grpc-js the requests end when the caller leaves, and that is where handlers clean up.
+    const { signal } = raw as RawStreamCall & CallContext;
+    signal.onabort = () => {
+      if (signal.reason?.code === Status.CANCELLED && this.input === "open") this.onHalfClose();
+    };
+  }
 
   onMessage(source: Buffer, start: number, end: number): void {
     this.unasked = source.subarray(start, end);

@@ -31,7 +31,8 @@ export class Server {
   readonly #options: ServerOptions;
   readonly #transport: GrpcServer;
   readonly #ports: BoundPorts;
-  readonly #paths = new Set<string>();
+  /** By path. No #field: tracing libraries reach into it. */
+  private readonly handlers = new Map<string, ServedMethod>();
   #isStarted = false;
   #isShutDown = false;
 
@@ -75,7 +76,7 @@ export class Server {
     requestDeserialize: Deserialize<Request>,
     type: string,
   ): boolean {
-    if (this.#paths.has(path)) return false;
+    if (this.handlers.has(path)) return false;
     const requestStream = type === "clientStream" || type === "bidi";
     const responseStream = type === "serverStream" || type === "bidi";
     const definition = {
@@ -85,19 +86,20 @@ export class Server {
       requestDeserialize,
       responseSerialize,
     };
-    addMethod(this.#transport, {
+    const method = {
       definition,
-      handler,
+      func: handler,
       interceptors: this.#options.interceptors ?? [],
       reportsLoad: Boolean(numberOf(this.#options, "grpc.server_call_metric_recording")),
-    });
-    this.#paths.add(path);
+    };
+    addMethod(this.#transport, method);
+    this.handlers.set(path, method);
     return true;
   }
 
   unregister(path: string): boolean {
     this.#transport.removeMethod(path);
-    return this.#paths.delete(path);
+    return this.handlers.delete(path);
   }
 
   /** `address` is `host:port` or `unix:path`; port 0 takes a free one. */
@@ -190,7 +192,7 @@ function typeOf({ requestStream, responseStream }: MethodDefinition): string {
   return responseStream ? "serverStream" : "unary";
 }
 
-function unimplemented(name: string): ServedMethod["handler"] {
+function unimplemented(name: string): ServedMethod["func"] {
   const error = {
     code: Status.UNIMPLEMENTED,
     details: `The server does not implement the method ${name}`,

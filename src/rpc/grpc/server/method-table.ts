@@ -76,7 +76,8 @@ export class MethodTable {
     unary: RawUnaryHandler | undefined,
     stream: RawStreamOpener | undefined,
   ): void {
-    const parts = splitPath(path);
+    // Definitions that people write by hand for grpc-js may name no service.
+    const parts = splitPath(path.lastIndexOf("/") === 0 ? `/${path}` : path);
     if (parts === undefined)
       throw new Error(`Cannot register "${path}": a path is /service/method`);
     if (this.#methods.has(path)) throw new Error(`Cannot register ${path}: it is taken`);
