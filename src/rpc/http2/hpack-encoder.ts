@@ -62,6 +62,9 @@ export class HpackEncoder implements EncodedBlock {
   #dropped = 0;
   readonly #byField = new Map<string, number>();
   readonly #byName = new Map<string, number>();
+  /** By their place in the last list. Most come again, and a key that is made anew has to be hashed anew. */
+  readonly #lastFields: { readonly name: string; readonly value: string; readonly key: string }[] =
+    [];
   /** Changes whenever the table does. */
   #generation = 0;
 
@@ -125,7 +128,7 @@ export class HpackEncoder implements EncodedBlock {
     this.length = 0;
     if (this.#sizeChanged) this.#writeSizeUpdates();
     for (let i = 0; i < list.length; i += 2) {
-      this.#field(list[i] as string, list[i + 1] as string);
+      this.#field(list[i] as string, list[i + 1] as string, i / 2);
     }
     return this;
   }
@@ -139,9 +142,14 @@ export class HpackEncoder implements EncodedBlock {
     this.#pendingShrinkBytes = -1;
   }
 
-  #field(name: string, value: string): void {
+  #field(name: string, value: string, place: number): void {
     if (NEVER_INDEXED.has(name)) return this.#literal(LITERAL_NEVER, 4, name, value);
-    const key = fieldKey(name, value);
+    let last = this.#lastFields[place];
+    if (last?.name !== name || last.value !== value) {
+      last = { name, value, key: fieldKey(name, value) };
+      this.#lastFields[place] = last;
+    }
+    const { key } = last;
     const staticIndex = staticIndexByField.get(key);
     if (staticIndex !== undefined) return this.#integer(INDEXED, 7, staticIndex);
     const dynamic = this.#byField.get(key);

@@ -24,14 +24,7 @@ export class RunningCall {
 
   constructor(peer: string, onFinish: (call: RunningCall) => void) {
     this.#onFinish = onFinish;
-    const signal = (): AbortSignal => this.#signal();
-    this.context = {
-      peer,
-      // Made when somebody asks: it costs as much as all else that a short call needs. Copies of the context have it, too.
-      get signal() {
-        return signal();
-      },
-    };
+    this.context = new LazyContext(peer, this);
   }
 
   /** Tells the handler that nobody waits any more. */
@@ -47,11 +40,31 @@ export class RunningCall {
     this.#onFinish(this);
   }
 
-  #signal(): AbortSignal {
+  /** Made when somebody asks: it costs as much as all else that a short call needs. */
+  get signal(): AbortSignal {
     this.#controller ??= new AbortController();
     this.#context ??= new AsyncResource("PortalCall", { requireManualDestroy: true });
     if (this.#reason !== undefined) this.#controller.abort(this.#reason);
     return this.#controller.signal;
+  }
+}
+
+/** `signal` is a property of its own, so that copies have it too. All share its getter: a new one for each is costly. */
+class LazyContext implements CallContext {
+  static readonly #signal = {
+    enumerable: true,
+    get(this: LazyContext): AbortSignal {
+      return this.#call.signal;
+    },
+  };
+  declare readonly signal: AbortSignal;
+  readonly peer: string;
+  readonly #call: RunningCall;
+
+  constructor(peer: string, call: RunningCall) {
+    this.peer = peer;
+    this.#call = call;
+    Object.defineProperty(this, "signal", LazyContext.#signal);
   }
 }
 

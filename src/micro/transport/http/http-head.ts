@@ -10,6 +10,7 @@ import type { CallFailure, CallHead, Headers } from "../transport.ts";
 const timeoutName = "connect-timeout-ms";
 /** Connect has ten digits for it. */
 const timeoutMsMax = 9_999_999_999;
+const callPath = /^[^/?]*\/([^/?]+)\/([^/?]+)(?:\?|$)/;
 const streamType = /^([a-z]+\/)connect\+(.+)$/;
 
 export function streamContentType(contentType: string): string {
@@ -61,8 +62,8 @@ export function readRequest(
   path: string,
   list: readonly string[],
 ): HttpCall | HttpRefusal {
-  const [, service, endpoint, more] = (path.split("?", 1)[0] as string).split("/");
-  if (!service || !endpoint || more !== undefined) {
+  const [, service, endpoint] = callPath.exec(path) ?? [];
+  if (!service || !endpoint) {
     return refusal(404, Status.UNIMPLEMENTED, "calls go to /service/endpoint");
   }
   if (method !== "POST") return refusal(405, Status.UNIMPLEMENTED, "calls are made by POST");
@@ -80,15 +81,17 @@ export function readRequest(
     const text = "the content type is missing: say content-type: application/json";
     return refusal(415, Status.INVALID_ARGUMENT, text);
   }
-  const given = (full.split(";", 1)[0] as string).trim().toLowerCase();
+  const parameters = full.indexOf(";");
+  const given = (parameters === -1 ? full : full.slice(0, parameters)).trim().toLowerCase();
+  const isStream = streamType.test(given);
   const head = {
     service,
     endpoint,
-    contentType: given.replace(streamType, "$1$2"),
+    contentType: isStream ? given.replace(streamType, "$1$2") : given,
     headers: applicationHeaders(list),
     timeoutMs: timeout === undefined ? Number.POSITIVE_INFINITY : Number(timeout),
   };
-  return { head, isStream: streamType.test(given) };
+  return { head, isStream };
 }
 
 function refusal(httpStatus: number, code: CallFailure["code"], message: string): HttpRefusal {
