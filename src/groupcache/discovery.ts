@@ -79,10 +79,10 @@ class Registration implements PeerMembership {
     address: string,
     events: PeerDirectoryEvents,
   ) {
-    this.#keys = new KeptKeys(
-      { ttlSeconds: leaseSecondsOf(options, 5) },
-      { client, log: events.log },
-    );
+    this.#keys = new KeptKeys(client, {
+      ttlMs: 1_000 * leaseSecondsOf(options, 5),
+      log: events.log,
+    });
     this.#prefix = `${options.service}/`;
     this.#ownKey = this.#prefix + address;
     this.#events = events;

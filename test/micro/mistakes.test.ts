@@ -1,6 +1,6 @@
 // What programs without types hand over: it has the effect that was meant, or is refused with what to do.
 
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { ManualClock } from "../../src/io/testing/manual-clock.ts";
 import { createClient } from "../../src/micro/client/create-client.ts";
@@ -67,4 +67,13 @@ test("numbers in the version and the metadata are registered as texts", async ()
   expect(await registry.getService("menu")).toMatchObject([
     { version: "2", nodes: [{ metadata: { shard: "7" } }] },
   ]);
+});
+
+test("an event that is not valid, and has no dead letters to go to, is a warning", async () => {
+  const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  for (const value of ["one", 2]) await events.publish("counts", value);
+  await using counts = events.consume(defineTopic("counts", z.number()), { from: "beginning" });
+  expect((await counts.next())?.value).toBe(2);
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining("A message of counts is not valid"));
 });

@@ -61,7 +61,10 @@ function fieldOf(holder: unknown, key: PropertyKey): unknown {
 
 /** Undefined unless the text is how a value of the wanted type is written. */
 function fromText(text: string, wanted: string): unknown {
-  const type = wantedType.exec(wanted)?.[1]?.toLowerCase();
+  // Of a date in a union, arktype says no more than that it is an object.
+  const type = /an object or|or an object/.test(wanted)
+    ? "date"
+    : wantedType.exec(wanted)?.[1]?.toLowerCase();
   if (type === undefined) return undefined;
   if (type === "bigint") return /^-?\d{1,4096}$/.test(text) ? BigInt(text) : undefined;
   if (type === "date") {

@@ -8,6 +8,7 @@ import { Kind, OptionRules } from "../../base/option-rules.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
 import { checkHandler, tellOfFailure } from "../broker/handler-errors.ts";
+import { LostMessages } from "../broker/lost-messages.ts";
 import { readMessage, topicOf } from "../broker/typed-messages.ts";
 import type { Topic } from "../contract/topic.ts";
 import { untilSignal } from "../service/until-signal.ts";
@@ -66,6 +67,8 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
   readonly #signal: AbortSignal | undefined;
   readonly #dependencies: EventsDependencies;
   readonly #hasAckWait: boolean;
+  /** Where there are neither dead letters nor a log that tell of an event which is not valid. */
+  readonly #lost: LostMessages | undefined;
   /** Once `run` was called: what stops it, and resolves when it has ended. */
   #stopRun: (() => Promise<void>) | undefined;
   readonly #onAbort = () => void this.close().catch(() => undefined);
@@ -79,6 +82,10 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     this.#topic = topic;
     this.#dependencies = dependencies;
     this.#hasAckWait = options.ackWaitMs !== undefined;
+    const isTold = options.group !== undefined || dependencies.log !== undefined;
+    this.#lost = isTold
+      ? undefined
+      : new LostMessages(dependencies.clock ?? systemClock, undefined);
     this.#opening = open(topicOf(topic).name, options, dependencies);
     this.ready = this.#opening.then(() => undefined);
     this.ready.catch(() => undefined); // Nobody has to wait for it.
@@ -178,6 +185,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     try {
       return { ...delivery, value: await readMessage(this.#topic, delivery) };
     } catch (error) {
+      this.#lost?.tell(delivery.topic, String(error));
       await delivery.reject(error);
       return undefined;
     }

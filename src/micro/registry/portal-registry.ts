@@ -185,8 +185,11 @@ export class PortalRegistry implements Registry {
     const ttlSeconds = Math.max(1, Math.ceil(ttlMs / 1_000));
     let keys = this.#leases.get(ttlSeconds);
     if (keys === undefined) {
-      const dependencies = { client: this.#client, clock: this.#clock, log: this.#log };
-      keys = new KeptKeys({ ttlSeconds }, dependencies);
+      keys = new KeptKeys(this.#client, {
+        ttlMs: 1_000 * ttlSeconds,
+        clock: this.#clock,
+        log: this.#log,
+      });
       this.#leases.set(ttlSeconds, keys);
     }
     return keys;

@@ -236,7 +236,7 @@ export class HandlerTable {
       if (!error.notExecuted) return error;
       // A step of the handler's own was refused. With its code, the caller would look for the fault in the request.
       if (missingCodes.has(error.code)) {
-        this.#tell(call.service, call.endpoint, error);
+        this.#tell(call.service, call.endpoint, error, "unavailable");
         return new StatusError(Status.UNAVAILABLE, error.message, { cause: error });
       }
       if (!mistakeCodes.has(error.code)) return asBegun(error);
@@ -248,9 +248,9 @@ export class HandlerTable {
     return new StatusError(Status.INTERNAL, "internal error", { cause: error });
   }
 
-  #tell(service: string, endpoint: string, error: unknown): void {
+  #tell(service: string, endpoint: string, error: unknown, told?: string): void {
     const stack = error instanceof Error ? error.stack : undefined;
     if (this.#log) this.#log.error("a handler failed", { service, endpoint, error, stack });
-    else this.#unlogged.tell(error, { path: `/${service}/${endpoint}` });
+    else this.#unlogged.tell(error, { path: `/${service}/${endpoint}` }, told);
   }
 }

@@ -49,8 +49,8 @@ export class SharedLeases {
     const known = this.#leases.get(ttlMs);
     if (known && known.untilMs > now) return known;
     const slackMs = ttlMs / 10;
-    const ttlSeconds = Math.ceil((ttlMs + slackMs) / 1_000);
-    const granted = this.#client.leases.grant(ttlSeconds, { keepAlive: false });
+
+    const granted = this.#client.leases.grant({ ttlMs: ttlMs + slackMs, keepAlive: false });
     const lease = { id: granted.then(({ id }) => id), untilMs: now + slackMs };
     if (this.#leases.size >= leasesMax) this.#leases.clear();
     this.#leases.set(ttlMs, lease);

@@ -52,6 +52,6 @@ export class PortalSync implements Sync {
 }
 
 function withTtl(options: SyncOptions): SyncOptions {
-  const { signal } = options;
-  return { ttlSeconds: leaseSecondsOf(options, 10), ...(signal && { signal }) };
+  const { ttlSeconds: _, ...rest } = options;
+  return { ...rest, ttlMs: 1_000 * leaseSecondsOf(options, 10) };
 }

@@ -69,7 +69,7 @@ export class PortalTopics implements Topics {
     this.#world = { client, clock, log };
     const { messagesMax = 10_000, ageMsMax = 24 * 60 * 60 * 1_000 } = options;
     this.#retention = new Retention({ messagesMax, ageMsMax }, this.#world);
-    this.#kept = new KeptKeys({ ttlSeconds: leaseSecondsOf(options, 10) }, this.#world);
+    this.#kept = new KeptKeys(client, { ttlMs: 1_000 * leaseSecondsOf(options, 10), clock, log });
   }
 
   async publish(

@@ -18,7 +18,11 @@ export class HandlerErrors {
   }
 
   /** Failed assertions end the process; all else is a process warning. */
-  readonly tell = (error: unknown, method: Pick<MethodInfo, "path">): void => {
+  readonly tell = (
+    error: unknown,
+    method: Pick<MethodInfo, "path">,
+    told = "internal error",
+  ): void => {
     if (error instanceof AssertionError) {
       process.nextTick(() => {
         throw error;
@@ -34,7 +38,7 @@ export class HandlerErrors {
     const others = this.#untold === 0 ? "" : ` (and ${this.#untold} before)`;
     this.#untold = 0;
     const detail = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    const text = `the handler of ${method.path} failed${others}; the client was told "internal error"`;
+    const text = `the handler of ${method.path} failed${others}; the client was told "${told}"`;
     process.emitWarning(text, { type: "HandlerWarning", detail });
   };
 }
