@@ -47,7 +47,9 @@ export abstract class OutgoingCall {
 
   /** What is left of the caller's time. */
   get timeLeftMs(): number {
-    return Math.max(0, this.#deadlineMs - this.#time.clock.now());
+    // The sum may have been rounded up.
+    const leftMs = Math.min(this.head.timeoutMs, this.#deadlineMs - this.#time.clock.now());
+    return Math.max(0, leftMs);
   }
 
   /** Ends the call from this end. */
