@@ -107,6 +107,7 @@ export type { DialOptions, Headers, ListenOptions, TransportTls } from "./transp
 
 export type {
   Connection as NetworkConnection,
+  ConnectionHandler,
   Network,
   NetworkAddress,
   NetworkConnectOptions,
