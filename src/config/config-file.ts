@@ -75,6 +75,7 @@ export function readConfigFile(path: string): ParsedFile {
   const notes = repeatedKeys.map(
     (key) => `${key} stands more than once in ${path}: the last one counts`,
   );
+  if (documents.length === 0) notes.push(`${path} is empty: every setting has its default`);
   if (documents.length > 1) {
     notes.push(`${path} has ${documents.length} documents (---): all but the first are ignored`);
   }

@@ -44,6 +44,7 @@ test("the last of equal keys and the first of several documents count, and that 
   const { config, warnings } = await fromFile("---\nname: a\nname: b\n---\nname: c\n---\n");
   expect(config.name).toBe("b");
   expect(warnings.join("\n")).toMatch(/name stands more than once.*\n.* has 2 documents/);
+  expect((await fromFile("")).warnings[0]).toContain("is empty");
 });
 
 test("a file names the same folder in every encoding, or is refused", async () => {
