@@ -99,6 +99,17 @@ test("each of many requests in one body is answered", async () => {
   expect(lines.match(/^\{"result":.*"ID":"7"\}\}$/gm)).toHaveLength(5000);
 });
 
+test("a watch ends with its client", async () => {
+  const create = '{"create_request":{"key":"YQ=="}}';
+  const watchers = async () =>
+    /^\w+mvcc_watcher_total (\d+)/m.exec(await (await fetch(`${url}/metrics`)).text())?.[1];
+  const [first, second] = [await post("/v3/watch", create), overHttp2("/v3/watch", create)];
+  await expect.poll(watchers).toBe("2");
+  await first.body?.cancel();
+  second.close(http2.constants.NGHTTP2_CANCEL);
+  await expect.poll(watchers).toBe("0");
+});
+
 test("alert rules find their series before anything has failed, packed if they ask", async () => {
   await post("/v3/maintenance/hashkv", "{}");
   const scrape = (accepted: string) =>

@@ -58,8 +58,13 @@ export class Gateway {
       const first = isLong
         ? await this.#replies.turns.run(requests.next())
         : finish(requests.next());
+      if (isLong && request.signal.aborted) return;
       const answer = new JsonReply(route, reply, common, this.#replies);
       const call = this.#begin(route, metadata, request, answer);
+      reply.onGone = () => {
+        answer.abandon();
+        call.cancel("the client has gone");
+      };
       // What stands behind the first value is passed over.
       if (!route.streamsIn) return call.write(first ?? withoutFields, true);
       if (first !== undefined) call.write(first, false);
@@ -77,18 +82,12 @@ export class Gateway {
   }
 
   #begin(route: Route, metadata: string[], request: HttpRequest, answer: JsonReply): LocalCall {
-    const { remoteAddress, secure, signal } = request;
+    const { remoteAddress, secure } = request;
     const session = new LocalSession(remoteAddress, secure, undefined, this.#replies);
     const call = new LocalCall(this.#server, { path: route.method, metadata, session }, answer);
     answer.onBuffered = (bytes) => {
       call.bufferedBytes = bytes;
     };
-    const leave = (): void => {
-      answer.abandon();
-      call.cancel("the client has gone");
-    };
-    if (signal.aborted) leave();
-    else signal.addEventListener("abort", leave, { once: true });
     return call;
   }
 }

@@ -38,6 +38,8 @@ export interface HttpReply {
   head(status: number, headers: Readonly<Record<string, string>>): void;
   write(chunk: Uint8Array): Promise<void>;
   end(): void;
+  /** Called when the request's signal aborts from now on; cheaper than listening to that. */
+  onGone?: (() => void) | undefined;
 }
 
 /** Answers every request exactly once. A rejection is answered with status 500. */
@@ -98,6 +100,7 @@ export class HttpEntrance {
 
 /** The receiver of one plain request over HTTP/2; also its reply. */
 class Http2Exchange implements StreamReceiver, HttpReply {
+  onGone: (() => void) | undefined = undefined;
   readonly #stream: Http2Stream;
   readonly #headers: HeaderList;
   readonly #entrance: HttpEntrance;
@@ -135,6 +138,7 @@ class Http2Exchange implements StreamReceiver, HttpReply {
   onReset(_errorCode: number, reason: string): void {
     this.#body.release();
     this.#abort.abort(new Error(reason));
+    this.onGone?.();
     this.#wake();
   }
 

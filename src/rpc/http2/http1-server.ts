@@ -27,6 +27,7 @@ export function makeHttp1Server(entrance: HttpEntrance): http.Server {
   server.on("close", () => {
     isClosed = true;
   });
+  const closeIfOver = () => isClosed && server.closeIdleConnections();
   server.on("connection", (socket) => heads.set(socket, new Heads(socket, budget, entrance)));
   server.on("clientError", (error, socket) => heads.get(socket)?.refuse(...judge(error)));
   server.on("checkContinue", (incoming, response) => {
@@ -35,13 +36,8 @@ export function makeHttp1Server(entrance: HttpEntrance): http.Server {
   });
   server.on("request", (incoming, response) => {
     heads.get(incoming.socket)?.onRequest(response);
-    const abort = callAbortController();
-    response.on("error", () => {});
-    response.on("close", () => {
-      if (!response.writableFinished) abort.abort(new Error("connection closed"));
-      if (isClosed) server.closeIdleConnections();
-    });
-    serve(incoming, response, entrance, abort.signal);
+    response.on("error", () => {}).on("close", closeIfOver);
+    serve(incoming, response, entrance);
   });
   // node starts its watch over idle and slow connections when a server begins to listen.
   server.emit("listening");
@@ -115,8 +111,8 @@ function serve(
   incoming: http.IncomingMessage,
   response: http.ServerResponse,
   entrance: HttpEntrance,
-  signal: AbortSignal,
 ): void {
+  const reply = new Http1Reply(response);
   const body = entrance.newBody();
   const refuse = (status: BodyRefusal): void => {
     incoming.off("data", onData).off("end", onEnd).resume();
@@ -133,6 +129,7 @@ function serve(
     if (refusal !== undefined) refuse(refusal);
   };
   const onEnd = (): void => {
+    if (response.destroyed) return body.release();
     const { socket, method = "", url: path = "" } = incoming;
     const secure = "encrypted" in socket && socket.encrypted === true;
     const request: HttpRequest = {
@@ -143,9 +140,11 @@ function serve(
       secure,
       remoteAddress: `${plainAddress(socket.remoteAddress ?? "")}:${socket.remotePort ?? 0}`,
       peerCertificate: () => (secure ? (socket as TLSSocket).getPeerCertificate() : undefined),
-      signal,
+      get signal() {
+        return reply.signal;
+      },
     };
-    entrance.answer(request, new Http1Reply(response), body);
+    entrance.answer(request, reply, body);
   };
   if (isTooLong(incoming, entrance)) return refuse(413);
   incoming.on("data", onData).on("end", onEnd);
@@ -161,10 +160,26 @@ function headersOf(incoming: http.IncomingMessage): HttpRequest["headers"] {
 }
 
 class Http1Reply implements HttpReply {
+  onGone: (() => void) | undefined = undefined;
   readonly #response: http.ServerResponse;
+  #abort: AbortController | undefined;
+  #gone: Error | undefined;
 
   constructor(response: http.ServerResponse) {
     this.#response = response;
+    response.on("close", () => {
+      if (response.writableFinished) return;
+      this.#gone = new Error("connection closed");
+      this.#abort?.abort(this.#gone);
+      this.onGone?.();
+    });
+  }
+
+  /** Made when it is asked for: it is a fifth of what a short request costs. */
+  get signal(): AbortSignal {
+    this.#abort ??= callAbortController();
+    if (this.#gone !== undefined) this.#abort.abort(this.#gone);
+    return this.#abort.signal;
   }
 
   send(status: number, headers: Readonly<Record<string, string>>, body: string | Uint8Array): void {
