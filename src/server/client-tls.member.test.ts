@@ -1,5 +1,6 @@
 // A member's client addresses with TLS, over real sockets: who gets in, by what, and what changes while it runs.
 
+import { writeFileSync } from "node:fs";
 import { copyFile, mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
 import http from "node:http";
 import https from "node:https";
@@ -202,7 +203,8 @@ test("new certificates, CAs and keys are used without a restart; half a file cha
 
   // A bundle, written in two steps: cut in the middle of the second CA, then whole.
   const bundle = authority.cert + stranger.cert;
-  await writeFile(path("ca.pem"), bundle.slice(0, -60));
+  // In one go, or the member may also see it empty and say that too.
+  writeFileSync(path("ca.pem"), bundle.slice(0, -60));
   expect(await shake(url, guest)).not.toBe("h2");
   expect(await shake(url, client)).toBe("h2");
   expect(await shake(url, client)).toBe("h2");

@@ -46,5 +46,6 @@ export class ServerStartError extends Error {
 
 /** What people start Portal with. */
 export const portalScript: string;
+export const mainScript: string;
 export function startPortal(options?: ServerOptions): Promise<Server>;
 export function startEtcd(options: ServerOptions & { readonly binary: string }): Promise<Server>;
