@@ -4,7 +4,7 @@
 import type { AuthInfo } from "../auth/auth-info.ts";
 import { StatusError } from "../base/status.ts";
 import { checkTxn as checkTxnAuth } from "../node/apply/auth-gate.ts";
-import { decodeTxn, fieldsPerStep, promptTxnBytes } from "../node/apply/decode-txn.ts";
+import { decodeTxn, promptTxnBytes } from "../node/apply/decode-txn.ts";
 import { rangeOptionsOf } from "../node/apply/range-options.ts";
 import { CommandField, type Replica } from "../node/replica-types.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
@@ -25,7 +25,7 @@ import { LongRanges } from "./limits/long-ranges.ts";
 import { CallRangeReceiver } from "./range-receiver.ts";
 import { sendRange } from "./range-reply.ts";
 import { registerRangeStream } from "./range-stream.ts";
-import { checkPut, checkRange, checkTxn, isReadOnlyTxn, isSerializableTxn } from "./txn-check.ts";
+import { checkPut, checkRange, checkTxn, hasFarTooManyOperations, isReadOnlyTxn, isSerializableTxn } from "./txn-check.ts";
 import { TxnReads } from "./txn-reads.ts";
 import { WaitingRead } from "./waiting-read.ts";
 
@@ -110,15 +110,15 @@ export class KvService {
       this.#takeTxn(call, decodeRequest(TxnRequest, message, start, end), message, start, end);
       return;
     }
+    if (hasFarTooManyOperations(message, start, end, this.#options.maxTxnOps)) {
+      refuse(call, EtcdErrors.tooManyOperations);
+      return;
+    }
     const decoding = decodeTxn(message, start, end);
-    let steps = 0;
     const goOn = failing(
       guarded(() => {
         const step = decoding.next();
         if (step.done) this.#takeTxn(call, step.value, message, start, end);
-        // Each of its three lists may be as long as the limit. Beyond that, what is decoded would only take memory.
-        else if (++steps * fieldsPerStep > 3 * this.#options.maxTxnOps)
-          refuse(call, EtcdErrors.tooManyOperations);
         else if (!call.cancelled) this.#longRanges.turns.add(() => goOn(call, message, start, end));
       }),
     );

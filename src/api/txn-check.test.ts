@@ -7,7 +7,7 @@ import {
   RequestOp,
   TxnRequest,
 } from "../wire/generated/rpc.ts";
-import { checkTxn, isReadOnlyTxn, isSerializableTxn } from "./txn-check.ts";
+import { checkTxn, hasFarTooManyOperations, isReadOnlyTxn, isSerializableTxn } from "./txn-check.ts";
 
 const put = (key: string) =>
   RequestOp.fromPartial({
@@ -72,6 +72,15 @@ test("the number of operations is bounded, nested ones count against what is lef
   expect(check(many.slice(1))).toBeUndefined();
   expect(check([nested(many.slice(1))])).toBe(EtcdErrors.tooManyOperations);
   expect(check([nested(many.slice(2))])).toBeUndefined();
+});
+
+test("far too many operations are seen without decoding them, nested ones too", () => {
+  const isFar = (success: RequestOp[]) => {
+    const bytes = TxnRequest.encode({ compare: [], success, failure: success }).finish();
+    return hasFarTooManyOperations(bytes, 0, bytes.length, 128);
+  };
+  const many = Array.from({ length: 400 }, () => range("a"));
+  expect([many.slice(0, 128), many, [nested([], many)]].map(isFar)).toEqual([false, true, true]);
 });
 
 test("keys must be given and operations must say what they are", () => {

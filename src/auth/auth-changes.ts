@@ -1,6 +1,7 @@
 // What the logged commands on users and roles do, in etcd's order of checks. Each returns why it was refused, and has
 // changed nothing then; whether the caller may ask for it at all is not looked at here.
 
+import type { Steps } from "../base/steps.ts";
 import { compareBytes, equalBytes } from "../base/bytes.ts";
 import { Status } from "../base/status.ts";
 import { type EtcdError, EtcdErrors } from "../wire/errors.ts";
@@ -16,7 +17,7 @@ import type {
   AuthUserGrantRoleRequest,
   AuthUserRevokeRoleRequest,
 } from "../wire/generated/rpc.ts";
-import { type AuthUser, compareNames, nameBytesMax } from "./auth-rows.ts";
+import { compareNames, nameBytesMax, withoutRole } from "./auth-rows.ts";
 import { type AuthStore, rootUser } from "./auth-store.ts";
 import { rootRole } from "./user-permissions.ts";
 
@@ -98,7 +99,8 @@ export function revokeRole(store: AuthStore, request: AuthUserRevokeRoleRequest)
   if (store.enabled && name === rootUser && role === rootRole) return EtcdErrors.invalidAuthMgmt;
   const user = store.user(name);
   if (!user) return EtcdErrors.userNotFound;
-  if (!takeRole(store, user, role)) return EtcdErrors.roleNotGranted;
+  if (!user.roles.includes(role)) return EtcdErrors.roleNotGranted;
+  store.putUser(withoutRole(user, role));
   return done(store, name);
 }
 
@@ -110,11 +112,10 @@ export function addRole(store: AuthStore, { name }: AuthRoleAddRequest): Refusal
   return done(store);
 }
 
-export function deleteRole(store: AuthStore, { role: name }: AuthRoleDeleteRequest): Refusal {
+export function* deleteRole(store: AuthStore, { role: name }: AuthRoleDeleteRequest): Steps<Refusal> {
   if (store.enabled && name === rootRole) return EtcdErrors.invalidAuthMgmt;
   if (!store.role(name)) return EtcdErrors.roleNotFound;
-  store.deleteRole(name);
-  for (const user of store.users()) takeRole(store, user, name);
+  yield* store.deleteRole(name);
   return done(store);
 }
 
@@ -156,14 +157,6 @@ export function revokePermission(
 function done(store: AuthStore, user?: string): undefined {
   store.raiseRevision();
   store.changed(user === undefined ? { type: "other" } : { type: "other", user });
-}
-
-/** False: the user did not have it. */
-function takeRole(store: AuthStore, user: AuthUser, role: string): boolean {
-  const roles = user.roles.filter((one) => one !== role);
-  if (roles.length === user.roles.length) return false;
-  store.putUser({ ...user, roles });
-  return true;
 }
 
 /**

@@ -56,6 +56,10 @@ export function decodeRevision(bytes: Uint8Array): number {
   return bytes.length === 8 ? readUint64(bytes, 0) : 0;
 }
 
+export function withoutRole(user: AuthUser, role: string): AuthUser {
+  return { ...user, roles: user.roles.filter((one) => one !== role) };
+}
+
 export function encodeUser(user: AuthUser): Uint8Array {
   return User.encode({
     name: Buffer.from(user.name),

@@ -1,3 +1,4 @@
+import { finish } from "../base/steps.ts";
 import { beforeEach, describe, expect, test } from "vitest";
 import { WriteBatch } from "../storage/backend.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
@@ -167,8 +168,8 @@ describe("changes", () => {
     expect(revokeRole(store, { name: "eve", role: "z" })).toBe(EtcdErrors.userNotFound);
     expect(revokeRole(store, { name: "ada", role: "no" })).toBe(EtcdErrors.roleNotGranted);
     expect(revokeRole(store, { name: "ada", role: "z" })).toBeUndefined();
-    expect(deleteRole(store, { role: "no" })).toBe(EtcdErrors.roleNotFound);
-    expect(deleteRole(store, { role: "a" })).toBeUndefined();
+    expect(finish(deleteRole(store, { role: "no" }))).toBe(EtcdErrors.roleNotFound);
+    expect(finish(deleteRole(store, { role: "a" }))).toBeUndefined();
     expect(store.user("ada")?.roles).toEqual(["\uffee", "\u{1f511}"]);
     expect(store.revision).toBe(revision + 2);
   });
@@ -176,12 +177,12 @@ describe("changes", () => {
   test("what root needs stays while authentication is on", () => {
     world.enable();
     expect(deleteUser(store, { name: "root" })).toBe(EtcdErrors.invalidAuthMgmt);
-    expect(deleteRole(store, { role: "root" })).toBe(EtcdErrors.invalidAuthMgmt);
+    expect(finish(deleteRole(store, { role: "root" }))).toBe(EtcdErrors.invalidAuthMgmt);
     expect(revokeRole(store, { name: "root", role: "root" })).toBe(EtcdErrors.invalidAuthMgmt);
     expect(revokeRole(store, { name: "root", role: "other" })).toBe(EtcdErrors.roleNotGranted);
     disableAuth(store);
     expect(revokeRole(store, { name: "root", role: "root" })).toBeUndefined();
-    expect(deleteRole(store, { role: "root" })).toBeUndefined();
+    expect(finish(deleteRole(store, { role: "root" }))).toBeUndefined();
     expect(deleteUser(store, { name: "root" })).toBeUndefined();
   });
 
@@ -338,4 +339,15 @@ test("the header is what etcd encodes", () => {
   const info = new AuthInfo("root", 300);
   expect(Buffer.from(info.headerBytes).toString("hex")).toBe("1204726f6f7418ac02");
   expect(new AuthInfo("", 0).headerBytes).toHaveLength(0);
+});
+
+test("a role of many users is deleted in steps, and for all at once", () => {
+  const store = new AuthStore({ stage: () => {} });
+  addRole(store, { name: "many" });
+  for (let i = 0; i < 200; i++) {
+    store.putUser({ name: `u${i}`, roles: ["many"], passwordHash: "", noPassword: true, hasOptions: true });
+  }
+  const holders = () => store.users().filter(({ roles }) => roles.length > 0).length;
+  expect(Array.from(deleteRole(store, { role: "many" }), holders)).toEqual([200, 200, 200]);
+  expect(holders()).toBe(0);
 });

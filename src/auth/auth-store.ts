@@ -2,6 +2,7 @@
 // member decides the same at the same entry. Pure: no clock, no crypto; passwords come as hashes.
 // Rows are staged with the command that changes them, so that they are as durable as its data.
 
+import type { Steps } from "../base/steps.ts";
 import { type EtcdError, EtcdErrors } from "../wire/errors.ts";
 import { AuthInfo, nobody } from "./auth-info.ts";
 import {
@@ -18,6 +19,7 @@ import {
   encodeRevision,
   encodeRole,
   encodeUser,
+  withoutRole,
 } from "./auth-rows.ts";
 import { endOf, keyText, PermissionCompiler, type UserPermissions } from "./user-permissions.ts";
 
@@ -26,6 +28,7 @@ export const rootUser = "root";
 
 /** What a new store begins with. */
 const firstRevision = 1;
+const usersPerStep = 64;
 
 export interface AuthChange {
   /** "adopted": another database took the place of this one, and anything may have changed. */
@@ -193,7 +196,16 @@ export class AuthStore {
     this.#rows.stage("authRoles", Buffer.from(role.name), encodeRole(role));
   }
 
-  deleteRole(name: string): void {
+  /** Takes it from its users as well. Nothing shows before the last step. */
+  *deleteRole(name: string): Steps {
+    const changed: AuthUser[] = [];
+    for (const holder of this.#users.values()) {
+      if (!holder.roles.includes(name)) continue;
+      const user = withoutRole(holder, name);
+      this.#rows.stage("authUsers", Buffer.from(user.name), encodeUser(user));
+      if (changed.push(user) % usersPerStep === 0) yield;
+    }
+    for (const user of changed) this.#users.set(user.name, user);
     this.#roles.delete(name);
     this.#rows.stage("authRoles", Buffer.from(name), undefined);
   }

@@ -7,6 +7,7 @@
 // last one and, of what is older, only what is still live.
 // Invariant: only changes that are in the backend are touched, and never a row that a flush changes.
 
+import { finish } from "../base/steps.ts";
 import { failpoints } from "../base/failpoint.ts";
 import type { Steps } from "../base/steps.ts";
 import type { WriteBatch } from "../storage/backend.ts";
@@ -94,7 +95,8 @@ export class Compactor {
     if (readMarks(this.#state.backend).scheduledCompaction < job.revision) return undefined;
     this.#queue.shift();
     const { revision, previous, isWhole } = job;
-    const hasKept = isAnyLive(this.#state, revision) || hasTombstoneAt(this.#state, revision);
+    // A put at the revision is live there and a delete is kept. Only a new or a restored store has neither.
+    const hasKept = hasChangeAt(this.#state, revision) || finish(isAnyLive(this.#state, revision));
     const passes: Pass[] = hasKept ? ["old", "hash", "young"] : ["hash", "old", "young"];
     return {
       revision,
@@ -244,11 +246,11 @@ function locationOf({ main, sub, chunkMain, chunkSub }: ChunkReader): Location {
   return { main, sub, chunkMain, chunkSub };
 }
 
-function hasTombstoneAt(state: StoreState, revision: number): boolean {
+function hasChangeAt(state: StoreState, revision: number): boolean {
   let found = false;
-  walkHistory(state, revision, revision, ({ isTombstone }) => {
-    found ||= isTombstone;
-    return !found;
+  walkHistory(state, revision, revision, () => {
+    found = true;
+    return false;
   });
   return found;
 }

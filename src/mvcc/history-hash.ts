@@ -1,6 +1,9 @@
 // HashKV: a CRC-32C that members compare, over "key" and then every kept revision with its encoded KeyValue, byte
 // for byte what etcd hashes, including which revisions it leaves out after a compaction.
 
+import type { Steps } from "../base/steps.ts";
+import type { KeySpan } from "./key-span.ts";
+import type { Page } from "./reader.ts";
 import { writeUint64 } from "../base/bytes.ts";
 import { updateCrc32c } from "../base/crc32c.ts";
 import { type ChangeVisitor, walkHistory } from "./history.ts";
@@ -62,7 +65,7 @@ export class HistoryHasher {
 /** Changes and bytes that one step of a hash looks at: about a millisecond. */
 const changesPerStep = 1024;
 const bytesPerStep = 512 * 1024;
-/** Compactions that a hash begins anew for before it is taken at once. */
+/** Compactions that a hash begins anew for before they have to wait for it. */
 const restartsMax = 3;
 
 /**
@@ -78,6 +81,7 @@ export class HashWalk {
   #compactRevision = 0;
   #revision = 0;
   #keepsSome = false;
+  #searching: Steps<boolean> | undefined;
   #gone = new RevisionSet();
   #hasher = new HistoryHasher();
   #isCollecting = true;
@@ -97,18 +101,29 @@ export class HashWalk {
   /** Does a bounded piece of work; true while there is more to do. */
   step(): boolean {
     if (this.result) return false;
-    const { backend, compactRevision } = this.#state;
-    if (backend !== this.#backend || compactRevision !== this.#compactRevision) {
+    const { backend, compactRevision, intactRevision } = this.#state;
+    const reached = this.revisionToHold === undefined ? compactRevision : intactRevision;
+    if (backend !== this.#backend || reached > this.#compactRevision) {
       this.#begin();
       this.#restarts++;
       if (this.result) return false;
     }
-    const isLast = this.#restarts > restartsMax;
-    do {
-      if (this.#isCollecting) this.#collect();
-      else this.#hash();
-    } while (isLast && !this.result);
+    if (this.#searching) this.#search(this.#searching);
+    else if (this.#isCollecting) this.#collect();
+    else this.#hash();
     return !this.result;
+  }
+
+  /** It has begun anew too often: what it reads should be held at this revision, see `Store.hold`. */
+  get revisionToHold(): number | undefined {
+    return this.#restarts >= restartsMax ? this.#compactRevision : undefined;
+  }
+
+  #search(steps: Steps<boolean>): void {
+    const step = steps.next();
+    if (!step.done) return;
+    this.#keepsSome = step.value;
+    this.#searching = undefined;
   }
 
   #begin(): void {
@@ -120,7 +135,7 @@ export class HashWalk {
       return;
     }
     this.#revision = this.#asked > 0 ? this.#asked : currentRevision;
-    this.#keepsSome = isAnyLive(this.#state, this.#revision);
+    this.#searching = isAnyLive(this.#state, this.#revision);
     this.#gone = new RevisionSet();
     this.#hasher = new HistoryHasher();
     this.#isCollecting = true;
@@ -177,15 +192,17 @@ export class HashWalk {
   }
 }
 
-export function isAnyLive(state: StoreState, revision: number): boolean {
-  let isAny = false;
-  const visit = () => {
-    isAny = true;
-    return false;
-  };
+export function* isAnyLive(state: StoreState, revision: number): Steps<boolean> {
   if (revision === state.currentRevision) return state.counts.total > 0;
-  state.reader.walkAt(revision, "", undefined, visit, 1);
-  return isAny;
+  // No key was ever written at the first revision.
+  if (revision <= 1) return false;
+  for (let span: KeySpan | undefined = { start: "", end: undefined }; span; ) {
+    const page: Page = state.reader.page(span, state.stepKeys, revision);
+    if (page.keys.length > 0) return true;
+    span = page.rest;
+    yield;
+  }
+  return false;
 }
 
 const subsMax = 2 ** 20;

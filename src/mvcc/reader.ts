@@ -36,8 +36,7 @@ export interface Page {
   readonly rest: KeySpan | undefined;
 }
 
-const pageKeysMax = 512;
-const pageKeysMin = 8;
+const walkPageKeys = 512;
 
 export class Reader implements ValueSource {
   readonly current: CurrentTable;
@@ -76,20 +75,8 @@ export class Reader implements ValueSource {
 
   /** Visits the keys that are live now, from `start` to below `end`, ascending. */
   walk(start: string, end: string | undefined, visit: Visitor): void {
-    this.walkAt(undefined, start, end, visit);
-  }
-
-  /** As `walk`, of the keys that were live at revision `main`. `hint`: how many are likely wanted. */
-  walkAt(
-    main: number | undefined,
-    start: string,
-    end: string | undefined,
-    visit: Visitor,
-    hint = pageKeysMax,
-  ): void {
-    let limit = Math.max(pageKeysMin, Math.min(hint, pageKeysMax));
-    for (let span: KeySpan | undefined = { start, end }; span; limit = pageKeysMax) {
-      const { keys, found, rest }: Page = this.page(span, limit, main);
+    for (let span: KeySpan | undefined = { start, end }; span; ) {
+      const { keys, found, rest }: Page = this.page(span, walkPageKeys);
       for (let i = 0; i < keys.length; i++) {
         if (visit(keys[i] as string, found[i] as Found) === false) return;
       }

@@ -42,7 +42,7 @@ class World {
       cohortWatchersMax: 3,
     });
     this.#store.onEvents = (batch) => this.#hub.publish(batch);
-    this.#store.onManyEvents = (batch) => this.#hub.prepare(batch);
+    this.#store.onManyEvents = (batch, stepKeys) => this.#hub.prepare(batch, stepKeys);
   }
 
   async run(): Promise<void> {

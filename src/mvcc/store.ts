@@ -36,6 +36,7 @@ export interface StoreDependencies {
 
 const cacheBytesDefault = 16 * 1024 * 1024;
 const stepKeysDefault = 512;
+const fewChangesMax = 8;
 /** Hashes that are being taken and that others may join. */
 const sharedWalksMax = 16;
 
@@ -54,7 +55,7 @@ export class Store {
   readonly #writeWaiters: (() => void)[] = [];
   readonly #held = new Set<{ readonly revision: number }>();
   /** Gets the events of a large command beforehand, so that `onEvents` has little left to do. */
-  onManyEvents: ((batch: EventBatch) => Steps) | undefined;
+  onManyEvents: ((batch: EventBatch, stepKeys: number) => Steps) | undefined;
   /** Called at the end of every command that changed something, before `end` returns. */
   onEvents: ((batch: EventBatch) => void) | undefined;
   /** Called when the store has gone over to another database, for whoever mirrors something of it. */
@@ -183,8 +184,8 @@ export class Store {
   /** What is to be done between the last change of a large transaction and its end. */
   announce(): Steps | undefined {
     const { changes, revision } = this.#txn;
-    if (changes.length <= this.stepKeys) return undefined;
-    return this.onManyEvents?.({ revision, events: changes });
+    if (changes.length <= Math.min(fewChangesMax, this.stepKeys)) return undefined;
+    return this.onManyEvents?.({ revision, events: changes }, this.stepKeys);
   }
 
   get stepKeys(): number {

@@ -129,8 +129,10 @@ export class WatchHub {
   }
 
   /** Does the work of the next `publish`, which must be of this batch, ahead and in steps. Nobody sees anything yet. */
-  *prepare({ events }: WatchableBatch): Steps {
-    if (this.#watchers === 0) return;
+  *prepare({ events }: WatchableBatch, stepKeys: number): Steps {
+    // A few small deletes may have previous values of a megabyte each.
+    const isLong = events.length > stepKeys || this.#index.groupsWithPrevKv > 0;
+    if (this.#watchers === 0 || !isLong) return;
     const late = new Set<WatchGroup>();
     const gathering = new Gathering(
       this.#index,

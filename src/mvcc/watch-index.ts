@@ -12,6 +12,7 @@ const groupWatchersMax = 2048;
 export class WatchIndex {
   /** All there are. */
   readonly groups = new Set<WatchGroup>();
+  groupsWithPrevKv = 0;
   readonly #keys = new Map<string, WatchRange>();
   readonly #ranges = new IntervalTree<WatchRange>();
 
@@ -30,6 +31,7 @@ export class WatchIndex {
       group = new WatchGroup(range, options);
       range.groups.push(group);
       this.groups.add(group);
+      if (group.prevKv) this.groupsWithPrevKv++;
     }
     group.watcherCount++;
     return group;
@@ -41,6 +43,7 @@ export class WatchIndex {
     group.watcherCount--;
     if (group.watcherCount > 0) return;
     this.groups.delete(group);
+    if (group.prevKv) this.groupsWithPrevKv--;
     const range = group.range;
     range.groups.splice(range.groups.indexOf(group), 1);
     if (range.groups.length > 0) return;

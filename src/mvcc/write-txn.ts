@@ -125,6 +125,10 @@ export class WriteTxn {
     return { deleted: finish(this.deleteInSteps(key, rangeEnd, keep)), previous };
   }
 
+  has(key: Buffer): boolean {
+    return this.#state.reader.meta(key.latin1Slice(0, key.length)) !== undefined;
+  }
+
   /** The encoded KeyValue of a live key, own changes included. */
   get(key: Buffer): Uint8Array | undefined {
     const meta = this.#state.reader.meta(key.latin1Slice(0, key.length));

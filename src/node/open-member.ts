@@ -216,7 +216,7 @@ function openLeasesAndWatches(
   );
   const watchHub = new WatchHub(store);
   store.onEvents = (batch) => watchHub.publish(batch);
-  store.onManyEvents = (batch) => watchHub.prepare(batch);
+  store.onManyEvents = (batch, stepKeys) => watchHub.prepare(batch, stepKeys);
   store.onLeaseChange = (key, from, to) => {
     if (from !== 0n) lessor.detach(from, key);
     if (to !== 0n) lessor.attach(to, key);

@@ -1,6 +1,8 @@
 // Applies the commands on users, roles and authentication itself. Each leaves its encoded reply in the writer, or
 // returns why it was refused; the entries are etcd's, and so are the checks and their order.
 
+import type { Steps } from "../../base/steps.ts";
+import type { Applying } from "./outcome.ts";
 import {
   addRole,
   addUser,
@@ -78,12 +80,26 @@ export class AuthApplier {
     this.#writer = writer;
   }
 
-  apply(request: LoggedRequest, asker: AuthInfo, term: number): EtcdError | undefined {
+  apply(request: LoggedRequest, asker: AuthInfo, term: number): Applying {
     if (forAdmins.has(request.field)) {
       const refusal = this.#auth.checkAdmin(asker);
       if (refusal) return refusal;
     }
-    const outcome = this.#change(request) ?? this.#answer(request, asker);
+    if (request.field === CommandField.authRoleDelete) {
+      const { source, start, end } = request;
+      return this.#deleteRole(decodeRequest(rpc.AuthRoleDeleteRequest, source, start, end), term);
+    }
+    return this.#reply(this.#change(request) ?? this.#answer(request, asker), term);
+  }
+
+  *#deleteRole(request: rpc.AuthRoleDeleteRequest, term: number): Steps<EtcdError | undefined> {
+    const txn = this.#store.begin();
+    const refusal = yield* deleteRole(this.#auth, request);
+    txn.end();
+    return this.#reply(outcomeOf(refusal), term);
+  }
+
+  #reply(outcome: Outcome, term: number): EtcdError | undefined {
     if ("refusal" in outcome) return outcome.refusal;
     const revision = this.#store.currentRevision;
     this.#writer.begin(this.#header.size(revision, term) + outcome.body.length);
@@ -116,8 +132,6 @@ export class AuthApplier {
         return outcomeOf(revokeRole(auth, read(rpc.AuthUserRevokeRoleRequest)));
       case CommandField.authRoleAdd:
         return outcomeOf(addRole(auth, read(rpc.AuthRoleAddRequest)));
-      case CommandField.authRoleDelete:
-        return outcomeOf(deleteRole(auth, read(rpc.AuthRoleDeleteRequest)));
       case CommandField.authRoleGrantPermission:
         return outcomeOf(grantPermission(auth, read(rpc.AuthRoleGrantPermissionRequest)));
       case CommandField.authRoleRevokePermission:

@@ -7,7 +7,7 @@ import { decodeRequest } from "../../wire/decode-request.ts";
 import { TxnRequest } from "../../wire/generated/rpc.ts";
 
 /** More than a transaction within the default limit has. */
-export const fieldsPerStep = 512;
+const fieldsPerStep = 512;
 /** Whatever it holds, a request of this size is decoded in a few milliseconds. */
 export const promptTxnBytes = 16 * 1024;
 

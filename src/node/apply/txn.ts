@@ -143,7 +143,7 @@ export class TxnRun {
   #checkPut({ key, lease, ignoreValue, ignoreLease }: PutRequest): EtcdError | undefined {
     if (lease !== 0n && !this.#lessor.has(lease)) return EtcdErrors.leaseNotFound;
     if (!ignoreValue && !ignoreLease) return undefined;
-    return this.#store.getCurrent(asBuffer(key)) ? undefined : EtcdErrors.keyNotFound;
+    return this.#txn?.has(asBuffer(key)) ? undefined : EtcdErrors.keyNotFound;
   }
 
   *#execute({ succeeded, operations, nested }: Plan): Steps<OperationResult> {
@@ -171,6 +171,8 @@ export class TxnRun {
   #put(request: PutRequest): OperationResult {
     const txn = this.#txn as WriteTxn;
     const previous = runPut(txn, request);
+    // It has read a value, of whatever size.
+    if (request.ignoreValue || request.ignoreLease) this.#work += this.#store.stepKeys;
     if (previous) {
       this.#packedBytes += previous.length;
       this.#work += previous.length / bytesPerKey;

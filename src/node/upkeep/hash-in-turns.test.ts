@@ -58,3 +58,21 @@ test("those who ask for the same hash share the work, and a signal ends the wait
   abort.abort(new Error("gone"));
   await expect(given).rejects.toThrow("gone");
 });
+
+test("a hash comes to its end, and in steps, while one compaction follows another", async () => {
+  const { store, index } = await filled(5000);
+  const hashes = [];
+  let isDone = false;
+  const walking = hashKvInTurns(store, 0).finally(() => {
+    isDone = true;
+  });
+  for (let revision = 100; !isDone; revision += 10) {
+    store.compact(revision);
+    hashes.push(store.hashKv(0));
+    void store.flush(++index.at);
+    store.compactionStep();
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  expect(hashes).toContainEqual(await walking);
+  expect(hashes.length).toBeGreaterThan(8);
+});
