@@ -138,7 +138,11 @@ function perform(
   const fail = (_code: number, message: string): void => answer(outcomeOfError(message));
   if (action.kind === "keepAlive") {
     replica.leaseCalls.renew(action.lease).then(
-      (ttlSeconds) => answer({ kind: "ok", revision: 0, succeeded: true, results: [], ttlSeconds }),
+      (ttlSeconds) => {
+        // Alone and on a full disk, a member renews in memory: that is promised to last no longer than its term.
+        if (replica.fullDisk && replica.canReadNow()) answer(outcomeOfError("the disk is full"));
+        else answer({ kind: "ok", revision: 0, succeeded: true, results: [], ttlSeconds });
+      },
       (error: Error) => answer(outcomeOfError(error.message)),
     );
     return;

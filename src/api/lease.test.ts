@@ -37,7 +37,7 @@ class FakeMember {
   readonly service: LeaseService;
   readonly #handlers = new Map<string, RawUnaryHandler>();
 
-  constructor(options: Partial<LessorOptions> = {}) {
+  constructor(options: Partial<LessorOptions> = {}, fullDisk?: string) {
     const store = Store.open({}, { backend: new MemoryBackend() });
     const readClocks = () => ({ memberId: 22n, nowMs: 0, wallMs: 0, uptimeMs: 0 });
     this.lessor = new Lessor(
@@ -92,7 +92,7 @@ class FakeMember {
       leadership: leadership as unknown as KnownLeader,
       metrics: new MemberMetrics(),
       calls: noPeerCalls,
-      replica: this.replica,
+      replica: { ...this.replica, fullDisk },
       requestTimeoutMs: 1000,
       confirmMs: 500,
     });
@@ -270,7 +270,7 @@ describe("keepalive", () => {
   });
 
   test("a member that is alone renews on a full disk", async () => {
-    const member = new FakeMember();
+    const member = new FakeMember({}, "no space for the log");
     member.lessor.grant(7n, 60, 0);
     member.failure = EtcdErrors.noSpace;
     const client = member.keepAlive();

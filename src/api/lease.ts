@@ -104,12 +104,9 @@ export class LeaseService {
       if (reader.field === grantIdField) hasId = reader.low !== 0 || reader.high !== 0;
     }
     const asker = this.#callers.known(call);
-    if (hasId) {
-      this.#replica.propose(CommandField.leaseGrant, call, message, start, end, asker);
-      return;
-    }
-    const named = withId(message, start, end, this.#ids.next());
-    this.#replica.propose(CommandField.leaseGrant, call, named, 0, named.length, asker);
+    const named = hasId ? message.subarray(start, end) : withId(message, start, end, this.#ids.next());
+    const stamped = this.#replica.lessor.stamp(named);
+    this.#replica.propose(CommandField.leaseGrant, call, stamped, 0, stamped.length, asker);
   }
 
   #onTimeToLive(call: RawUnaryCall, message: Buffer, start: number, end: number): void {

@@ -3,13 +3,16 @@
 // Invariant: it runs no faster than real time, so what it gets wrong makes leases longer.
 
 /** What the clocks of a member show at one moment, in milliseconds. */
-export interface ClockReading {
+export interface Moment {
   readonly memberId: bigint;
-  /** Monotonic, of this process. */
-  readonly nowMs: number;
   readonly wallMs: number;
   /** Since the machine was started. */
   readonly uptimeMs: number;
+}
+
+export interface ClockReading extends Moment {
+  /** Monotonic, of this process. */
+  readonly nowMs: number;
 }
 
 interface Anchor {
@@ -26,21 +29,32 @@ export class LeaseTimeline {
   readonly #read: () => ClockReading;
   /** From the process's clock to the timeline. */
   readonly #offsetMs: number;
+  readonly #opened: ClockReading;
   #anchoredMs = Number.NEGATIVE_INFINITY;
 
   constructor(row: Buffer | undefined, read: () => ClockReading) {
     this.#read = read;
     const reading = read();
     const anchor = row && (JSON.parse(row.toString()) as Anchor);
-    this.#offsetMs = (anchor ? anchor.timeMs + passedMs(anchor, reading) : 0) - reading.nowMs;
+    const timeMs = anchor && anchor.timeMs + passedMs({ ...anchor, memberId: BigInt(anchor.member) }, reading);
+    this.#offsetMs = (timeMs ?? 0) - reading.nowMs;
+    this.#opened = reading;
   }
 
   toStored(ms: number): number {
-    return Math.ceil(ms + this.#offsetMs);
+    return Math.max(0, Math.ceil(ms + this.#offsetMs));
   }
 
   fromStored(ms: number): number {
     return ms - this.#offsetMs;
+  }
+
+  /** A moment from before this process, by its clock; undefined for any other. */
+  whenWas(moment: Moment): number | undefined {
+    const agoMs = passedMs(moment, this.#opened);
+    // The wall clock may have been set back since the start.
+    const isOwn = moment.uptimeMs >= this.#opened.uptimeMs && moment.uptimeMs <= this.#read().uptimeMs;
+    return agoMs > 0 && !isOwn ? this.#opened.nowMs - agoMs : undefined;
   }
 
   /** The row to be stored together with a time; undefined while the last one will do. */
@@ -59,8 +73,8 @@ export class LeaseTimeline {
 }
 
 /** A wall clock may have been set forward; uptime can not, but begins anew with the machine. */
-function passedMs(anchor: Anchor, { memberId, wallMs, uptimeMs }: ClockReading): number {
-  if (anchor.member !== String(memberId)) return 0;
-  const byUptime = uptimeMs >= anchor.uptimeMs ? uptimeMs - anchor.uptimeMs : uptimeMs;
-  return Math.max(0, Math.min(byUptime, wallMs - anchor.wallMs));
+function passedMs(since: Moment, { memberId, wallMs, uptimeMs }: Moment): number {
+  if (since.memberId !== memberId) return 0;
+  const byUptime = uptimeMs >= since.uptimeMs ? uptimeMs - since.uptimeMs : uptimeMs;
+  return Math.max(0, Math.min(byUptime, wallMs - since.wallMs));
 }

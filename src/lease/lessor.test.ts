@@ -1,3 +1,4 @@
+import { LeaseGrantRequest } from "../wire/generated/rpc.ts";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { finish } from "../base/steps.ts";
@@ -198,6 +199,14 @@ describe("over terms and restarts", () => {
     const again = open(options, rows).lessor;
     lead(again, 610_900);
     expectEnd(again, 611_000);
+  });
+
+  test("a member knows how long before its start it proposed what it replays, and no other does", () => {
+    const request = open().lessor.stamp(Buffer.of(8, 10));
+    const later = { nowMs: 70, wallMs: 1e12 + 4000, uptimeMs: 1e6 + 4000 };
+    const timeAt = (clocks: Partial<ClockReading>) => open({}, new Rows(), clocks).lessor.proposedAtMs(request, 0, request.length);
+    expect([later, { ...later, memberId: 2n }, {}].map(timeAt)).toEqual([70 - 4000, undefined, undefined]);
+    expect(LeaseGrantRequest.decode(request)).toEqual({ ID: 0n, TTL: 10 });
   });
 
   test.each([

@@ -4,6 +4,7 @@
 // is after the client asked, so whoever leads next knows an end that is late enough.
 // Rows are staged with the command that changes them, so that they are as durable as its data.
 
+import { stampOf, withStamp } from "./lease-stamp.ts";
 import { assert } from "../base/assert.ts";
 import { emptyBytes, latin1Bytes } from "../base/bytes.ts";
 import { ascending } from "../base/sorted-keys.ts";
@@ -143,6 +144,17 @@ export class Lessor {
 
   isVouched(id: bigint, permissions: object): boolean {
     return this.#leases.get(id)?.vouchedFor === permissions;
+  }
+
+  /** A grant or a renewal as it is to be proposed. */
+  stamp(request: Uint8Array): Buffer {
+    return withStamp(request, this.#readClocks());
+  }
+
+  /** When this member proposed the request source[start, end), if that was before its start. */
+  proposedAtMs(source: Buffer, start: number, end: number): number | undefined {
+    const stamp = stampOf(source, start, end);
+    return stamp && this.#timeline.whenWas(stamp);
   }
 
   /** Applies LeaseGrant. `id` is not 0: who proposes gives one. Returns the TTL granted, in seconds. */

@@ -20,6 +20,7 @@ test("a leader that nobody confirms sends its clients away long before a request
     calls: noPeerCalls,
     replica: {
       raftTerm: 1,
+      fullDisk: undefined,
       canReadNow: () => false,
       proposeAsync: () => new Promise(() => {}),
       readIndexAsync: () => new Promise(() => {}),

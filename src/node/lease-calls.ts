@@ -7,7 +7,7 @@ import type { Clock } from "../io/clock.ts";
 import { Pace } from "../io/pace.ts";
 import { type LeaseTimes, type Lessor, RenewResult } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
-import { type EtcdError, EtcdErrors, toStatusError } from "../wire/errors.ts";
+import { EtcdErrors, toStatusError } from "../wire/errors.ts";
 import { LeaseCheckpointRequest } from "../wire/generated/rpc.ts";
 import type { KnownLeader } from "./leadership/known-leader.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
@@ -23,7 +23,7 @@ export interface LeaseCallsParts {
   readonly leadership: KnownLeader;
   readonly metrics: MemberMetrics;
   readonly calls: PeerCalls;
-  readonly replica: Pick<Replica, "proposeAsync" | "readIndexAsync" | "canReadNow" | "raftTerm">;
+  readonly replica: Pick<Replica, "proposeAsync" | "readIndexAsync" | "canReadNow" | "raftTerm" | "fullDisk">;
   readonly requestTimeoutMs: number;
   /** A leader that no majority confirms for so long may have been replaced: its clients had better go elsewhere. */
   readonly confirmMs: number;
@@ -114,13 +114,13 @@ export class LeaseCalls {
     await new Promise((resolve) => setImmediate(resolve));
     if (this.#gathering?.ids === ids) this.#gathering = undefined;
     const checkpoints = Array.from(ids, (ID) => ({ ID, remainingTTL: 0 }));
-    const message = LeaseCheckpointRequest.encode({ checkpoints }).finish();
     const proposedMs = clock.now();
+    const message = lessor.stamp(LeaseCheckpointRequest.encode({ checkpoints }).finish());
     try {
       await this.#confirmedBy(replica.proposeAsync(CommandField.leaseCheckpoint, message));
     } catch (error) {
       // A member that is alone has nobody to hand over to: a full disk must not cost its clients their leases.
-      if (replica.canReadNow() && isOneOf(error, [EtcdErrors.noSpace])) return;
+      if (replica.canReadNow() && replica.fullDisk !== undefined) return;
       throw error;
     }
     for (const id of ids) lessor.renewed(id, proposedMs);
@@ -150,7 +150,7 @@ export class LeaseCalls {
         const urls = membership.get(leadership.leader)?.peerURLs ?? [];
         if (urls.length > 0) return await this.#unlessReplaced(there(urls, leftMs));
       } catch (error) {
-        if (!isOneOf(error, passing)) throw error;
+        if (!isPassing(error)) throw error;
       }
       await leadership.changed(Math.min(retryMs, leftMs));
     }
@@ -166,6 +166,6 @@ const passing = [
   EtcdErrors.tooManyRequests,
 ];
 
-function isOneOf(error: unknown, known: readonly EtcdError[]): boolean {
-  return error instanceof StatusError && known.some(({ message }) => message === error.message);
+function isPassing(error: unknown): boolean {
+  return error instanceof StatusError && passing.some(({ message }) => message === error.message);
 }

@@ -13,8 +13,6 @@ test.each([1, 3])("leases keep their time when the leader of %i is killed", asyn
   try {
     const { client } = await cluster.leader();
     for (const ID of [1n, 2n]) await client.call("leaseGrant", { ID, TTL });
-    // It is answered after a flush: what is only in the log counts from its replay.
-    await client.call("compact", { revision: 1, physical: true });
     await expect.poll(() => leftOf(1n)).toBeLessThan(TTL - 2);
     const renewedMs = performance.now();
     const renewals = client.open("leaseKeepAlive");

@@ -43,9 +43,9 @@ export class LeaseApplier {
     this.#now = now;
   }
 
-  grant(source: Uint8Array, start: number, end: number, term: number): EtcdError | undefined {
+  grant(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
     const request = decodeRequest(LeaseGrantRequest, source, start, end);
-    const result = this.#lessor.grant(request.ID, request.TTL, this.#now());
+    const result = this.#lessor.grant(request.ID, request.TTL, this.#timeOf(source, start, end));
     if ("error" in result) {
       if (result.error === "exists") return EtcdErrors.leaseExists;
       return result.error === "ttlTooLarge"
@@ -65,7 +65,7 @@ export class LeaseApplier {
     return undefined;
   }
 
-  revoke(source: Uint8Array, start: number, end: number, term: number): Applying {
+  revoke(source: Buffer, start: number, end: number, term: number): Applying {
     const request = decodeRequest(LeaseRevokeRequest, source, start, end);
     if (!this.#lessor.has(request.ID)) return EtcdErrors.leaseNotFound;
     return this.#gate.leaseRevoke(request) ?? this.#revoke(request.ID, term);
@@ -82,14 +82,19 @@ export class LeaseApplier {
     this.#lessor.pledge();
   }
 
-  checkpoint(source: Uint8Array, start: number, end: number, term: number): EtcdError | undefined {
+  checkpoint(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
     const request = decodeRequest(LeaseCheckpointRequest, source, start, end);
-    const nowMs = this.#now();
+    const nowMs = this.#timeOf(source, start, end);
     for (const { ID, remainingTTL } of request.checkpoints) {
       this.#lessor.checkpoint(ID, remainingTTL, nowMs);
     }
     this.#writeHeaderOnly(term);
     return undefined;
+  }
+
+  /** From when a grant or renewal counts here: never from before the client asked. */
+  #timeOf(source: Buffer, start: number, end: number): number {
+    return this.#lessor.proposedAtMs(source, start, end) ?? this.#now();
   }
 
   *#revoke(id: bigint, term: number): Steps<undefined> {
