@@ -162,6 +162,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   {
     name: "a leader that was replaced ends leases through its successor",
     seedsMax: 1000,
+    likelySeed: 37,
     options: { faults: ["pause"] },
     plant: () => replaceMethod(Proposals, "forgetDuties", () => () => {}),
   },

@@ -25,7 +25,14 @@ import { LongRanges } from "./limits/long-ranges.ts";
 import { CallRangeReceiver } from "./range-receiver.ts";
 import { sendRange } from "./range-reply.ts";
 import { registerRangeStream } from "./range-stream.ts";
-import { checkPut, checkRange, checkTxn, hasFarTooManyOperations, isReadOnlyTxn, isSerializableTxn } from "./txn-check.ts";
+import {
+  checkPut,
+  checkRange,
+  checkTxn,
+  hasFarTooManyOperations,
+  isReadOnlyTxn,
+  isSerializableTxn,
+} from "./txn-check.ts";
 import { TxnReads } from "./txn-reads.ts";
 import { WaitingRead } from "./waiting-read.ts";
 

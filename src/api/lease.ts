@@ -104,7 +104,9 @@ export class LeaseService {
       if (reader.field === grantIdField) hasId = reader.low !== 0 || reader.high !== 0;
     }
     const asker = this.#callers.known(call);
-    const named = hasId ? message.subarray(start, end) : withId(message, start, end, this.#ids.next());
+    const named = hasId
+      ? message.subarray(start, end)
+      : withId(message, start, end, this.#ids.next());
     const stamped = this.#replica.lessor.stamp(named);
     this.#replica.propose(CommandField.leaseGrant, call, stamped, 0, stamped.length, asker);
   }

@@ -7,7 +7,12 @@ import {
   RequestOp,
   TxnRequest,
 } from "../wire/generated/rpc.ts";
-import { checkTxn, hasFarTooManyOperations, isReadOnlyTxn, isSerializableTxn } from "./txn-check.ts";
+import {
+  checkTxn,
+  hasFarTooManyOperations,
+  isReadOnlyTxn,
+  isSerializableTxn,
+} from "./txn-check.ts";
 
 const put = (key: string) =>
   RequestOp.fromPartial({

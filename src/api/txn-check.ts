@@ -2,8 +2,8 @@
 // and no key that is put twice or put and deleted. The rules, their order and their errors are etcd's. It overlooks
 // a delete without an end, and a nested one behind a nested put; those are refused here, since they can end an etcd.
 
-import { FieldReader, WireType } from "../base/varint.ts";
 import { asBuffer, latin1Key } from "../base/bytes.ts";
+import { FieldReader, WireType } from "../base/varint.ts";
 import { type EtcdError, EtcdErrors } from "../wire/errors.ts";
 import type {
   DeleteRangeRequest,
@@ -27,7 +27,13 @@ const nestedTxnField = 4;
 const countedDepthMax = 128;
 
 /** Of an encoded TxnRequest, before it is decoded: a million empty operations fit into one request. */
-export function hasFarTooManyOperations(source: Uint8Array, start: number, end: number, operationsMax: number, depth = 0): boolean {
+export function hasFarTooManyOperations(
+  source: Uint8Array,
+  start: number,
+  end: number,
+  operationsMax: number,
+  depth = 0,
+): boolean {
   const txn = new FieldReader(source, start, end);
   const op = new FieldReader(source);
   for (let fields = 1; depth < countedDepthMax && txn.next(); fields++) {
@@ -36,7 +42,8 @@ export function hasFarTooManyOperations(source: Uint8Array, start: number, end: 
     if (txn.wireType !== WireType.bytes || (txn.field !== 2 && txn.field !== 3)) continue;
     for (op.reset(source, txn.valueStart, txn.valueEnd); op.next(); ) {
       if (op.field !== nestedTxnField || op.wireType !== WireType.bytes) continue;
-      if (hasFarTooManyOperations(source, op.valueStart, op.valueEnd, operationsMax, depth + 1)) return true;
+      if (hasFarTooManyOperations(source, op.valueStart, op.valueEnd, operationsMax, depth + 1))
+        return true;
     }
   }
   return false;

@@ -1,5 +1,5 @@
-import { finish } from "../base/steps.ts";
 import { beforeEach, describe, expect, test } from "vitest";
+import { finish } from "../base/steps.ts";
 import { WriteBatch } from "../storage/backend.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { EtcdErrors } from "../wire/errors.ts";
@@ -345,7 +345,13 @@ test("a role of many users is deleted in steps, and for all at once", () => {
   const store = new AuthStore({ stage: () => {} });
   addRole(store, { name: "many" });
   for (let i = 0; i < 200; i++) {
-    store.putUser({ name: `u${i}`, roles: ["many"], passwordHash: "", noPassword: true, hasOptions: true });
+    store.putUser({
+      name: `u${i}`,
+      roles: ["many"],
+      passwordHash: "",
+      noPassword: true,
+      hasOptions: true,
+    });
   }
   const holders = () => store.users().filter(({ roles }) => roles.length > 0).length;
   expect(Array.from(deleteRole(store, { role: "many" }), holders)).toEqual([200, 200, 200]);

@@ -17,6 +17,11 @@ export function withStamp(request: Uint8Array, { memberId, wallMs, uptimeMs }: M
 /** Of the request source[start, end); the stamp is its last field. */
 export function stampOf(source: Buffer, start: number, end: number): Moment | undefined {
   const at = end - stampBytes;
-  if (at - head.length < start || head.compare(source, at - head.length, at) !== 0) return undefined;
-  return { memberId: source.readBigUInt64BE(at), wallMs: source.readDoubleBE(at + 8), uptimeMs: source.readDoubleBE(at + 16) };
+  if (at - head.length < start || head.compare(source, at - head.length, at) !== 0)
+    return undefined;
+  return {
+    memberId: source.readBigUInt64BE(at),
+    wallMs: source.readDoubleBE(at + 8),
+    uptimeMs: source.readDoubleBE(at + 16),
+  };
 }

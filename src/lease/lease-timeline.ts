@@ -36,7 +36,8 @@ export class LeaseTimeline {
     this.#read = read;
     const reading = read();
     const anchor = row && (JSON.parse(row.toString()) as Anchor);
-    const timeMs = anchor && anchor.timeMs + passedMs({ ...anchor, memberId: BigInt(anchor.member) }, reading);
+    const timeMs =
+      anchor && anchor.timeMs + passedMs({ ...anchor, memberId: BigInt(anchor.member) }, reading);
     this.#offsetMs = (timeMs ?? 0) - reading.nowMs;
     this.#opened = reading;
   }
@@ -53,7 +54,8 @@ export class LeaseTimeline {
   whenWas(moment: Moment): number | undefined {
     const agoMs = passedMs(moment, this.#opened);
     // The wall clock may have been set back since the start.
-    const isOwn = moment.uptimeMs >= this.#opened.uptimeMs && moment.uptimeMs <= this.#read().uptimeMs;
+    const isOwn =
+      moment.uptimeMs >= this.#opened.uptimeMs && moment.uptimeMs <= this.#read().uptimeMs;
     return agoMs > 0 && !isOwn ? this.#opened.nowMs - agoMs : undefined;
   }
 

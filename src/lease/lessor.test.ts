@@ -1,10 +1,10 @@
-import { LeaseGrantRequest } from "../wire/generated/rpc.ts";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { finish } from "../base/steps.ts";
 import { Store } from "../mvcc/store.ts";
 import { type Backend, backendKeyBytesMax } from "../storage/backend.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
+import { LeaseGrantRequest } from "../wire/generated/rpc.ts";
 import { LeaseIds } from "./lease-id.ts";
 import type { ClockReading } from "./lease-timeline.ts";
 import {
@@ -204,8 +204,13 @@ describe("over terms and restarts", () => {
   test("a member knows how long before its start it proposed what it replays, and no other does", () => {
     const request = open().lessor.stamp(Buffer.of(8, 10));
     const later = { nowMs: 70, wallMs: 1e12 + 4000, uptimeMs: 1e6 + 4000 };
-    const timeAt = (clocks: Partial<ClockReading>) => open({}, new Rows(), clocks).lessor.proposedAtMs(request, 0, request.length);
-    expect([later, { ...later, memberId: 2n }, {}].map(timeAt)).toEqual([70 - 4000, undefined, undefined]);
+    const timeAt = (clocks: Partial<ClockReading>) =>
+      open({}, new Rows(), clocks).lessor.proposedAtMs(request, 0, request.length);
+    expect([later, { ...later, memberId: 2n }, {}].map(timeAt)).toEqual([
+      70 - 4000,
+      undefined,
+      undefined,
+    ]);
     expect(LeaseGrantRequest.decode(request)).toEqual({ ID: 0n, TTL: 10 });
   });
 

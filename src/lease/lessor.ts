@@ -4,7 +4,6 @@
 // is after the client asked, so whoever leads next knows an end that is late enough.
 // Rows are staged with the command that changes them, so that they are as durable as its data.
 
-import { stampOf, withStamp } from "./lease-stamp.ts";
 import { assert } from "../base/assert.ts";
 import { emptyBytes, latin1Bytes } from "../base/bytes.ts";
 import { ascending } from "../base/sorted-keys.ts";
@@ -13,6 +12,7 @@ import type { Backend } from "../storage/backend.ts";
 import { decodeLease, encodeLease, encodeLeaseId, Lease } from "./lease.ts";
 import { LeaseHeap } from "./lease-heap.ts";
 import { LeaseKeyRows } from "./lease-key-rows.ts";
+import { stampOf, withStamp } from "./lease-stamp.ts";
 import { type ClockReading, LeaseTimeline } from "./lease-timeline.ts";
 
 /** Seconds; a longer one is refused. */

@@ -7,9 +7,9 @@
 // last one and, of what is older, only what is still live.
 // Invariant: only changes that are in the backend are touched, and never a row that a flush changes.
 
-import { finish } from "../base/steps.ts";
 import { failpoints } from "../base/failpoint.ts";
 import type { Steps } from "../base/steps.ts";
+import { finish } from "../base/steps.ts";
 import type { WriteBatch } from "../storage/backend.ts";
 import { KeyValueView } from "../wire/key-value.ts";
 import { readMarks } from "./export.ts";

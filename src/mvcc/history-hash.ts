@@ -1,12 +1,12 @@
 // HashKV: a CRC-32C that members compare, over "key" and then every kept revision with its encoded KeyValue, byte
 // for byte what etcd hashes, including which revisions it leaves out after a compaction.
 
-import type { Steps } from "../base/steps.ts";
-import type { KeySpan } from "./key-span.ts";
-import type { Page } from "./reader.ts";
 import { writeUint64 } from "../base/bytes.ts";
 import { updateCrc32c } from "../base/crc32c.ts";
+import type { Steps } from "../base/steps.ts";
 import { type ChangeVisitor, walkHistory } from "./history.ts";
+import type { KeySpan } from "./key-span.ts";
+import type { Page } from "./reader.ts";
 import type { StoreState } from "./store-state.ts";
 
 export interface KeyValueHash {

@@ -23,7 +23,13 @@ export interface ClusterDuties {
 export interface DutiesHost {
   readonly replica: Pick<
     Replica,
-    "peers" | "raftStatus" | "proposeAsync" | "readIndexAsync" | "canReadNow" | "raftTerm" | "fullDisk"
+    | "peers"
+    | "raftStatus"
+    | "proposeAsync"
+    | "readIndexAsync"
+    | "canReadNow"
+    | "raftTerm"
+    | "fullDisk"
   > & {
     readonly isLeader: boolean;
   };

@@ -23,7 +23,10 @@ export interface LeaseCallsParts {
   readonly leadership: KnownLeader;
   readonly metrics: MemberMetrics;
   readonly calls: PeerCalls;
-  readonly replica: Pick<Replica, "proposeAsync" | "readIndexAsync" | "canReadNow" | "raftTerm" | "fullDisk">;
+  readonly replica: Pick<
+    Replica,
+    "proposeAsync" | "readIndexAsync" | "canReadNow" | "raftTerm" | "fullDisk"
+  >;
   readonly requestTimeoutMs: number;
   /** A leader that no majority confirms for so long may have been replaced: its clients had better go elsewhere. */
   readonly confirmMs: number;

@@ -24,7 +24,9 @@ for (const [index, [path, body, options = {}]] of cases.entries()) {
       sides.map((side) => askSide(side, path, body, options)),
     );
     if (only !== undefined && name.includes(only)) console.log(`${name}\n${seen}\n`);
-    if (seen !== expected) throw difference(expected, seen);
+    // etcd keeps a stream open that has no watcher and can get none.
+    const wanted = options.endsInPortal ? expected.replace("(open)", "(ended)") : expected;
+    if (seen !== wanted) throw difference(wanted, seen);
   });
 }
 

@@ -1,8 +1,6 @@
 // Applies the commands on users, roles and authentication itself. Each leaves its encoded reply in the writer, or
 // returns why it was refused; the entries are etcd's, and so are the checks and their order.
 
-import type { Steps } from "../../base/steps.ts";
-import type { Applying } from "./outcome.ts";
 import {
   addRole,
   addUser,
@@ -19,6 +17,7 @@ import {
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import { rootRole } from "../../auth/user-permissions.ts";
+import type { Steps } from "../../base/steps.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { decodeRequest } from "../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
@@ -27,6 +26,7 @@ import { InternalAuthenticateRequest } from "../../wire/generated/raft_internal.
 import * as rpc from "../../wire/generated/rpc.ts";
 import type { HeaderEncoder, ReplyWriter } from "../../wire/reply-writer.ts";
 import { CommandField } from "../replica-types.ts";
+import type { Applying } from "./outcome.ts";
 
 /** A logged command: source[start, end) is its request. */
 export interface LoggedRequest {

@@ -396,7 +396,11 @@ const auth = [
   ["/v3/kv/put", { key: b64("w"), value: b64("1") }, withToken()],
   ["/v3/kv/put", { key: b64("foo"), value: b64("1") }, withToken()],
   ["/v3/watch", { create_request: { key: b64("foo") } }, withToken({ lines: 1 })],
-  ["/v3/watch", { create_request: { key: b64("zoo") } }, withToken({ lines: 2 })],
+  [
+    "/v3/watch",
+    { create_request: { key: b64("zoo") } },
+    withToken({ lines: 2, endsInPortal: true }),
+  ],
   ["/v3/lock/lock", { name: b64("l"), lease: 21 }, withToken()],
   ["/v3/auth/user/list", {}, withToken()],
   ["/v3/auth/disable", {}, withToken()],
