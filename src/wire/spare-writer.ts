@@ -6,6 +6,7 @@ import { BinaryWriter } from "@bufbuild/protobuf/wire";
 /** What a BinaryWriter has written. Its version is pinned, and a test holds these names. */
 interface WriterState {
   readonly buffer: Uint8Array;
+  readonly stackPos: unknown;
   pos: number;
 }
 
@@ -26,12 +27,18 @@ export class SpareWriter {
     this.#spare = undefined;
     const writer = type.encode(message, spare);
     const state = writer as unknown as WriterState;
-    const isSmall = writer.constructor === BinaryWriter && state.pos < pooledBytesMax;
+    const isSmall = state.pos < pooledBytesMax && state.stackPos !== undefined;
     if (!isSmall) return writer.finish();
-    const bytes = Buffer.allocUnsafe(state.pos);
-    bytes.set(state.buffer.subarray(0, state.pos));
-    state.pos = 0;
-    this.#spare = writer as BinaryWriter;
+    // One from a program's own copy of the package may be of another version, and is asked for its bytes.
+    const bytes = writer.constructor === BinaryWriter ? takeBytes(state) : writer.finish();
+    if (state.pos === 0) this.#spare = writer as BinaryWriter;
     return bytes;
   }
+}
+
+function takeBytes(state: WriterState): Buffer {
+  const bytes = Buffer.allocUnsafe(state.pos);
+  bytes.set(state.buffer.subarray(0, state.pos));
+  state.pos = 0;
+  return bytes;
 }
