@@ -1,6 +1,7 @@
 // The answer counts, however early or long it is; and where there is none, the error says why.
 
 import net from "node:net";
+import grpc from "@grpc/grpc-js";
 import { expect, it, onTestFinished } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { makeCertificate } from "../../peer/testing/certificates.ts";
@@ -64,6 +65,23 @@ it("metadata that the client can not take is named, and an error keeps its code"
     await expect(client.one(text)).rejects.toMatchObject({ code, message });
   }
   expect(await openText(address).client.one("trailers")).toBe("trailers");
+});
+
+it("grpc-js, which names no limit, gets the code of an error that is too long for it", async () => {
+  const long = "X".repeat(100_000);
+  const { address } = await serveText({
+    one: (text) => Promise.reject(new RpcError(Status.NOT_FOUND, long, text ? { long } : {})),
+  });
+  const client = new grpc.Client(address, grpc.credentials.createInsecure(), {
+    "grpc.enable_http_proxy": 0,
+  });
+  onTestFinished(() => client.close());
+  for (const text of ["", "with trailers"]) {
+    const error = await new Promise((resolve) => {
+      client.makeUnaryRequest("/test.Text/One", () => Buffer.from(text), String, text, resolve);
+    });
+    expect(error).toMatchObject({ code: Status.NOT_FOUND });
+  }
 });
 
 it("a deadline or a signal says what the call was waiting for", async () => {

@@ -27,7 +27,7 @@ import type {
 } from "../types.ts";
 import type { CallHead, MethodStats, RegisteredMethod } from "./method-table.ts";
 import type { SlowCalls } from "./slow-calls.ts";
-import { statusHeaders, tooMuchMetadataText } from "./status-headers.ts";
+import { limitOfClient, statusHeaders, tooMuchMetadataText } from "./status-headers.ts";
 
 /** What all calls of one server share. */
 export interface ServerCore {
@@ -207,7 +207,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     if (extras.encoding !== "identity") list.push("grpc-encoding", extras.encoding);
     extras.responseHeaders?.appendTo(list);
     const bytes = headerListBytes(list);
-    const limitBytes = this.stream.session.peerHeaderListBytesMax;
+    const limitBytes = this.#limitFor(list);
     if (bytes <= limitBytes || !this.isOpen) return this.stream.sendHeaders(list, false);
     this.headersSent = false;
     this.failCall(Status.RESOURCE_EXHAUSTED, tooMuchMetadataText(bytes, limitBytes));
@@ -278,8 +278,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
       common?.appendTo(metadata);
       trailers?.appendTo(metadata);
       const before = this.headersSent ? [] : okHeaders.list;
-      const limitBytes = this.stream.session.peerHeaderListBytesMax;
-      const list = statusHeaders(before, code, message, metadata, limitBytes);
+      const list = statusHeaders(before, code, message, metadata, this.#limitFor(metadata));
       if (this.headersSent) this.stream.sendTrailers(list);
       else this.stream.sendHeaders(list, true);
       this.headersSent = true;
@@ -371,6 +370,10 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   /** An exception out of the handler. */
   protected failUnexpected(error: unknown): void {
     this.core.onHandlerError(error, this.method);
+  }
+
+  #limitFor(metadata: HeaderList): number {
+    return limitOfClient(this.stream.session.peerHeaderListBytesMax, this.headers, metadata);
   }
 
   #onDeadline(): void {

@@ -2,7 +2,8 @@
 // the connection with it; so the code always goes, with as much of the rest as there is room for.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
-import { headerListBytes } from "../../http2/header-rules.ts";
+import { findHeader, headerListBytes } from "../../http2/header-rules.ts";
+import { huffmanLength } from "../../http2/huffman.ts";
 import type { HeaderList } from "../../http2/types.ts";
 import { encodeStatusMessage } from "../status-text.ts";
 
@@ -33,6 +34,21 @@ export function statusHeaders(
   if (text === "") return [...head, ...trailers];
   const bytesMax = Number.isFinite(limitBytes) ? roomBytes : unnamedTextBytesMax;
   return [...head, "grpc-message", shortened(text, bytesMax), ...trailers];
+}
+
+/**
+ * The limit for a list with this `metadata`. grpc-js names none, but its nghttp2 takes no value of more than 64 KiB on the
+ * wire, and the call then waits for ever.
+ */
+export function limitOfClient(
+  namedBytes: number,
+  request: HeaderList,
+  metadata: HeaderList,
+): number {
+  const isTooLong = (text: string) => text.length > 65_536 && huffmanLength(text) > 65_536;
+  if (!metadata.some(isTooLong)) return namedBytes;
+  const isGrpcJs = findHeader(request, "user-agent")?.includes("grpc-node-js/");
+  return isGrpcJs && !Number.isFinite(namedBytes) ? 65_536 : namedBytes;
 }
 
 export function tooMuchMetadataText(bytes: number, limitBytes: number): string {
