@@ -1,6 +1,7 @@
 // Connections come and go, and many calls share one: neither is the callers' affair.
 
 import http2 from "node:http2";
+import net from "node:net";
 import { expect, it, onTestFinished } from "vitest";
 import { Status } from "../../base/status.ts";
 import { Metadata } from "./metadata.ts";
@@ -147,4 +148,11 @@ it("a listener sends its clients away and takes them again; methods come and go"
   expect(server.statistics().connections).toMatchObject([{ id: 2 }]);
   expect(server.removeMethod("/test.Text/One")).toBe(true);
   await expect(client.one("")).rejects.toMatchObject({ code: Status.UNIMPLEMENTED });
+});
+
+it("a server takes connections that others have accepted", async () => {
+  const { server } = await serveText();
+  const { accept } = server.acceptor();
+  const { client } = openText(await listenOnLoopback(net.createServer(accept)));
+  expect(await client.one("x")).toBe("x");
 });

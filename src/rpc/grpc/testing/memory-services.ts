@@ -62,7 +62,7 @@ export class MemoryServices implements Network {
       this.#random = (this.#random * 48_271) % 0x7fff_ffff;
       return this.#random / 0x7fff_ffff;
     };
-    const world = { clock: this.clock, network: this, random, ...dependencies };
+    const world = { clock: this.clock, network: this, random, environment: {}, ...dependencies };
     const channel = new Channel(target, options, world);
     this.#channels.push(channel);
     return channel;
