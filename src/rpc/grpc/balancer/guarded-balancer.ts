@@ -1,10 +1,21 @@
 // A balancer of the user's own, kept from harming the channel: it is called while connections are being read. When it
 // throws, calls fail with the reason until it works again, instead of waiting for what nobody does any more.
 
+import { AsyncResource } from "node:async_hooks";
 import type { Subchannel } from "../client/subchannel.ts";
+import type { CallOptions } from "../types.ts";
 import type { Balancer, PickedCall } from "./balancer.ts";
 
 const states: readonly unknown[] = ["IDLE", "CONNECTING", "READY", "TRANSIENT_FAILURE"];
+
+const caller = Symbol("caller");
+
+type MarkedOptions = CallOptions & { readonly [caller]?: AsyncResource };
+
+/** Has such a balancer pick in the current asynchronous context, also when the call has waited or is made again. */
+export function pickedInCallersContext(options: CallOptions): MarkedOptions {
+  return { ...options, [caller]: new AsyncResource("PortalCall", { requireManualDestroy: true }) };
+}
 
 export class GuardedBalancer implements Balancer {
   readonly #balancer: Balancer;
@@ -35,7 +46,9 @@ export class GuardedBalancer implements Balancer {
   /** Throws what the balancer has thrown, now or before. */
   pick(call: PickedCall): Subchannel | undefined {
     if (this.#failure !== undefined) throw this.#failure;
-    return this.#balancer.pick(call);
+    const context = (call.options as MarkedOptions)[caller];
+    if (context === undefined) return this.#balancer.pick(call);
+    return context.runInAsyncScope(this.#balancer.pick, this.#balancer, call);
   }
 
   onSubchannelChange(subchannel: Subchannel): void {

@@ -6,6 +6,7 @@ import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/clock.ts";
 import type { ClientHttp2Session, HeaderList, PreparedHeaders } from "../../http2/types.ts";
 import { RetryThrottle } from "../../retry/retry-throttle.ts";
+import { pickedInCallersContext } from "../balancer/guarded-balancer.ts";
 import { DeadlineWheel } from "../deadline-wheel.ts";
 import { Metadata } from "../metadata.ts";
 import { RepeatedCall, type RepeatWorld } from "../retry/repeated-call.ts";
@@ -91,10 +92,11 @@ export class ChannelCalls implements CallOwner {
   /** The options are checked ones. `outermost`: who waits for the call, where the listener may be an interceptor's. */
   start(
     method: MethodInfo,
-    options: CallOptions,
+    given: CallOptions,
     listener: ClientCallListener,
     outermost?: ClientCallListener,
   ): ClientCallHandle {
+    const options = this.#options.balancers ? pickedInCallersContext(given) : given;
     this.started++;
     const { credentials } = "credentials" in options ? options : this.#options;
     if (options.onFinish === undefined && credentials === undefined && isQuiet(listener)) {

@@ -170,7 +170,8 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
       while (this.isOpen && !this.#paused && this.#reader.next()) this.#onMessage();
       if (this.isOpen) this.#afterRead();
     } catch (error) {
-      this.failWith(error);
+      if (this.#isQuiet) this.inContext(this.failWith, this, error);
+      else this.failWith(error);
     } finally {
       this.#reading = false;
     }
