@@ -7,7 +7,10 @@ import { findChromium, TestBrowser } from "./browser.ts";
 
 const chromium = findChromium();
 
-describe.skipIf(!chromium)("the workers' pages", { timeout: 900_000 }, () => {
+// It has a store of its own, so a run on another store would show nothing new.
+const isSkipped = !chromium || process.env.PORTAL_TEST_ENDPOINTS !== undefined;
+
+describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
   const long = "a".repeat(60);
   let scheduler: Scheduler;
   let browser: TestBrowser;

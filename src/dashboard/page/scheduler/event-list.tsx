@@ -39,9 +39,8 @@ export function EventList({ events }: EventListProps) {
 }
 
 /** Troubles, and what people have done, stand out from the daily round. */
-function toneOf({ kind, message }: EventView): string | undefined {
+function toneOf({ kind }: EventView): string | undefined {
   if (kind === "change") return "changed";
   const isTrouble = ["failed", "lost", "restarting", "unready", "roll-back"].includes(kind);
-  // Jobs and deployments have one kind for all their ends.
-  return isTrouble || message.includes(" has failed") ? "troubled" : undefined;
+  return isTrouble ? "troubled" : undefined;
 }

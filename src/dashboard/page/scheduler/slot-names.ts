@@ -21,7 +21,10 @@ export function withoutName(sentence: string, worker: string | undefined): strin
       return slot.startsWith("at-") ? `the run of ${withShortTimes(slot)}` : `instance ${slot}`;
     },
   );
-  return shorter === sentence ? sentence : shorter.replace(/^./, (first) => first.toUpperCase());
+  // Other sentences may begin with a name, which keeps its letters.
+  return shorter.replace(/^(?=(?:instance|the|started|stopping) )./, (first) =>
+    first.toUpperCase(),
+  );
 }
 
 function withTimes(text: string, format: (at: number) => string): string {

@@ -76,7 +76,7 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
             onChange={(to) => show({ stream: to })}
           />
         )}
-        <SearchField value={typed} onInput={setTyped} label="In the whole log" />
+        <SearchField value={typed} onInput={setTyped} label="Whole log" />
         <State log={log} follows={follows} isRunning={slot ? isThere(slot) : !!worker?.running} />
         <a class="button" href={withQuery(address, { slot, stream, download: "true" })} download>
           <Icon name="download" /> <span class="roomy">Download</span>
@@ -107,7 +107,7 @@ function State(props: {
 }) {
   const { state, lines } = props.log;
   if (props.follows) {
-    if (!props.isRunning) return <Pill tone="quiet">Not running</Pill>;
+    if (!props.isRunning) return <Pill tone="quiet">Not live</Pill>;
     return state === "open" ? <Pill tone="good">Live</Pill> : <Pill tone="quiet">Waiting</Pill>;
   }
   if (state !== "ended") return <Pill tone="busy">Searching</Pill>;

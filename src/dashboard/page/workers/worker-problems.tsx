@@ -29,15 +29,22 @@ export function WorkerProblems({
   const address = `${addressOf(name)}/why`;
   const why = useResource<WhyView>(isUnexplained ? address : undefined, 3_000);
   const reasons = why.value?.status === status ? why.value.reasons : [];
-  if (problems.length + reasons.length === 0) return null;
+  const [first, ...others] = [...problems, ...reasons].map((text) => (
+    <p key={text}>
+      <Sentence text={text} />
+    </p>
+  ));
+  if (!first) return null;
   // No live region: a screen reader would read it all again at each step of a countdown.
   return (
     <div class={`notice ${problems.length === 0 ? "info" : status === "failed" ? "bad" : "warn"}`}>
-      {[...problems, ...reasons].map((text) => (
-        <p key={text}>
-          <Sentence text={text} />
-        </p>
-      ))}
+      {first}
+      {others.length > 0 && (
+        <details>
+          <summary>{others.length} more</summary>
+          {others}
+        </details>
+      )}
       {lastWords && lastWords.lines.length > 0 && !isBrief && (
         <>
           <LastLines lines={lastWords.lines} />

@@ -32,7 +32,7 @@ export function WorkerTable({
           <tr>
             <th>Worker</th>
             <th>State</th>
-            <th class="number">Ready</th>
+            <th>Ready</th>
             {(Object.keys(FIGURES) as Figure[]).map((figure) => (
               <th
                 key={figure}
@@ -106,7 +106,7 @@ function Figures({ worker }: { readonly worker: WorkerView }) {
   const agents = [...new Set(instances.flatMap(({ agent }) => agent ?? []))].sort();
   return (
     <>
-      <td data-label="Ready" class="number">
+      <td data-label="Ready" class="cut">
         {ready} of {wanted}
       </td>
       <td data-label="Restarts" class="number">
