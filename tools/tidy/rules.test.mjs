@@ -1,6 +1,8 @@
 // The tidy rules on small made-up files: what passes, what fails, and that comments and strings do
 // not count as code.
+
 import { describe, expect, it } from "vitest";
+import { checkCircles } from "./circles.mjs";
 import { checkFile, maxLines } from "./rules.mjs";
 import { codeOnly, importsOf } from "./source-text.mjs";
 
@@ -144,6 +146,26 @@ describe("scanner", () => {
       { specifier: "x", line: 1, typeOnly: false },
       { specifier: "y", line: 2, typeOnly: true },
       { specifier: "z", line: 3, typeOnly: false },
+    ]);
+  });
+});
+
+describe("circles", () => {
+  const sources = (last) =>
+    new Map([
+      ["src/a.ts", 'import { b } from "./x/b.ts";\nimport { c } from "./c.ts";'],
+      ["src/x/b.ts", 'export { c } from "../c.ts";'],
+      ["src/c.ts", last],
+    ]);
+
+  it("lets two ways lead to one file", () => {
+    expect(checkCircles(sources(""))).toEqual([]);
+  });
+
+  it("names the files of one that a type closes", () => {
+    const message = expect.stringContaining("c.ts -> a.ts -> b.ts -> c.ts");
+    expect(checkCircles(sources('import type { A } from "./a.ts";'))).toEqual([
+      { path: "src/c.ts", line: 1, message },
     ]);
   });
 });
