@@ -105,6 +105,7 @@ export type { DialOptions, Headers, ListenOptions, TransportTls } from "./transp
 
 // For those who build on it
 
+export type { Disk, DiskFile, OpenMode } from "../io/disk.ts";
 export type {
   Connection as NetworkConnection,
   ConnectionHandler,

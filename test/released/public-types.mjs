@@ -37,6 +37,10 @@ function faultsOf({ program, checker }) {
     for (const node of nodesOf(symbol)) {
       const fault = faultOfMember(node);
       if (fault) found.add(`${entry} ${symbol.name}.${node.name.text}: ${fault}`);
+      if (hidesWhatIsRequired(node, checker))
+        found.add(
+          `${entry} ${symbol.name}: what is required stands behind options that may be empty`,
+        );
       const name = typeNameIn(node);
       if (name === undefined) continue;
       const named = checker.getSymbolAtLocation(name);
@@ -71,6 +75,18 @@ function nodesOf(symbol) {
 
 function commentOf(node) {
   return /^\s*\/\*\*.*?\*\//s.exec(node.getSourceFile().text.slice(node.pos, node.end))?.[0] ?? "";
+}
+
+function hidesWhatIsRequired(node, checker) {
+  const kinds = [
+    SyntaxKind.Constructor,
+    SyntaxKind.FunctionDeclaration,
+    SyntaxKind.MethodDeclaration,
+  ];
+  const [first, second] = kinds.includes(node.kind) ? node.parameters : [];
+  if (!second || second.questionToken || second.dotDotDotToken) return false;
+  const fields = checker.getPropertiesOfType(checker.getTypeAtLocation(first));
+  return fields.length > 0 && fields.every(({ flags }) => flags & SymbolFlags.Optional);
 }
 
 function typeNameIn(node) {

@@ -132,7 +132,10 @@ export class Subchannel {
     return [...this.#sessions].map(([session, mark]) => connectionStatistics(session, mark, clock));
   }
 
-  /** A call that was given to it has ended, or goes elsewhere. */
+  /**
+   * A call that was given to it has ended, or goes elsewhere.
+   * @deprecated Not for balancers: the channel calls it.
+   */
   countEnded(code: StatusCode): void {
     if (code === Status.OK) this.callsSucceeded++;
     else this.callsFailed++;
@@ -179,7 +182,10 @@ export class Subchannel {
     timer.cancel();
   }
 
-  /** A connection that has used up its streams is READY and takes no calls: another one is needed. */
+  /**
+   * A connection that has used up its streams is READY and takes no calls: another one is needed.
+   * @deprecated Not for balancers: the channel calls it.
+   */
   checkUsable(): void {
     const session = this.#session;
     if (session === undefined || this.isUsable) return;

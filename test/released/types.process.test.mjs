@@ -1,0 +1,28 @@
+// The types of today: they follow the rules of all entries, are whole without what is internal, and fit the examples and
+// guides that were released in JavaScript.
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { packageCommand, run } from "../../tools/support.mjs";
+import { patienceMs, releasedFolder } from "./releases.mjs";
+
+/** Where TypeScript would want a type argument or a check, and a call that a guide makes wrongly on purpose. */
+const onlyJavaScript = [
+  "client-guide.mjs(20,45)",
+  "cluster.mjs(54,15)",
+  "events-guide.mjs(17,19)",
+  "micro-guide.mjs(24,36)",
+];
+
+test("all entries follow the rules of public types", { timeout: patienceMs }, async () => {
+  const script = join(releasedFolder, "public-types.mjs");
+  expect(await run(process.execPath, [script], { capture: true })).toMatchObject({
+    status: 0,
+    output: "",
+  });
+});
+
+test("released examples compile against the types of today", { timeout: patienceMs }, async () => {
+  const words = ["-p", join(releasedFolder, "tsconfig.examples.json"), "--pretty", "false"];
+  const { output } = await run(packageCommand("tsc"), words, { capture: true });
+  expect(output.match(/[^/\s]+(?=: error)/g), output).toEqual(onlyJavaScript);
+});
