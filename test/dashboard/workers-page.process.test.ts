@@ -60,6 +60,9 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     const page = await open(`workers/${long}?tab=logs&stream=stderr`);
     const shown = () => page.getByRole("log").textContent();
     await expect.poll(shown).toBe("alas\n");
+    await page.getByRole("button", { name: "One more" }).click();
+    await expect.poll(shown).toMatch(/alas.*alas/s);
+    await page.getByRole("combobox").selectOption("0");
     await page.getByRole("button", { name: "Output" }).click();
     await expect.poll(shown).toMatch(/^5\d\d\n.*\n1000\n100%\n$/s);
     await page.getByRole("searchbox").fill("NEEDLE");

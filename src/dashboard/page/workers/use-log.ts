@@ -22,13 +22,13 @@ export interface Log {
 
 const NOTHING: Log = { lines: [], state: "connecting", problem: undefined };
 
-/** `follows`: it is asked for again when it ends. */
-export function useLog(url: string, follows: boolean): Log {
+/** `follows`: it is asked for again when it ends, and when `sources` is another text. */
+export function useLog(url: string, follows: boolean, sources: string): Log {
   const [log, setLog] = useState<Log>(NOTHING);
+  useEffect(() => setLog(NOTHING), [url]);
   useEffect(() => {
     const controller = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
-    setLog(NOTHING);
     const read = async () => {
       try {
         // What was read before comes again: this is a new beginning.
@@ -44,7 +44,7 @@ export function useLog(url: string, follows: boolean): Log {
       controller.abort();
       clearTimeout(timer);
     };
-  }, [url, follows]);
+  }, [url, follows, sources]);
   return log;
 }
 

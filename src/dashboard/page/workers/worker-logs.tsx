@@ -47,7 +47,9 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
   const address = `${addressOf(name)}/logs`;
   const follows = search === "";
   const url = withQuery(address, { slot, stream, search, lines: LINES, follow: String(follows) });
-  const log = useLog(url, follows);
+  // The server follows those instances that there were when it was asked.
+  const places = worker?.instances.map(({ id, agent }) => `${id} ${agent}`);
+  const log = useLog(url, follows, follows ? String(places) : "");
   const lost = sources.find((source) => source.isTailOnly && source.slot === (slot ?? source.slot));
   const slots = new Set([...sources.map((source) => source.slot), ...(slot ? [slot] : [])]);
   const isThere = (one: string) => worker?.instances.some((instance) => instance.slot === one);
