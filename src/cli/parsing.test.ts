@@ -169,7 +169,7 @@ describe("transactions", () => {
     const { kind, operation } = parseStep("get k --prefix --limit 3 --keys-only");
     expect(kind).toBe("range");
     expect(operation.toWire(everywhere).request).toMatchObject({
-      value: { limit: 3, keysOnly: true, rangeEnd: Uint8Array.of(108) },
+      value: { limit: 3, keysOnly: true, rangeEnd: Buffer.of(108) },
     });
     expect(parseStep("del k --prev-kv").operation.toWire(everywhere).request).toMatchObject({
       value: { prevKv: true },
