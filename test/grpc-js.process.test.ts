@@ -79,9 +79,9 @@ test("a bundle needs no node_modules, with the layer or with protobuf's own file
 
 test("what a caller's listener throws is uncaught, and the connection goes on", async () => {
   const program = `
-    const { Client } = require("portal-kv/grpc-js");
-    const make = Client.prototype.makeServerStreamRequest;
-    Client.prototype.makeServerStreamRequest = function (...args) {
+    const { Stock } = require("./server.cjs");
+    const make = Stock.prototype.list;
+    Stock.prototype.list = function (...args) {
       return make.apply(this, args).on("metadata", () => { throw new Error("mine"); });
     };
     process.on("uncaughtException", ({ message }) => console.log(message));

@@ -326,6 +326,13 @@ describe("the layer alone", () => {
     );
   });
 
+  it("never lets a target's scheme turn TLS off", async () => {
+    const { address } = await start(layer, echo);
+    const client = dial(layer, `http://${address}`, {}, layer.credentials.createSsl());
+    for (const request of [1, 2])
+      expect((await ask(client, request)).message).toMatch(/^14 UNAVAILABLE.*without http:/);
+  });
+
   it("takes a batch of calls that is larger than a connection's limit", async () => {
     const { client } = await start(layer, echo);
     const ids = [...Array(22_000).keys()];
