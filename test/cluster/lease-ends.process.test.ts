@@ -9,7 +9,11 @@ test.each([1, 3])("leases keep their time when the leader of %i is killed", asyn
   const kinds = Array.from({ length }, () => "portal" as const);
   const cluster = await startCluster({ kinds, hasProxies: false, args: electionFlags() });
   const leftOf = (ID: bigint) =>
-    retry(async () => (await (await cluster.leader()).client.call("leaseTimeToLive", { ID })).TTL);
+    retry(
+      async () =>
+        (await (await cluster.leader()).client.call<{ TTL: number }>("leaseTimeToLive", { ID }))
+          .TTL,
+    );
   try {
     const { client } = await cluster.leader();
     for (const ID of [1n, 2n]) await client.call("leaseGrant", { ID, TTL });

@@ -3,6 +3,7 @@
 // member that was away gets it all in a snapshot. Prints "N passed, N failed".
 //
 //   node test/interop/auth.mjs [--seed N] [--steps N] [--verbose]
+
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,6 +18,7 @@ import { Seeded } from "../support/seeded.mjs";
 import { startEtcd, startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
 import { AuthSteps, outcomeOf } from "./support/auth-steps.mjs";
+import { hasOverlookedOverlap } from "./support/commands.mjs";
 
 const checks = createChecks("auth");
 const option = (name, otherwise) => {
@@ -91,6 +93,7 @@ async function compare(seed) {
       await authenticate(["authenticate", { name, password: "p" }]);
     for (let i = 0; i < steps; i++) {
       const step = source.next();
+      if (step[0] === "txn" && hasOverlookedOverlap(step[1])) continue;
       if (step[0] === "authenticate") {
         await authenticate(step);
         continue;

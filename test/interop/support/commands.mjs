@@ -105,7 +105,7 @@ function txn(depth) {
 }
 
 /** etcd lets a put pass that an endless delete covers, or a nested delete behind it; Portal refuses them as duplicates. */
-function hasOverlookedOverlap({ success, failure }) {
+export function hasOverlookedOverlap({ success, failure }) {
   const inner = ({ request }) =>
     request.$case === "requestTxn"
       ? [...request.value.success, ...request.value.failure].flatMap(inner)
