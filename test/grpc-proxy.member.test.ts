@@ -92,6 +92,21 @@ test("watches of one range are one watch at the member, and each gets everything
   expect(await metric("events_coalescing_total")).toBe(6);
 });
 
+test("a previous value that is compacted ends only the watches that ask for it", async () => {
+  const { portal, clientOf } = await start();
+  await portal.client.put("p", "1");
+  const startRevision = (await portal.client.put("p", "2")).header.revision;
+  await portal.client.kv.compact(startRevision, { physical: true });
+  const first = async (prevKv: boolean) => {
+    for await (const { events } of clientOf().watch("p", { startRevision, prevKv }).batches()) {
+      if (events[0]) return events[0].kv.text;
+    }
+    return undefined;
+  };
+  expect(await first(false)).toBe("2");
+  await expect(first(true)).rejects.toThrow("compacted");
+});
+
 test("a watch from an old revision gets history first, then what is new", async () => {
   const { portal, clientOf } = await start();
   const first = await portal.client.put("h", "1");

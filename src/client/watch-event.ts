@@ -11,7 +11,7 @@ export interface WatchEvent {
   readonly type: "put" | "delete";
   /** The pair after the change. Of a deleted key: its name and the revision of its deletion. */
   readonly kv: KeyValue;
-  /** The pair before the change; only with `prevKv`, and not when history is compacted. */
+  /** The pair before the change; only with `prevKv`. When it is compacted, Portal ends the watch and etcd leaves it out. */
   readonly previous: KeyValue | undefined;
   readonly revision: number;
 }

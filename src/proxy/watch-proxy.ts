@@ -182,7 +182,7 @@ class ClientStream implements RawStreamHandler, ReceiverStream {
     this.#receivers.set(receiver.id, receiver);
     // A session ends when nobody watches any more: it is asked for each time.
     this.#session = this.#proxy.join(this);
-    this.#session.add(receiver, { key, rangeEnd });
+    this.#session.add(receiver, { key, rangeEnd, prevKv: request.prevKv });
   }
 
   #cancel(id: number): void {

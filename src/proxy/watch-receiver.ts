@@ -74,14 +74,11 @@ export class WatchReceiver {
     const last = events.at(-1)?.kv?.modRevision ?? 0;
     this.#next = Math.max(this.#next, last + 1);
     if (wanted.length === 0) return;
-    const shown = this.#request.prevKv
-      ? wanted
-      : wanted.map((event) => ({ ...event, prevKv: undefined }));
     if (!this.#request.fragment) {
-      this.#send({ header, events: shown });
+      this.#send({ header, events: wanted });
       return;
     }
-    const parts = inParts(shown);
+    const parts = inParts(wanted);
     for (const [at, part] of parts.entries()) {
       this.#send({ header, events: part, fragment: at < parts.length - 1 });
     }

@@ -21,6 +21,8 @@ import { noWatchId, type WatchReceiver } from "./watch-receiver.ts";
 export interface WatchRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
+  /** Not asked for on behalf of others: a previous value that is compacted ends the watch. */
+  readonly prevKv: boolean;
 }
 
 export interface WatchSessionDependencies {
@@ -178,7 +180,7 @@ export class WatchSession {
       ...range,
       startRevision: broadcast.next,
       progressNotify: true,
-      prevKv: true,
+      prevKv: broadcast.range.prevKv,
     };
     this.#write({ requestUnion: { $case: "createRequest", value } });
   }
@@ -296,8 +298,8 @@ function anyHeader({ receivers }: Broadcast): ResponseHeader | undefined {
   return undefined;
 }
 
-function groupKey({ key, rangeEnd }: WatchRange): string {
-  return `${Buffer.from(key).toString("base64")} ${Buffer.from(rangeEnd).toString("base64")}`;
+function groupKey({ key, rangeEnd, prevKv }: WatchRange): string {
+  return `${Buffer.from(key).toString("base64")} ${Buffer.from(rangeEnd).toString("base64")} ${prevKv}`;
 }
 
 /** Whether the stream may be opened again after ending so. */
@@ -307,7 +309,10 @@ function isPassing(code: StatusCode, message: string): boolean {
 }
 
 /** As etcd's client reads it: no key at all is every key. */
-function namespacedRange(namespace: Namespace, { key, rangeEnd }: WatchRange): WatchRange {
+function namespacedRange(
+  namespace: Namespace,
+  { key, rangeEnd }: WatchRange,
+): Omit<WatchRange, "prevKv"> {
   return namespace.keys({ key, rangeEnd });
 }
 
