@@ -1,7 +1,7 @@
 // What a worker's instances print: live, searched in all that the agents keep, or as a file. Also of instances and
 // workers that are gone.
 
-import { useEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import type { LogSourceList, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatNumberOf } from "../lib/format.ts";
 import { withQuery } from "../lib/request.ts";
@@ -38,7 +38,9 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
   const show = (change: Route["query"]) =>
     goTo(linkTo(["workers", name], { ...query, ...change }), true);
   const [typed, setTyped] = useState(search);
-  useEffect(() => {
+  // Not a frame later: a timer that is left over would lead back to the place before.
+  useLayoutEffect(() => {
+    if (typed === search) return;
     const timer = setTimeout(show, TYPING_MS, { search: typed });
     return () => clearTimeout(timer);
   }, [typed, query]);
