@@ -47,6 +47,8 @@ export async function logs(run: CommandRun, words: string[], flags: LogFlags): P
     const search = check(logsQuerySchema.shape.search, flags.search, "--search");
     const sources = await findLogs(store, name, { slot, agent });
     for await (const piece of readWorkerLogs(store, sources, {
+      slot,
+      agent,
       follow,
       lines,
       all,

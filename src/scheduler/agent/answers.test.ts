@@ -177,3 +177,23 @@ test("a worker's usage is that of its instances together, and says whose part is
     ["lost"],
   ]);
 });
+
+test("who follows a worker gets instances that come later, and leaves no request behind", async () => {
+  const { store, signal, append } = open();
+  const client = store.client();
+  append("0/log", "first\n");
+  let seen = "";
+  for await (const chunk of readWorkerLogs(client, await findLogs(client, "demo"), {
+    lines: 1,
+    follow: true,
+    signal,
+  })) {
+    seen += Buffer.from(chunk).toString();
+    if (seen.includes("second")) break;
+    if (seen === "") continue;
+    append("1/log", "second\n");
+    store.commit([], [{ put: keys.claim("demo", "1"), value: '{"agent":"one"}' }]);
+  }
+  expect(seen).toBe("first\ndemo/1 | second\n");
+  await vi.waitFor(() => expect(store.read([prefixes.logRequests]).entries).toEqual([]), patience);
+});

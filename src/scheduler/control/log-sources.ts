@@ -83,8 +83,8 @@ export async function findLogs(
   worker: string,
   { slot, agent }: LogChoice = {},
 ): Promise<LogSource[]> {
-  const asked = (await readLogSources(store, worker)).filter(
-    (source) => (slot ?? source.slot) === source.slot && (agent ?? source.agent) === source.agent,
+  const asked = (await readLogSources(store, worker)).filter((source) =>
+    isChosen(source, { slot, agent }),
   );
   const hasListed = asked.some(({ standing }) => standing === "listed");
   const meant = asked.filter((source, at) => {
@@ -120,4 +120,8 @@ export function logSourceList(found: readonly LogSource[]): LogSourceList {
       isTailOnly,
     })),
   };
+}
+
+export function isChosen(source: LogSource, { slot, agent }: LogChoice): boolean {
+  return (slot ?? source.slot) === source.slot && (agent ?? source.agent) === source.agent;
 }

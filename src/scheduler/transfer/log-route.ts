@@ -43,6 +43,8 @@ export function logRoute(server: TransferServer, { callers }: RouteContext): voi
       const file = [name, query.slot, query.stream].filter(Boolean).join("-");
       if (all) reply.header("content-disposition", `attachment; filename="${file}.log"`);
       reply.type("text/plain; charset=utf-8").header("x-content-type-options", "nosniff");
+      // A quiet log may have no line for hours.
+      if (query.follow) reply.raw.once("pipe", () => reply.raw.flushHeaders());
       return reply.send(Readable.from(withFirst(first, logs), { objectMode: false }));
     },
   );
