@@ -154,7 +154,8 @@ export function age(since: number, now: number): string {
   return `${Math.round(seconds / 86_400)} d`;
 }
 
-function phaseOf({ phase, ready }: InstanceView, colors: Colors): string {
+function phaseOf({ phase, ready, isDone }: InstanceView, colors: Colors): string {
+  if (isDone) return colors.green("done");
   if (ready) return colors.green("ready");
   return phase === "failed" || phase === "lost" ? colors.red(phase) : colors.yellow(phase);
 }

@@ -128,7 +128,7 @@ function showMoves(say: Say, worker: WorkerView, shown: Map<string, string>): bo
     const { id, phase, ready, agent, pid, message } = instance;
     if (phase === "waiting" || phase === "placed") continue;
     if (phase === "starting" && pid === undefined) continue;
-    const state = ready ? "ready" : phase;
+    const state = ready ? "ready" : instance.isDone ? "done" : phase;
     const key = stateOf(instance);
     if (shown.get(id) === key) continue;
     shown.set(id, key);

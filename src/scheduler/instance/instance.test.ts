@@ -243,6 +243,7 @@ describe("a job", () => {
     instance.start();
     await world.advance(5_000);
     expect(outcome()).toMatchObject({ succeeded: true, exitCode: 0 });
+    expect(instance.facts.isDone).toBe(true);
     expect(world.processes.started).toHaveLength(2);
     expect(await world.disk.list("/i")).not.toContain("run.json");
   });

@@ -228,6 +228,7 @@ export class ProcessInstance implements Instance {
       progress: undefined,
       startedAt: undefined,
       restartAt: undefined,
+      isDone: undefined,
     });
     const counted = { restarts: this.#facts.restarts, restartsAsked: this.#restartsAsked };
     return launch(this.#options, surroundings, counted, {
@@ -341,12 +342,12 @@ export class ProcessInstance implements Instance {
     const { clock, files } = this.#dependencies;
     const { exitCode, signal, startedAt, lastLines } = this.#facts;
     const { attempts, windowMs } = this.#options.spec.restart;
-    const mayRestart = restartPolicy(this.#options.spec) !== "never";
+    const mayRestart = restartPolicy(this.#options.spec) !== "never" && attempts > 0;
     const isTooOften = !end.succeeded && mayRestart && !end.isMachines;
     const limit = `${attempts} restarts within ${describeMs(windowMs)} are its limit`;
     const outcome: InstanceOutcome = {
       ...{ succeeded: end.succeeded, exitCode, signal, startedAt, endedAt: clock.wallNow() },
-      ...(lastLines && { lastLines }),
+      ...(lastLines && !end.succeeded && { lastLines }),
       message: isTooOften ? `${end.message}; ${limit}` : end.message,
     };
     const order = { ...this.#options, restartsAsked: this.#restartsAsked };
@@ -358,7 +359,15 @@ export class ProcessInstance implements Instance {
   #showOutcome(outcome: InstanceOutcome): void {
     const { succeeded, exitCode, signal, startedAt, message, lastLines } = outcome;
     const phase = succeeded ? "stopping" : "failed";
-    this.#set({ phase, exitCode, signal, startedAt, message, lastLines });
+    this.#set({
+      phase,
+      exitCode,
+      signal,
+      startedAt,
+      message,
+      lastLines,
+      isDone: succeeded || undefined,
+    });
     this.#settleEnded(outcome);
   }
 

@@ -97,7 +97,7 @@ export class Vitals {
     const message = isDaemon
       ? BACKGROUND
       : `${describeEnd(end)}; what it left in the background was ended too`;
-    return { succeeded, ranMs, message };
+    return { succeeded: !isDaemon, ranMs, message };
   }
 
   #noteUnwell(why: string): void {

@@ -187,6 +187,8 @@ export const stateRecordSchema = z.object({
   lastLines,
   /** During `backoff`: when it starts again. */
   restartAt: time.optional(),
+  /** It has ended with 0, and is not to start again. */
+  isDone: z.boolean().optional(),
   /** In words: why it is not ready, or what went wrong. */
   message: z.string().default(""),
   cpuUsed: z.number().default(0),

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { keys } from "../model/keys.ts";
 import type { WorkerRecord } from "../model/records.ts";
 import { workerView } from "../view/worker-view.ts";
 import { type Fate, PlanWorld, type TestSpec } from "./testing/plan-world.ts";
@@ -61,4 +62,12 @@ test("last words outlast a roll-back", () => {
     deployment: { state: "rolled-back" },
     lastWords: { lines: ["words of 2"] },
   });
+});
+
+test("a service that may end and has ended with 0 is done, and no failure of its deployment", () => {
+  const { world, after } = open("starting", { restart: { policy: "on-failure" } });
+  const key = keys.state("a", "web", "0");
+  world.idle.add("a");
+  world.put(key, { ...world.json<object>(key), phase: "stopping", isDone: true });
+  expect(after(hourMs)).toMatchObject({ status: "done", deployment: { state: "succeeded" } });
 });

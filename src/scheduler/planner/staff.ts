@@ -69,6 +69,11 @@ export function isReady({ state, order }: Placed): boolean {
   return state?.ready === true && state.generation === order?.value.generation;
 }
 
+/** Of a service that may end: it has, with 0. It keeps its slot, so that it is not started elsewhere. */
+export function isDone({ state, order }: Placed): boolean {
+  return state?.isDone === true && state.generation === order?.value.generation;
+}
+
 /** "demo/0 on agent a: exit code 1" */
 export function describe({ worker, slot, state }: Placed): string {
   const where = state ? ` on agent ${state.agent}` : "";
@@ -91,6 +96,7 @@ export function lastWordsIn(worker: WorkerPicture, generation: number): LastWord
 
 /** Ready for as long as an update asks for. When it only has to last a bit longer, the plan looks again then. */
 export function isHealthy(planning: Planning, placed: Placed, healthyMs: number): boolean {
+  if (isDone(placed)) return true;
   if (!isReady(placed) || placed.readySeenMs === undefined) return false;
   const healthyAtMs = placed.readySeenMs + healthyMs;
   if (healthyAtMs <= planning.now.ms) return true;

@@ -113,6 +113,8 @@ export const instanceViewSchema = z
     lastLines,
     /** During `backoff`: when it starts again. */
     restartAt: time.optional(),
+    /** It has ended with 0, and is not to start again. */
+    isDone: z.boolean().optional(),
     /** From 0 to 1. */
     progress: z.number().optional(),
     /** Why it is not ready, in words; empty when all is well. */
@@ -157,7 +159,7 @@ export const workerStatusSchema = z.enum([
   "stopped",
   /** A schedule between two runs. */
   "scheduled",
-  /** A job that has succeeded. */
+  /** A job that has succeeded, or a service that has ended with 0 and is not to start again. */
   "done",
   "failed",
   /** Deleted; its last instances are ending. */

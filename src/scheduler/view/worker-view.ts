@@ -154,8 +154,12 @@ function statusOf(worker: WorkerPicture, view: Omit<WorkerView, "status">): Work
   const isCurrent = (instance: InstanceView) =>
     instance.generation === generation || instance.generation === sameAs;
   const current = instances.filter(isCurrent);
-  const isComplete = current.filter(({ ready }) => ready).length >= wanted;
-  if (isComplete && instances.length === wanted && current.length === wanted) return "running";
+  const isComplete =
+    current.filter(({ ready, isDone }) => ready || (isDone && spec.kind === "service")).length >=
+    wanted;
+  if (isComplete && instances.length === wanted && current.length === wanted) {
+    return view.ready > 0 ? "running" : "done";
+  }
   if (problems.length > 0) return "degraded";
   const isUpdate = placed > Math.min(current.length, wanted);
   return isUpdate ? "updating" : "starting";
