@@ -48,7 +48,7 @@ test("only tests import the length, or the rest would miss them", () => {
 test.each([
   ["src/wal/wal.ts", "test/cluster/damage.process.test.ts"],
   ["src/scheduler/agent/guard-process.ts", "test/cluster/agent.process.test.ts"],
-  ["src/groupcache/group.ts", "test/store-examples.process.test.ts"],
+  ["src/groupcache/local-group.ts", "test/store-examples.process.test.ts"],
   ["src/dashboard/page/gone.css", "test/dashboard/page.process.test.ts"],
   ["docs/operate/tls.md", "test/operate.process.test.ts"],
   ["examples/service.mjs", "test/micro/killed-instance.process.test.ts"],
@@ -63,7 +63,7 @@ test("a change brings no test that can not notice it", () => {
   const file = "test/cluster/damage.process.test.ts";
   expect(addedFor(file)).toEqual([file]);
   expect(addedFor("STYLE.md")).toEqual([]);
-  expect(addedFor("src/groupcache/group.ts")).not.toContain(file);
+  expect(addedFor("src/groupcache/local-group.ts")).not.toContain(file);
 });
 
 test("paths choose tests of any kind, and other options are vitest's", () => {
