@@ -199,6 +199,8 @@ export class Faults {
   #damageLog(machine: Machine): void {
     const voters = machine.replica?.members().filter(({ isLearner }) => !isLearner) ?? [];
     if (this.#hasDamaged || voters.length < 3 || this.#world.changes.isBusy) return;
+    // It may not have heard of a removal yet, and of two voters none can be replaced.
+    if (voters.filter(({ ID }) => !this.#world.changes.mayBeRemoved.has(ID)).length < 3) return;
     this.#hasDamaged = true;
     machine.crash(false);
     void machine.damageLog(this.#random).then(() => this.#restartLater(machine));

@@ -18,6 +18,8 @@ export class MembershipChanges {
   readonly #random: Random;
   #isBusy = false;
   done = 0;
+  /** Those whose removal was asked for, whatever the answer. */
+  readonly mayBeRemoved = new Set<bigint>();
 
   /** A change is under way, or may be. */
   get isBusy(): boolean {
@@ -99,6 +101,7 @@ export class MembershipChanges {
 
   #remove(asked: MemberReplica, id: bigint): void {
     this.#world.story.note("operator", () => `removes ${id.toString(16)}`);
+    this.mayBeRemoved.add(id);
     this.#watch(asked.reconfigurer.removeMember(id), () => {});
   }
 

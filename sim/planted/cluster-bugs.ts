@@ -106,7 +106,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   {
     name: "a leader answers reads without asking a quorum",
     seedsMax: 200,
-    likelySeed: 52,
+    likelySeed: 34,
     plant: () =>
       replaceMethod(
         MemberReplica,
