@@ -39,7 +39,7 @@ const mebibyte = 1024 * 1024;
 
 export class ChannelCalls implements CallOwner {
   readonly deadlines: DeadlineWheel;
-  readonly budget = new ByteBudget(256 * mebibyte);
+  readonly budget: ByteBudget;
   readonly streamHighWaterBytes: number;
   started = 0;
   succeeded = 0;
@@ -72,6 +72,7 @@ export class ChannelCalls implements CallOwner {
     this.streamHighWaterBytes = options.streamHighWaterBytes ?? 65_536;
     const { authority, userAgent = "grpc-portal/0.1" } = options;
     this.#headers = new RequestHeaders(clock, authority, userAgent);
+    this.budget = new ByteBudget(Math.max(256 * mebibyte, options.maxReceiveMessageBytes ?? 0));
     this.#keptBytes = new ByteBudget(options.retryBytesMax ?? 16 * mebibyte);
     this.#attemptOwner = {
       deadlines: this.deadlines,
