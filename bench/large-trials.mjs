@@ -81,7 +81,7 @@ async function transactions(load, times, row) {
 
 async function leases(load, times, row) {
   const count = 10_000 * times;
-  const TTL = 2 + times;
+  const TTL = 4 + times;
   const leaseOf = (at) => BigInt(at + 1);
   await row("granting leases", count, () =>
     each(200, count, (at) => load.bytesOf("leaseGrant", { ID: leaseOf(at), TTL })),

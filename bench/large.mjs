@@ -1,5 +1,5 @@
 // `npm run bench -- large`: what one large request costs, and what a probe that reads all the time sees meanwhile. Every
-// trial runs at its usual size and at ten times that, each time on a new member. Some four minutes.
+// trial runs at its usual size and at ten times that, each time on a new member. Some two minutes.
 //
 //   npm run bench -- large [--only NAME,...] [--times 1,10] [--server portal|etcd] [--limit-mb N] [--out FILE]
 //     --only        of the groups in large-trials.mjs; then the rows are printed and no file is written
