@@ -389,7 +389,7 @@ export class MemberReplica implements Replica {
       status: this.raftStatus(),
       peers: this.peers(),
       transferTo: (id) => this.#transferTo(id),
-      isLeader: () => this.isLeader,
+      isSuccessorKnown: () => !this.isLeader && this.#raw.leader !== 0n,
     });
   }
 

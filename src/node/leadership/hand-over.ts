@@ -12,10 +12,13 @@ export interface HandOverParts {
   readonly status: RaftStatus;
   readonly peers: readonly PeerHealth[];
   transferTo(id: bigint): void;
-  isLeader(): boolean;
+  /** Until then others may still send their proposals here. */
+  isSuccessorKnown(): boolean;
 }
 
 const lookMs = 5;
+/** For proposals that are on their way here, or from here to the successor. */
+const lingerMs = 50;
 
 /** Resolves when another member leads, or after an election timeout; at once when there is nobody to take over. */
 export async function handOver(parts: HandOverParts): Promise<void> {
@@ -28,5 +31,6 @@ export async function handOver(parts: HandOverParts): Promise<void> {
   if (best === undefined) return;
   parts.transferTo(best.id);
   const deadlineMs = clock.now() + electionTimeoutMs;
-  while (parts.isLeader() && clock.now() < deadlineMs) await delay(clock, lookMs);
+  while (!parts.isSuccessorKnown() && clock.now() < deadlineMs) await delay(clock, lookMs);
+  await delay(clock, lingerMs);
 }

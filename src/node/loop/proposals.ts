@@ -42,6 +42,8 @@ interface OwnProposal extends Proposal {
 }
 
 const nothing = new Uint8Array();
+/** In the place of a proposer that waits at another member. */
+const elsewhere: Proposer = { reply() {}, fail() {} };
 
 export class Proposals {
   readonly #limits: ProposalLimits;
@@ -51,6 +53,8 @@ export class Proposals {
   readonly #memory = new Slabs();
   #waiting: OwnProposal[] = [];
   #mayHoldDuties = false;
+  /** Since nothing waited. */
+  #forwardedBytes = 0;
   /**
    * All that have a proposer, oldest first, among some that are over. Outcomes mostly come in this order: a Map by id
    * costs a busy member a tenth of its time.
@@ -106,6 +110,21 @@ export class Proposals {
     const counter = this.#ids.next();
     const data = encodeConfChange({ ...change, id: this.#ids.toBigInt(counter) });
     this.#add(EntryType.confChange, data, counter, proposer);
+  }
+
+  /**
+   * Commands that another member has sent here while leadership changes hands. They go on to the next leader, as far
+   * as there is room: their member does not learn that they were dropped, and would wait until its time is over.
+   */
+  addForwarded(proposals: readonly Proposal[]): void {
+    if (this.#waiting.length === 0) this.#forwardedBytes = 0;
+    const startedMs = this.#clock.now();
+    for (const { type, data } of proposals) {
+      this.#forwardedBytes += data.length;
+      if (!this.hasRoom || this.#forwardedBytes > this.#limits.maxPendingBytes) return;
+      if (type === EntryType.normal)
+        this.#waiting.push({ type, data, counter: 0, startedMs, proposer: elsewhere });
+    }
   }
 
   /** The first that wait: `bytesMax` at most, but one in any case. They wait on until `handedOn` is called. */

@@ -151,7 +151,11 @@ export class RaftLoop {
   /** Messages of peers. */
   receive(messages: readonly Message[]): void {
     this.tell((raw) => {
-      for (const message of messages) raw.step(message);
+      for (const message of messages) {
+        if (raw.step(message) !== "dropped") continue;
+        const isChanging = raw.leadTransferee !== 0n || raw.leader === 0n;
+        if (isChanging) this.#proposals.addForwarded(message.entries);
+      }
     });
   }
 
