@@ -252,6 +252,7 @@ test("a large flush of history is not written again, unless its file has much el
 test("a merge gives up before the disk is full", async () => {
   const { backend, databases } = await inMemory();
   await write(backend, 0, 2000, 2048);
+  await write(backend, 1000, 1001, 2048);
   let freeBytes = 3_000_000;
   vi.spyOn(databases, "freeBytes").mockImplementation(async () => (freeBytes -= 900_000));
   await expect(backend.defragment()).rejects.toThrow("merging would fill the disk");
