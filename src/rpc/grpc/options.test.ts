@@ -131,3 +131,15 @@ it("an interceptor that fails after it has begun its call leaves none open", asy
   await expect(client.one("")).rejects.toThrow("a bug");
   await expect.poll(() => channel.statistics().callsFailed).toBe(1);
 });
+
+it("a caller's notes reach its interceptors, and known options are checked all the same", async () => {
+  const seen: unknown[] = [];
+  const reading: ClientInterceptor = (next) => (method, options, listener) => {
+    seen.push(options);
+    return next(method, options, listener);
+  };
+  const { client } = openText((await serveText()).address, { interceptors: [reading] });
+  expect(await client.one("x", { tenant: "blue" } as never)).toBe("x");
+  await expect(client.one("x", { tenant: "red", signal: 1 } as never)).rejects.toThrow("signal");
+  expect(seen).toMatchObject([{ tenant: "blue" }]);
+});

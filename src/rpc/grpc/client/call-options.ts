@@ -87,9 +87,10 @@ export function optionsOf(given: CallOptions | undefined): CallOptions {
   return { metadata, signal, deadlineMs };
 }
 
-/** The same for what interceptors hand on, who may have added notes of their own for each other and for a balancer. */
-export function checkedAfterInterceptors(given: CallInit | undefined): CallOptions {
-  if (rules.accepts(given)) return checkedOptions(given);
+/** The same where the program has interceptors or balancers: other names may be notes for those. */
+export function checkedWithNotes(given: CallInit | undefined): CallOptions {
+  if (rules.accepts(given) || !Kind.object.accepts(given) || given instanceof Metadata)
+    return checkedOptions(given);
   const known = Object.entries(given ?? {}).filter(([name]) => Object.hasOwn(kinds, name));
   return { ...givenOptions(given), ...checkedOptions(Object.fromEntries(known)) } as CallOptions;
 }

@@ -141,6 +141,7 @@ export class Channel {
       options.interceptors ?? [],
       (method, callOptions, listener, outermost) =>
         calls.start(method, callOptions, listener, outermost),
+      options.balancers !== undefined,
     );
   }
 

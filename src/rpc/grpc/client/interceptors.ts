@@ -12,7 +12,7 @@ import type {
   MethodInfo,
   StartCall,
 } from "../types.ts";
-import { checkedAfterInterceptors, checkedOptions } from "./call-options.ts";
+import { checkedOptions, checkedWithNotes } from "./call-options.ts";
 import { isQuiet, type OwnListener } from "./caller-listener.ts";
 import { PassingListener } from "./passing-listener.ts";
 
@@ -33,13 +33,15 @@ export type StartInnermost = (
 export function intercepted(
   interceptors: readonly ClientInterceptor[],
   innermost: StartInnermost,
+  hasOwnBalancers = false,
 ): StartCall {
   if (interceptors.length === 0) {
-    return (method, options, listener) => innermost(method, checkedOptions(options), listener);
+    const checked = hasOwnBalancers ? checkedWithNotes : checkedOptions;
+    return (method, options, listener) => innermost(method, checked(options), listener);
   }
   let start: StartCall = (method, options, listener) => {
     const outermost = (options as MarkedOptions | undefined)?.[waits];
-    const call = innermost(method, checkedAfterInterceptors(options), listener, outermost);
+    const call = innermost(method, checkedWithNotes(options), listener, outermost);
     if (outermost !== undefined) outermost.begun = call;
     return call;
   };
@@ -51,7 +53,7 @@ export function intercepted(
   }
   return (method, options, listener) => {
     const outermost = new FirstEnd(listener);
-    const marked: MarkedOptions = { ...checkedOptions(options), [waits]: outermost };
+    const marked: MarkedOptions = { ...checkedWithNotes(options), [waits]: outermost };
     try {
       const call = start(method, marked, outermost);
       if (typeof call?.halfClose === "function") return call;
