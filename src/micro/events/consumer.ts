@@ -7,6 +7,7 @@ import { type Logger, silentLogger } from "../../base/log.ts";
 import { mayBeIgnored } from "../../base/may-be-ignored.ts";
 import { Wakeup } from "../../base/wakeup.ts";
 import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
+import { ProcessHold } from "../../io/process-hold.ts";
 import { deadLetter, isDeadLetterTopic } from "./dead-letters.ts";
 import type { StoredMessage, TakenMessage, TopicReader, Topics } from "./topics.ts";
 
@@ -50,6 +51,7 @@ export class Consumer implements AsyncDisposable {
   #options: Required<ConsumerOptions>;
   readonly #stop = new AbortController();
   readonly #pending = new Map<TakenMessage, Timer>();
+  readonly #processHold = new ProcessHold();
   readonly #room = new Wakeup();
   #last: Promise<unknown> = Promise.resolve();
   #closing: Promise<void> | undefined;
@@ -113,7 +115,8 @@ export class Consumer implements AsyncDisposable {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       if (this.#pending.size >= this.#options.pendingMax) {
-        await this.#room.wait();
+        // Nothing is read meanwhile, so no call keeps the process alive.
+        await this.#processHold.during(this.#room.wait());
         continue;
       }
       const taken = await this.#take(signal);
