@@ -1,7 +1,8 @@
 // A member inside this process: the same server as `portal server`, started and stopped by a program.
 
+import { hint, LenientRules } from "./base/lenient-rules.ts";
 import { type Logger, silentLogger } from "./base/log.ts";
-import { Kind, OptionRules } from "./base/option-rules.ts";
+import { Kind } from "./base/option-rules.ts";
 import { Client } from "./client/client.ts";
 import type { FlagTexts } from "./config/arguments.ts";
 import { ConfigError } from "./config/config-error.ts";
@@ -23,17 +24,24 @@ export interface PortalOptions {
   readonly log?: Logger;
 }
 
-const rules = new OptionRules<PortalOptions>(
+class StartRules extends LenientRules<PortalOptions> {
+  protected override refusal(fault: string): Error {
+    return new ConfigError(fault);
+  }
+}
+
+const rules = new StartRules(
   "Portal.start",
   {
     dataDir: Kind.text,
-    memory: Kind.boolean,
+    // Nothing but `true` itself gives up the disk.
+    memory: Kind.oneOf(true, false),
     listen: Kind.text,
     name: Kind.text,
     flags: Kind.object,
     log: Kind.object,
   },
-  { port: 'give listen: "127.0.0.1:2379"' },
+  { port: hint('give listen: "127.0.0.1:2379"') },
 );
 
 /**
@@ -63,9 +71,8 @@ export class Portal implements AsyncDisposable {
   }
 
   /** Resolves when the member serves. Rejects with a ConfigError or StatusError that says what to do. */
-  static async start(options: PortalOptions = {}): Promise<Portal> {
-    const fault = rules.faultIn(options);
-    if (fault !== undefined) throw new ConfigError(fault);
+  static async start(given: PortalOptions = {}): Promise<Portal> {
+    const options = rules.read(given);
     const url = `http://${options.listen ?? "127.0.0.1:0"}`;
     const texts = new Map<FlagName, string>([
       ["listen-client-urls", url],
@@ -84,8 +91,8 @@ export class Portal implements AsyncDisposable {
         import("./config/flag-table.ts"),
       ]);
     for (const [flag, text] of Object.entries(options.flags ?? {})) {
-      if (!isFlagName(flag)) throw unknownFlag(flag);
-      if (text !== undefined) texts.set(flag, String(text));
+      if (!isFlagName(flag)) process.emitWarning(unknownFlag(flag).message);
+      else if (text !== undefined && text !== null) texts.set(flag, String(text));
     }
     const { config } = buildServerConfig("portal", texts satisfies FlagTexts);
     const server = await startServer(config, options.log ?? silentLogger, {

@@ -1,11 +1,11 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { LenientRules } from "./lenient-rules.ts";
+import { insteadOf, LenientRules } from "./lenient-rules.ts";
 import { Kind } from "./option-rules.ts";
 
 const rules = new LenientRules<Record<string, unknown>>(
   "a call",
   { timeoutMs: Kind.timeout, key: Kind.text },
-  { timeout: "give timeoutMs" },
+  { timeout: insteadOf("timeoutMs") },
 );
 
 test("digits stand for a number where one is wanted", () => {
@@ -23,4 +23,14 @@ test("an unknown name is told once", () => {
   onTestFinished(() => warn.mockRestore());
   for (const key of ["a", "b"]) expect(rules.read({ key, colour: "red" })).toEqual({ key });
   expect(warn.mock.calls).toEqual([[expect.stringContaining('"colour" is not an option')]]);
+});
+
+test("a name from elsewhere is no trap beside the right one, or when it asks for nothing", () => {
+  expect(rules.read({ timeout: 5, timeoutMs: 5 })).toEqual({ timeoutMs: 5 });
+  expect(rules.read({ timeout: false })).toEqual({});
+});
+
+test("inherited options count", () => {
+  const options = Object.assign(Object.create({ key: "a" }), { timeoutMs: "5" });
+  expect(rules.read(options)).toEqual({ timeoutMs: 5, key: "a" });
 });

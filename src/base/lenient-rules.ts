@@ -1,7 +1,26 @@
 // Rules for options that programs share between several takers, or read from their environment. What can not work is
 // refused as by OptionRules; a name that is merely unknown is a warning, once, and digits stand for their number.
 
-import { type OptionKind, type OptionKinds, OptionRules } from "./option-rules.ts";
+import { Kind, type OptionKind, type OptionKinds, OptionRules } from "./option-rules.ts";
+import { Status, StatusError } from "./status.ts";
+
+type Given = Readonly<Record<string, unknown>>;
+
+/** For a name that people know from elsewhere. A trap is refused: the program relies on something that would not happen. */
+export interface Advice {
+  readonly text: string;
+  isTrap(options: Given): boolean;
+}
+
+/** Goes with the warning: the name may well be meant for another taker. */
+export function hint(text: string): Advice {
+  return { text, isTrap: () => false };
+}
+
+/** A trap unless the option that does the job is there, too. */
+export function insteadOf(name: string, text = `give ${name}`): Advice {
+  return { text, isTrap: (options) => options[name] === undefined };
+}
 
 /** Then there have been enough. */
 const warningsMax = 20;
@@ -9,46 +28,70 @@ const warningsMax = 20;
 export class LenientRules<Options extends object> {
   readonly #rules: OptionRules<Options>;
   readonly #kinds: ReadonlyMap<string, OptionKind>;
-  readonly #refused: ReadonlySet<string>;
+  readonly #advice: ReadonlyMap<string, Advice>;
   readonly #warned = new Set<string>();
 
-  /** The names in `advice` are refused: a program that gives them relies on something that would not happen. */
   constructor(
     owner: string,
     kinds: OptionKinds<Options>,
-    advice: Readonly<Record<string, string>> = {},
+    advice: Readonly<Record<string, Advice>> = {},
   ) {
-    this.#rules = new OptionRules(owner, kinds, advice);
     this.#kinds = new Map(Object.entries(kinds));
-    this.#refused = new Set([...Object.keys(kinds), ...Object.keys(advice)]);
+    this.#advice = new Map(Object.entries(advice));
+    const texts = [...this.#advice].map(([name, { text }]) => [name, text]);
+    this.#rules = new OptionRules(owner, kinds, Object.fromEntries(texts));
   }
 
-  /** The options to go by: the same object where nothing is amiss. Throws a StatusError INVALID_ARGUMENT. */
-  read(options: Options): Options {
+  /** The options to go by: the same object where nothing is amiss. Throws what `refusal` makes. */
+  read<Read extends object = Options>(options: Read): Read {
     if (this.#rules.accepts(options)) return options;
-    // `ids.map(client.get)` gives the index.
-    if (typeof options === "number") return {} as Options;
-    if (typeof options !== "object" || Object.keys(options).length === 0)
-      this.#rules.check(options);
+    // `ids.map(client.get)` gives the index, `isUrgent && { timeoutMs }` gives false.
+    if (typeof options === "number" || !options) return {} as Read;
+    const isList = Symbol.iterator in Object(options);
+    if (isList || !Kind.object.accepts(options) || Object.keys(options).length === 0)
+      this.#check(options);
+    const given = options as Given;
     const read: Record<string, unknown> = {};
-    for (const [name, value] of Object.entries(options)) {
-      const kind = this.#kinds.get(name);
-      if (!this.#refused.has(name)) this.#warn(this.#rules.faultIn({ [name]: value }));
-      else if (kind === undefined || kind.accepts(value)) read[name] = value;
-      // `log: isVerbose && log` says that there is none.
-      else if (value !== false) read[name] = isDigits(value) ? Number(value) : value;
+    for (const [name, kind] of this.#kinds) {
+      const value = meant(given[name], kind);
+      if (value !== undefined) read[name] = value;
     }
-    this.#rules.check(read as Options);
-    return read as Options;
+    this.#check(read);
+    for (const [name, value] of Object.entries(given)) {
+      if (this.#kinds.has(name)) continue;
+      if (value && this.#advice.get(name)?.isTrap(given)) this.#check({ [name]: value });
+      this.#warn(name, value);
+    }
+    return read as Read;
   }
 
-  #warn(fault: string | undefined): void {
-    if (fault === undefined || this.#warned.has(fault) || this.#warned.size >= warningsMax) return;
-    this.#warned.add(fault);
+  protected refusal(fault: string): Error {
+    return new StatusError(Status.INVALID_ARGUMENT, fault, { notExecuted: true });
+  }
+
+  #check(options: unknown): void {
+    const fault = this.#rules.faultIn(options);
+    if (fault !== undefined) throw this.refusal(fault);
+  }
+
+  #warn(name: string, value: unknown): void {
+    if (this.#warned.has(name) || this.#warned.size >= warningsMax) return;
+    const fault = this.#rules.faultIn({ [name]: value });
+    if (fault === undefined) return;
+    this.#warned.add(name);
     process.emitWarning(fault);
   }
 }
 
-function isDigits(value: unknown): boolean {
-  return typeof value === "string" && /^\d+(\.\d+)?$/.test(value);
+const truths: ReadonlySet<unknown> = new Set([1, "1", "true"]);
+
+/** What JavaScript makes of `value` where `kind` is wanted, if its giver can have meant nothing else. */
+function meant(value: unknown, kind: OptionKind): unknown {
+  if (value === undefined || value === null || kind.isExact || kind.accepts(value)) return value;
+  if (kind === Kind.boolean) return truths.has(value) || value || false;
+  const isNumeric = typeof value === "string" || typeof value === "bigint";
+  const number = isNumeric ? Number(value) : Number.NaN;
+  if (!Number.isNaN(number) && kind.accepts(number)) return number;
+  // `log: isVerbose && log` says that there is none.
+  return value === false || value === "" || value === 0 ? undefined : value;
 }

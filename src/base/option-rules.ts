@@ -7,6 +7,8 @@ import { Status, StatusError } from "./status.ts";
 export interface OptionKind {
   /** Goes on from "must be": "a number of milliseconds". */
   readonly wanted: string;
+  /** Lenient rules, too, take no other value for it, and none for its absence. */
+  readonly isExact?: boolean;
   /** Not asked about undefined and null, which stand for an option that is not given. */
   accepts(value: unknown): boolean;
 }
@@ -99,6 +101,8 @@ export function givenOptions<Options extends object>(options: Options | null | u
 export const Kind = {
   boolean: kind("true or false", (value) => typeof value === "boolean"),
   text: kind("a string", (value) => typeof value === "string"),
+  /** A `false` that was passed over would make a call as somebody else. */
+  secret: { ...kind("a string", (value) => typeof value === "string"), isExact: true },
   number: kind("a number", isNumber),
   bigint: kind("a bigint", (value) => typeof value === "bigint"),
   /** Infinity is one. */

@@ -1,5 +1,6 @@
 // Users, roles and what they may do. Administrative: all of it needs the root role once authentication is on.
 
+import { insteadOf } from "../base/lenient-rules.ts";
 import { Kind } from "../base/option-rules.ts";
 import type { Permission as WirePermission } from "../wire/generated/auth.ts";
 import { Permission_Type as WireType } from "../wire/generated/auth.ts";
@@ -53,10 +54,14 @@ const WIRE_TYPES = {
   readwrite: WireType.READWRITE,
 } as const satisfies Record<PermissionType, number>;
 
-const newUserRules = new ClientRules("a new user", {
-  password: Kind.text,
-  noPassword: Kind.boolean,
-});
+const newUserRules = new ClientRules(
+  "a new user",
+  {
+    password: Kind.secret,
+    noPassword: Kind.boolean,
+  },
+  { pass: insteadOf("password") },
+);
 
 type AuthCalls = Caller["transport"]["auth"];
 type RpcOptions = Parameters<AuthCalls["authStatus"]>[1];
@@ -97,8 +102,8 @@ export class Auth {
   }
 
   async userAdd(name: string, user: NewUser, options: CallOptions = {}): Promise<ResponseHeader> {
-    newUserRules.check(user);
-    const noPassword = "noPassword" in user && user.noPassword === true;
+    newUserRules.read(user);
+    const noPassword = "noPassword" in user && Boolean(user.noPassword);
     const password = "password" in user ? user.password : "";
     const request = { name, password, options: { noPassword } };
     return this.#change((auth, rpc) => auth.userAdd(request, rpc), options);

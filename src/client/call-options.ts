@@ -1,7 +1,8 @@
 // What every call of the client takes, and how options are made sure of before anything is sent.
 
 import { types } from "node:util";
-import { Kind, type OptionKind, OptionRules } from "../base/option-rules.ts";
+import { LenientRules } from "../base/lenient-rules.ts";
+import { Kind, type OptionKind } from "../base/option-rules.ts";
 import { invalidArgument } from "./errors.ts";
 
 /** What every call of the client takes. */
@@ -22,21 +23,21 @@ export interface CallOptions {
 }
 
 /** Rules whose refusals are PortalErrors. */
-export class ClientRules<Options> extends OptionRules<Options> {
-  override check(options: unknown): void {
-    const fault = this.faultIn(options);
-    if (fault !== undefined) throw invalidArgument(fault);
+export class ClientRules<Options extends object> extends LenientRules<Options> {
+  protected override refusal(fault: string): Error {
+    return invalidArgument(fault);
   }
 }
 
 export const callKinds = {
   signal: Kind.signal,
-  timeoutMs: Kind.timeout,
+  // NaN, as of a variable that is not set, is no limit.
+  timeoutMs: { ...Kind.timeout, accepts: (value: unknown) => typeof value === "number" },
   deadline: {
     wanted: "a valid Date",
     accepts: (value: unknown) => types.isDate(value) && !Number.isNaN(value.getTime()),
   },
-  token: Kind.text,
+  token: Kind.secret,
   repeatable: Kind.boolean,
 } as const;
 

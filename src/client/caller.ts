@@ -75,10 +75,10 @@ export class Caller {
   async unary<Response>(
     call: (options: RpcCallOptions) => Promise<Response>,
     safety: Safety,
-    options: CallOptions = {},
-    rules: { check(options: unknown): void } = callRules,
+    given: CallOptions = {},
+    rules: { read(options: CallOptions): CallOptions } = callRules,
   ): Promise<Response> {
-    rules.check(options);
+    const options = rules.read(given);
     const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
     const repeatable = safety === "read" || (options.repeatable ?? false);
     let retries: Retries | undefined;

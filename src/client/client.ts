@@ -1,6 +1,7 @@
 // The client: calls to Portal or etcd, grouped by feature. It owns its connections and its two shared
 // streams (watches, lease renewals), and closes them.
 
+import { hint } from "../base/lenient-rules.ts";
 import { Kind } from "../base/option-rules.ts";
 import { StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/clock.ts";
@@ -8,7 +9,7 @@ import { wakefulClock } from "../io/wakeful-clock.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import { Auth } from "./auth.ts";
 import type { Bytes } from "./bytes.ts";
-import { ClientRules, limitMsOf } from "./call-options.ts";
+import { ClientRules, callKinds, limitMsOf } from "./call-options.ts";
 import { Caller, type RetryOptions } from "./caller.ts";
 import { Cluster } from "./cluster.ts";
 import { type Credentials, TokenSource } from "./credentials.ts";
@@ -63,8 +64,13 @@ const DEFAULT_MAX_RECEIVE_MESSAGE_BYTES = 256 * 1024 * 1024;
 
 const credentialRules = new ClientRules("auth", {
   name: Kind.text,
-  password: Kind.text,
-  token: Kind.text,
+  password: Kind.either(Kind.text, Kind.number),
+  token: Kind.secret,
+});
+const retryRules = new ClientRules<RetryOptions>("retry", {
+  attempts: Kind.number,
+  minDelayMs: Kind.timeout,
+  maxDelayMs: Kind.timeout,
 });
 const clientRules = new ClientRules<ClientOptions>(
   "Client",
@@ -72,18 +78,17 @@ const clientRules = new ClientRules<ClientOptions>(
     endpoints: Kind.either(Kind.text, Kind.listOf(Kind.text)),
     tls: Kind.either(Kind.object, Kind.boolean),
     auth: Kind.any,
-    timeoutMs: Kind.timeout,
+    timeoutMs: callKinds.timeoutMs,
     connectTimeoutMs: Kind.duration,
-    retry: new ClientRules<RetryOptions>("retry", {
-      attempts: Kind.count,
-      minDelayMs: Kind.duration,
-      maxDelayMs: Kind.duration,
-    }),
-    maxReceiveMessageBytes: Kind.count,
+    retry: Kind.object,
+    maxReceiveMessageBytes: Kind.number,
     namespace: Kind.any,
     holdsProcess: Kind.boolean,
   },
-  { hosts: "give endpoints", credentials: "give tls for certificates, auth for a user" },
+  {
+    hosts: hint("give endpoints"),
+    credentials: hint("give tls for certificates, auth for a user"),
+  },
 );
 
 /**
@@ -106,8 +111,8 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
   readonly #options: ClientOptions;
   readonly #dependencies: ClientDependencies;
 
-  constructor(options: ClientOptions = {}, dependencies: ClientDependencies = {}) {
-    clientRules.check(options);
+  constructor(given: ClientOptions = {}, dependencies: ClientDependencies = {}) {
+    const options = clientRules.read(given);
     const connections = connect(options, dependencies);
     super(new Keyspace(options.namespace), connections);
     this.#connections = connections;
@@ -170,7 +175,11 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
       maxReceiveMessageBytes: options.maxReceiveMessageBytes ?? DEFAULT_MAX_RECEIVE_MESSAGE_BYTES,
     });
   const timeoutMs = limitMsOf(options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
-  const { attempts = 12, minDelayMs = 25, maxDelayMs = 1_000 } = options.retry ?? {};
+  const {
+    attempts = 12,
+    minDelayMs = 25,
+    maxDelayMs = 1_000,
+  } = retryRules.read(options.retry ?? {});
   const caller = new Caller(
     {
       timeoutMs,
@@ -199,7 +208,7 @@ function tokenSource(
   credentials: Credentials,
   timeoutMs: number,
 ): TokenSource {
-  credentialRules.check(credentials);
+  credentialRules.read(credentials);
   if ("token" in credentials) return new TokenSource(async () => credentials.token);
   return new TokenSource(async () => {
     try {

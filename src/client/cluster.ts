@@ -1,5 +1,6 @@
 // The members of the cluster.
 
+import { insteadOf } from "../base/lenient-rules.ts";
 import { Kind } from "../base/option-rules.ts";
 import type { Member as WireMember } from "../wire/generated/rpc.ts";
 import type { CallOptions } from "./call-options.ts";
@@ -26,7 +27,11 @@ export interface MemberAdded extends MemberList {
 }
 
 const listRules = new ClientRules("memberList", { ...callKinds, serializable: Kind.boolean });
-const addRules = new ClientRules("memberAdd", { ...callKinds, learner: Kind.boolean });
+const addRules = new ClientRules(
+  "memberAdd",
+  { ...callKinds, learner: Kind.boolean },
+  { isLearner: insteadOf("learner") },
+);
 
 export class Cluster {
   readonly #caller: Caller;

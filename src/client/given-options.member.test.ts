@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { Status } from "../base/status.ts";
 import { Portal } from "../portal.ts";
 import { Client, KeptKeys, op } from "./index.ts";
@@ -16,17 +16,13 @@ afterAll(() => portal.close());
 const js = (value: unknown) => value as never;
 
 test.each<[string, () => unknown]>([
-  ["give endpoints", () => new Client(js({ hosts: portal.endpoints }))],
-  ['"username" is not', () => new Client(js({ auth: { username: "a", password: "b" } }))],
   ["give a lease", () => client.put("kept", "2", js({ ttl: 5 }))],
-  ["did you mean timeoutMs", () => client.get("kept", js({ timeout: 5 }))],
-  ["timeoutMs of put must be", () => client.put("kept", "2", js({ timeoutMs: "1000" }))],
+  ["timeoutMs of put must be", () => client.put("kept", "2", js({ timeoutMs: "1s" }))],
+  ["token of put must be", () => client.put("kept", "2", js({ token: false }))],
   ["in the place of the key", () => client.delete("kept", js({ prefix: true }))],
   ['"end" is not', () => client.delete(js({ from: "a", end: "b" }))],
-  ["did you mean prevKv", () => op.delete("kept", js({ prev_kv: true }))],
   ["give startRevision", () => client.watch("kept", js({ revision: 1 }))],
-  ["did you mean ttlMs", () => client.lock("l", js({ ttl: 5 }))],
-  ["did you mean ttlMs", () => client.lease(js({ ttl: 5 }))],
+  ["give a number as ttlMs", () => client.lease(js({ ttl: 5 }))],
   ["is an await missing", () => client.lock("l", js({ lease: Promise.resolve() }))],
   ["a Promise as a step", () => client.txn().do(js(Promise.resolve())).commit()],
   [
@@ -52,14 +48,32 @@ test.each<[string, () => unknown]>([
   expect((await client.getAll("kept")).revision).toBe(revision);
 });
 
-test("an embedded member names the option or flag that it does not have", async () => {
-  await expect(Portal.start(js({ memory: true, datadir: "x" }))).rejects.toThrow(
-    "did you mean dataDir",
-  );
-  await expect(Portal.start(js({ memory: true, flags: { "max-txn-op": "1" } }))).rejects.toThrow(
-    "--max-txn-op",
-  );
+test("options that are shared with others work, and each unknown name is told once", async () => {
+  const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  const shared = { memory: true, port: 80, flags: { "max-txn-op": "1", "max-txn-ops": null } };
+  await using member = await Portal.start(js(shared));
+  await using other = new Client(js({ endpoints: member.endpoints, region: "west" }));
+  for (const key of ["a", "b"]) await other.put(key, "1", js({ timeout: 5 }));
+  const told = ["give listen", "--max-txn-op", '"region" is not', "did you mean timeoutMs"];
+  expect(warn.mock.calls).toEqual(told.map((text) => [expect.stringContaining(text)]));
+  const query = { prefix: "", limit: 1 };
+  expect((await other.getAll(query, query)).kvs).toHaveLength(1);
 });
+
+test.each(["60000", 0, null, Number.NaN])(
+  "values as from the environment: a limit of %s",
+  async (timeoutMs) => {
+    const { endpoints } = portal;
+    await using other = new Client(js({ endpoints, timeoutMs, tls: "", retry: { attempts: "3" } }));
+    await using watcher = other.watch("loose", js({ timeoutMs, prevKv: 1 }));
+    await watcher.ready;
+    await other.put("loose", "1", js({ timeoutMs, ignoreValue: 0, signal: null }));
+    expect((await other.get("loose", js({ keysOnly: 1 })))?.value).toHaveLength(0);
+    await using lock = await other.lock("loose", js({ timeoutMs, ttlSeconds: "70" }));
+    expect(lock.lease.grantedTtlMs).toBe(70_000);
+  },
+);
 
 test("Infinity is no time limit, as 0 is; after a deadline nothing is sent", async () => {
   for (const timeoutMs of [Number.POSITIVE_INFINITY, 0]) {

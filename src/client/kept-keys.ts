@@ -79,8 +79,8 @@ export class KeptKeys implements AsyncDisposable {
     first: KeyspaceClient | KeptKeysOptions,
     second: KeptKeysOptions | KeptKeysDependencies = {},
   ) {
-    const [client, options] = argumentsOf(first, second);
-    rules.check(options);
+    const [client, given] = argumentsOf(first, second);
+    const options = rules.read(given);
     this.#client = client;
     this.#clock = options.clock ?? systemClock;
     this.#log = (options.log ?? silentLogger).named("kept-keys");
@@ -262,7 +262,7 @@ function argumentsOf(
 ): [KeyspaceClient, KeptKeysOptions] {
   if ("client" in second) {
     const { client, clock = systemClock, log = silentLogger } = second;
-    return [client, { clock, log, ...first }];
+    return [client, { ...first, clock, log }];
   }
   if (first && "txn" in first) return [first, second];
   throw invalidArgument(`Cannot keep keys with ${typeName(first)}: give a client first`);

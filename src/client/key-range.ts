@@ -3,7 +3,8 @@
 
 import { prefixEnd as endOfPrefix } from "../base/bytes.ts";
 import { bytesIn, typeName } from "../base/given-bytes.ts";
-import { Kind } from "../base/option-rules.ts";
+import type { Advice } from "../base/lenient-rules.ts";
+import { Kind, OptionRules } from "../base/option-rules.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
 import { ClientRules } from "./call-options.ts";
 import { invalidArgument } from "./errors.ts";
@@ -24,18 +25,19 @@ export interface WireRange {
 }
 
 /** For options by which other clients of etcd say which keys are meant. */
-export const rangeAdvice = {
-  prefix: "give { prefix } in the place of the key",
-  rangeEnd: "give { from, to } in the place of the key",
-} as const;
+export const rangeAdvice: Readonly<Record<string, Advice>> = {
+  // A text is there when one object is both the range and the options.
+  prefix: {
+    text: "give { prefix } in the place of the key",
+    isTrap: ({ prefix }) => !Kind.bytes.accepts(prefix),
+  },
+  rangeEnd: { text: "give { from, to } in the place of the key", isTrap: () => true },
+};
 
+const selectorKinds = { prefix: Kind.any, from: Kind.any, to: Kind.any, all: Kind.any };
+const selectorRules = new ClientRules("a range of keys", selectorKinds);
 /** An end under another name would be no end, and a delete would take all keys behind. */
-const selectorRules = new ClientRules("a range of keys", {
-  prefix: Kind.any,
-  from: Kind.any,
-  to: Kind.any,
-  all: Kind.any,
-});
+const endlessRules = new OptionRules("a range of keys", selectorKinds);
 
 const NOTHING = new Uint8Array(0);
 const ZERO = Uint8Array.of(0);
@@ -60,7 +62,10 @@ export function isKeyRange(selector: KeySelector): selector is KeyRange {
 export function toWireRange(selector: KeySelector): WireRange {
   if (!isKeyRange(selector)) return { key: toBytes(selector), rangeEnd: NOTHING };
   const range = rangeOf(selector);
-  selectorRules.check(selector);
+  const isEndless = "from" in selector && selector.to === undefined;
+  const fault = isEndless ? endlessRules.faultIn(selector) : undefined;
+  if (fault !== undefined) throw invalidArgument(fault);
+  selectorRules.read(selector);
   return range;
 }
 

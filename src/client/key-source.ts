@@ -51,9 +51,8 @@ export class ClientKeySource implements KeySource {
 
   /** `keysOnly`: entries have no values, for a view that stays small however large the values are. */
   constructor(client: KeyspaceClient, options: { readonly keysOnly?: boolean } = {}) {
-    rules.check(options);
     this.#client = client;
-    this.#keysOnly = options.keysOnly ?? false;
+    this.#keysOnly = rules.read(options).keysOnly ?? false;
   }
 
   async read(prefixes: readonly string[]): Promise<Snapshot> {

@@ -119,9 +119,11 @@ export class Kv {
   /** A range in chunks that the server chooses, in one call (RangeStream; etcd 3.7, Portal). */
   async *stream(selector: KeySelector, options: RangeOptions = {}): AsyncGenerator<RangeResult> {
     const request = rangeRequest(this.#keyspace.range(toWireRange(selector)), options);
-    rangeRules.check(options);
     const { kv } = this.#caller.transport;
-    const replies = this.#caller.stream((rpc) => kv.rangeStream(request, rpc), options);
+    const replies = this.#caller.stream(
+      (rpc) => kv.rangeStream(request, rpc),
+      rangeRules.read(options),
+    );
     for await (const { rangeResponse } of replies) {
       if (rangeResponse) yield rangeResult(rangeResponse, this.#keyspace);
     }

@@ -68,10 +68,10 @@ export class Leases {
   async grant(first: LeaseOptions | number, second: GrantOptions = {}): Promise<Lease> {
     if (typeof first !== "object" || first === null)
       return this.#grant(wholeSeconds(first), second);
-    grantRules.check(first);
-    if (!Number.isFinite(first.ttlMs))
+    const options = grantRules.read(first);
+    if (!Number.isFinite(options.ttlMs))
       throw invalidArgument("Cannot grant a lease without an end: give a number as ttlMs");
-    return this.#grant(leaseSecondsOf(first, 0), first);
+    return this.#grant(leaseSecondsOf(options, 0), options);
   }
 
   async #grant(TTL: number, options: GrantOptions): Promise<Lease> {

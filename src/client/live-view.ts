@@ -30,7 +30,7 @@ export interface LiveViewDependencies {
 
 const rules = new ClientRules<LiveViewOptions>("LiveView", {
   prefixes: Kind.listOf(Kind.text),
-  bytesMax: Kind.count,
+  bytesMax: Kind.number,
   onChange: Kind.function,
 });
 
@@ -58,8 +58,8 @@ export class LiveView implements AsyncDisposable {
   #failure: unknown;
   #settleReady!: () => void;
 
-  constructor(options: LiveViewOptions, dependencies: LiveViewDependencies) {
-    rules.check(options);
+  constructor(given: LiveViewOptions, dependencies: LiveViewDependencies) {
+    const options = rules.read(given);
     if (typeof dependencies?.store?.read !== "function") {
       throw invalidArgument(
         "Cannot make a LiveView: give { store: new ClientKeySource(client) } after its options",

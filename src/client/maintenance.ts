@@ -129,9 +129,11 @@ export class Maintenance {
    * long as it does.
    */
   async *snapshot(options: CallOptions = {}): AsyncGenerator<SnapshotPart, void> {
-    callRules.check(options);
     const { maintenance } = this.#caller.transport;
-    const parts = this.#caller.stream((rpc) => maintenance.snapshot({}, rpc), options);
+    const parts = this.#caller.stream(
+      (rpc) => maintenance.snapshot({}, rpc),
+      callRules.read(options),
+    );
     for await (const { blob, remainingBytes, version } of parts) {
       yield { bytes: blob, remainingBytes, version };
     }

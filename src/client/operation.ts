@@ -36,7 +36,7 @@ export type StepOptions<Options> = Omit<Options, "signal" | "timeoutMs" | "deadl
 
 export const op = {
   put(key: Bytes, value: Bytes, options: StepOptions<PutOptions> = {}): Operation<PutResult> {
-    putRules.check(options);
+    putRules.read(options);
     const given = putRequest(key, value, options);
     return {
       writes: true,
@@ -63,7 +63,7 @@ export const op = {
     selector: KeySelector,
     options: StepOptions<RangeOptions> & { readonly countOnly?: boolean } = {},
   ): Operation<RangeResult> {
-    rangeRules.check(options);
+    rangeRules.read(options);
     const range = toWireRange(selector);
     return {
       writes: false,
@@ -81,7 +81,7 @@ export const op = {
     selector: KeySelector,
     options: { readonly prevKv?: boolean } = {},
   ): Operation<DeleteResult> {
-    deleteRules.check(options);
+    deleteRules.read(options);
     const range = toWireRange(selector);
     return {
       writes: true,

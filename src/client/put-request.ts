@@ -1,6 +1,7 @@
 // The options of a write, and the PutRequest they make.
 
 import { typeName } from "../base/given-bytes.ts";
+import { insteadOf } from "../base/lenient-rules.ts";
 import { Kind } from "../base/option-rules.ts";
 import type { PutRequest } from "../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
@@ -19,7 +20,7 @@ export interface PutOptions extends CallOptions {
   readonly ignoreLease?: boolean;
 }
 
-const leaseAdvice = "give a lease, which client.lease({ ttlMs }) makes";
+const leaseAdvice = insteadOf("lease", "give a lease, which client.lease({ ttlMs }) makes");
 
 export const putRules = new ClientRules<PutOptions>(
   "put",

@@ -15,7 +15,7 @@ import {
 } from "../recipes/key-queue.ts";
 import { toBytes } from "./bytes.ts";
 import type { CallOptions } from "./call-options.ts";
-import { ClientRules } from "./call-options.ts";
+import { ClientRules, callKinds } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
 import {
   cancelled,
@@ -40,7 +40,7 @@ export interface LockOptions {
   readonly ttlMs?: number;
   /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
-  /** Stops waiting, with DEADLINE_EXCEEDED. Default: no limit. */
+  /** Stops waiting, with DEADLINE_EXCEEDED. Default: no limit; 0 says the same, as in every call of the client. */
   readonly timeoutMs?: number;
   /** Stops waiting, with CANCELLED. */
   readonly signal?: AbortSignal;
@@ -63,7 +63,7 @@ const lockRules = new ClientRules<LockOptions>("a lock or a campaign", {
   lease: { wanted: "a Lease", accepts: (value) => typeof (value as Lease).id === "bigint" },
   ttlMs: Kind.number,
   ttlSeconds: Kind.any,
-  timeoutMs: Kind.timeout,
+  timeoutMs: callKinds.timeoutMs,
   signal: Kind.signal,
 });
 
@@ -89,10 +89,10 @@ export class Queues {
   /** Resolves when it is our turn; to undefined for who does not wait for that. */
   take(wish: Wish & { readonly waits: true }, options?: LockOptions): Promise<TurnParts>;
   take(wish: Wish, options?: LockOptions): Promise<TurnParts | undefined>;
-  async take(wish: Wish, options: LockOptions = {}): Promise<TurnParts | undefined> {
-    lockRules.check(options);
+  async take(wish: Wish, given: LockOptions = {}): Promise<TurnParts | undefined> {
+    const options = lockRules.read(given);
     const late = new AbortController();
-    const limitMs = Math.max(0, options.timeoutMs ?? Number.POSITIVE_INFINITY);
+    const limitMs = Math.max(0, options.timeoutMs || Number.POSITIVE_INFINITY);
     const timer = Number.isFinite(limitMs)
       ? this.#shared.caller.clock.setTimer(limitMs, () => late.abort())
       : undefined;

@@ -3,6 +3,7 @@
 // again at the same place once the reader has caught up.
 
 import { AsyncResource } from "node:async_hooks";
+import { hint, insteadOf } from "../base/lenient-rules.ts";
 import { listenForAbort } from "../base/listen-for-abort.ts";
 import { Kind } from "../base/option-rules.ts";
 import { Status } from "../base/status.ts";
@@ -46,12 +47,12 @@ const watchRules = new ClientRules<WatchOptions>(
     ignore: Kind.text,
     signal: Kind.signal,
     onInterrupted: Kind.function,
-    bufferedEventsMax: Kind.count,
+    bufferedEventsMax: Kind.number,
   },
   {
     ...rangeAdvice,
-    revision: "give startRevision",
-    timeoutMs: "give signal: AbortSignal.timeout(ms)",
+    revision: insteadOf("startRevision"),
+    timeoutMs: hint("give signal: AbortSignal.timeout(ms)"),
   },
 );
 
@@ -81,10 +82,10 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   /** @internal */
   constructor(
     selector: KeySelector,
-    options: WatchOptions,
+    given: WatchOptions,
     dependencies: { readonly multiplexer: WatchMultiplexer; readonly keyspace: Keyspace },
   ) {
-    watchRules.check(options);
+    const options = watchRules.read(given);
     this.#options = options;
     this.#tellInterrupted = AsyncResource.bind((error) => tell(options.onInterrupted, error));
     this.#multiplexer = dependencies.multiplexer;

@@ -3,7 +3,8 @@
 import type { HostPort } from "../base/address.ts";
 import { ByteBudget } from "../base/byte-budget.ts";
 import { inOwnContext } from "../base/call-context.ts";
-import { Kind, OptionRules } from "../base/option-rules.ts";
+import { LenientRules } from "../base/lenient-rules.ts";
+import { Kind } from "../base/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { tell } from "../base/tell.ts";
 import { systemClock } from "../io/clock.ts";
@@ -49,12 +50,12 @@ const kinds = {
   host: Kind.text,
   payloadBytesMax: Kind.count,
 };
-const listenRules = new OptionRules<FrameListenOptions>("listenFrames", {
+const listenRules = new LenientRules<FrameListenOptions>("listenFrames", {
   ...kinds,
   connectionsMax: Kind.count,
   onError: Kind.function,
 });
-const connectRules = new OptionRules<FrameConnectOptions>("connectFrames", {
+const connectRules = new LenientRules<FrameConnectOptions>("connectFrames", {
   ...kinds,
   signal: Kind.signal,
   connectTimeoutMs: Kind.timeout,
@@ -69,10 +70,10 @@ const keepAliveMs = 60_000;
 
 /** Calls `serve` with every connection, and closes the connection when `serve` is done. */
 export async function listenFrames(
-  options: FrameListenOptions,
+  given: FrameListenOptions,
   serve: (connection: FrameConnection) => Promise<void>,
 ): Promise<FrameListener> {
-  listenRules.check(options);
+  const options = listenRules.read(given);
   if (typeof serve !== "function") {
     throw new StatusError(
       Status.INVALID_ARGUMENT,
@@ -110,8 +111,8 @@ export async function listenFrames(
 }
 
 /** Resolves when connected. */
-export async function connectFrames(options: FrameConnectOptions): Promise<FrameConnection> {
-  connectRules.check(options);
+export async function connectFrames(given: FrameConnectOptions): Promise<FrameConnection> {
+  const options = connectRules.read(given);
   const { port, host = "127.0.0.1", signal, connectTimeoutMs } = options;
   const connection = await dial({ host, port, signal }, connectTimeoutMs);
   return new FrameConnection(connection, partsOf(options));

@@ -5,7 +5,7 @@ import type { ConnectionOptions, TlsOptions } from "node:tls";
 import { Registry } from "prom-client";
 import { formatAddress, isWildcardHost } from "../base/address.ts";
 import { typeName } from "../base/given-bytes.ts";
-import { LenientRules } from "../base/lenient-rules.ts";
+import { hint, insteadOf, LenientRules } from "../base/lenient-rules.ts";
 import { type Logger, silentLogger } from "../base/log.ts";
 import { Kind } from "../base/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
@@ -72,7 +72,7 @@ const cacheRules = new LenientRules<GroupCacheOptions>(
     registry: Kind.object,
     log: Kind.object,
   },
-  { ttlMs: "give it to each group" },
+  { ttlMs: hint("give it to each group") },
 );
 
 const groupRules = new LenientRules<GroupOptions>(
@@ -86,7 +86,7 @@ const groupRules = new LenientRules<GroupOptions>(
     loadTimeoutMs: Kind.timeout,
     loadsMax: Kind.number,
   },
-  { ttl: "give ttlMs", ttlSeconds: "give ttlMs" },
+  { ttl: insteadOf("ttlMs"), ttlSeconds: insteadOf("ttlMs") },
 );
 
 /**

@@ -6,7 +6,7 @@ import { asBuffer } from "../base/bytes.ts";
 import { outsideOfCalls } from "../base/call-context.ts";
 import { type GivenBytes, typeName } from "../base/given-bytes.ts";
 import { toJson } from "../base/given-json.ts";
-import { LenientRules } from "../base/lenient-rules.ts";
+import { insteadOf, LenientRules } from "../base/lenient-rules.ts";
 import { Kind } from "../base/option-rules.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/clock.ts";
@@ -49,7 +49,7 @@ const fetchSlackMs = 5_000;
 const setRules = new LenientRules<SetOptions>(
   "set",
   { ttlMs: Kind.any },
-  { ttl: "give ttlMs", ttlSeconds: "give ttlMs" },
+  { ttl: insteadOf("ttlMs"), ttlSeconds: insteadOf("ttlMs") },
 );
 
 export class LocalGroup implements Group {

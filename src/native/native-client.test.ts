@@ -65,3 +65,11 @@ test("a reply that does not come ends with the time limit", async () => {
   });
   await expect(client.hello()).rejects.toMatchObject({ code: Status.DEADLINE_EXCEEDED });
 });
+
+test("options that are shared with others do", async () => {
+  const { address, types } = await serve(() => undefined);
+  const shared = { address, region: "west", timeoutMs: 0, user: { token: "t", team: "a" } };
+  await using client = await NativeClient.connect(shared);
+  await client.get("a");
+  expect(types).toEqual([[MsgAuthReq, MsgGetReq]]);
+});

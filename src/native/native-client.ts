@@ -6,6 +6,7 @@ import type { ConnectionOptions } from "node:tls";
 import { type HostPort, isHostName, parseRemoteAddress, splitScheme } from "../base/address.ts";
 import { outsideOfCalls } from "../base/call-context.ts";
 import { type Bytes, bytesOf } from "../base/given-bytes.ts";
+import { LenientRules } from "../base/lenient-rules.ts";
 import { mayBeIgnored } from "../base/may-be-ignored.ts";
 import { Kind, OptionRules } from "../base/option-rules.ts";
 import { orAborted } from "../base/or-aborted.ts";
@@ -27,7 +28,7 @@ export interface NativeClientOptions {
   readonly auth?: { readonly name: string; readonly password: string } | { readonly token: string };
   /** @deprecated Use `auth`. */
   readonly user?: { readonly name: string; readonly password: string } | { readonly token: string };
-  /** For each reply. Default Infinity. */
+  /** For each reply. Default Infinity; 0 says the same. */
   readonly timeoutMs?: number;
   /** For each connection that is made. Default: `timeoutMs`. */
   readonly connectTimeoutMs?: number;
@@ -35,7 +36,7 @@ export interface NativeClientOptions {
   readonly signal?: AbortSignal;
 }
 
-const rules = new OptionRules<NativeClientOptions>("NativeClient", {
+const rules = new LenientRules<NativeClientOptions>("NativeClient", {
   address: Kind.text,
   tls: Kind.either(Kind.object, Kind.boolean),
   auth: Kind.object,
@@ -46,6 +47,11 @@ const rules = new OptionRules<NativeClientOptions>("NativeClient", {
 });
 const leaseRules = new OptionRules<{ readonly ttlMs: number }>("grantLease", {
   ttlMs: Kind.duration,
+});
+const loginRules = new LenientRules("a login", {
+  name: Kind.any,
+  password: Kind.any,
+  token: Kind.any,
 });
 const usualPort = 2378;
 
@@ -59,15 +65,17 @@ export class NativeClient implements AsyncDisposable {
   #isClosed = false;
 
   private constructor(options: NativeClientOptions) {
-    rules.check(options);
-    this.#options = options;
+    // Options may be shared with a Client, for which 0 is no limit.
+    this.#options =
+      options.timeoutMs === 0 ? { ...options, timeoutMs: Number.POSITIVE_INFINITY } : options;
     this.#place = placeOf(options);
-    const auth = options.auth ?? options.user;
-    this.#login = auth && givenFields(exchanges.authenticate, auth);
+    const auth = options.user ?? options.auth;
+    this.#login = auth ? loginOf(auth) : undefined;
   }
 
   /** Resolves when connected, and logged in where a user is given. Without a connection it rejects with the system's error. */
-  static async connect(options: NativeClientOptions): Promise<NativeClient> {
+  static async connect(given: NativeClientOptions): Promise<NativeClient> {
+    const options = rules.read(given);
     const client = new NativeClient(options);
     try {
       client.#connection = await client.#open(options.signal);
@@ -138,7 +146,7 @@ export class NativeClient implements AsyncDisposable {
 
   /** From now on the client is this user's. The token is good for other clients, too. */
   async authenticate(user: DeepPartial<Native.AuthRequest>): Promise<Native.AuthResponse> {
-    const login = givenFields(exchanges.authenticate, user);
+    const login = loginOf(user);
     // A new connection must not fail on the old login, which may be why there is a new one.
     if (!this.#connection?.isUsable) this.#login = login;
     const reply = await this.#ask(exchanges.authenticate, login);
@@ -268,6 +276,11 @@ function placeOf({ address = "", tls }: NativeClientOptions): Place {
   }
   if (!tls && scheme !== "tls") return place;
   return { ...place, tls: { ...(isHostName(place.host) && { servername: place.host }), ...tls } };
+}
+
+/** A program's record of a user may say more than who it is. */
+function loginOf(user: DeepPartial<Native.AuthRequest>): Native.AuthRequest {
+  return givenFields(exchanges.authenticate, loginRules.read(user));
 }
 
 function keyOf(key: Bytes): Uint8Array {

@@ -25,7 +25,7 @@ test.each<[string, () => unknown]>([
   ["must be the client, not a Promise", () => new PortalRegistry(later)],
   ["is an await missing", () => createClient(menu, { registry: later })],
   ['"roundRobin"', () => createClient(menu, { selector: untyped("round-robin") })],
-  ["give timeoutMs", () => createClient(menu).today(undefined, untyped({ timeout: 5 }))],
+  ["give headers", () => createClient(menu).today(undefined, untyped({ metadata: {} }))],
   ["give listen: { tls }", () => new Service(menu, { today() {} }, untyped({ tls: {} }))],
   ["no Standard Schema", () => defineService("a", { b: { request: untyped({ id: z.string() }) } })],
   ["would drop its messages", () => defineService("a", { b: untyped({ input: z.string() }) })],
@@ -76,4 +76,17 @@ test("an event that is not valid, and has no dead letters to go to, is a warning
   await using counts = events.consume(defineTopic("counts", z.number()), { from: "beginning" });
   expect((await counts.next())?.value).toBe(2);
   expect(warn).toHaveBeenCalledWith(expect.stringContaining("A message of counts is not valid"));
+});
+
+test("one object of options serves a service and its client, and headers may be left out by false", async () => {
+  const shared = {
+    registry: new MemoryRegistry(),
+    propagateMs: 1,
+    tls: false,
+    timeout: 5,
+  };
+  await using service = new Service(menu, { today() {} }, shared);
+  await service.start();
+  await using client = createClient(menu, shared);
+  await expect(client.today(undefined, untyped({ headers: false }))).resolves.toBeUndefined();
 });

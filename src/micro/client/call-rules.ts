@@ -1,6 +1,6 @@
 // What the options of a call may be.
 
-import { LenientRules } from "../../base/lenient-rules.ts";
+import { hint, insteadOf, LenientRules } from "../../base/lenient-rules.ts";
 import { Kind } from "../../base/option-rules.ts";
 import type { CallOptions } from "./client.ts";
 
@@ -18,5 +18,9 @@ export const callRules = new LenientRules<CallOptions>(
     cacheMs: Kind.timeout,
     fallback: Kind.function,
   },
-  { timeout: "give timeoutMs", deadline: "give timeoutMs", metadata: "give headers" },
+  {
+    timeout: hint("give timeoutMs"),
+    deadline: hint("give timeoutMs"),
+    metadata: insteadOf("headers"),
+  },
 );

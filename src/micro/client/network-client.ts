@@ -1,6 +1,6 @@
 // The client that finds instances by a registry and calls them over a transport.
 
-import { LenientRules } from "../../base/lenient-rules.ts";
+import { hint, insteadOf, LenientRules } from "../../base/lenient-rules.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
@@ -67,7 +67,7 @@ const clientRules = new LenientRules<NetworkClientOptions>(
     forwardHeaders: Kind.listOf(Kind.text),
     checkReplies: Kind.boolean,
   },
-  { timeout: "give timeoutMs", tls: "give dial: { tls }" },
+  { timeout: hint("give timeoutMs"), tls: insteadOf("dial", "give dial: { tls }") },
 );
 
 export class NetworkClient implements Client {

@@ -2,7 +2,7 @@
 // of groups, now or later. The topics may be in memory, Portal or etcd.
 
 import { isBytes } from "../../base/given-bytes.ts";
-import { LenientRules } from "../../base/lenient-rules.ts";
+import { insteadOf, LenientRules } from "../../base/lenient-rules.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { topicOf } from "../broker/typed-messages.ts";
 import { standardCodecs } from "../codec/codecs.ts";
@@ -24,7 +24,11 @@ const consumeRules = new LenientRules<ConsumeOptions>(
     retryDelay: Kind.object,
     pendingMax: Kind.number,
   },
-  { queue: "give group", groupId: "give group", fromBeginning: 'give from: "beginning"' },
+  {
+    queue: insteadOf("group"),
+    groupId: insteadOf("group"),
+    fromBeginning: insteadOf("from", 'give from: "beginning"'),
+  },
 );
 
 /**

@@ -1,6 +1,6 @@
 // A service as a program: what it offers, where it listens and is found, and the order in which it starts and stops.
 
-import { LenientRules } from "../../base/lenient-rules.ts";
+import { insteadOf, LenientRules } from "../../base/lenient-rules.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -67,7 +67,7 @@ const rules = new LenientRules<ServiceOptions>(
     pages: Kind.object,
     server: Kind.object,
   },
-  { tls: "give listen: { tls }", middlewares: "give middleware" },
+  { tls: insteadOf("listen", "give listen: { tls }"), middlewares: insteadOf("middleware") },
 );
 
 /**

@@ -3,7 +3,7 @@
 
 import { bytesOf } from "../../base/given-bytes.ts";
 import { checkText } from "../../base/given-text.ts";
-import { LenientRules } from "../../base/lenient-rules.ts";
+import { insteadOf, LenientRules } from "../../base/lenient-rules.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Bytes, toText } from "../../client/bytes.ts";
@@ -75,7 +75,7 @@ export const listLimit = 1_000;
 const writeRules = new LenientRules<WriteOptions>(
   "write",
   { ttlMs: Kind.timeout },
-  { ttl: "give ttlMs", ttlSeconds: "give ttlMs" },
+  { ttl: insteadOf("ttlMs"), ttlSeconds: insteadOf("ttlMs") },
 );
 
 /** A copy of the value's bytes, which its owner may change, and its time. Throws INVALID_ARGUMENT for what no store takes. */

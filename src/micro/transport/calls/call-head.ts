@@ -77,7 +77,9 @@ function invalid(what: string, value: unknown, allowed: string): StatusError {
 
 /** Programs without types also give a Map, or the Headers of fetch, whose entries are no properties. */
 export function headerEntries(given: Headers): Iterable<[string, string]> {
-  if (typeof given !== "object" || given === null || given instanceof Promise) {
+  // `headers: token && { token }` says that there are none.
+  if (!given) return [];
+  if (typeof given !== "object" || given instanceof Promise) {
     const text = `Cannot use ${typeName(given)} as headers: give an object with texts`;
     throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
   }
