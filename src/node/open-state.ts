@@ -132,8 +132,13 @@ async function openFiles(
     }
     await removeUnusedDatabases(databases, memberFolder);
     if (opened.recovered.lastIndex === 0) {
-      const beginning = sameMember(folder, opened, await begin(options, dependencies));
-      return newState(options, beginning, databases, backend, opened.wal);
+      const { nodeId, hardState = noState } = opened.recovered;
+      const beginning = sameMember(folder, opened, await begin(options, dependencies, nodeId));
+      const state = newState(options, beginning, databases, backend, opened.wal);
+      // One that joins may have voted before it got an entry.
+      return beginning.founders.length > 0
+        ? state
+        : { ...state, hardState: { ...hardState, commit: 0 } };
     }
     return await restartedState(options, databases, backend, opened);
   } catch (error) {
@@ -243,10 +248,14 @@ function newState(
   };
 }
 
-function begin(options: MemberOptions, dependencies: MemberDependencies): Promise<Beginning> {
+function begin(
+  options: MemberOptions,
+  dependencies: MemberDependencies,
+  joinedAs?: bigint,
+): Promise<Beginning> {
   const { peerClient = noPeerClient, lookUpHost = unreachable, discover } = dependencies;
   const version = versionOfServer;
-  return beginMember({ ...options, version }, { peerClient, lookUpHost, discover });
+  return beginMember({ ...options, version, joinedAs }, { peerClient, lookUpHost, discover });
 }
 
 function appliedOf(backend: Backend): { readonly index: number; readonly term: number } {

@@ -26,6 +26,8 @@ export interface BootstrapOptions {
   readonly requestTimeoutMs: number;
   /** Of this program: "3.7.3". */
   readonly version: string;
+  /** The id in its log, where it has joined before and was stopped ahead of the first entry. */
+  readonly joinedAs?: bigint | undefined;
 }
 
 export interface BootstrapDependencies {
@@ -121,8 +123,10 @@ async function join(
   const named = initialMembers(options);
   const others = urlsOfOthers(named, options.name);
   const existing = await fetchCluster(others, peerClient);
-  const members = await assignIds(named, existing, lookUpHost);
-  const local = members.find((member) => member.name === options.name) as Member;
+  // Its flags were right when it joined. Others may have come and gone since.
+  const known = existing.members.find(({ ID }) => ID === options.joinedAs);
+  const members = known ? existing.members : await assignIds(named, existing, lookUpHost);
+  const local = known ?? (members.find((member) => member.name === options.name) as Member);
   const remotes = members.filter((member) => member !== local);
   if (!(await isCompatible(remotes, options, peerClient))) {
     throw refusal("incompatible with current running cluster");
