@@ -54,7 +54,7 @@ export function isSweepDue(situation: Situation): boolean {
   return tableNames.some((table) => version[table][0]?.isFresh && isSlowToScan(table, situation));
 }
 
-/** All fresh runs at once, so that the files which they share are gone afterwards. Small runs go with them. */
+/** All fresh runs at once, so that the files which they share are gone or one table's afterwards. Small runs go with them. */
 export function planSweep({ version, busy, tuning }: Situation): TableMerge[] {
   const joins = (run: Run) =>
     run.isFresh || (!busy.has(run) && sumOf([run], "bytes") < tuning.smallBytes);
