@@ -149,3 +149,16 @@ export function copyRange(
   else target.set(new Uint8Array(source.buffer, source.byteOffset + start, length), at);
   return at + length;
 }
+
+/** How many bytes are the same from these two places on, up to `most`. */
+export function sharedBytes(
+  a: Uint8Array,
+  aStart: number,
+  b: Uint8Array,
+  bStart: number,
+  most: number,
+): number {
+  let shared = 0;
+  while (shared < most && a[aStart + shared] === b[bStart + shared]) shared++;
+  return shared;
+}

@@ -2,8 +2,8 @@
 // The values are not in it: rows of some ten bytes make inserts in random order cheap and let counts and
 // keys-only reads pass over many keys quickly.
 //
-// A row: flags (1: has sub-revisions, 2: has a lease), main, main - chunk's main, main - create, version, then sub and chunk's sub,
-// then the lease. A folded row: suffix length, suffix, length of the row as above, that row; repeated, by suffix.
+// A row: flags, main, main - chunk's main, main - create, version, sub and chunk's sub, lease; the flags say which are left out.
+// A folded row: suffix length, suffix, length of the row as above, that row; repeated, by suffix.
 
 import { latin1Bytes } from "../base/bytes.ts";
 import { writeVarint, writeVarintBig } from "../base/varint.ts";
@@ -15,6 +15,12 @@ import { type KeyMeta, type RowArena, RowReader } from "./row-codec.ts";
 const metaBytesMax = 80;
 const hasSubs = 1;
 const hasLease = 2;
+/** Its chunk begins in its own main revision. */
+const isChunkNear = 4;
+const isJustCreated = 8;
+/** A small version stands in the flags' upper bits. */
+const versionShift = 4;
+const smallVersionMax = 7;
 
 /** Keys in order with what is known of each; `next` is where the following page starts, if there is one. */
 export interface KeyPage {
@@ -130,9 +136,9 @@ export class CurrentTable {
     reader.at = at;
     const flags = reader.number();
     const main = reader.number();
-    const chunkMain = main - reader.number();
-    const create = main - reader.number();
-    const version = reader.number();
+    const chunkMain = flags & isChunkNear ? main : main - reader.number();
+    const create = flags & isJustCreated ? main : main - reader.number();
+    const version = flags >> versionShift || reader.number();
     let sub = 0;
     let chunkSub = 0;
     if (flags & hasSubs) {
@@ -179,11 +185,18 @@ export function encodeFolded(
 function writeMeta(target: Uint8Array, at: number, meta: KeyMeta): number {
   const withSubs = meta.sub !== 0 || meta.chunkSub !== 0;
   const withLease = meta.lease !== 0n;
-  target[at++] = (withSubs ? hasSubs : 0) | (withLease ? hasLease : 0);
-  at = writeVarint(target, at, meta.main);
-  at = writeVarint(target, at, meta.main - meta.chunkMain);
-  at = writeVarint(target, at, meta.main - meta.create);
-  at = writeVarint(target, at, meta.version);
+  const { main, chunkMain, create, version } = meta;
+  const smallVersion = version <= smallVersionMax ? version : 0;
+  target[at++] =
+    (withSubs ? hasSubs : 0) |
+    (withLease ? hasLease : 0) |
+    (chunkMain === main ? isChunkNear : 0) |
+    (create === main ? isJustCreated : 0) |
+    (smallVersion << versionShift);
+  at = writeVarint(target, at, main);
+  if (chunkMain !== main) at = writeVarint(target, at, main - chunkMain);
+  if (create !== main) at = writeVarint(target, at, main - create);
+  if (smallVersion === 0) at = writeVarint(target, at, version);
   if (withSubs) {
     at = writeVarint(target, at, meta.sub);
     at = writeVarint(target, at, meta.chunkSub);

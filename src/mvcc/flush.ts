@@ -1,4 +1,4 @@
-// Turns a closed generation into one batch for the backend: the chunks of history as they are, a row for every
+// Turns a closed generation into one batch for the backend: the chunks of history, a row for every
 // key that is now live or gone, a row of earlier versions for every key that was replaced, the counts and the
 // marks. All of it commits together, so replaying the log from the flushed index gives the same state.
 // Invariant: the backend's visible state is that before the generation when this runs.
@@ -9,6 +9,7 @@ import { WriteBatch } from "../storage/backend.ts";
 import type { Change } from "./change.ts";
 import { encodeFolded, encodeMeta } from "./current-table.ts";
 import { foldedKeyBytes, rowNameOf } from "./folded-keys.ts";
+import { isWorthPacking, packChunk } from "./packed-chunk.ts";
 import { type KeyMeta, RowArena, revisionKey } from "./row-codec.ts";
 import type { ClosedGeneration, StoreState } from "./store-state.ts";
 import type { Version, VersionSection } from "./versions-table.ts";
@@ -27,10 +28,15 @@ export function* flushBatch(state: StoreState, closed: ClosedGeneration): Steps<
   const batch = new WriteBatch();
   const arena = new RowArena();
   let done = 0;
-  const isStepOver = () => ++done % rowsPerStep === 0;
-  for (const { main, sub, slab, start, end } of generation.chunks()) {
-    batch.put("history", revisionKey(main, sub), slab.subarray(start, end));
-    if (isStepOver()) yield;
+  const isStepOver = (rows = 1) => {
+    done = done + rows < rowsPerStep ? done + rows : 0;
+    return done === 0;
+  };
+  for (const { main, sub, slab, start, end, changes } of generation.chunks()) {
+    const plain = slab.subarray(start, end);
+    const packs = isWorthPacking(plain.length, changes);
+    batch.put("history", revisionKey(main, sub), packs ? packChunk(plain, main) : plain);
+    if (isStepOver(packs ? changes : 1)) yield;
   }
   const folded = new Map<string, Change[]>();
   for (const newest of generation.newest.values()) {

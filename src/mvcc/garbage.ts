@@ -1,10 +1,12 @@
 // The versions that one commit of a compaction takes out, and the batch that does it. What it keeps until then is mostly
 // numbers: an object for each version would make the collector's pauses the longest waits of a compaction.
 
+import { copyRange } from "../base/bytes.ts";
 import type { Steps } from "../base/steps.ts";
 import { type Backend, WriteBatch } from "../storage/backend.ts";
 import { rowNameOf } from "./folded-keys.ts";
-import { ChunkReader } from "./history-chunk.ts";
+import { ChunkReader, chunkBytesMax } from "./history-chunk.ts";
+import { isWorthPacking, packChunk, unpackChunk } from "./packed-chunk.ts";
 import { type Location, RowArena, revisionKey } from "./row-codec.ts";
 import { type RevisionBound, VersionsTable } from "./versions-table.ts";
 
@@ -23,6 +25,7 @@ export class Garbage {
   count = 0;
   readonly #backend: Backend;
   readonly #versions: VersionsTable;
+  readonly #plain = Buffer.allocUnsafe(chunkBytesMax);
   readonly #chunks = new Map<string, ChunkGarbage>();
   /** Keys whose rows of versions have to be searched, by row name. */
   readonly #names = new Map<string, Map<string, RevisionBound>>();
@@ -73,18 +76,26 @@ export class Garbage {
   /** Returns the bytes that it has read. */
   #rewrite({ main, sub, revisions }: ChunkGarbage): number {
     const key = revisionKey(main, sub);
-    const bytes = this.#backend.get("history", key);
-    if (!bytes) return 0;
+    const stored = this.#backend.view("history", key);
+    if (!stored) return 0;
+    const bytes = unpackChunk(stored, main, this.#plain);
     const chunk = new ChunkReader().reset(bytes, 0, bytes.length, main, sub);
-    let kept = 0;
+    let [kept, keptBytes] = [0, 0];
     while (chunk.next()) {
-      // What stays moves to the front, in place: it only ever moves down.
-      if (!includes(revisions, chunk))
-        kept += bytes.copy(bytes, kept, chunk.entryStart, chunk.keyValueEnd);
+      if (includes(revisions, chunk)) continue;
+      // Only a chunk of one change is longer.
+      if (bytes.length > chunkBytesMax) return bytes.length;
+      // What stays only ever moves down, so this may be in place.
+      keptBytes = copyRange(bytes, chunk.entryStart, chunk.keyValueEnd, this.#plain, keptBytes);
+      kept++;
     }
-    if (kept === 0) this.batch.delete("history", key, bytes.length);
-    else if (kept < bytes.length)
-      this.batch.put("history", key, bytes.subarray(0, kept), bytes.length);
+    if (kept === 0) this.batch.delete("history", key, stored.length);
+    else if (keptBytes < bytes.length) {
+      const left = this.#plain.subarray(0, keptBytes);
+      const packs = bytes !== stored && isWorthPacking(keptBytes, kept);
+      const row = packs ? packChunk(left, main) : left;
+      this.batch.put("history", key, row === left ? Buffer.from(left) : row, stored.length);
+    }
     return bytes.length;
   }
 }

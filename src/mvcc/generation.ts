@@ -1,5 +1,5 @@
-// What one flush will write: all changes since the generation was opened, packed into the chunks that go to
-// the history table as they are, and the newest change of every key. Also rows of other tables that
+// What one flush will write: all changes since the generation was opened, laid into the chunks of
+// the history table, and the newest change of every key. Also rows of other tables that
 // must reach the disk together with them.
 // Invariant: changes are in revision order; a Change's Location is final when it is made.
 
@@ -23,6 +23,7 @@ export interface Chunk {
   readonly slab: Buffer;
   readonly start: number;
   readonly end: number;
+  readonly changes: number;
 }
 
 export interface StagedRow {
@@ -53,6 +54,7 @@ export class Generation {
   #slab: Buffer = noSlab;
   #at = 0;
   #chunk: OpenChunk;
+  #closedChanges = 0;
 
   constructor(values: ValueSource) {
     this.values = values;
@@ -217,7 +219,9 @@ export class Generation {
   #closeChunk(): void {
     const { main, sub, slab, start } = this.#chunk;
     if (this.#at === start) return;
-    this.#closed.push({ main, sub, slab, start, end: this.#at });
+    const changes = this.changes.length - this.#closedChanges;
+    this.#closedChanges += changes;
+    this.#closed.push({ main, sub, slab, start, end: this.#at, changes });
     this.#chunk = { main, sub, slab, start: this.#at, generation: this };
   }
 }

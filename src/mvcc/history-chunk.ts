@@ -5,6 +5,7 @@
 //
 // A change: length of the KeyValue x 4 + tombstone x 2 + replaces, main - chunk's main, sub; when it replaces a version:
 // main - its main, its sub, its main - its chunk's main, its chunk's sub; all varints; then the KeyValue.
+// In the database, a chunk of small changes takes the form of packed-chunk.ts.
 
 import { writeVarint } from "../base/varint.ts";
 import { type Location, RowReader } from "./row-codec.ts";
@@ -41,6 +42,7 @@ export function writeChangeHead(
 /** Walks the changes of one chunk, forward. May be used again and again. */
 export class ChunkReader {
   readonly #reader = new RowReader(Buffer.alloc(0));
+  #start = 0;
   chunkMain = 0;
   chunkSub = 0;
   main = 0;
@@ -59,10 +61,15 @@ export class ChunkReader {
   reset(source: Uint8Array, start: number, end: number, chunkMain: number, chunkSub: number): this {
     const reader = this.#reader;
     reader.source = source;
-    reader.at = start;
+    reader.at = this.#start = start;
     reader.end = end;
     this.chunkMain = chunkMain;
     this.chunkSub = chunkSub;
+    return this;
+  }
+
+  rewind(): this {
+    this.#reader.at = this.#start;
     return this;
   }
 

@@ -5,7 +5,8 @@ import type { Backend } from "../storage/backend.ts";
 import { KeyValueView } from "../wire/key-value.ts";
 import type { ValueSource } from "./change.ts";
 import { type Change, type Event, EventType, encodeDeleted } from "./change.ts";
-import { ChunkReader } from "./history-chunk.ts";
+import { ChunkReader, chunkBytesMax } from "./history-chunk.ts";
+import { unpackChunk } from "./packed-chunk.ts";
 import { type Location, mainOfKey, revisionKey, subOfKey } from "./row-codec.ts";
 import type { StoreState } from "./store-state.ts";
 
@@ -42,14 +43,17 @@ export function walkChunks(
   visit: (chunk: ChunkReader, key: Buffer) => boolean | undefined,
 ): void {
   const reader = new ChunkReader();
+  const plain = Buffer.allocUnsafe(chunkBytesMax);
   const range = {
     ...(start && { start }),
     end: revisionKey(lastMain + 1, 0),
     ...(limit !== undefined && { limit }),
   };
-  backend.scan("history", range, (key, bytes) =>
-    visit(reader.reset(bytes, 0, bytes.length, mainOfKey(key), subOfKey(key)), key),
-  );
+  backend.scan("history", range, (key, stored) => {
+    const main = mainOfKey(key);
+    const bytes = unpackChunk(stored, main, plain);
+    return visit(reader.reset(bytes, 0, bytes.length, main, subOfKey(key)), key);
+  });
 }
 
 /** Visits the changes from revision `firstMain` (and `firstSub` in it) to `lastMain`, both inclusive, in order. */

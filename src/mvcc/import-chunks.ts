@@ -1,9 +1,10 @@
-// Packs imported changes into chunks of history, by the same rule as a generation does for new ones.
+// Lays imported changes into chunks of history, by the same rule as a generation does for new ones.
 
 import { changeHeadBytesMax, chunkBytesMax, writeChangeHead } from "./history-chunk.ts";
+import { isWorthPacking, packForeignChunk } from "./packed-chunk.ts";
 import { type Location, revisionKey } from "./row-codec.ts";
 
-interface PackedChunk {
+interface ChunkRow {
   readonly key: Buffer;
   readonly value: Buffer;
 }
@@ -16,10 +17,11 @@ export class ChunkWriter {
   chunkSub = 0;
   /** Of chunks that are complete and not taken yet. */
   sizeBytes = 0;
-  #chunks: PackedChunk[] = [];
+  #chunks: ChunkRow[] = [];
   #slab: Buffer = Buffer.alloc(0);
   #at = 0;
   #chunkStart = 0;
+  #changes = 0;
 
   /** Appends a change whose encoded KeyValue is source[start, end). */
   add(
@@ -45,19 +47,23 @@ export class ChunkWriter {
       size,
     );
     this.#at += source.copy(slab, this.#at, start, end);
+    this.#changes++;
   }
 
   /** Completes the chunk that is open. */
   close(): void {
     if (this.#at === this.#chunkStart) return;
-    const value = this.#slab.subarray(this.#chunkStart, this.#at);
+    const plain = this.#slab.subarray(this.#chunkStart, this.#at);
+    const packs = isWorthPacking(plain.length, this.#changes);
+    const value = packs ? packForeignChunk(plain, this.chunkMain) : plain;
+    this.#changes = 0;
     this.#chunks.push({ key: revisionKey(this.chunkMain, this.chunkSub), value });
-    this.sizeBytes += value.length;
+    this.sizeBytes += plain.length;
     this.#chunkStart = this.#at;
   }
 
   /** The complete chunks, in order. */
-  take(): readonly PackedChunk[] {
+  take(): readonly ChunkRow[] {
     const chunks = this.#chunks;
     this.#chunks = [];
     this.sizeBytes = 0;

@@ -12,6 +12,7 @@ import { successor } from "./folded-keys.ts";
 import type { Generation } from "./generation.ts";
 import { ChunkReader, chunkBytesMax } from "./history-chunk.ts";
 import { isBelow, type KeySpan, lesserEnd } from "./key-span.ts";
+import { unpackChunk } from "./packed-chunk.ts";
 import { type KeyMeta, type Location, revisionKeyBytes, writeRevisionKey } from "./row-codec.ts";
 import { type Version, VersionsTable } from "./versions-table.ts";
 
@@ -161,15 +162,19 @@ export class Reader implements ValueSource {
    * Goes to a change in the backend's history. Keys that were written together are often read together: a chunk that is
    * asked for twice in a row is kept, and read on from where it was left. Chunks only ever lose changes, so it stays true.
    */
-  #seek({ main, sub, chunkMain, chunkSub }: Location): boolean {
+  #seek(location: Location): boolean {
+    const { main, sub, chunkMain, chunkSub } = location;
     const chunk = this.#chunk;
     const isSame = chunk.chunkMain === chunkMain && chunk.chunkSub === chunkSub;
-    if (isSame && chunk.source === this.#kept && chunk.find(main, sub)) return true;
+    if (isSame && chunk.source === this.#kept) {
+      if (chunk.find(main, sub) || chunk.rewind().find(main, sub)) return true;
+    }
     writeRevisionKey(this.#chunkKey, 0, chunkMain, chunkSub);
-    const bytes = this.#backend.view("history", this.#chunkKey);
-    if (!bytes) return false;
-    const keeps = isSame && bytes.length <= chunkBytesMax;
-    if (keeps) this.#kept.set(bytes.subarray(0, bytes.length));
+    const stored = this.#backend.view("history", this.#chunkKey);
+    if (!stored) return false;
+    const keeps = isSame && stored.length <= chunkBytesMax;
+    const bytes = unpackChunk(stored, chunkMain, this.#kept, keeps ? undefined : location);
+    if (keeps && bytes === stored) this.#kept.set(stored.subarray(0, stored.length));
     return chunk
       .reset(keeps ? this.#kept : bytes, 0, bytes.length, chunkMain, chunkSub)
       .find(main, sub);

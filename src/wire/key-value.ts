@@ -54,13 +54,29 @@ export function writeKeyValueStart(
   version: number,
   valueBytes: number,
 ): number {
-  if (key.length > 0) {
-    target[at++] = keyTag;
-    at = writeVarint(target, at, key.length);
-    // For short keys a loop is quicker than the call.
-    if (key.length > 24) at += target.latin1Write(key, at, key.length);
-    else for (let i = 0; i < key.length; i++) target[at++] = key.charCodeAt(i);
-  }
+  at = writeKeyHead(target, at, key.length);
+  // For short keys a loop is quicker than the call.
+  if (key.length > 24) at += target.latin1Write(key, at, key.length);
+  else for (let i = 0; i < key.length; i++) target[at++] = key.charCodeAt(i);
+  return writeNumbers(target, at, createRevision, modRevision, version, valueBytes);
+}
+
+/** What stands before the key. */
+export function writeKeyHead(target: Buffer, at: number, keyBytes: number): number {
+  if (keyBytes === 0) return at;
+  target[at] = keyTag;
+  return writeVarint(target, at + 1, keyBytes);
+}
+
+/** What stands between key and value. */
+export function writeNumbers(
+  target: Buffer,
+  at: number,
+  createRevision: number,
+  modRevision: number,
+  version: number,
+  valueBytes: number,
+): number {
   if (createRevision !== 0) {
     target[at++] = createTag;
     at = writeVarint(target, at, createRevision);

@@ -1,4 +1,4 @@
-// Copies a database of format 1 into a Backend. Tables and rows are the same in both formats.
+// Copies a database of format 1 into a Backend. Its tables and rows are valid in format 2 as they are.
 
 import type { Disk } from "../../io/disk.ts";
 import { withFile } from "../../io/with-file.ts";

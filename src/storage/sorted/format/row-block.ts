@@ -3,7 +3,7 @@
 // tombstone (three varints), the rest of the key, the value. Sharing with the first key and not with the one before
 // lets each row be read alone: a search halves, and a scan goes backwards as cheaply as forwards.
 
-import { compareRanges, copyRange, emptyBytes } from "../../../base/bytes.ts";
+import { compareRanges, copyRange, emptyBytes, sharedBytes } from "../../../base/bytes.ts";
 import { writeVarint } from "../../../base/varint.ts";
 import { blockHeadBytes, blockSumBytes } from "./block.ts";
 
@@ -41,6 +41,7 @@ export class RowBlockBuilder {
       bytes,
       this.#firstStart,
       key,
+      0,
       Math.min(this.#firstLength, keyLength),
     );
     this.#starts[this.count++] = this.#at;
@@ -131,6 +132,7 @@ export class RowBlock {
       bytes,
       this.#firstStart,
       key,
+      0,
       Math.min(this.#firstLength, key.length),
     );
     let low = 0;
@@ -173,10 +175,4 @@ export class RowBlock {
   #uint16(at: number): number {
     return ((this.bytes[at] as number) << 8) | (this.bytes[at + 1] as number);
   }
-}
-
-function sharedBytes(bytes: Uint8Array, start: number, key: Uint8Array, most: number): number {
-  let shared = 0;
-  while (shared < most && bytes[start + shared] === key[shared]) shared++;
-  return shared;
 }
