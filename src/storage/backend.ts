@@ -51,6 +51,8 @@ export interface ScannedRow {
   readonly valueEnd: number;
 }
 
+export type RowVisitor = (row: ScannedRow) => boolean | undefined;
+
 /** The longest key a table takes; what is longer must be folded by the caller. */
 export const backendKeyBytesMax = 1978;
 
@@ -78,7 +80,7 @@ export interface Backend {
    * As `scan`, without making two Buffers a row, which for short rows is a third of the time.
    * Deleted rows that are not merged away yet are visited too, so that `limit` bounds the work.
    */
-  scanRows?(table: TableName, range: ScanRange, visit: (row: ScannedRow) => undefined): void;
+  scanRows?(table: TableName, range: ScanRange, visit: RowVisitor): void;
 
   /** As `scan`, without touching the values. */
   scanKeys(table: TableName, range: ScanRange, visit: (key: Buffer) => boolean | undefined): void;
@@ -103,6 +105,9 @@ export interface Backend {
    */
   defragment(signal?: AbortSignal): Promise<void>;
 
+  /** A series of deletes has ended: the time to give their space back, in the background, if it is much. */
+  reclaim?(): void;
+
   /** Fills a new database from what `BackendSnapshot.writeArchive` wrote. Rejects with a StatusError. */
   readArchive?(path: string, signal?: AbortSignal): Promise<void>;
 
@@ -110,6 +115,26 @@ export interface Backend {
   noteLatency?(ms: number): void;
 
   close(): Promise<void>;
+}
+
+/** `Backend.scanRows`, on any backend. */
+export function scanRows(
+  backend: Backend,
+  table: TableName,
+  range: ScanRange,
+  visit: RowVisitor,
+): void {
+  if (backend.scanRows) return backend.scanRows(table, range, visit);
+  backend.scan(table, range, (key, source) =>
+    visit({
+      key,
+      keyLength: key.length,
+      isTombstone: false,
+      source,
+      valueStart: 0,
+      valueEnd: source.length,
+    }),
+  );
 }
 
 export interface BackendSnapshot {

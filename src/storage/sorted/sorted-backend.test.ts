@@ -76,6 +76,25 @@ test("what is deleted is not in use at once, and a thread gives it back to the d
   expect(countRows(backend)).toBe(100);
 });
 
+test("when a series of deletes has ended, its last ones are given back too", async () => {
+  const { backend } = await inMemory({ smallBytes: 1024 });
+  await write(backend, 0, 2000, 1000);
+  await write(backend, 1000, 2000);
+  await expect.poll(() => backend.size().totalBytes).toBeLessThan(1_050_000);
+  await write(backend, 950, 1000);
+  backend.reclaim();
+  await expect.poll(() => backend.size().totalBytes).toBeLessThan(1_000_000);
+  expect(countRows(backend)).toBe(950);
+});
+
+test("no thread is started for a sweep that keeps its files", async () => {
+  const run = vi.spyOn(MergeWorker.prototype, "run");
+  const backend = await onDisk();
+  for (let at = 0; at < 80; at += 10) await write(backend, at, at + 10, 220_000);
+  await expect.poll(() => backend.versions.current.history).toHaveLength(1);
+  expect(run).not.toHaveBeenCalled();
+});
+
 test("where no thread can be had, merges go on without", async () => {
   const backend = await onDisk();
   vi.spyOn(installation, "threadEntry").mockReturnValue(new URL("file:///nowhere.js"));

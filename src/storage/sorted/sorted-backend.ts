@@ -9,7 +9,7 @@ import {
   type Backend,
   type BackendSnapshot,
   backendKeyBytesMax,
-  type ScannedRow,
+  type RowVisitor,
   type ScanRange,
   type ScanVisitor,
   type TableName,
@@ -66,7 +66,7 @@ export class SortedBackend implements Backend {
     this.#scan(this.versions.current, table, range, (row) => visit(keyOf(row), valueIn(row)));
   }
 
-  scanRows(table: TableName, range: ScanRange, visit: (row: ScannedRow) => undefined): void {
+  scanRows(table: TableName, range: ScanRange, visit: RowVisitor): void {
     this.#scan(this.versions.current, table, range, visit, true);
   }
 
@@ -118,6 +118,10 @@ export class SortedBackend implements Backend {
         return () => version;
       }),
     );
+  }
+
+  reclaim(): void {
+    void this.#merger.reclaim();
   }
 
   noteLatency(ms: number): void {

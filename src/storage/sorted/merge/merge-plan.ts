@@ -26,6 +26,8 @@ export interface Situation {
   readonly busy: ReadonlySet<Run>;
   /** Rows that scans have passed in vain since the table was last merged whole. */
   readonly wasted: ReadonlyMap<TableName, number>;
+  /** Tables whose next whole merge needs no more than leftovers. */
+  readonly due: ReadonlySet<TableName>;
   readonly tuning: Tuning;
 }
 
@@ -34,6 +36,8 @@ const tierRuns = 4;
 const tierRatio = 1.5;
 /** Of all bytes. */
 const garbageShareMax = 0.08;
+/** Once a series of deletes has ended, and a merge is not soon outdated. */
+const leftoverShareMax = 0.005;
 const tombstoneBytesMin = 8;
 
 export function freshFilesOf(version: Version): number {
@@ -71,6 +75,7 @@ export function planMerge(situation: Situation): TableMerge | undefined {
   const wholes = planWholeTables(situation).sort((a, b) => garbageOf(b.runs) - garbageOf(a.runs));
   if (isMuchGarbage(garbageOf(wholes.flatMap(({ runs }) => runs)), situation)) return wholes[0];
   return (
+    wholes.find(({ table, runs }) => situation.due.has(table) && hasLeftovers(runs, situation)) ??
     wholes.find(({ table }) => isSlowToScan(table, situation)) ??
     tableNames.map((table) => planTier(table, situation)).find((merge) => merge !== undefined)
   );
@@ -83,6 +88,13 @@ export function planWholeTables({ version, busy }: Situation): TableMerge[] {
     const runs = all.slice(all.findLastIndex((run) => run.isFresh || busy.has(run)) + 1);
     return runs.length > 1 || garbageOf(runs) > 0 ? mergeOf(version, table, runs) : [];
   });
+}
+
+function hasLeftovers(runs: readonly Run[], { version, tuning }: Situation): boolean {
+  return (
+    garbageOf(runs) >
+    Math.max(tuning.smallBytes, leftoverShareMax * sumOf(allRuns(version), "bytes"))
+  );
 }
 
 /** `version` with what a merge has made in the place of its runs. */
@@ -112,7 +124,7 @@ function planTier(table: TableName, { version, busy }: Situation): TableMerge | 
   return tier.length >= tierRuns ? mergeOf(version, table, tier) : undefined;
 }
 
-function isMuchGarbage(bytes: number, { version, tuning }: Situation): boolean {
+export function isMuchGarbage(bytes: number, { version, tuning }: Situation): boolean {
   return bytes > Math.max(tuning.smallBytes, garbageShareMax * sumOf(allRuns(version), "bytes"));
 }
 

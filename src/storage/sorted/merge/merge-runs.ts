@@ -8,7 +8,7 @@ import { SegmentWriter } from "../format/segment-writer.ts";
 import { filesOf, type Run, type Segment, segmentOf, sumOf } from "../format/version.ts";
 import { MergedRows } from "../read/merged-rows.ts";
 import { OpenFiles } from "../read/open-files.ts";
-import { RunCursor } from "../read/run-cursor.ts";
+import { compareKeys, RunCursor } from "../read/run-cursor.ts";
 import type { Tuning } from "../tuning.ts";
 
 export interface MergeInput {
@@ -58,6 +58,32 @@ export async function mergeRuns(
   }
 }
 
+/** At most. */
+export function bytesToCopy({ inputs, tuning }: MergeJob): number {
+  let bytes = 0;
+  for (const input of inputs) {
+    const segments = input.runs.toReversed().flatMap((run) => run.segments);
+    const areApart = segments.every(
+      ({ firstKey }, at) =>
+        at === 0 || compareKeys((segments[at - 1] as Segment).lastKey, firstKey) < 0,
+    );
+    for (const one of segments)
+      if (!areApart || !isWorthKeeping(one, input, tuning)) bytes += one.bytes;
+  }
+  return bytes;
+}
+
+function isWorthKeeping(segment: Segment, input: MergeInput, tuning: Tuning): boolean {
+  if (segment.bytes < segment.fileBytes * (1 - deadShareMax)) return false;
+  if (input.isOldest && segment.tombstones > 0) return false;
+  const { segmentBytes, segmentRows } = tuning;
+  // The more there is, the larger its files have to be to stay few.
+  const wantedBytes = Math.min(segmentBytes / 3, sumOf(input.runs, "bytes") / segmentsWanted);
+  return (
+    segment.bytes >= Math.max(segmentBytes / 32, wantedBytes) || 3 * segment.rows >= segmentRows
+  );
+}
+
 export class Merge {
   readonly #job: MergeJob;
   readonly #rest: MergeDependencies["rest"];
@@ -89,7 +115,11 @@ export class Merge {
     }
     const output: Segment[] = [];
     for (let row = rows.row; row !== undefined; row = rows.row) {
-      if (this.#mayKeep(row, rows, input)) {
+      if (
+        row.isAtSegmentEdge &&
+        isWorthKeeping(row.segment, input, this.#job.tuning) &&
+        rows.isSegmentAlone()
+      ) {
         await this.#endFile(output);
         output.push(row.segment);
         rows.nextSegment();
@@ -115,17 +145,6 @@ export class Merge {
     this.#spareBytes ??= Math.min(spareBytesMax, freeBytes / 4);
     if (freeBytes >= this.#spareBytes) return;
     throw Object.assign(new Error("merging would fill the disk"), { code: "ENOSPC" });
-  }
-
-  #mayKeep({ isAtSegmentEdge, segment }: RunCursor, rows: MergedRows, input: MergeInput): boolean {
-    if (!isAtSegmentEdge || segment.bytes < segment.fileBytes * (1 - deadShareMax)) return false;
-    if (input.isOldest && segment.tombstones > 0) return false;
-    const { segmentBytes, segmentRows } = this.#job.tuning;
-    // The more there is, the larger its files have to be to stay few.
-    const wantedBytes = Math.min(segmentBytes / 3, sumOf(input.runs, "bytes") / segmentsWanted);
-    const isLarge =
-      segment.bytes >= Math.max(segmentBytes / 32, wantedBytes) || 3 * segment.rows >= segmentRows;
-    return isLarge && rows.isSegmentAlone();
   }
 
   /** One row or more, up to where a segment begins. Returns their weight. */

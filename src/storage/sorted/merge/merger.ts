@@ -5,14 +5,15 @@
 import type { Logger } from "../../../base/log.ts";
 import type { Clock, Timer } from "../../../io/clock.ts";
 import type { Disk } from "../../../io/disk.ts";
-import type { TableName } from "../../backend.ts";
+import { type TableName, tableNames } from "../../backend.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
-import { type Run, type Segment, sumOf } from "../format/version.ts";
+import { allRuns, garbageOf, type Run, type Segment } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
 import type { VersionSet } from "../version-set.ts";
 import { MergeBudget, Throttle } from "./merge-budget.ts";
 import {
   freshFilesOf,
+  isMuchGarbage,
   isSweepDue,
   planMerge,
   planSweep,
@@ -21,7 +22,7 @@ import {
   type TableMerge,
   withMerged,
 } from "./merge-plan.ts";
-import { type MergeDependencies, type MergeJob, mergeRuns } from "./merge-runs.ts";
+import { bytesToCopy, type MergeDependencies, type MergeJob, mergeRuns } from "./merge-runs.ts";
 import type { MergeWorker } from "./merge-worker.ts";
 
 export interface MergerDependencies extends Pick<MergeDependencies, "freeBytes"> {
@@ -48,6 +49,9 @@ export class Merger {
   readonly #stop = new AbortController();
   readonly #busy = new Set<Run>();
   readonly #wasted = new Map<TableName, number>();
+  readonly #due = new Set<TableName>();
+  /** Since `reclaim` last had work. */
+  #mergedGarbageBytes = 0;
   /** Under way; they reject when they fail. */
   readonly #merges = new Set<Promise<void>>();
   #sweep: Promise<void> | undefined;
@@ -92,6 +96,18 @@ export class Merger {
     }
   }
 
+  /** Merges away the last of much garbage. Only of much: so it costs no more than the merges that this has caused anyway. */
+  async reclaim(): Promise<void> {
+    const leftBytes = garbageOf(allRuns(this.#dependencies.versions.current));
+    if (!isMuchGarbage(this.#mergedGarbageBytes + leftBytes, this.#situation())) return;
+    // The sweep under way has not the last commit. Failures are logged where they happen.
+    await Promise.allSettled(this.#underWay);
+    await Promise.allSettled([this.#sweep ?? this.#beginSweep()]);
+    this.#mergedGarbageBytes = 0;
+    for (const table of tableNames) this.#due.add(table);
+    this.look();
+  }
+
   /** Makes one run without garbage of what each table has now. One call at a time. */
   async mergeAll(signal: AbortSignal | undefined): Promise<void> {
     this.#isMergingAll = true;
@@ -126,7 +142,13 @@ export class Merger {
 
   #situation(): Situation {
     const version = this.#dependencies.versions.current;
-    return { version, busy: this.#busy, wasted: this.#wasted, tuning: this.#tuning };
+    return {
+      version,
+      busy: this.#busy,
+      wasted: this.#wasted,
+      due: this.#due,
+      tuning: this.#tuning,
+    };
   }
 
   #beginDue(): void {
@@ -157,7 +179,10 @@ export class Merger {
   #begin(merges: readonly TableMerge[], signal: AbortSignal, onEnd: () => void): Promise<void> {
     const runs = merges.flatMap((merge) => merge.runs);
     for (const run of runs) this.#busy.add(run);
-    for (const { table, isOldest } of merges) if (isOldest) this.#wasted.delete(table);
+    for (const merge of merges.filter(({ isOldest }) => isOldest)) {
+      this.#wasted.delete(merge.table);
+      if (!this.#due.delete(merge.table)) this.#mergedGarbageBytes += garbageOf(merge.runs);
+    }
     const done = this.#run(merges, signal).finally(() => {
       for (const run of runs) this.#busy.delete(run);
       onEnd();
@@ -193,12 +218,7 @@ export class Merger {
 
   #merge(job: MergeJob, signal: AbortSignal): Promise<Segment[][]> {
     const { worker, disk, freeBytes } = this.#dependencies;
-    const isSmall =
-      sumOf(
-        job.inputs.flatMap(({ runs }) => runs),
-        "bytes",
-      ) <
-      4 * this.#tuning.smallBytes;
+    const isSmall = bytesToCopy(job) < 4 * this.#tuning.smallBytes;
     if (worker && (isSmall ? worker.isRunning : worker.isAvailable)) return worker.run(job, signal);
     return mergeRuns(job, { disk, freeBytes, rest: (bytes) => this.#throttle.rest(bytes, signal) });
   }
