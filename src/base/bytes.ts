@@ -162,3 +162,11 @@ export function sharedBytes(
   while (shared < most && a[aStart + shared] === b[bStart + shared]) shared++;
   return shared;
 }
+
+/** One byte a char; returns the offset after them. */
+export function writeLatin1(target: Buffer, at: number, text: string): number {
+  // For short texts a loop is quicker than the call.
+  if (text.length > 24) return at + target.latin1Write(text, at, text.length);
+  for (let i = 0; i < text.length; i++) target[at++] = text.charCodeAt(i);
+  return at;
+}

@@ -5,9 +5,9 @@
 // A row: flags, main, main - chunk's main, main - create, version, sub and chunk's sub, lease; the flags say which are left out.
 // A folded row: suffix length, suffix, length of the row as above, that row; repeated, by suffix.
 
-import { latin1Bytes } from "../base/bytes.ts";
+import { latin1Bytes, writeLatin1 } from "../base/bytes.ts";
 import { writeVarint, writeVarintBig } from "../base/varint.ts";
-import type { Backend, ScannedRow, ScanRange } from "../storage/backend.ts";
+import { type Backend, type ScanRange, scanRows } from "../storage/backend.ts";
 import { afterRow, foldedKeyBytes, isFolded, rowBound, rowNameOf } from "./folded-keys.ts";
 import type { KeySpan } from "./key-span.ts";
 import { type KeyMeta, type RowArena, RowReader } from "./row-codec.ts";
@@ -52,7 +52,7 @@ export class CurrentTable {
     const metas: KeyMeta[] = [];
     let rows = 0;
     let lastName = "";
-    this.#scan(rowsOf({ start, end }, limit), (row) => {
+    scanRows(this.#backend, "current", rowsOf({ start, end }, limit), (row) => {
       const { source, valueStart, valueEnd } = row;
       rows++;
       lastName = row.key.latin1Slice(0, row.keyLength);
@@ -75,26 +75,16 @@ export class CurrentTable {
   startOfLast(span: KeySpan, limit: number): string | undefined {
     let rows = 0;
     let start: string | undefined;
-    this.#scan({ ...rowsOf(span, limit), reverse: true }, ({ key, keyLength }) => {
-      if (++rows === limit) start = key.latin1Slice(0, keyLength);
-      return undefined;
-    });
-    return start;
-  }
-
-  #scan(range: ScanRange, visit: (row: ScannedRow) => undefined): void {
-    const backend = this.#backend;
-    if (backend.scanRows) return backend.scanRows("current", range, visit);
-    backend.scan("current", range, (key, source) =>
-      visit({
-        key,
-        keyLength: key.length,
-        isTombstone: false,
-        source,
-        valueStart: 0,
-        valueEnd: source.length,
-      }),
+    scanRows(
+      this.#backend,
+      "current",
+      { ...rowsOf(span, limit), reverse: true },
+      ({ key, keyLength }) => {
+        if (++rows === limit) start = key.latin1Slice(0, keyLength);
+        return undefined;
+      },
     );
+    return start;
   }
 
   /** The key's bytes, in a buffer that is used again for the next key of this length. */
@@ -105,7 +95,7 @@ export class CurrentTable {
       bytes = Buffer.alloc(length);
       this.#keyBuffers[length] = bytes;
     }
-    bytes.latin1Write(key, 0, length);
+    writeLatin1(bytes, 0, key);
     return bytes;
   }
 

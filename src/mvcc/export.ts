@@ -54,26 +54,20 @@ export class HistoryExport {
   /** Hands over the rows of about `limitBytes` of history, at least one row; false when none are left. */
   next(limitBytes: number, visit: RowVisitor): boolean {
     let bytes = 0;
-    walkChunks(
-      this.#snapshot,
-      this.#cursor,
-      Number.MAX_SAFE_INTEGER - 1,
-      undefined,
-      (chunk, name) => {
-        const source = chunk.source as Buffer;
-        while (chunk.next()) {
-          const key = chunk.isTombstone ? this.#tombstoneKey : this.#key;
-          writeUint64(key, 0, chunk.main);
-          key[8] = underscore;
-          writeUint64(key, 9, chunk.sub);
-          visit(key, source, chunk.keyValueStart, chunk.keyValueEnd);
-          bytes += chunk.keyValueEnd - chunk.keyValueStart + key.length;
-        }
-        if (bytes < limitBytes) return undefined;
-        this.#cursor = Buffer.concat([name, Buffer.alloc(1)]);
-        return false;
-      },
-    );
+    walkChunks(this.#snapshot, this.#cursor, Number.MAX_SAFE_INTEGER - 1, (chunk, name) => {
+      const source = chunk.source as Buffer;
+      while (chunk.next()) {
+        const key = chunk.isTombstone ? this.#tombstoneKey : this.#key;
+        writeUint64(key, 0, chunk.main);
+        key[8] = underscore;
+        writeUint64(key, 9, chunk.sub);
+        visit(key, source, chunk.keyValueStart, chunk.keyValueEnd);
+        bytes += chunk.keyValueEnd - chunk.keyValueStart + key.length;
+      }
+      if (bytes < limitBytes) return undefined;
+      this.#cursor = Buffer.concat([name, Buffer.alloc(1)]);
+      return false;
+    });
     return bytes >= limitBytes;
   }
 }

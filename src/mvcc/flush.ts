@@ -12,7 +12,7 @@ import { foldedKeyBytes, rowNameOf } from "./folded-keys.ts";
 import { isWorthPacking, packChunk } from "./packed-chunk.ts";
 import { type KeyMeta, RowArena, revisionKey } from "./row-codec.ts";
 import type { ClosedGeneration, StoreState } from "./store-state.ts";
-import type { Version, VersionSection } from "./versions-table.ts";
+import { type Version, type VersionSection, versionAt } from "./versions-table.ts";
 
 export const metaKeys = {
   consistentIndex: latin1Bytes("consistentIndex"),
@@ -117,7 +117,7 @@ function replacedVersions(newest: Change): VersionSection & { wasFlushed: boolea
   }
   // What the first change of the generation replaced is the version that the backend holds as current.
   const flushed = newest.generation.replacedBy(oldest);
-  if (flushed) versions.push({ ...flushed, isTombstone: false });
+  if (flushed) versions.push(versionAt(flushed, false));
   versions.reverse();
   return { key: newest.keyText, versions, wasFlushed: flushed !== undefined };
 }

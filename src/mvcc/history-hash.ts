@@ -1,7 +1,7 @@
 // HashKV: a CRC-32C that members compare, over "key" and then every kept revision with its encoded KeyValue, byte
 // for byte what etcd hashes, including which revisions it leaves out after a compaction.
 
-import { writeUint64 } from "../base/bytes.ts";
+import { copyRange, writeUint64 } from "../base/bytes.ts";
 import { updateCrc32c } from "../base/crc32c.ts";
 import type { Steps } from "../base/steps.ts";
 import { type ChangeVisitor, walkHistory } from "./history.ts";
@@ -48,7 +48,7 @@ export class HistoryHasher {
       this.#crc = updateCrc32c(this.#crc, source, start, end);
       return;
     }
-    this.#used += source.copy(staging, at, start, end);
+    this.#used = copyRange(source, start, end, staging, at);
   }
 
   finish(): number {

@@ -39,7 +39,6 @@ export function walkChunks(
   backend: Pick<Backend, "scan">,
   start: Buffer | undefined,
   lastMain: number,
-  limit: number | undefined,
   visit: (chunk: ChunkReader, key: Buffer) => boolean | undefined,
 ): void {
   const reader = new ChunkReader();
@@ -47,7 +46,6 @@ export function walkChunks(
   const range = {
     ...(start && { start }),
     end: revisionKey(lastMain + 1, 0),
-    ...(limit !== undefined && { limit }),
   };
   backend.scan("history", range, (key, stored) => {
     const main = mainOfKey(key);
@@ -66,7 +64,7 @@ export function walkHistory(
 ): void {
   let goesOn = true;
   const start = chunkKeyOf(state.backend, firstMain, firstSub);
-  walkChunks(state.backend, start, lastMain, undefined, (chunk) => {
+  walkChunks(state.backend, start, lastMain, (chunk) => {
     while (goesOn && chunk.next()) {
       if (chunk.main < firstMain || (chunk.main === firstMain && chunk.sub < firstSub)) continue;
       if (chunk.main > lastMain) break;

@@ -9,7 +9,7 @@ import { failpoints } from "../base/failpoint.ts";
 import { finish, type Steps } from "../base/steps.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
 import type { Change, EventBatch } from "./change.ts";
-import { Compactor } from "./compaction.ts";
+import { Compactor } from "./compaction/compactor.ts";
 import { readMarks, type StoreMarks } from "./export.ts";
 import { flushBatch, metaKeys, uint64 } from "./flush.ts";
 import { type EventsResult, eventsSince, walkHistory } from "./history.ts";

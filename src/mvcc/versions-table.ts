@@ -1,5 +1,5 @@
-// Where the earlier versions of a key lie, for keys that were overwritten or deleted: what historic reads and
-// compaction look up. A flush adds one row per key (nothing for a key that is merely new) and never
+// Where the earlier versions of a key lie, for keys that were overwritten or deleted: what historic reads
+// look up. A flush adds one row per key (nothing for a key that is merely new) and never
 // changes rows; compaction drops entries from the front.
 //
 // A row's key: the row name with 0 escaped as 0 255, then 0 0, then the revision of its first entry (12 bytes), so
@@ -7,9 +7,9 @@
 // suffix length, suffix, number of entries, entries in revision order, each: main, sub x 2 + tombstone,
 // main - chunk's main, chunk's sub.
 
-import { latin1Bytes } from "../base/bytes.ts";
+import { copyRange, latin1Bytes, writeLatin1 } from "../base/bytes.ts";
 import { writeVarint } from "../base/varint.ts";
-import type { Backend, ScanRange, WriteBatch } from "../storage/backend.ts";
+import { type Backend, type ScanRange, scanRows, type WriteBatch } from "../storage/backend.ts";
 import { afterRow, isFolded, rowBound, rowNameOf } from "./folded-keys.ts";
 import type { KeySpan } from "./key-span.ts";
 import {
@@ -26,6 +26,14 @@ export interface Version extends Location {
   readonly isTombstone: boolean;
 }
 
+/** Field by field: a spread takes ten times as long. */
+export function versionAt(
+  { main, sub, chunkMain, chunkSub }: Location,
+  isTombstone: boolean,
+): Version {
+  return { main, sub, chunkMain, chunkSub, isTombstone };
+}
+
 /** What one row says of one key. */
 export interface VersionSection {
   readonly key: string;
@@ -38,6 +46,23 @@ export interface VersionPage {
   readonly versions: ReadonlyMap<string, Version>;
   readonly next: string | undefined;
 }
+
+interface VersionRow {
+  readonly key: Buffer;
+  readonly name: string;
+  /** Of its value. */
+  readonly bytes: number;
+  readonly sections: readonly VersionSection[];
+}
+
+export interface VersionRows {
+  readonly rows: readonly VersionRow[];
+  readonly next: Buffer | undefined;
+}
+
+/** In short rows that could be dealt with instead. */
+const passedRowWork = 1 / 16;
+const bytesPerRowWork = 256;
 
 export class VersionsTable {
   readonly #backend: Backend;
@@ -111,54 +136,30 @@ export class VersionsTable {
     batch.put("versions", firstKey(name, sections), encodeSections(arena, name, sections));
   }
 
-  /** Drops an entry that is alone in its row. False, and nothing is done, when it is not. */
-  dropAlone(batch: WriteBatch, name: string, { main, sub }: RevisionBound): boolean {
-    if (isFolded(name)) return false;
-    const key = versionsKey(name, main, sub);
-    const row = this.#backend.view("versions", key);
-    // No suffix, one entry.
-    if (row?.[0] !== 0 || row[1] !== 1) return false;
-    batch.delete("versions", key, row.length);
-    return true;
-  }
-
-  /** Drops the entries of each of these keys, all of one row name, that lie before the revision given for it. */
-  trim(
-    batch: WriteBatch,
-    arena: RowArena,
-    name: string,
-    bounds: ReadonlyMap<string, RevisionBound>,
-  ): void {
-    const plain = isFolded(name) ? undefined : bounds.get(name);
-    const end = plain
-      ? versionsKey(name, plain.main, plain.sub)
-      : versionsKey(name, Number.MAX_SAFE_INTEGER, 0);
-    this.#backend.scan("versions", { start: versionsKey(name, 0, 0), end }, (rowKey, row) => {
-      const sections = readSections(name, row);
-      const kept = sections
-        .map((section) => trimmed(section, bounds.get(section.key)))
-        .filter(({ versions }) => versions.length > 0);
-      if (kept.length === sections.length && kept.every((s, i) => s === sections[i])) return;
-      batch.delete("versions", Buffer.from(rowKey), row.length);
-      // A row is named by its first entry; what is left may have another.
-      if (kept.length > 0) this.add(batch, arena, name, kept);
+  /** About `limit` rows from `start` on that have entries up to revision `main`; fewer when others take the time. */
+  rowsUpTo(main: number, start: Buffer, limit: number): VersionRows {
+    const rows: VersionRow[] = [];
+    let next: Buffer | undefined;
+    let work = 0;
+    scanRows(this.#backend, "versions", { start }, (row) => {
+      const { keyLength, source, valueStart, valueEnd } = row;
+      const isPassed = row.isTombstone || mainOfKey(row.key, keyLength - revisionKeyBytes) > main;
+      work += passedRowWork;
+      if (isPassed && work < limit) return true;
+      const key = Buffer.allocUnsafe(keyLength);
+      copyRange(row.key, 0, keyLength, key, 0);
+      if (work >= limit) {
+        next = key;
+        return false;
+      }
+      const name = nameOfRow(key);
+      const bytes = valueEnd - valueStart;
+      rows.push({ key, name, bytes, sections: readSections(name, source, valueStart, valueEnd) });
+      work += 1 + bytes / bytesPerRowWork;
+      return true;
     });
+    return { rows, next };
   }
-}
-
-/** The revision from which on entries are kept. */
-export interface RevisionBound {
-  readonly main: number;
-  readonly sub: number;
-}
-
-/** The same object when nothing is dropped. */
-function trimmed(section: VersionSection, bound: RevisionBound | undefined): VersionSection {
-  if (!bound) return section;
-  const versions = section.versions.filter(
-    (v) => compareRevisions(v.main, v.sub, bound.main, bound.sub) >= 0,
-  );
-  return versions.length === section.versions.length ? section : { key: section.key, versions };
 }
 
 function latestAt(
@@ -197,7 +198,7 @@ function firstKey(name: string, sections: readonly VersionSection[]): Buffer {
 function versionsKey(name: string, main: number, sub: number): Buffer {
   const text = escaped(name);
   const key = Buffer.allocUnsafe(text.length + 2 + revisionKeyBytes);
-  key.latin1Write(text, 0, text.length);
+  writeLatin1(key, 0, text);
   key[text.length] = 0;
   key[text.length + 1] = 0;
   writeRevisionKey(key, text.length + 2, main, sub);
@@ -217,8 +218,8 @@ function nameOfRow(rowKey: Buffer): string {
   return escaped.includes("\0") ? escaped.replaceAll("\0\xff", "\0") : escaped;
 }
 
-function readSections(name: string, row: Buffer): VersionSection[] {
-  const reader = new RowReader(row, 0, row.length);
+function readSections(name: string, row: Buffer, start = 0, end = row.length): VersionSection[] {
+  const reader = new RowReader(row, start, end);
   const sections: VersionSection[] = [];
   while (reader.at < reader.end) {
     const key = name + reader.text(reader.number());
@@ -253,7 +254,7 @@ function encodeSections(
   for (const { key, versions } of sections) {
     const suffix = key.slice(name.length);
     at = writeVarint(block, at, suffix.length);
-    at += block.latin1Write(suffix, at, suffix.length);
+    at = writeLatin1(block, at, suffix);
     at = writeVarint(block, at, versions.length);
     for (const version of versions) {
       at = writeVarint(block, at, version.main);

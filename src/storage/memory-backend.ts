@@ -12,6 +12,9 @@ import type {
   WriteBatch,
 } from "./backend.ts";
 
+/** A scan that its visitor ends early must not cost the whole table. */
+const pageKeys = 64;
+
 class MemoryTable {
   readonly values: Map<string, Buffer>;
   readonly keys: SortedKeys;
@@ -37,13 +40,18 @@ class MemoryTable {
   }
 
   scan(range: ScanRange, visit: (key: string) => boolean | undefined): void {
-    const start = range.start ? toKey(range.start) : "";
-    const end = range.end && toKey(range.end);
-    const limit = range.limit ?? Number.POSITIVE_INFINITY;
-    const keys = range.reverse
-      ? this.keys.sliceDescending(start, end, limit)
-      : this.keys.slice(start, end, limit);
-    for (const key of keys) if (visit(key) === false) return;
+    let start = range.start ? toKey(range.start) : "";
+    let end = range.end && toKey(range.end);
+    for (let left = range.limit ?? Number.POSITIVE_INFINITY; left > 0; left -= pageKeys) {
+      const limit = Math.min(left, pageKeys);
+      const keys = range.reverse
+        ? this.keys.sliceDescending(start, end, limit)
+        : this.keys.slice(start, end, limit);
+      for (const key of keys) if (visit(key) === false) return;
+      if (keys.length < limit) return;
+      if (range.reverse) end = keys.at(-1);
+      else start = `${keys.at(-1)}\0`;
+    }
   }
 }
 

@@ -2,6 +2,7 @@
 // where it lies. The output is byte for byte what etcd's encoder makes (fields in order, zeros left out),
 // because HashKV covers it.
 
+import { writeLatin1 } from "../base/bytes.ts";
 import {
   FieldReader,
   varintSize,
@@ -54,10 +55,7 @@ export function writeKeyValueStart(
   version: number,
   valueBytes: number,
 ): number {
-  at = writeKeyHead(target, at, key.length);
-  // For short keys a loop is quicker than the call.
-  if (key.length > 24) at += target.latin1Write(key, at, key.length);
-  else for (let i = 0; i < key.length; i++) target[at++] = key.charCodeAt(i);
+  at = writeLatin1(target, writeKeyHead(target, at, key.length), key);
   return writeNumbers(target, at, createRevision, modRevision, version, valueBytes);
 }
 

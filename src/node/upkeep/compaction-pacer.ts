@@ -2,7 +2,7 @@
 // then are made up for, in a third of the time at most, or history would grow faster than it is compacted.
 
 import { Backoff } from "../../base/backoff.ts";
-import { dropsPerStepMax } from "../../mvcc/compaction.ts";
+import { dropsPerStepMax } from "../../mvcc/compaction/removal.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
 import type { ReplicaOptions, ReplicaParts } from "../replica-options.ts";
 import { CompactionNote } from "./compaction-note.ts";
