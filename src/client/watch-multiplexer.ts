@@ -28,6 +28,8 @@ export interface Subscription {
 export class WatchMultiplexer {
   readonly #caller: Caller;
   readonly #subscriptions = new Set<Subscription>();
+  /** Not on the server until they are added again. They keep the stream open, and with it the process alive. */
+  readonly #paused = new Set<Subscription>();
   readonly #live = new Map<number, Subscription>();
   readonly #ids = new Map<Subscription, number>();
   #pending: Subscription[] = [];
@@ -37,7 +39,7 @@ export class WatchMultiplexer {
     this.#caller = caller;
     this.#stream = new StandingStream(caller, {
       pauseMsMax: 2_000,
-      isWanted: () => this.#subscriptions.size > 0,
+      isWanted: () => this.#subscriptions.size + this.#paused.size > 0,
       open: (options) => caller.transport.watch.watch(options),
       onOpen: () => {
         for (const subscription of this.#subscriptions) this.#create(subscription);
@@ -48,6 +50,7 @@ export class WatchMultiplexer {
   }
 
   add(subscription: Subscription): void {
+    this.#paused.delete(subscription);
     if (this.#caller.closed) {
       subscription.onFailed(new ClosedError("Client"));
       return;
@@ -59,13 +62,15 @@ export class WatchMultiplexer {
 
   /** Nothing is delivered to `subscription` from now on. */
   remove(subscription: Subscription): void {
-    if (!this.#subscriptions.delete(subscription)) return;
-    const id = this.#ids.get(subscription);
-    if (id !== undefined) {
-      this.#forget(id);
-      this.#sendCancel(id);
-    }
+    this.#paused.delete(subscription);
+    this.#withdraw(subscription);
     this.#stream.update();
+  }
+
+  /** The same for one that will be added again, or removed. */
+  pause(subscription: Subscription): void {
+    this.#paused.add(subscription);
+    this.#withdraw(subscription);
   }
 
   /** Asks the server how far all watches of this stream have come; it answers when they are up to date. */
@@ -75,7 +80,8 @@ export class WatchMultiplexer {
 
   async close(): Promise<void> {
     const error = new ClosedError("Client");
-    for (const subscription of [...this.#subscriptions]) this.#fail(subscription, error);
+    for (const subscription of [...this.#subscriptions, ...this.#paused])
+      this.#fail(subscription, error);
     await this.#stream.ended;
   }
 
@@ -85,6 +91,8 @@ export class WatchMultiplexer {
     this.#pending = [];
     if (failure === undefined) return;
     const isFinal = !isPassing(failure) && !this.#caller.isStaleToken(failure);
+    // They try for themselves when they go on; until then nobody asks again for what was refused.
+    if (isFinal) this.#paused.clear();
     for (const subscription of [...this.#subscriptions]) {
       if (isFinal) this.#fail(subscription, failure);
       else subscription.onInterrupted(failure);
@@ -96,6 +104,14 @@ export class WatchMultiplexer {
     this.#stream.send({
       requestUnion: { $case: "createRequest", value: subscription.createRequest() },
     });
+  }
+
+  #withdraw(subscription: Subscription): void {
+    if (!this.#subscriptions.delete(subscription)) return;
+    const id = this.#ids.get(subscription);
+    if (id === undefined) return;
+    this.#forget(id);
+    this.#sendCancel(id);
   }
 
   #sendCancel(watchId: number): void {
@@ -154,6 +170,7 @@ export class WatchMultiplexer {
 
   #fail(subscription: Subscription, error: unknown): void {
     this.#subscriptions.delete(subscription);
+    this.#paused.delete(subscription);
     subscription.onFailed(error);
     this.#stream.update();
   }

@@ -180,6 +180,25 @@ test("a slow reader is bounded: the watch is given up and taken up again where i
   await close();
 });
 
+test.each(["cancel", "close"])(
+  "a paused watch keeps the stream, which holds the process, until %s",
+  async (end) => {
+    const server = watchServer();
+    const { client, close } = testClient(server.transport);
+    const watcher = client.watch("a", { startRevision: 1, bufferedEventsMax: 1 });
+    const stream = await server.stream(0);
+    await stream.written(1);
+    stream.respond(created(0, 0));
+    for (const revision of [1, 2]) stream.respond(put(0, "a", revision));
+    await stream.written(2);
+    expect(stream.ended).toBe(false);
+    await (end === "cancel" ? watcher.cancel() : close());
+    expect(stream.ended).toBe(true);
+    expect(await take(watcher[Symbol.asyncIterator](), 2)).toEqual(["a@1", "a@2"]);
+    await close();
+  },
+);
+
 test("leaving the loop ends the watch; the last one out closes the stream", async () => {
   const server = watchServer();
   const { client, close } = testClient(server.transport);

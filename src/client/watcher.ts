@@ -5,6 +5,7 @@
 import { AsyncResource } from "node:async_hooks";
 import { hint, insteadOf } from "../base/lenient-rules.ts";
 import { listenForAbort } from "../base/listen-for-abort.ts";
+import { mayBeIgnored } from "../base/may-be-ignored.ts";
 import { Kind } from "../base/option-rules.ts";
 import { Status } from "../base/status.ts";
 import { tell } from "../base/tell.ts";
@@ -93,9 +94,8 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     this.#cursor = new WatchCursor(Number(options.startRevision ?? 0));
     this.#request = createRequest(dependencies.keyspace.range(toWireRange(selector)), options);
     const { promise, resolve, reject } = withResolvers();
-    this.ready = promise;
+    this.ready = mayBeIgnored(promise);
     this.#settleReady = { resolve, reject };
-    promise.catch(() => {}); // Nobody has to wait for it.
     this.#subscription = {
       createRequest: () => ({ ...this.#request, startRevision: this.#cursor.nextRevision }),
       onCreated: (response) => this.#created(response),
@@ -184,7 +184,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     if (this.#queuedEvents > (this.#options.bufferedEventsMax ?? BUFFERED_EVENTS_MAX)) {
       this.#state = "paused";
       this.#cursor.interrupted();
-      this.#multiplexer.remove(this.#subscription);
+      this.#multiplexer.pause(this.#subscription);
     }
   }
 
