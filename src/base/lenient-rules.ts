@@ -3,6 +3,7 @@
 
 import { Kind, type OptionKind, type OptionKinds, OptionRules } from "./option-rules.ts";
 import { Status, StatusError } from "./status.ts";
+import { Warnings } from "./warnings.ts";
 
 type Given = Readonly<Record<string, unknown>>;
 
@@ -22,14 +23,13 @@ export function insteadOf(name: string, text = `give ${name}`): Advice {
   return { text, isTrap: (options) => options[name] === undefined };
 }
 
-/** Then there have been enough. */
-const warningsMax = 20;
-
-export class LenientRules<Options extends object> {
+/** As a kind, they stand for options within options. */
+export class LenientRules<Options extends object> implements OptionKind {
+  readonly wanted = "an object";
   readonly #rules: OptionRules<Options>;
   readonly #kinds: ReadonlyMap<string, OptionKind>;
   readonly #advice: ReadonlyMap<string, Advice>;
-  readonly #warned = new Set<string>();
+  readonly #warnings = new Warnings();
 
   constructor(
     owner: string,
@@ -59,11 +59,20 @@ export class LenientRules<Options extends object> {
     this.#check(read);
     for (const [name, value] of Object.entries(given)) {
       if (this.#kinds.has(name)) continue;
-      if (value && this.#advice.get(name)?.isTrap(given)) this.#check({ [name]: value });
-      this.#warn(name, value);
+      const advice = this.#advice.get(name) ?? this.adviceFor?.(name, this.#kinds.keys());
+      if (value && advice?.isTrap(given)) this.#check({ [name]: value });
+      this.#warnings.once(name, () => this.#rules.faultIn({ [name]: value }));
     }
     return read as Read;
   }
+
+  /** Whether they can be used as they are. */
+  accepts(options: unknown): boolean {
+    return this.#rules.accepts(options);
+  }
+
+  /** For an unknown name that has no advice of its own. */
+  protected adviceFor?(name: string, known: Iterable<string>): Advice | undefined;
 
   protected refusal(fault: string): Error {
     return new StatusError(Status.INVALID_ARGUMENT, fault, { notExecuted: true });
@@ -73,21 +82,14 @@ export class LenientRules<Options extends object> {
     const fault = this.#rules.faultIn(options);
     if (fault !== undefined) throw this.refusal(fault);
   }
-
-  #warn(name: string, value: unknown): void {
-    if (this.#warned.has(name) || this.#warned.size >= warningsMax) return;
-    const fault = this.#rules.faultIn({ [name]: value });
-    if (fault === undefined) return;
-    this.#warned.add(name);
-    process.emitWarning(fault);
-  }
 }
 
-const truths: ReadonlySet<unknown> = new Set([1, "1", "true"]);
+const truths: ReadonlySet<unknown> = new Set([1, "1", "true", "yes", "on"]);
 
 /** What JavaScript makes of `value` where `kind` is wanted, if its giver can have meant nothing else. */
 function meant(value: unknown, kind: OptionKind): unknown {
   if (value === undefined || value === null || kind.isExact || kind.accepts(value)) return value;
+  if (kind instanceof LenientRules && typeof value === "object") return kind.read(value);
   if (kind === Kind.boolean) return truths.has(value) || value || false;
   const isNumeric = typeof value === "string" || typeof value === "bigint";
   const number = isNumeric ? Number(value) : Number.NaN;

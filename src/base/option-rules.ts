@@ -73,7 +73,7 @@ export class OptionRules<Options> implements OptionKind {
     if (kind !== undefined) {
       return `The option ${name} of ${this.#owner} must be ${kind.wanted}, not ${shown(value)}`;
     }
-    const meant = [...this.#kinds.keys()].find((known) => stemOf(known) === stemOf(name));
+    const meant = nameMeantBy(name, this.#kinds.keys());
     const advice =
       this.#advice.get(name) ?? (meant ? `did you mean ${meant}?` : `there are ${this.#names()}`);
     return `${JSON.stringify(name)} is not an option of ${this.#owner}; ${advice}`;
@@ -167,6 +167,12 @@ function isPlain(value: object): boolean {
     prototype === null ||
     Object.getPrototypeOf(prototype) === null
   );
+}
+
+/** The one of `known` that differs from `name` only in letter case, dashes, unit or plural. */
+export function nameMeantBy(name: string, known: Iterable<string>): string | undefined {
+  const stem = stemOf(name);
+  return [...known].find((one) => stemOf(one) === stem);
 }
 
 function stemOf(name: string): string {

@@ -72,10 +72,15 @@ const retryRules = new ClientRules<RetryOptions>("retry", {
   minDelayMs: Kind.timeout,
   maxDelayMs: Kind.timeout,
 });
+const endpointsKind = Kind.either(Kind.text, Kind.listOf(Kind.text));
+
 const clientRules = new ClientRules<ClientOptions>(
   "Client",
   {
-    endpoints: Kind.either(Kind.text, Kind.listOf(Kind.text)),
+    endpoints: {
+      ...endpointsKind,
+      accepts: (value) => endpointsKind.accepts(value instanceof Set ? [...value] : value),
+    },
     tls: Kind.either(Kind.object, Kind.boolean),
     auth: Kind.any,
     timeoutMs: callKinds.timeoutMs,

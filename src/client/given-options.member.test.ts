@@ -111,3 +111,10 @@ test("times to live are milliseconds, rounded up; the names in seconds mean what
     await keys.close();
   }
 });
+
+test("a set of endpoints, a lease that is turned off, and a page that is range and options at once", async () => {
+  await using other = new Client(js({ endpoints: new Set(portal.endpoints) }));
+  for (const lease of [false, 0]) await other.put(`z/${lease}`, "1", js({ lease }));
+  const page = { from: "z/", limit: 1, sortBy: "key", order: "descending" } as const;
+  expect((await other.getAll(page, page)).kvs).toMatchObject([{ keyText: "z/false", lease: 0n }]);
+});

@@ -38,6 +38,8 @@ const selectorKinds = { prefix: Kind.any, from: Kind.any, to: Kind.any, all: Kin
 const selectorRules = new ClientRules("a range of keys", selectorKinds);
 /** An end under another name would be no end, and a delete would take all keys behind. */
 const endlessRules = new OptionRules("a range of keys", selectorKinds);
+/** Texts that are no end, where one object is both the range and the options. */
+const textOptions: ReadonlySet<string> = new Set(["sortBy", "order", "ignore", "token"]);
 
 const NOTHING = new Uint8Array(0);
 const ZERO = Uint8Array.of(0);
@@ -62,11 +64,17 @@ export function isKeyRange(selector: KeySelector): selector is KeyRange {
 export function toWireRange(selector: KeySelector): WireRange {
   if (!isKeyRange(selector)) return { key: toBytes(selector), rangeEnd: NOTHING };
   const range = rangeOf(selector);
-  const isEndless = "from" in selector && selector.to === undefined;
-  const fault = isEndless ? endlessRules.faultIn(selector) : undefined;
-  if (fault !== undefined) throw invalidArgument(fault);
+  if ("from" in selector && selector.to === undefined) refuseOtherEnd(selector);
   selectorRules.read(selector);
   return range;
+}
+
+function refuseOtherEnd(selector: KeyRange): void {
+  for (const [name, value] of Object.entries(selector)) {
+    if (!Kind.bytes.accepts(value) || textOptions.has(name)) continue;
+    const fault = endlessRules.faultIn({ [name]: value });
+    if (fault !== undefined) throw invalidArgument(fault);
+  }
 }
 
 function rangeOf(selector: KeyRange): WireRange {

@@ -49,6 +49,8 @@ export function putRequest(key: Bytes, value: Bytes, options: PutOptions): PutRe
 
 /** Throws for what is no lease: the key would stay for ever. */
 function leaseId(lease: PutOptions["lease"] = 0n): bigint {
+  // As `isTemporary && lease` gives, and as etcd writes "none".
+  if ([false, 0, "0"].includes(lease as never)) return 0n;
   const id = typeof lease === "bigint" ? lease : lease?.id;
   if (typeof id === "bigint") return id;
   const text = `Cannot attach a key to ${typeName(lease)}: give a lease, or its id as a bigint`;

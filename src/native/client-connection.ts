@@ -85,7 +85,7 @@ export class ClientConnection implements FrameLinkOwner {
       await this.ask(exchanges.watch, { ...request, watchId });
       return watch;
     } catch (error) {
-      // After a time-out the server may yet create it.
+      // After a time-out the server may yet create it. If it has not, there is nothing to cancel.
       this.#cancel(watchId).catch(() => undefined);
       throw error;
     }

@@ -2,11 +2,22 @@
 // zeros of a text where bytes belong: a transaction would then do something else than was written.
 
 import { bytesOf, typeName } from "../base/given-bytes.ts";
+import { nameMeantBy } from "../base/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
+import { Warnings } from "../base/warnings.ts";
 import type { DeepPartial } from "../wire/generated/portal.ts";
 import type { Exchange } from "./exchanges.ts";
 
 const textFields: ReadonlySet<string> = new Set(["$case", "name", "password", "token"]);
+
+/** Names that people know from elsewhere, and the field that does their job. */
+const fieldsMeant: ReadonlyMap<string, string> = new Map([
+  ...["ttl", "ttlMs", "ttlSeconds", "leaseId"].map((name) => [name, "lease"] as const),
+  ...["prefix", "end", "to", "all"].map((name) => [name, "rangeEnd"] as const),
+  ["revision", "startRevision"],
+]);
+
+const warnings = new Warnings();
 
 type Fields = Record<string, unknown>;
 
@@ -36,7 +47,12 @@ function takeOver(given: unknown, taken: Fields, path: string): void {
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || value === null) continue;
     const here = `${path}.${name}`;
-    if (!(name in taken)) throw refusal(here, `there are only ${Object.keys(taken).join(", ")}`);
+    if (!(name in taken)) {
+      const why = `there are only ${Object.keys(taken).join(", ")}`;
+      if (isReliedOn(name, given as Fields, taken)) throw refusal(here, why);
+      warnings.once(name, () => `${here} is not sent: ${why}`);
+      continue;
+    }
     if (taken[name] === undefined)
       throw refusal(here, "give { $case, value }, with a $case that portal.proto has");
     if (isBytesField(taken, name)) taken[name] = bytesOf(value, `Cannot send ${here}`);
@@ -48,8 +64,23 @@ function takeOver(given: unknown, taken: Fields, path: string): void {
   }
 }
 
+/** Whether the request means something else without this unknown field. A record that was read and is handed on does not. */
+function isReliedOn(name: string, given: Fields, taken: Fields): boolean {
+  // It stands in the place of a condition's target or of a step, or holds a transaction's conditions or steps.
+  if (Object.values(taken).includes(undefined)) return true;
+  if ("compare" in taken && typeof given[name] === "object") return true;
+  // A Get can not read the past, and a Delete takes its whole range.
+  if (name === "revision" && "serializable" in taken) return Boolean(given[name]);
+  if (name === "limit" && "rangeEnd" in taken) return Boolean(given[name]);
+  const meant = nameMeantBy(name, Object.keys(taken)) ?? fieldsMeant.get(name);
+  return (
+    Boolean(given[name]) && meant !== undefined && meant in taken && given[meant] === undefined
+  );
+}
+
 /** The text "false" would be sent as true. */
 function checkSingle(name: string, value: unknown, path: string): void {
+  if (value === "true") return;
   if (typeof value !== "string" || textFields.has(name) || !Number.isNaN(Number(value))) return;
   throw refusal(path, "it is a string; give a number, or true or false");
 }

@@ -164,7 +164,7 @@ export class NativeClient implements AsyncDisposable {
    * slowly wants a client of its own.
    */
   async watch(key: Bytes, more: DeepPartial<Native.WatchCreateRequest> = {}): Promise<NativeWatch> {
-    const request = { ...givenFields(exchanges.watch, more), key: keyOf(key) };
+    const request = { ...givenFields(exchanges.watch, more || {}), key: keyOf(key) };
     const connection = this.#connection?.isUsable ? this.#connection : await this.#reconnect();
     return connection.watch(request);
   }
@@ -172,6 +172,7 @@ export class NativeClient implements AsyncDisposable {
   /** Waits for what is under way, then closes the connection. */
   async close(): Promise<void> {
     this.#isClosed = true;
+    // Its failure is told to the requests that wait for it.
     if (this.#connecting) await this.#connecting.catch(() => undefined);
     await this.#connection?.close();
   }
@@ -207,7 +208,10 @@ export class NativeClient implements AsyncDisposable {
   ): Promise<Reply> {
     return this.#ask(
       exchange,
-      more ? Object.assign({}, givenFields(exchange, more), request) : request,
+      // `keys.map(client.get, client)` gives the index. After a value, a number would be meant as a TTL.
+      more && (typeof more !== "number" || "value" in Object(request))
+        ? Object.assign({}, givenFields(exchange, more), request)
+        : request,
     );
   }
 

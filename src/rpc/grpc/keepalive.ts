@@ -2,9 +2,10 @@
 // without an answer in time the connection is destroyed. And its enforcement on the server: a client
 // that pings too often is told to calm down.
 
-import { givenOptions, Kind, OptionRules } from "../../base/option-rules.ts";
+import { givenOptions, Kind } from "../../base/option-rules.ts";
 import type { Clock, Timer } from "../../io/clock.ts";
 import { ErrorCode, type Http2Session } from "../http2/types.ts";
+import { GrpcRules } from "./option-kinds.ts";
 
 export interface KeepaliveOptions {
   /** Silence after which a PING is sent. */
@@ -15,7 +16,7 @@ export interface KeepaliveOptions {
   readonly permitWithoutStream: boolean;
 }
 
-export const keepaliveRules = new OptionRules<KeepaliveOptions>("keepalive", {
+export const keepaliveRules = new GrpcRules<KeepaliveOptions>("keepalive", {
   timeMs: Kind.duration,
   timeoutMs: Kind.duration,
   permitWithoutStream: Kind.boolean,

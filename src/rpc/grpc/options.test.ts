@@ -1,6 +1,6 @@
 // Options and arguments as programs without types give them: understood, or refused by name.
 
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { Channel } from "./client/channel.ts";
 import { createClient } from "./client/client.ts";
@@ -11,7 +11,7 @@ import { never, openText, readAll, serveText } from "./testing/loopback.ts";
 import { TextDefinition } from "./testing/text-service.ts";
 import type { ClientInterceptor } from "./types.ts";
 
-it("what is unknown or of another type is refused by name", async () => {
+it("what would not do what it says is refused by name", async () => {
   const { address, server } = await serveText();
   const { channel, client } = openText(address);
   const call = (given: never) => client.one("", given);
@@ -36,9 +36,14 @@ it("what is unknown or of another type is refused by name", async () => {
     [makeChannel, { keepalive: { time: 5 } }, "timeMs"],
     [(given) => new Channel(given), undefined, "host:port"],
     [(given) => createClient(TextDefinition, given), address, "a Channel"],
-    [makeServer, { port: 1 }, "listen()"],
+    [(given) => makeServer(given).listen({ port: 0 }), { tls: {} }, "give it to listen()"],
+    [makeServer, { interceptor: {} }, "did you mean interceptors"],
+    [makeChannel, { ssl: true }, "give tls"],
+    [makeChannel, { allowPlainCredentials: "false" }, "true or false"],
+    [call, { headers: { a: "b" } }, "give metadata"],
+    [(given) => channel.waitForReady(given), 500, "must be an object"],
     [makeServer, { interceptors: [async () => {}] }, "onCall"],
-    [makeServer, { maxConcurrentStreams: 0 }, "maxConcurrentStreams"],
+    [makeServer, { maxConcurrentStreams: -1 }, "maxConcurrentStreams"],
     [listen, 0, "options of listen()"],
     [listen, { http2Options: { maxFrameBytes: 5 } }, "maxFrameBytes"],
     [(given) => new GrpcServer().addService(TextDefinition, given), { one: "x" }, "handler one"],
@@ -49,6 +54,33 @@ it("what is unknown or of another type is refused by name", async () => {
     await expect(async () => use(given as never), text).rejects.toMatchObject(failure);
   }
   expect(await client.one("x")).toBe("x");
+});
+
+it("one object serves server, address, channel and call; what one of them does not know is told once", async () => {
+  const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  const shared = {
+    port: 0,
+    timeoutMs: 60_000,
+    region: "west",
+    keepalive: { timeMs: "60000", note: 1 },
+  } as never;
+  const { client } = openText((await serveText({}, shared, shared)).address, shared);
+  for (const text of ["a", "b"]) expect(await client.one(text, shared)).toBe(text);
+  expect(warn.mock.calls.filter(([text]) => String(text).startsWith('"region"'))).toHaveLength(4);
+});
+
+it("false is no option, and digits are their number", async () => {
+  const options = { keepalive: false, interceptors: [false], maxReceiveMessageBytes: "10" };
+  const { address, server } = await serveText({}, options as never, { tls: false as never });
+  const { client, channel } = openText(address, { keepalive: false, credentials: false } as never);
+  expect(await client.one("x", { signal: false } as never)).toBe("x");
+  expect(await Promise.all(["a", "b"].map(client.one as never))).toEqual(["a", "b"]);
+  await expect(client.one("x".repeat(20))).rejects.toMatchObject({
+    code: Status.RESOURCE_EXHAUSTED,
+  });
+  await channel.close("10" as never);
+  await server.shutdown("SIGTERM" as never);
 });
 
 it("a point in time ends a call, in each of its forms; one that has passed sends nothing", async () => {

@@ -1,12 +1,8 @@
 // Defaults of the HTTP/2 limits, and the check that a set of them makes sense.
 
 import { assert } from "../../base/assert.ts";
-import {
-  givenOptions,
-  type OptionKind,
-  type OptionKinds,
-  OptionRules,
-} from "../../base/option-rules.ts";
+import { LenientRules } from "../../base/lenient-rules.ts";
+import { givenOptions, type OptionKind, type OptionKinds } from "../../base/option-rules.ts";
 import { DEFAULT_FRAME_BYTES, MAX_FRAME_BYTES, MAX_WINDOW_BYTES } from "./frames.ts";
 import type { Http2Options } from "./types.ts";
 
@@ -49,7 +45,7 @@ const within = (least: number, most: number): OptionKind => ({
 export const streamLimit = within(1, Number.POSITIVE_INFINITY);
 
 /** For who takes the options from a user: a session is made when it is too late to tell anybody. */
-export const http2OptionRules = new OptionRules<Http2Options>("http2Options", {
+export const http2OptionRules = new LenientRules<Http2Options>("http2Options", {
   ...(Object.fromEntries(
     Object.keys(defaultHttp2Options).map((name) => [name, within(0, Number.POSITIVE_INFINITY)]),
   ) as OptionKinds<Http2Options>),
@@ -61,8 +57,10 @@ export const http2OptionRules = new OptionRules<Http2Options>("http2Options", {
 });
 
 export function completeOptions(options: Http2Options | undefined): Required<Http2Options> {
-  http2OptionRules.check(options);
-  const complete = { ...defaultHttp2Options, ...givenOptions(options) };
+  const complete = {
+    ...defaultHttp2Options,
+    ...givenOptions(options && http2OptionRules.read(options)),
+  };
   assert(
     complete.streamLowWaterBytes <= complete.streamHighWaterBytes,
     "the low-water mark must not be above the high-water mark",

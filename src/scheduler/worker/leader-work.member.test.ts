@@ -1,4 +1,5 @@
 // Leader-only work on a real member: again when it was lost, and over when it is done.
+
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { patience } from "../../base/testing/patience.ts";
@@ -6,6 +7,7 @@ import { prefix } from "../../client/index.ts";
 import { systemClock } from "../../io/clock.ts";
 import { Portal } from "../../portal.ts";
 import { leadUntilDone, type Term } from "./leader-work.ts";
+import { Worker } from "./worker.ts";
 
 ignoreStalls();
 
@@ -51,4 +53,24 @@ test("work that is done is not done again, and one that fails says so", async ()
     throw new Error("no paper");
   });
   await expect(failing).rejects.toThrow("no paper");
+});
+
+test("lead takes options that are shared with others, and digits from the environment", async () => {
+  const world = {
+    clock: systemClock,
+    link: undefined,
+    exit() {},
+    reportError() {},
+    onSignal() {},
+    getsSignals: true,
+  };
+  const worker = new Worker({ environment: {}, thread: { index: 0, count: 1 } }, world);
+  await using client = await worker.client({ endpoints: portal.endpoints });
+  let ttlMs = 0;
+  const work = async () => {
+    const { kvs } = await client.getAll(prefix("shared/"));
+    ttlMs = (await client.leases.timeToLive(kvs[0]?.lease ?? 0n)).grantedTtlMs;
+  };
+  await worker.lead("shared", work, { ttlSeconds: "70", region: "west" } as never);
+  expect(ttlMs).toBe(70_000);
 });

@@ -2,7 +2,8 @@
 // is lost, until the worker stops or the work is done.
 
 import { bindListeners } from "../../base/call-signal.ts";
-import { Kind, OptionRules } from "../../base/option-rules.ts";
+import { LenientRules } from "../../base/lenient-rules.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { leaseSecondsOf } from "../../base/ttl.ts";
 import type { Client } from "../../client/client.ts";
 import type { Comparison } from "../../client/compare.ts";
@@ -36,7 +37,7 @@ export interface LeaderWorkOptions extends LeadOptions {
   readonly onWaiting: (error: unknown) => void;
 }
 
-export const leadRules = new OptionRules<LeadOptions>("worker.lead", {
+export const leadRules = new LenientRules<LeadOptions>("worker.lead", {
   ttlMs: Kind.duration,
   ttlSeconds: Kind.number,
 });

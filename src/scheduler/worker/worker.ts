@@ -117,7 +117,7 @@ export class Worker {
   ): Promise<void> {
     const { signal } = this;
     const { leadRules, leadUntilDone } = await import("./leader-work.ts");
-    leadRules.check(options);
+    const lease = leadRules.read(options);
     const client = await this.client();
     const candidate = `${this.name}/${this.slot}`;
     const { clock, reportError } = this.#dependencies;
@@ -126,8 +126,9 @@ export class Worker {
       const where = client.endpoints.join(", ");
       reportError(`portal-kv/worker: waits for ${where} to lead "${name}": ${why}`);
     };
-    const place = { ...options, name, candidate, signal, onWaiting };
+    const place = { ...lease, name, candidate, signal, onWaiting };
     const leading = leadUntilDone(place, work, { client, clock });
+    // The ending only waits for it; a failure goes to our caller.
     this.#ending.add(() => leading.catch(() => undefined));
     await leading;
   }

@@ -177,7 +177,7 @@ test("over TLS with the member's certificate", async () => {
   }
 });
 
-test("fields that a request does not have are refused with their path; texts are their bytes", async () => {
+test("unknown fields that would change a request are refused with their path; texts are their bytes", async () => {
   await expect(client.set("f/1", "1", { ttl: 5 } as never)).rejects.toThrow(
     "request.ttl: there are only",
   );
@@ -195,4 +195,20 @@ test("fields that a request does not have are refused with their path; texts are
   );
   const { kvs } = await client.range({ key: "f/", rangeEnd: "f0" } as never);
   expect(kvs.map(({ value }) => text(value))).toEqual(["7"]);
+});
+
+test("a record that was read can be handed on, with all its fields", async () => {
+  const { lease } = await client.grantLease({ ttlMs: 600_000 });
+  await client.set("g/1", "1", { lease });
+  const found = await client.get("g/1");
+  await client.set("g/2", "2", found);
+  const copy = { ...found, key: Buffer.from("g/3") };
+  await client.txn({ success: [{ operation: { $case: "set", value: copy } }] });
+  const copies = await Promise.all(["g/2", "g/3"].map(client.get as never, client));
+  expect(copies).toMatchObject([{ lease }, { lease }]);
+  for (const more of [{ prefix: true }, { range_end: "h" }, { rangeEnd: "h", limit: 1 }]) {
+    await expect(client.delete("g/", more as never)).rejects.toThrow("there are only");
+  }
+  await expect(client.get("g/1", { revision: 1 } as never)).rejects.toThrow("request.revision");
+  await expect(client.txn({ when: [{}] } as never)).rejects.toThrow("request.when");
 });

@@ -1,11 +1,12 @@
 // What callers give with a call, made sure of before anything is begun: what is wrong is told to the caller at once, and never
 // meets the connection that all share.
 
-import { givenOptions, Kind, type OptionKind, OptionRules } from "../../../base/option-rules.ts";
+import { hint, insteadOf } from "../../../base/lenient-rules.ts";
+import { givenOptions, Kind, type OptionKind } from "../../../base/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/clock.ts";
 import { Metadata } from "../metadata.ts";
-import { byteLimitKind, headerTextKind } from "../option-kinds.ts";
+import { byteLimitKind, GrpcRules, headerTextKind } from "../option-kinds.ts";
 import { RpcError, UnsentTrailers } from "../rpc-error.ts";
 import type { CallContext, CallInit, CallOptions, WriteOptions } from "../types.ts";
 
@@ -22,6 +23,7 @@ export const timeoutKind: OptionKind = {
 
 export const deadlineKind: OptionKind = {
   wanted: "a Date or milliseconds since 1970 (a time from now is timeoutMs)",
+  isExact: true,
   accepts: (value) =>
     typeof value === "number"
       ? value >= wallTimeFromMs
@@ -31,7 +33,7 @@ export const deadlineKind: OptionKind = {
 const kinds = {
   metadata: Kind.any,
   signal: Kind.signal,
-  timeoutMs: timeoutKind,
+  timeoutMs: { ...timeoutKind, isExact: true },
   deadline: deadlineKind,
   deadlineMs: Kind.either(Kind.timeout, deadlineKind),
   waitForReady: Kind.boolean,
@@ -46,25 +48,30 @@ const kinds = {
   onTrailers: Kind.function,
 };
 
-const rules = new OptionRules<CallOptions>("a call", kinds, {
-  headers: "give metadata",
-  host: "give authority",
-  compression: "give encoding",
-  interceptors: "give them to the channel",
+class CallRules extends GrpcRules<CallOptions> {
+  protected override refusal(fault: string): Error {
+    return new RpcError(Status.INVALID_ARGUMENT, fault, new UnsentTrailers());
+  }
+}
+
+const rules = new CallRules("a call", kinds, {
+  headers: insteadOf("metadata"),
+  host: hint("give authority"),
+  compression: hint("give encoding"),
+  abortSignal: insteadOf("signal"),
+  interceptors: { text: "give them to the channel", isTrap: () => true },
 });
 
-export const writeRules = new OptionRules<WriteOptions>("write()", { compress: Kind.boolean });
+export const writeRules = new GrpcRules<WriteOptions>("write()", { compress: Kind.boolean });
 
 export const noOptions: CallOptions = Object.freeze({});
 
 /** Throws an RpcError that says what can not be used. */
 export function checkedOptions(given: CallInit | undefined): CallOptions {
   if (given === noOptions) return noOptions;
-  const fault = rules.faultIn(given);
-  if (fault !== undefined) throw new RpcError(Status.INVALID_ARGUMENT, fault, new UnsentTrailers());
-  let options = givenOptions(given);
+  let options = givenOptions(rules.read<CallInit>(given ?? noOptions));
   // Named and left empty, they turn those of the channel off.
-  if (given && options !== given && "credentials" in given) {
+  if (options !== given && "credentials" in Object(given)) {
     options = { ...options, credentials: options.credentials } as CallInit;
   }
   const { metadata } = options;
@@ -92,7 +99,9 @@ export function checkedWithNotes(given: CallInit | undefined): CallOptions {
   if (rules.accepts(given) || !Kind.object.accepts(given) || given instanceof Metadata)
     return checkedOptions(given);
   const known = Object.entries(given ?? {}).filter(([name]) => Object.hasOwn(kinds, name));
-  return { ...givenOptions(given), ...checkedOptions(Object.fromEntries(known)) } as CallOptions;
+  const notes: Record<string, unknown> = { ...given };
+  for (const [name] of known) delete notes[name];
+  return { ...notes, ...checkedOptions(Object.fromEntries(known)) } as CallOptions;
 }
 
 /** The soonest of the limits, on the clock, whose time is `nowMs`. */

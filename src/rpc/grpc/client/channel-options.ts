@@ -1,6 +1,7 @@
 // What a channel can be told, and the world that tests put in its place.
 
-import { Kind, OptionRules } from "../../../base/option-rules.ts";
+import { hint, insteadOf } from "../../../base/lenient-rules.ts";
+import { Kind } from "../../../base/option-rules.ts";
 import type { Clock } from "../../../io/clock.ts";
 import type { HostNames } from "../../../io/host-names.ts";
 import type { Network } from "../../../io/network.ts";
@@ -9,7 +10,13 @@ import { http2OptionRules } from "../../http2/options.ts";
 import type { Balancers } from "../balancer/balancer.ts";
 import type { BalancerChoice } from "../balancer/choose-balancer.ts";
 import { type KeepaliveOptions, keepaliveRules } from "../keepalive.ts";
-import { byteLimitKind, grpcJsAdvice, headerTextKind } from "../option-kinds.ts";
+import {
+  byteLimitKind,
+  GrpcRules,
+  grpcJsAdvice,
+  headerTextKind,
+  tlsAdvice,
+} from "../option-kinds.ts";
 import type { DnsResolverOptions } from "../resolver/dns-resolver.ts";
 import type { Resolvers } from "../resolver/resolver.ts";
 import type { CallCredentials, ChannelState, ClientInterceptor } from "../types.ts";
@@ -87,7 +94,7 @@ const factories = {
     Kind.object.accepts(value) && Object.values(value as object).every(Kind.function.accepts),
 };
 
-export const channelRules = new OptionRules<ChannelOptions>(
+export const channelRules = new GrpcRules<ChannelOptions>(
   "a channel",
   {
     // `true` and `false` say whether.
@@ -97,7 +104,7 @@ export const channelRules = new OptionRules<ChannelOptions>(
     balancer: Kind.either(Kind.text, Kind.object),
     balancers: factories,
     resolvers: factories,
-    dns: new OptionRules<DnsResolverOptions>("dns", {
+    dns: new GrpcRules<DnsResolverOptions>("dns", {
       refreshMs: Kind.duration,
       minIntervalMs: Kind.duration,
       serviceConfig: Kind.boolean,
@@ -111,7 +118,7 @@ export const channelRules = new OptionRules<ChannelOptions>(
     },
     holdsProcess: Kind.boolean,
     keepalive: keepaliveRules,
-    backoff: new OptionRules<BackoffOptions>("backoff", {
+    backoff: new GrpcRules<BackoffOptions>("backoff", {
       initialMs: Kind.duration,
       factor: Kind.number,
       maxMs: Kind.duration,
@@ -121,7 +128,7 @@ export const channelRules = new OptionRules<ChannelOptions>(
     idleTimeoutMs: Kind.duration,
     maxReceiveMessageBytes: byteLimitKind,
     maxSendMessageBytes: byteLimitKind,
-    pendingCallsMax: Kind.count,
+    pendingCallsMax: Kind.number,
     retryBytesPerCallMax: byteLimitKind,
     retryBytesMax: byteLimitKind,
     credentials: Kind.function,
@@ -131,11 +138,12 @@ export const channelRules = new OptionRules<ChannelOptions>(
   },
   {
     ...grpcJsAdvice,
-    timeoutMs: "give it with each call, or `timeout` in serviceConfig",
-    metadata: "give it with each call, or add it in `credentials` or an interceptor",
-    "grpc.service_config": "give serviceConfig",
-    "grpc.default_authority": "give authority",
-    "grpc.ssl_target_name_override": "give authority",
-    "grpc.enable_http_proxy": "give proxy",
+    ...tlsAdvice,
+    timeoutMs: hint("give it with each call, or `timeout` in serviceConfig"),
+    metadata: hint("give it with each call, or add it in `credentials` or an interceptor"),
+    "grpc.service_config": insteadOf("serviceConfig"),
+    "grpc.default_authority": insteadOf("authority"),
+    "grpc.ssl_target_name_override": insteadOf("authority"),
+    "grpc.enable_http_proxy": insteadOf("proxy"),
   },
 );

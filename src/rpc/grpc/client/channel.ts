@@ -5,14 +5,14 @@
 import { AsyncResource } from "node:async_hooks";
 import { listenForAbort } from "../../../base/listen-for-abort.ts";
 import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
-import { givenOptions, Kind, OptionRules } from "../../../base/option-rules.ts";
+import { givenOptions, Kind } from "../../../base/option-rules.ts";
 import { Status } from "../../../base/status.ts";
 import { tell } from "../../../base/tell.ts";
 import { type Clock, systemClock } from "../../../io/clock.ts";
 import { systemNetwork } from "../../../io/network.ts";
 import { completeKeepalive } from "../keepalive.ts";
 import { methodInfoOf } from "../method-info.ts";
-import { checkArgument } from "../option-kinds.ts";
+import { checkArgument, GrpcRules, graceMsOf } from "../option-kinds.ts";
 import { chooseResolver } from "../resolver/choose-resolver.ts";
 import { RpcError } from "../rpc-error.ts";
 import type { Endpoint } from "../target.ts";
@@ -64,7 +64,7 @@ export interface WaitOptions {
   readonly signal?: AbortSignal;
 }
 
-const waitRules = new OptionRules<WaitOptions>("waiting for a channel", {
+const waitRules = new GrpcRules<WaitOptions>("waiting for a channel", {
   timeoutMs: timeoutKind,
   deadline: deadlineKind,
   signal: Kind.signal,
@@ -93,8 +93,7 @@ export class Channel {
     given: ChannelOptions = {},
     dependencies: ChannelDependencies = {},
   ) {
-    channelRules.check(given);
-    const options = givenOptions(given);
+    const options = givenOptions(channelRules.read(given));
     const { clock = systemClock, random = Math.random, network = systemNetwork } = dependencies;
     const proxies = new ProxyChoice(options.proxy, dependencies.environment ?? process.env);
     const networkFor = (endpoint: Endpoint) => proxies.networkFor(endpoint, network);
@@ -163,8 +162,7 @@ export class Channel {
   }
 
   async #watchState(known: ChannelState, options: WaitOptions): Promise<ChannelState> {
-    waitRules.check(options);
-    const { signal, ...limits } = givenOptions(options);
+    const { signal, ...limits } = waitOptionsOf(options);
     const deadlineMs = deadlineOf(limits, this.#clock);
     checkArgument("The state to watch", stateKind, known);
     const isTrying = known === "CONNECTING" || known === "TRANSIENT_FAILURE";
@@ -187,8 +185,7 @@ export class Channel {
   }
 
   async #waitForReady(options: WaitOptions): Promise<void> {
-    waitRules.check(options);
-    const { signal, ...limits } = givenOptions(options);
+    const { signal, ...limits } = waitOptionsOf(options);
     const deadlineMs = deadlineOf(limits, this.#clock);
     for (;;) {
       this.connect();
@@ -251,8 +248,8 @@ export class Channel {
    * meanwhile, it can only shorten that.
    */
   async close(graceMs = 0): Promise<void> {
-    checkArgument("graceMs", Kind.timeout, graceMs);
-    const closed = this.#connections.close(graceMs);
+    const limitMs = graceMsOf(graceMs);
+    const closed = this.#connections.close(limitMs);
     this.#calls.stopWaiting();
     await closed;
   }
@@ -283,4 +280,10 @@ export class Channel {
       this.#watchers.add(done);
     });
   }
+}
+
+/** A bare number would be a limit that never ends. */
+function waitOptionsOf(given: WaitOptions): WaitOptions {
+  checkArgument("The options of waiting for a channel", Kind.object, given || {});
+  return givenOptions(waitRules.read(given));
 }

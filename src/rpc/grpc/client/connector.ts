@@ -37,6 +37,7 @@ export function createConnector(
       onReady = resolve;
       onLost = reject;
     });
+    // Nobody waits for it when `connect` itself fails.
     ready.catch(() => undefined);
     const wrapped: ClientHandler = {
       onReady: (session) => onReady(session),

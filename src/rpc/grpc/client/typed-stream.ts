@@ -91,8 +91,8 @@ export class TypedClientStream
     return this.#responses;
   }
 
-  write(request: unknown, options?: WriteOptions): Promise<void> {
-    writeRules.check(options);
+  write(request: unknown, given?: WriteOptions): Promise<void> {
+    const options = given && writeRules.read(given);
     if (this.#ended) return this.#writeLate();
     if (this.#isHalfClosed) {
       return refused(new RpcError(Status.FAILED_PRECONDITION, "Cannot write after end()"));

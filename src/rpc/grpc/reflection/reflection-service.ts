@@ -1,7 +1,7 @@
 // Server reflection, v1 and v1alpha: tells tools such as grpcurl which services there are and what their messages look
 // like. Whoever reaches the server can ask, so leave it out where the API is a secret.
 
-import { Kind, OptionRules } from "../../../base/option-rules.ts";
+import { Kind } from "../../../base/option-rules.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { grpcDescriptors } from "../../../wire/generated/grpc-descriptors.ts";
 import {
@@ -9,6 +9,7 @@ import {
   type ServerReflectionRequest,
   type ServerReflectionResponse,
 } from "../../../wire/generated/reflection.ts";
+import { GrpcRules } from "../option-kinds.ts";
 import type { GrpcServer } from "../server/server.ts";
 import type { ServiceHandlers } from "../types.ts";
 import type { DescriptorPool } from "./descriptor-pool.ts";
@@ -22,7 +23,7 @@ export interface ReflectionOptions {
 }
 
 const descriptorSet = { wanted: "the bytes of a file", accepts: ArrayBuffer.isView };
-const optionRules = new OptionRules<ReflectionOptions>("ReflectionService", {
+const optionRules = new GrpcRules<ReflectionOptions>("ReflectionService", {
   descriptors: Kind.either(descriptorSet, Kind.listOf(descriptorSet)),
 });
 
@@ -41,8 +42,7 @@ export class ReflectionService {
   #pool: Promise<DescriptorPool> | undefined;
 
   constructor(options: ReflectionOptions = {}) {
-    optionRules.check(options);
-    this.#options = options;
+    this.#options = optionRules.read(options);
   }
 
   /** Services that are added later are told about as well. */

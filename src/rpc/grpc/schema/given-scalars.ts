@@ -18,7 +18,8 @@ export function scalarReader(type: string): ScalarReader {
 export function enumReader(type: protobuf.Enum): ScalarReader {
   // Its types do not mention what it has worked out of syntax and options.
   const isOpen = (type as { _features?: { enum_type?: string } })._features?.enum_type !== "CLOSED";
-  return (value) => {
+  return (given) => {
+    const value = typeof given === "string" && /^-?\d+$/.test(given) ? Number(given) : given;
     if (typeof value === "string")
       return Object.hasOwn(type.values, value) ? type.values[value] : undefined;
     const fits =

@@ -3,10 +3,12 @@
 
 import { fileURLToPath } from "node:url";
 import type protobuf from "protobufjs";
-import { Kind, OptionRules } from "../../../base/option-rules.ts";
+import { hint } from "../../../base/lenient-rules.ts";
+import { Kind } from "../../../base/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { type Disk, systemDisk } from "../../../io/disk.ts";
 import type { FileInit } from "../../../wire/file-descriptors.ts";
+import { GrpcRules } from "../option-kinds.ts";
 import type { MessageType, MethodDefinition, ServiceDefinition } from "../types.ts";
 import { GivenMessages } from "./given-messages.ts";
 import { describeFiles } from "./parsed-descriptors.ts";
@@ -34,7 +36,7 @@ export interface LoadProtoOptions {
   readonly sources?: Readonly<Record<string, string>>;
 }
 
-const optionRules = new OptionRules<LoadProtoOptions>(
+const optionRules = new GrpcRules<LoadProtoOptions>(
   "loadProto",
   {
     includeFolders: Kind.listOf(Kind.text),
@@ -51,10 +53,13 @@ const optionRules = new OptionRules<LoadProtoOptions>(
     },
     // Its options for what is always so here.
     ...Object.fromEntries(
-      ["arrays", "defaults", "objects", "oneofs"].map((name) => [name, Kind.oneOf(true)]),
+      ["arrays", "defaults", "objects", "oneofs"].map((name) => [
+        name,
+        { ...Kind.oneOf(true), isExact: true },
+      ]),
     ),
   },
-  { includeDirs: "give includeFolders" },
+  { includeDirs: hint("give includeFolders") },
 );
 
 export interface LoadedMethod extends MethodDefinition {
@@ -88,10 +93,10 @@ export function loadProto(
 ): Promise<LoadedProto>;
 export async function loadProto(
   files: string | URL | readonly (string | URL)[],
-  options: LoadProtoOptions = {},
+  given: LoadProtoOptions = {},
   { disk = systemDisk }: { readonly disk?: Disk } = {},
 ): Promise<LoadedProto> {
-  optionRules.check(options);
+  const options = optionRules.read(given);
   const paths = [files].flat().map(pathOf);
   // Loaded here, since most programs have generated code and never need it.
   const { default: library } = await import("protobufjs");

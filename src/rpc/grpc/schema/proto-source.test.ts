@@ -84,8 +84,8 @@ it("names the cause when it can not load", async () => {
   const at = lay({ "main.proto": "/* one\ntwo */\nmessage {}", "sub/city.proto": city });
   await expect(loadProto(at("main.proto"))).rejects.toThrow("line 3");
   await expect(loadProto(at("sub"))).rejects.toThrow("it is a folder");
-  await expect(loadProto(at("main.proto"), { includeDirs: [] } as object)).rejects.toThrow(
-    "give includeFolders",
+  await expect(loadProto(at("main.proto"), { includeFolder: "sub" } as object)).rejects.toThrow(
+    "did you mean includeFolders",
   );
   if (process.platform === "linux")
     await expect(loadProto(at("sub/City.proto"))).rejects.toThrow("other letter case");
@@ -102,4 +102,12 @@ it("has the files that come with protobuf", async () => {
   });
   const type = loaded.message("google.protobuf.SourceContext");
   expect(type.decode(type.encode({ file_name: "a" }).finish())).toEqual({ file_name: "a" });
+});
+
+it("loads with an option of another loader, and takes an enum's number as digits", async () => {
+  const sources = {
+    "a.proto": 'syntax = "proto3"; enum E { A = 0; B = 1; } message M { E e = 1; }',
+  };
+  const type = (await loadProto("a.proto", { sources, includeDirs: ["."] } as object)).message("M");
+  expect(type.decode(type.encode({ e: "1" }).finish())).toEqual({ e: "B" });
 });

@@ -21,5 +21,6 @@ async function* unwrapped(result: unknown): AsyncGenerator<unknown> {
 
 /** Lets the handler clean up. Not waited for: a generator that hangs in its own wait would never be done. */
 export function abandon(replies: AsyncIterator<unknown>): void {
+  // The call is over, so its caller can not be told of a failure.
   new Promise((resolve) => resolve(replies.return?.())).catch(() => undefined);
 }

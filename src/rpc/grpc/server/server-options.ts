@@ -1,12 +1,13 @@
-// What a server and its addresses can be told, and the rules by which anything else is refused.
+// What a server and its addresses can be told, and the rules by which it is read.
 
-import { Kind, OptionRules } from "../../../base/option-rules.ts";
+import { hint, insteadOf } from "../../../base/lenient-rules.ts";
+import { Kind } from "../../../base/option-rules.ts";
 import type { Clock } from "../../../io/clock.ts";
 import type { Network, NetworkListenOptions } from "../../../io/network.ts";
 import type { ListenOptions } from "../../http2/listener.ts";
 import { http2OptionRules, streamLimit } from "../../http2/options.ts";
 import { keepaliveRules, type PingPolicy } from "../keepalive.ts";
-import { byteLimitKind, grpcJsAdvice } from "../option-kinds.ts";
+import { byteLimitKind, GrpcRules, grpcJsAdvice, tlsAdvice } from "../option-kinds.ts";
 import type { CallAdmission, MethodInfo, ServerInterceptor } from "../types.ts";
 import type { ConnectionOptions } from "./server-connections.ts";
 import type { SlowCallOptions } from "./slow-calls.ts";
@@ -53,6 +54,8 @@ export type GrpcListenOptions = Omit<ListenOptions, "onGrpcStream" | "sessionEve
 const interceptorKind = {
   wanted: "what onCall(fn) gives, or an object with begin, wrap, wrapUnary or wrapStream",
   accepts(value: unknown) {
+    // What `isWanted && interceptor` leaves.
+    if (value === false) return true;
     const { begin, wrap, wrapUnary, wrapStream } = (value ?? {}) as ServerInterceptor;
     const hooks = [begin, wrap, wrapUnary, wrapStream].filter((hook) => hook !== undefined);
     if (hooks.length > 0) return hooks.every(Kind.function.accepts);
@@ -61,7 +64,7 @@ const interceptorKind = {
   },
 };
 
-export const serverRules = new OptionRules<GrpcServerOptions>(
+export const serverRules = new GrpcRules<GrpcServerOptions>(
   "a server",
   {
     maxReceiveMessageBytes: byteLimitKind,
@@ -71,7 +74,7 @@ export const serverRules = new OptionRules<GrpcServerOptions>(
     admission: Kind.object,
     interceptors: Kind.listOf(interceptorKind),
     maxConcurrentStreams: streamLimit,
-    slowCalls: new OptionRules<SlowCallOptions>("slowCalls", {
+    slowCalls: new GrpcRules<SlowCallOptions>("slowCalls", {
       thresholdMs: Kind.timeout,
       report: Kind.function,
       observe: Kind.function,
@@ -80,7 +83,7 @@ export const serverRules = new OptionRules<GrpcServerOptions>(
     onHandlerError: Kind.function,
     sharesContext: Kind.boolean,
     keepalive: keepaliveRules,
-    pingPolicy: new OptionRules<PingPolicy>("pingPolicy", {
+    pingPolicy: new GrpcRules<PingPolicy>("pingPolicy", {
       minTimeMs: Kind.duration,
       permitWithoutStream: Kind.boolean,
     }),
@@ -91,12 +94,12 @@ export const serverRules = new OptionRules<GrpcServerOptions>(
   {
     ...grpcJsAdvice,
     ...Object.fromEntries(
-      ["port", "host", "tls", "http2Options"].map((name) => [name, "give it to listen()"]),
+      ["port", "host", "tls", "http2Options"].map((name) => [name, hint("give it to listen()")]),
     ),
   },
 );
 
-export const listenRules = new OptionRules<GrpcListenOptions & NetworkListenOptions>(
+export const listenRules = new GrpcRules<GrpcListenOptions & NetworkListenOptions>(
   "listen()",
   {
     host: Kind.text,
@@ -119,8 +122,9 @@ export const listenRules = new OptionRules<GrpcListenOptions & NetworkListenOpti
     keepAliveMs: Kind.duration,
   },
   {
-    address: "give host and port",
-    cert: "give tls: { cert, key }",
-    key: "give tls: { cert, key }",
+    ...tlsAdvice,
+    credentials: insteadOf("tls"),
+    address: insteadOf("port", "give host and port"),
+    keepalive: hint("give it to the server"),
   },
 );

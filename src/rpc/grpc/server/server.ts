@@ -7,7 +7,7 @@ import { ByteBudget } from "../../../base/byte-budget.ts";
 import { inOwnContext } from "../../../base/call-context.ts";
 import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
 import { givenOptions, Kind } from "../../../base/option-rules.ts";
-import { Status } from "../../../base/status.ts";
+import { Status, StatusError } from "../../../base/status.ts";
 import { tell, warn } from "../../../base/tell.ts";
 import { systemClock } from "../../../io/clock.ts";
 import type { HttpHandler } from "../../http2/http-handler.ts";
@@ -29,7 +29,7 @@ import type {
 import { acceptEncoding } from "../compression.ts";
 import { DeadlineWheel } from "../deadline-wheel.ts";
 import { describeMethod, methodInfoOf } from "../method-info.ts";
-import { checkArgument, serviceKind } from "../option-kinds.ts";
+import { checkArgument, graceMsOf, serviceKind } from "../option-kinds.ts";
 import type {
   AnyHandler,
   CallObserver,
@@ -83,12 +83,14 @@ export class GrpcServer {
   readonly #listeners = new Set<Listener>();
   readonly #acceptors = new Set<Acceptor>();
   readonly #connections: ServerConnections;
+  /** It was given `tls`, which only `listen` takes. */
+  readonly #expectsTls: boolean;
   /** The head of the last request: the next one usually has the same list. */
   #lastHead: CallHead | undefined;
 
   constructor(given: GrpcServerOptions = {}, dependencies: GrpcServerDependencies = {}) {
-    serverRules.check(given);
-    const options = givenOptions(given);
+    const options = givenOptions(serverRules.read(given));
+    this.#expectsTls = Boolean((given as GrpcListenOptions | null)?.tls);
     const clock = dependencies.clock ?? systemClock;
     const onHandlerError = options.onHandlerError ?? new HandlerErrors(clock).tell;
     this.#options = options;
@@ -235,8 +237,14 @@ export class GrpcServer {
   }
 
   #listenOptions(given: GrpcListenOptions): ListenOptions {
-    listenRules.check(given);
-    const options = givenOptions(given);
+    checkArgument("The options of listen()", Kind.object, given ?? {});
+    const options = givenOptions(listenRules.read(given));
+    if (this.#expectsTls && given?.tls === undefined) {
+      throw new StatusError(
+        Status.INVALID_ARGUMENT,
+        "Cannot listen: tls is not an option of a server; give it to listen()",
+      );
+    }
     const admits = guarded(options.onSession, false);
     const { maxConcurrentStreams } = this.#options;
     return {
@@ -266,9 +274,9 @@ export class GrpcServer {
    * they are cancelled. Called again meanwhile, it can only shorten that.
    */
   async shutdown(graceMs = 10_000): Promise<void> {
-    checkArgument("graceMs", Kind.timeout, graceMs);
+    const limitMs = graceMsOf(graceMs);
     const closeAll = (open: Set<Listener | Acceptor>) =>
-      [...open].map((one) => one.close(graceMs).then(() => open.delete(one)));
+      [...open].map((one) => one.close(limitMs).then(() => open.delete(one)));
     await Promise.all([this.#listeners, this.#acceptors].flatMap(closeAll));
   }
 

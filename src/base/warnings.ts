@@ -1,0 +1,16 @@
+// Process warnings about what a program hands over: one for each subject, and few in all, since subjects may be data.
+
+const subjectsMax = 20;
+
+export class Warnings {
+  readonly #told = new Set<string>();
+
+  /** `describe` is called only when there is to be a warning; without a text there is none. */
+  once(subject: string, describe: () => string | undefined): void {
+    if (this.#told.has(subject) || this.#told.size >= subjectsMax) return;
+    const text = describe();
+    if (text === undefined) return;
+    this.#told.add(subject);
+    process.emitWarning(text);
+  }
+}
