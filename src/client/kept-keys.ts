@@ -6,6 +6,7 @@ import { Backoff } from "../base/backoff.ts";
 import { typeName } from "../base/given-bytes.ts";
 import { type Logger, silentLogger } from "../base/log.ts";
 import { mayBeIgnored } from "../base/may-be-ignored.ts";
+import { OneAtATime } from "../base/one-at-a-time.ts";
 import { Kind } from "../base/option-rules.ts";
 import { leaseSecondsOf } from "../base/ttl.ts";
 import { type Clock, systemClock, type Timer } from "../io/clock.ts";
@@ -67,8 +68,7 @@ export class KeptKeys implements AsyncDisposable {
   /** What the current lease may still hold although nobody wants it any more. */
   readonly #unwanted = new Set<string>();
   #lease: Lease | undefined;
-  /** One thing at a time, in the order of asking. */
-  #last: Promise<void> = Promise.resolve();
+  readonly #turns = new OneAtATime();
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -125,7 +125,7 @@ export class KeptKeys implements AsyncDisposable {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#timer?.cancel();
-    await this.#then(async () => {
+    await this.#turns.run(async () => {
       const lease = this.#lease;
       this.#lease = undefined;
       if (lease !== undefined) await quietly(() => lease.revoke());
@@ -136,15 +136,9 @@ export class KeptKeys implements AsyncDisposable {
     return this.close();
   }
 
-  #then(work: () => Promise<void>): Promise<void> {
-    const done = this.#last.then(work);
-    this.#last = done.catch(() => undefined);
-    return done;
-  }
-
   async #write(): Promise<void> {
     try {
-      await this.#then(() => this.#writeOnce());
+      await this.#turns.run(() => this.#writeOnce());
       this.#backoff.reset();
       this.#schedule(this.#checkMs, () => this.#check(), { unref: true });
     } catch (error) {
@@ -205,6 +199,7 @@ export class KeptKeys implements AsyncDisposable {
       if (this.#lease !== lease) return;
       this.#log.warn("the lease was lost, writing the keys again", { error });
       this.#forget(lease);
+      // A write that fails logs it, and sees to its next attempt.
       void this.#write().catch(() => undefined);
     });
     return lease;
@@ -219,22 +214,24 @@ export class KeptKeys implements AsyncDisposable {
 
   /** Writes what somebody has deleted: nobody else is told of a key that is as it should be. */
   async #check(): Promise<void> {
-    await this.#then(async () => {
-      const keys = [...this.#wanted.keys()];
-      for (let i = 0; i < keys.length && this.#lease !== undefined; i += stepsMax / 2) {
-        const lease = this.#lease;
-        const repairs = keys.slice(i, i + stepsMax / 2).flatMap((key) => {
-          const value = this.#wanted.get(key);
-          if (value === undefined) return []; // Deleted meanwhile.
-          const repair = this.#client.txn().when(compare.missing(key));
-          return [repair.do(op.put(key, value, { lease }))];
-        });
-        await this.#client
-          .txn()
-          .do(...repairs)
-          .commit({ repeatable: true });
-      }
-    }).catch((error: unknown) => this.#log.warn("cannot look after the keys", { error }));
+    await this.#turns
+      .run(async () => {
+        const keys = [...this.#wanted.keys()];
+        for (let i = 0; i < keys.length && this.#lease !== undefined; i += stepsMax / 2) {
+          const lease = this.#lease;
+          const repairs = keys.slice(i, i + stepsMax / 2).flatMap((key) => {
+            const value = this.#wanted.get(key);
+            if (value === undefined) return []; // Deleted meanwhile.
+            const repair = this.#client.txn().when(compare.missing(key));
+            return [repair.do(op.put(key, value, { lease }))];
+          });
+          await this.#client
+            .txn()
+            .do(...repairs)
+            .commit({ repeatable: true });
+        }
+      })
+      .catch((error: unknown) => this.#log.warn("cannot look after the keys", { error }));
     await this.#write();
   }
 
@@ -245,6 +242,7 @@ export class KeptKeys implements AsyncDisposable {
   ): void {
     this.#timer?.cancel();
     if (this.#isClosed || this.#wanted.size + this.#unwanted.size === 0) return;
+    // A write that fails logs it, and sees to its next attempt.
     const run = () => void work().catch(() => undefined);
     this.#timer = this.#clock.setTimer(delayMs, run, options);
   }

@@ -1,6 +1,8 @@
 // After a change: shows how the instances get on until all are as they should be, and says why when they do not.
 
 import { LiveView } from "../../client/live-view.ts";
+import { systemClock } from "../../io/clock.ts";
+import { Bell } from "../../scheduler/bell.ts";
 import { Picture, picturePrefixes } from "../../scheduler/planner/picture.ts";
 import type { KeyChange, Store } from "../../scheduler/store/store.ts";
 import type { InstanceView, WorkerView } from "../../scheduler/transfer/api.ts";
@@ -32,15 +34,14 @@ export async function waitForWorker(say: Say, store: Store, options: WaitOptions
   const shown = new Map<string, string>();
   let movedMs = startedMs;
   let hasToldWhy = false;
-  let wake = () => {};
+  using interruption = onInterrupt();
+  const bell = new Bell(systemClock, interruption.signal);
   const picture = new Picture();
   const onChange = (changes: readonly KeyChange[]) => {
     picture.apply(changes, Date.now());
-    wake();
+    bell.ring();
   };
   const view = new LiveView({ prefixes: picturePrefixes, onChange }, { store });
-  using interruption = onInterrupt();
-  interruption.signal.addEventListener("abort", () => wake(), { once: true });
   try {
     await view.ready;
     for (;;) {
@@ -70,13 +71,7 @@ export async function waitForWorker(say: Say, store: Store, options: WaitOptions
         const { reasons = [] } = (await readWhy(store, name, Date.now())) ?? {};
         for (const reason of reasons.slice(0, 5)) say(`  ${reason}`);
       }
-      await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, 500);
-        wake = () => {
-          clearTimeout(timer);
-          resolve();
-        };
-      });
+      await bell.wait(500);
     }
   } finally {
     await view.close();

@@ -28,6 +28,7 @@ export class EventStream {
   async send(event: string, data: object): Promise<void> {
     if (this.body.destroyed) return;
     if (this.body.write(`event: ${event}\ndata: ${JSON.stringify(data)}\n\n`)) return;
+    // It rejects when the page has gone, which `closed` tells the sender.
     await once(this.body, "drain", { signal: this.closed }).catch(() => {});
   }
 

@@ -5,6 +5,7 @@ import type { PeerCertificate } from "node:tls";
 import { ByteBudget } from "../../base/byte-budget.ts";
 import { inOwnContext } from "../../base/call-context.ts";
 import { callAbortController } from "../../base/call-signal.ts";
+import { Wakeup } from "../../base/wakeup.ts";
 import { joinedValue } from "./header-rules.ts";
 import { type BodyRefusal, RequestBody } from "./request-body.ts";
 import type { HeaderList, Http2Stream, StreamReceiver } from "./types.ts";
@@ -109,7 +110,7 @@ class Http2Exchange implements StreamReceiver, HttpReply {
   #isRefused = false;
   #headOnly = false;
   #headSent = false;
-  #wakeWriter: (() => void) | undefined = undefined;
+  readonly #room = new Wakeup();
 
   constructor(stream: Http2Stream, headers: HeaderList, entrance: HttpEntrance) {
     this.#stream = stream;
@@ -139,11 +140,11 @@ class Http2Exchange implements StreamReceiver, HttpReply {
     this.#body.release();
     this.#abort.abort(new Error(reason));
     this.onGone?.();
-    this.#wake();
+    this.#room.wake();
   }
 
   onWritable(): void {
-    this.#wake();
+    this.#room.wake();
   }
 
   #headerFields(): Record<string, string> {
@@ -198,18 +199,11 @@ class Http2Exchange implements StreamReceiver, HttpReply {
   async write(chunk: Uint8Array): Promise<void> {
     this.#stream.sendData(chunk, 0, chunk.length, false);
     if (this.#stream.bufferedBytes <= bufferedBytesMax || this.#stream.writeEnded) return;
-    await new Promise<void>((resolve) => {
-      this.#wakeWriter = resolve;
-    });
+    await this.#room.wait();
   }
 
   end(): void {
     this.#stream.sendData(Buffer.alloc(0), 0, 0, true);
-  }
-
-  #wake(): void {
-    this.#wakeWriter?.();
-    this.#wakeWriter = undefined;
   }
 }
 

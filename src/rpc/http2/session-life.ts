@@ -242,6 +242,7 @@ export abstract class SessionLife
       // First a warning that refuses nothing; requests that cross it are still served.
       this.draining = true;
       this.writeGoAway(MAX_STREAM_ID, ErrorCode.NO_ERROR, "");
+      // It fails only when the connection has ended, which is what is wanted.
       await this.ping().catch(() => {});
     }
     this.goAway(ErrorCode.NO_ERROR);

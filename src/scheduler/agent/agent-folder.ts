@@ -9,6 +9,7 @@
 //   channels/        the unix sockets on which workers talk to it
 
 import { basename, dirname, join } from "node:path";
+import { OneAtATime } from "../../base/one-at-a-time.ts";
 import type { Disk } from "../../io/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/text-file.ts";
 import { forgetEnvironment } from "../instance/run-files.ts";
@@ -60,7 +61,8 @@ export class AgentFolder {
   readonly #bootId: string;
   /** Instances' folders that are not in use, oldest first. */
   readonly #ended = new Set<string>();
-  #turn: Promise<unknown> = Promise.resolve();
+  /** Nobody gets a folder while it, or the one above, is being removed. */
+  readonly #turns = new OneAtATime();
 
   private constructor(options: AgentFolderOptions, disk: Disk, drawn: Drawn) {
     this.path = options.path;
@@ -110,7 +112,7 @@ export class AgentFolder {
   take(worker: string, slot: string): Promise<string> {
     const folder = this.instanceFolder(worker, slot);
     this.#ended.delete(folder);
-    return this.#inTurn(async () => {
+    return this.#turns.run(async () => {
       await this.#disk.makeFolder(folder);
       return folder;
     });
@@ -130,7 +132,7 @@ export class AgentFolder {
 
   /** Removes what is more than is kept, and says whose it was. */
   tidy(): Promise<RemovedSlot[]> {
-    return this.#inTurn(async () => {
+    return this.#turns.run(async () => {
       const removed: RemovedSlot[] = [];
       for (const folder of this.#ended.size > this.#endedMax ? this.#leastMissed() : []) {
         if (this.#ended.size <= this.#endedMax) break;
@@ -164,13 +166,6 @@ export class AgentFolder {
     const above = dirname(folder);
     if ((await this.#disk.list(above)).length === 0) await this.#disk.remove(above);
     return true;
-  }
-
-  /** Nobody gets a folder while it, or the one above, is being removed. */
-  #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
-    const done = this.#turn.then(work);
-    this.#turn = done.catch(() => undefined);
-    return done;
   }
 
   async #instanceFolders(): Promise<string[]> {

@@ -2,6 +2,7 @@
 // guard, whoever has ended it.
 
 import { join } from "node:path";
+import { OneAtATime } from "../../base/one-at-a-time.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
 import { installation } from "../../io/installation.ts";
@@ -28,7 +29,8 @@ const NODE_FLAGS = ["--max-old-space-size=32", "--max-semi-space-size=1"];
 export class GuardKeeper implements Guard {
   readonly #options: GuardKeeperOptions;
   readonly #dependencies: GuardKeeperDependencies;
-  #turn: Promise<void> = Promise.resolve();
+  /** One at a time, in their order: the last deadline is the one that stands. */
+  readonly #turns = new OneAtATime();
 
   constructor(options: GuardKeeperOptions, dependencies: GuardKeeperDependencies) {
     this.#options = options;
@@ -36,21 +38,14 @@ export class GuardKeeper implements Guard {
   }
 
   watch(deadline: WorkDeadline): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#turns.run(async () => {
       await this.#write(deadline);
       await this.#ensureGuard();
     });
   }
 
   release(): Promise<void> {
-    return this.#inTurn(() => this.#dependencies.disk.remove(this.#path(DEADLINE_FILE)));
-  }
-
-  /** One at a time, in their order: the last deadline is the one that stands. */
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    const done = this.#turn.then(work);
-    this.#turn = done.catch(() => undefined);
-    return done;
+    return this.#turns.run(() => this.#dependencies.disk.remove(this.#path(DEADLINE_FILE)));
   }
 
   async #write({ stopAtMs, killAtMs }: WorkDeadline): Promise<void> {

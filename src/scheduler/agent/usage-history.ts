@@ -34,6 +34,7 @@ export class UsageHistory {
     this.#disk = disk;
     this.#clock = clock;
     this.#savedMs = clock.now();
+    // A file that can not be read costs the plots their past, and nothing else.
     this.#turn = this.#load().catch(() => undefined);
   }
 
@@ -70,6 +71,7 @@ export class UsageHistory {
   /** Never rejects. */
   save(): Promise<void> {
     this.#savedMs = this.#clock.now();
+    // The figures stay in memory, and the next save writes all of them.
     this.#turn = this.#turn.then(() => this.#write()).catch(() => undefined);
     return this.#turn;
   }

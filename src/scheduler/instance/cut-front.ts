@@ -52,6 +52,7 @@ export async function canCutFront(
   } catch {
     return undefined;
   } finally {
+    // The answer holds also when the trial file stays behind.
     await disk.remove(path).catch(() => undefined);
   }
 }

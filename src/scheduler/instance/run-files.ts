@@ -2,6 +2,7 @@
 // founder ended (status, written by the shell beside it), and that nothing is to run any more (outcome.json).
 
 import { join } from "node:path";
+import { OneAtATime } from "../../base/one-at-a-time.ts";
 import type { Disk } from "../../io/disk.ts";
 import { type ProcessEnd, parseStatus } from "../../io/processes.ts";
 import { readTextFile, writeTextFile } from "../../io/text-file.ts";
@@ -29,8 +30,7 @@ export class RunFiles {
   readonly #disk: Disk;
   readonly #runPath: string;
   readonly #outcomePath: string;
-  /** One change after another, in the order in which they were asked for. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #turns = new OneAtATime();
 
   constructor(folder: string, disk: Disk) {
     this.#disk = disk;
@@ -45,13 +45,13 @@ export class RunFiles {
   }
 
   writeRun(record: RunRecord): Promise<void> {
-    return this.#inOrder(() => {
+    return this.#turns.run(() => {
       return writeTextFile(this.#disk, this.#runPath, lineOf(record));
     });
   }
 
   removeRun(): Promise<void> {
-    return this.#inOrder(() => this.#disk.remove(this.#runPath));
+    return this.#turns.run(() => this.#disk.remove(this.#runPath));
   }
 
   /** Undefined when there is no word of it: the machine stopped, or the shell was killed as well. */
@@ -78,17 +78,11 @@ export class RunFiles {
   writeOutcome(order: Order, outcome: InstanceOutcome): Promise<void> {
     const { generation, fencingToken, restartsAsked } = order;
     const text = JSON.stringify({ generation, fencingToken, restartsAsked, outcome });
-    return this.#inOrder(() => writeTextFile(this.#disk, this.#outcomePath, `${text}\n`));
+    return this.#turns.run(() => writeTextFile(this.#disk, this.#outcomePath, `${text}\n`));
   }
 
   removeOutcome(): Promise<void> {
-    return this.#inOrder(() => this.#disk.remove(this.#outcomePath));
-  }
-
-  #inOrder<Result>(change: () => Promise<Result>): Promise<Result> {
-    const done = this.#last.then(change);
-    this.#last = done.catch(() => undefined);
-    return done;
+    return this.#turns.run(() => this.#disk.remove(this.#outcomePath));
   }
 }
 

@@ -110,7 +110,7 @@ export class Vitals {
     const { clock, files } = this.#dependencies;
     const { readySince, ...record } = this.#record;
     if (isReady !== (readySince !== undefined)) {
-      // For an agent that takes it up: it shall not count as new.
+      // For an agent that takes it up: it shall not count as new. Unwritten, it has to prove ready once more.
       this.#record = isReady ? { ...record, readySince: clock.wallNow() } : record;
       files.writeRun(this.#record).catch(() => undefined);
     }

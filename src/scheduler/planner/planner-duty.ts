@@ -6,6 +6,7 @@ import { Backoff } from "../../base/backoff.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
 import { EventKeeper } from "../events/event-keeper.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { plannerElection } from "../model/keys.ts";
@@ -218,9 +219,7 @@ export class PlannerDuty {
     }
     if (this.#abort.signal.aborted) return;
     const pauseMs = Math.max(gatherMs, tookMs / share - tookMs);
-    await new Promise<void>((resolve) => {
-      this.#clock.setTimer(pauseMs, resolve);
-    });
+    await delay(this.#clock, pauseMs);
   }
 
   async #readyOrLost(view: LiveView, lost: AbortSignal): Promise<void> {

@@ -148,6 +148,7 @@ export class MemoryClient implements Store {
         resign: () => lease.revoke(),
       };
     } catch (error) {
+      // Out of reach, the lease ends by itself.
       lease.revoke().catch(() => {});
       throw signal.aborted ? cancelled(signal) : error;
     } finally {

@@ -22,6 +22,7 @@ export class SignIns {
     line.waiting++;
     this.#lines.set(sender, line);
     const turn = line.last.then(signIn);
+    // A refusal is told to who signs in, not to the next in line.
     line.last = turn.catch(() => undefined);
     try {
       return await turn;

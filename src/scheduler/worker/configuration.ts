@@ -3,6 +3,7 @@
 
 import { AsyncResource } from "node:async_hooks";
 import { tell } from "../../base/tell.ts";
+import { Wakeup } from "../../base/wakeup.ts";
 
 /** New values by their variables' names. */
 export type ConfigurationChange = Readonly<Record<string, string>>;
@@ -38,18 +39,14 @@ export class Configuration implements AsyncIterable<ConfigurationChange> {
   /** Every change from now on; those that come while the loop is busy are given as one. */
   async *[Symbol.asyncIterator](): AsyncGenerator<ConfigurationChange, void> {
     let waiting: ConfigurationChange | undefined;
-    let wake: () => void = () => undefined;
+    const news = new Wakeup();
     const end = this.onChange((change) => {
       waiting = { ...waiting, ...change };
-      wake();
+      news.wake();
     });
     try {
       for (;;) {
-        if (waiting === undefined) {
-          await new Promise<void>((resolve) => {
-            wake = resolve;
-          });
-        }
+        if (waiting === undefined) await news.wait();
         const change: ConfigurationChange = waiting ?? {};
         waiting = undefined;
         yield change;

@@ -64,6 +64,7 @@ export class Ending {
   async #run(): Promise<void> {
     this.#abort.abort(new Error("the worker is stopping"));
     const results = await Promise.all(this.#callbacks.map((callback) => this.#call(callback)));
+    // What can not be closed goes with the process.
     await Promise.all(this.#last.map((callback) => callback().catch(() => undefined)));
     // Who only follows the signal ends by himself.
     if (results.length > 0) this.#dependencies.exit(results.every(Boolean) ? 0 : 1);

@@ -1,0 +1,13 @@
+// Work that must not overlap, done in the order of asking. It is for an owner to bound how much may wait.
+
+export class OneAtATime {
+  #last: Promise<unknown> = Promise.resolve();
+
+  /** Begins `work` when all that was asked for before has ended, well or not. */
+  run<Result>(work: () => Promise<Result>): Promise<Result> {
+    const done = this.#last.then(work);
+    // A failure is told to who asked for that work, not to the next in line.
+    this.#last = done.catch(() => undefined);
+    return done;
+  }
+}
