@@ -46,22 +46,25 @@ test.each([
   }
 });
 
-test("docs/grpc.md prints what it says", async () => {
-  const page = readFileSync(join(root, "docs/grpc.md"), "utf8");
-  const project = join(folder, "grpc");
+test.each([
+  ["grpc", 6],
+  ["proto-files", 3],
+])("docs/%s.md prints what it says", async (subject, linesMin) => {
+  const page = readFileSync(join(root, `docs/${subject}.md`), "utf8");
+  const project = join(folder, subject);
   for (const name of ["node_modules", "proto"]) {
     mkdirSync(join(project, name), { recursive: true });
   }
   symlinkSync(root, join(project, "node_modules/portal-kv"));
-  const [, proto] = /^```proto\n(.*?)^```$/ms.exec(page) ?? [];
-  writeFileSync(join(project, "proto/greeter.proto"), proto as string);
+  const [, path, proto] = /^```proto\n\/\/ (\S+)\n(.*?)^```$/ms.exec(page) ?? [];
+  writeFileSync(join(project, path as string), proto as string);
   // The blocks are one program.
   const program = [...page.matchAll(/^```js\n(.*?)^```$/gms)].map((match) => match[1]).join("\n");
   writeFileSync(join(project, "page.mjs"), program);
   const promised = [...program.matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]);
   const { stdout } = await promisify(execFile)(process.execPath, ["page.mjs"], { cwd: project });
   expect(stdout.trimEnd().split("\n")).toEqual(promised);
-  expect(promised.length).toBeGreaterThan(5);
+  expect(promised.length).toBeGreaterThanOrEqual(linesMin);
 });
 
 /** Runs a block with `client` and the package's exports in scope; resolves to the lines that it prints. */
