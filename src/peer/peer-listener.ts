@@ -10,6 +10,7 @@ import type { Logger } from "../base/log.ts";
 import { systemClock } from "../io/clock.ts";
 import { keepDescriptorReserve } from "../io/descriptor-reserve.ts";
 import { tcpKeepAliveMs } from "../io/dial.ts";
+import { guardHeads, headBytesMax } from "../io/http-heads.ts";
 import { RejectionLog } from "../io/rejection-log.ts";
 import {
   describeRejected,
@@ -97,8 +98,9 @@ export class PeerListener {
     const message = "rejected connection on peer endpoint";
     this.#rejections = new RejectionLog(this.#log, message, systemClock);
     this.#tls = options.tls;
-    const timing: http.ServerOptions = {
+    const limits: http.ServerOptions = {
       requestTimeout: 0, // a snapshot may take long; silence is what ends it
+      maxHeaderSize: headBytesMax,
       headersTimeout: handshakeMs,
       connectionsCheckingInterval: handshakeMs / 2,
       keepAlive: true,
@@ -109,12 +111,13 @@ export class PeerListener {
       this.#onRequest(request, response);
     this.#http =
       options.tls === undefined
-        ? http.createServer(timing, onRequest)
+        ? http.createServer(limits, onRequest)
         : https.createServer(
-            { ...options.tls.options, ...timing, handshakeTimeout: handshakeMs },
+            { ...options.tls.options, ...limits, handshakeTimeout: handshakeMs },
             onRequest,
           );
     this.#http.maxConnections = connectionsMax;
+    guardHeads(this.#http);
     this.#http.on("connection", (socket: Socket) => {
       this.#sockets.add(socket);
       socket.once("close", () => this.#sockets.delete(socket));

@@ -19,6 +19,7 @@ import { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { ServerInterceptor } from "../rpc/grpc/types.ts";
 import type { HttpHandler } from "../rpc/http2/http-handler.ts";
 import { type Listener, listen } from "../rpc/http2/listener.ts";
+import { etcdHeaderLimits } from "../rpc/http2/options.ts";
 import { ElectionDefinition } from "../wire/generated/election.ts";
 import { LockDefinition } from "../wire/generated/lock.ts";
 import { AuthDefinition, ClusterDefinition, MaintenanceDefinition } from "../wire/generated/rpc.ts";
@@ -161,7 +162,7 @@ export class GrpcProxy {
       ...handlers,
       tls: secure ? this.#tls?.options : undefined,
       tlsRules: this.#tlsRules(),
-      http2Options: { maxConcurrentStreams },
+      http2Options: { ...etcdHeaderLimits, maxConcurrentStreams },
       sessionEvents: this.#server.sessionEvents,
       onSession: (session) => {
         this.#server.onSession(session);

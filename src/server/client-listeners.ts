@@ -13,6 +13,7 @@ import type { TlsRules } from "../io/tls-door.ts";
 import { NativeListener } from "../native/native-listener.ts";
 import { Keepalive, PingEnforcement } from "../rpc/grpc/keepalive.ts";
 import { type Listener, type ListenOptions, listen } from "../rpc/http2/listener.ts";
+import { etcdHeaderLimits } from "../rpc/http2/options.ts";
 import type { Http2Session } from "../rpc/http2/types.ts";
 import { groupByAddress, type ListenGroup } from "./listen-groups.ts";
 import type { MemberServices } from "./member-services.ts";
@@ -131,6 +132,7 @@ export class ClientListeners {
       ...handlers,
       httpBodyBytesMax: httpBodyBytesMax(this.#config.maxRequestBytes),
       http2Options: {
+        ...etcdHeaderLimits,
         maxConcurrentStreams: Math.min(maxConcurrentStreams, concurrentStreamsMax),
       },
       onSession: (session) => this.#admit(session),

@@ -31,10 +31,10 @@ async function exchange(head: string, body = ""): Promise<string> {
   return text(socket);
 }
 
-function overHttp2(path: string, body: string) {
-  const session = http2.connect(url);
+function overHttp2(path: string, body: string, headers = {}) {
+  const session = http2.connect(url, { maxSendHeaderBlockLength: 4 << 20 });
   onTestFinished(() => session.destroy());
-  return session.request({ ":method": "POST", ":path": path }).end(body);
+  return session.request({ ":method": "POST", ":path": path, ...headers }).end(body);
 }
 
 const blanks = " ".repeat(0x600000);
@@ -56,6 +56,13 @@ test.each([
 test("over HTTP/2 too", async () => {
   const [body] = await once(overHttp2("/v3/kv/put", blanks), "data");
   expect(JSON.parse(body)).toMatchObject({ code: 8 });
+});
+
+test("headers may have a megabyte over HTTP/2, and longer ones are refused in JSON", async () => {
+  const ask = (bytes: number) =>
+    json(overHttp2("/v3/kv/range", '{"key":"YQ=="}', { cookie: "~".repeat(bytes) }));
+  expect(await ask(1 << 20)).toHaveProperty("header");
+  expect(await ask(2_000_000)).toEqual({ code: 8, message: expect.stringContaining("headers") });
 });
 
 test("paths are led to their shortest form, on this host", async () => {

@@ -88,14 +88,14 @@ test("headers that are too long are refused", async () => {
     long.socket.write(`GET /health HTTP/1.1\r\nhost: a\r\nx-a: ${"a".repeat(2_000_000)}\r\n\r\n`);
     await long.closed;
     expect(long.received()).toMatch(/^(HTTP\/1\.1 431 |$)/);
-    const headers = { "x-a": "a".repeat(200_000) };
+    const headers = { "x-a": "a".repeat(1_200_000) };
     const answer = await callWithBytes(
       `http://${server.endpoint}`,
       "/etcdserverpb.KV/Range",
       framed(Buffer.of()),
       headers,
     );
-    expect(answer.status).not.toBe("0");
+    expect(answer).toMatchObject({ status: "8", message: expect.stringContaining("headers") });
   });
 });
 

@@ -38,7 +38,7 @@ export async function callWithBytes(
   body: Uint8Array,
   headers: Readonly<Record<string, string>> = {},
 ): Promise<GrpcAnswer> {
-  const session = http2.connect(url);
+  const session = http2.connect(url, { maxSendHeaderBlockLength: 4 << 20 });
   session.on("error", () => {});
   try {
     return await new Promise<GrpcAnswer>((resolve) => {

@@ -8,6 +8,7 @@ import { dashboardPlugin } from "../../dashboard/index.ts";
 import { systemClock } from "../../io/clock.ts";
 import { keepDescriptorReserve } from "../../io/descriptor-reserve.ts";
 import { tcpKeepAliveMs } from "../../io/dial.ts";
+import { guardHeads, headBytesMax } from "../../io/http-heads.ts";
 import { RejectionLog } from "../../io/rejection-log.ts";
 import { trustIntermediates } from "../../io/tls-trust.ts";
 import { fetchPage } from "../../proxy/fetch-page.ts";
@@ -50,13 +51,24 @@ export async function openTransferServer(
   { client, log }: { readonly client: Client; readonly log: Logger },
 ): Promise<RunningTransfer> {
   const { host, port, tls, hosts, hasDashboard, tool } = options;
-  // Whoever watches or follows a log would hold up the end.
-  const common = { ...limits, forceCloseConnections: true };
-  const https = tls && { ...tls, requestCert: tls.ca !== undefined };
+  const http = { maxHeaderSize: headBytesMax };
+  const common = {
+    ...limits,
+    http,
+    // Whoever watches or follows a log would hold up the end.
+    forceCloseConnections: true,
+    // Left to guardHeads.
+    clientErrorHandler() {},
+  };
+  const https = tls && { ...http, ...tls, requestCert: tls.ca !== undefined };
   const server: FastifyInstance = fastify({ ...common, ...(https && { https }) } as typeof common);
   if (tls) trustIntermediates(server.server as unknown as TlsServer, tls);
   server.server.on("connection", (socket) => socket.setKeepAlive(true, tcpKeepAliveMs));
   server.server.maxConnections = connectionsMax;
+  guardHeads(server.server, (status, message) => ({
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ code: status === 503 ? "unavailable" : "invalid", message }),
+  }));
   limitBodies(server, { bodyLimit: limits.bodyLimit, bytesMax: bodiesBytesMax });
   server.setNotFoundHandler((request, reply) =>
     reply.code(404).send({

@@ -126,6 +126,38 @@ test("a header list over the limit is answered 431, and the connection lives", a
   expect(peer.ofType(FrameType.HEADERS).map((frame) => frame.streamId)).toEqual([1, 3, 3]);
 });
 
+test("long header lists share a budget while their streams are open, and short ones pass", async () => {
+  const served: number[] = [];
+  const peer = new RawPeer({
+    http2: { totalBytesMax: 50_000 },
+    onStream: (stream) => {
+      served.push(stream.id);
+      return replyAtEnd(stream);
+    },
+  });
+  const long = [":method", "POST", ":scheme", "http", ":path", "/", "x", "y".repeat(10_000)];
+  for (const id of [1, 3, 5]) peer.request(id, false, long);
+  peer.request(7, false);
+  peer.frame(FrameType.DATA, Flag.END_STREAM, 1, NOTHING);
+  peer.request(9, false, long);
+  await peer.settle();
+  expect(served).toEqual([1, 3, 7, 9]);
+  peer.frame(FrameType.HEADERS, 0, 11, Buffer.alloc(10_000));
+  await peer.settle();
+  expect(peer.goAwayCode).toBe(CALM);
+  expect(peer.host.headerBytes).toBe(0);
+});
+
+test("half a header block is counted until its connection ends", async () => {
+  const peer = new RawPeer();
+  peer.frame(FrameType.HEADERS, 0, 1, Buffer.alloc(10_000));
+  await peer.settle();
+  expect(peer.host.headerBytes).toBe(10_000);
+  peer.connection.destroy();
+  await peer.settle();
+  expect(peer.host.headerBytes).toBe(0);
+});
+
 test("PINGs whose answers are not read stop being read, and then the connection is cut", async () => {
   const peer = new RawPeer({ capacityBytes: 1_000, http2: { pingsPerSecondMax: 1e9 } });
   peer.connection.pause();

@@ -91,6 +91,16 @@ export class FrameReader {
     return this.#blockStreamId !== 0 || this.#carryBytes > 0;
   }
 
+  /** What is held for a header block whose CONTINUATION is still to come. */
+  get blockBytes(): number {
+    return this.#block.length;
+  }
+
+  /** For a sink that reads no more. */
+  dropBlock(): void {
+    this.#block = EMPTY;
+  }
+
   read(chunk: Buffer): void {
     const end = chunk.length;
     const sink = this.#sink;

@@ -10,6 +10,7 @@ import type { HeaderList } from "./types.ts";
 const ENTRY_OVERHEAD_BYTES = 32;
 const CACHE_SLOTS = 64;
 const CACHED_BLOCK_BYTES_MAX = 192;
+const KEPT_SCRATCH_BYTES_MAX = 16 << 10;
 /** Past this multiple of the list limit a block is an attack, not a big request. */
 const FAR_TOO_LARGE = 8;
 
@@ -88,7 +89,7 @@ export class HpackDecoder {
    */
   decode(source: Buffer, start: number, end: number, kind: number): HeaderBlock | undefined {
     const length = end - start;
-    if (length > CACHED_BLOCK_BYTES_MAX) return this.#decodeAll(source, start, end);
+    if (length > CACHED_BLOCK_BYTES_MAX) return this.#decodeLong(source, start, end);
     let hash = length;
     for (let i = start; i < end; i++) hash = (Math.imul(hash, 31) + (source[i] as number)) | 0;
     const index = (hash ^ (hash >>> 15)) & (CACHE_SLOTS - 1);
@@ -116,6 +117,15 @@ export class HpackDecoder {
     slot.generation = generation;
     slot.kind = kind;
     slot.block = block;
+    return block;
+  }
+
+  /** Keeps nothing of its size: the connection may be idle for long afterwards. */
+  #decodeLong(source: Buffer, start: number, end: number): HeaderBlock | undefined {
+    const scratch = this.#scratch;
+    const block = this.#decodeAll(source, start, end);
+    if (this.#scratch.length > KEPT_SCRATCH_BYTES_MAX) this.#scratch = scratch;
+    this.#source = this.#scratch;
     return block;
   }
 

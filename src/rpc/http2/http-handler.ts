@@ -6,6 +6,7 @@ import { ByteBudget } from "../../base/byte-budget.ts";
 import { inOwnContext } from "../../base/call-context.ts";
 import { callAbortController } from "../../base/call-signal.ts";
 import { Wakeup } from "../../base/wakeup.ts";
+import { plainRefusal } from "../../io/http-heads.ts";
 import { joinedValue } from "./header-rules.ts";
 import { type BodyRefusal, RequestBody } from "./request-body.ts";
 import type { HeaderList, Http2Stream, StreamReceiver } from "./types.ts";
@@ -94,8 +95,7 @@ export class HttpEntrance {
   }
 
   refusal(status: number, reason: string, headers: HttpRequest["headers"]): HttpRefusal {
-    const plain = { headers: { "content-type": "text/plain" }, body: `${reason}\n` };
-    return this.handler.refusal?.(status, reason, headers) ?? plain;
+    return this.handler.refusal?.(status, reason, headers) ?? plainRefusal(status, reason);
   }
 }
 
@@ -145,6 +145,13 @@ class Http2Exchange implements StreamReceiver, HttpReply {
 
   onWritable(): void {
     this.#room.wake();
+  }
+
+  refuse(status: number, reason: string): void {
+    const fields = this.#headerFields();
+    const { headers, body } = this.#entrance.refusal(status, reason, fields);
+    this.#headOnly = fields[":method"] === "HEAD";
+    this.send(status, headers, body);
   }
 
   #headerFields(): Record<string, string> {
@@ -223,4 +230,15 @@ export function serveHttp2(
   const exchange = new Http2Exchange(stream, headers, entrance);
   if (endStream) exchange.begin();
   return exchange;
+}
+
+/** Answers a request that is not gRPC without reading it. */
+export function refuseHttp2(
+  stream: Http2Stream,
+  headers: HeaderList,
+  status: number,
+  reason: string,
+  entrance: HttpEntrance,
+): void {
+  new Http2Exchange(stream, headers, entrance).refuse(status, reason);
 }

@@ -4,6 +4,7 @@
 import type http from "node:http";
 import type { Duplex } from "node:stream";
 import type { SecureContextOptions, TlsOptions } from "node:tls";
+import { Status } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import {
   type Connection,
@@ -15,7 +16,7 @@ import {
 } from "../../io/network.ts";
 import type { TlsRules } from "../../io/tls-door.ts";
 import { findHeader } from "./header-rules.ts";
-import { HttpEntrance, type HttpHandler, serveHttp2 } from "./http-handler.ts";
+import { HttpEntrance, type HttpHandler, refuseHttp2, serveHttp2 } from "./http-handler.ts";
 import { makeHttp1Server } from "./http1-server.ts";
 import { ServerSession } from "./server-session.ts";
 import { SessionHost } from "./session-host.ts";
@@ -208,6 +209,12 @@ class Door implements Listener, ServerHandler {
     }
     const receiver = this.#options.onPlainStream?.(stream, headers, endStream);
     return receiver ?? serveHttp2(stream, headers, endStream, this.#entrance);
+  }
+
+  refuseHeaders(stream: Http2Stream, headers: HeaderList, status: number, reason: string): void {
+    if (!isGrpc(headers)) return refuseHttp2(stream, headers, status, reason, this.#entrance);
+    const outcome = ["grpc-status", String(Status.RESOURCE_EXHAUSTED), "grpc-message", reason];
+    stream.sendHeaders([":status", "200", "content-type", "application/grpc", ...outcome], true);
   }
 
   onPing(session: Http2Session): void {

@@ -37,6 +37,12 @@ export const defaultHttp2Options: Required<Http2Options> = {
   pendingStreamsMax: 10_000,
 };
 
+/** Where etcd's API is served: a mebibyte, as over HTTP/1.1, and enough frames to read twice that and refuse it in words. */
+export const etcdHeaderLimits: Http2Options = {
+  headerListBytesMax: (1 << 20) + 4096,
+  continuationsMax: 256,
+};
+
 const within = (least: number, most: number): OptionKind => ({
   wanted: `a number from ${least} to ${most}`,
   accepts: (value) => typeof value === "number" && value >= least && value <= most,

@@ -5,13 +5,14 @@ import type { Connection } from "../../io/network.ts";
 import { MAX_STREAM_ID, readUint32 } from "./frames.ts";
 import { checkRequest, checkTrailers } from "./header-rules.ts";
 import type { HeaderBlock } from "./hpack-decoder.ts";
-import { prepareHeaders } from "./prepared-headers.ts";
 import { Session } from "./session.ts";
 import { SessionHost } from "./session-host.ts";
 import { Stream, StreamState } from "./stream.ts";
 import { ErrorCode, errorCodeName, type Http2Options, type ServerHandler } from "./types.ts";
 
-const tooLargeReply = prepareHeaders([":status", "431", "content-length", "0"]);
+/** What gRPC's libraries take by default. Longer lists of one listener may hold half of `totalBytesMax` together. */
+const uncountedListBytes = 8 << 10;
+const noRoomText = "too many bytes of headers are under way; try again";
 
 export class ServerSession extends Session {
   readonly isServer = true;
@@ -19,6 +20,9 @@ export class ServerSession extends Session {
   readonly #streamsMax: number;
   /** Streams up to this id were open at the last sweep. */
   #sweptStreamId = 0;
+  /** This session's part of the host's `headerBytes`: of the block that is coming in, and of open streams. */
+  #blockBytes = 0;
+  #listBytes: Map<Stream, number> | undefined = undefined;
 
   /** Takes over the connection; sessions of one listener should share a host. */
   constructor(
@@ -36,6 +40,16 @@ export class ServerSession extends Session {
   /** With the end of a response its stream is complete. */
   get streamsSucceeded(): number {
     return this.streamsCompleted;
+  }
+
+  override onData(chunk: Buffer): void {
+    super.onData(chunk);
+    if (this.reader.blockBytes !== this.#blockBytes) this.#countBlock();
+  }
+
+  override onClose(error: Error | undefined): void {
+    super.onClose(error);
+    this.#countBlock();
   }
 
   onHeaderBlock(
@@ -77,8 +91,51 @@ export class ServerSession extends Session {
     this.streamsStarted++;
     this.lastStreamMs = this.lastReceivedMs;
     if (endStream) stream.state = StreamState.REMOTE_ENDED;
-    if (block.tooLarge) return stream.sendHeaders(tooLargeReply, true);
+    if (block.tooLarge) {
+      const sizes = `${block.listBytes} vs. ${this.options.headerListBytesMax} bytes`;
+      return this.#refuse(stream, block, 431, `the headers are larger than max (${sizes})`);
+    }
+    if (block.listBytes > uncountedListBytes && !this.#countList(stream, block.listBytes)) {
+      return this.#refuse(stream, block, 503, noRoomText);
+    }
     stream.receiver = this.#handler.onStream(stream, block.list, endStream);
+  }
+
+  override dropStream(stream: Stream): void {
+    super.dropStream(stream);
+    if (this.#listBytes === undefined) return;
+    this.host.headerBytes -= this.#listBytes.get(stream) ?? 0;
+    this.#listBytes.delete(stream);
+  }
+
+  #hasRoomFor(headerBytes: number): boolean {
+    return this.host.headerBytes + headerBytes <= this.options.totalBytesMax / 2;
+  }
+
+  #countList(stream: Stream, bytes: number): boolean {
+    this.#countBlock();
+    if (!this.#hasRoomFor(bytes)) return false;
+    this.host.headerBytes += bytes;
+    this.#listBytes ??= new Map();
+    this.#listBytes.set(stream, bytes);
+    return true;
+  }
+
+  /** A block can not be passed over, since the decoder's table depends on it: without room the connection ends. */
+  #countBlock(): void {
+    const { reader, host } = this;
+    host.headerBytes -= this.#blockBytes;
+    if (reader.blockBytes > uncountedListBytes && !this.#hasRoomFor(reader.blockBytes)) {
+      this.connectionError(ErrorCode.ENHANCE_YOUR_CALM, noRoomText);
+    }
+    if (!this.reading) reader.dropBlock();
+    this.#blockBytes = reader.blockBytes;
+    host.headerBytes += this.#blockBytes;
+  }
+
+  #refuse(stream: Stream, { list }: HeaderBlock, status: number, reason: string): void {
+    if (this.#handler.refuseHeaders) this.#handler.refuseHeaders(stream, list, status, reason);
+    else stream.sendHeaders([":status", String(status), "content-length", "0"], true);
   }
 
   #onTrailers(stream: Stream, block: HeaderBlock, endStream: boolean): void {

@@ -14,6 +14,8 @@ export interface SweptSession {
 export class SessionHost extends OutputHost {
   /** Bytes held for all peers. */
   totalBytes = 0;
+  /** Long request headers, coming in or of open streams. Apart from the total, so that they keep out no short ones. */
+  headerBytes = 0;
   readonly #sessions = new Set<SweptSession>();
   #timer: Timer | undefined = undefined;
 

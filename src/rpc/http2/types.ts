@@ -135,6 +135,8 @@ export interface SessionEvents {
 export interface ServerHandler extends SessionEvents {
   /** Every request. The headers are checked (pseudo headers present and legal). Returns who gets the input; with `endStream` there is none to come. */
   onStream(stream: Http2Stream, headers: HeaderList, endStream: boolean): StreamReceiver;
+  /** Answers a request whose headers are not taken; `headers` are those that fitted, unchecked. Default: the bare status. */
+  refuseHeaders?(stream: Http2Stream, headers: HeaderList, status: number, reason: string): void;
 }
 
 export interface ClientHandler extends SessionEvents {
