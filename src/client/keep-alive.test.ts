@@ -22,7 +22,11 @@ async function settle(): Promise<void> {
 
 function leaseServer(ttl = 9, { isSleepTold = true } = {}) {
   const clock = new ManualClock();
-  const leaseClock = wakefulClock(clock, () => (isSleepTold ? clock.wallNow() : clock.now()));
+  const leaseClock = wakefulClock(
+    clock,
+    () => (isSleepTold ? clock.wallNow() : clock.now()),
+    () => clock.now(),
+  );
   const streams: Stream[] = [];
   const revoked: unknown[] = [];
   let nextId = 1n;

@@ -19,16 +19,21 @@ export function machineNow(): number {
 }
 
 /** `clock`, and what the machine has slept since the time was first asked for. Where the machine does not tell, `clock` alone. */
-export function wakefulClock(clock: Clock = systemClock, machineMs = machineNow): Clock {
+export function wakefulClock(
+  clock: Clock = systemClock,
+  machineMs = machineNow,
+  awakeMs = () => performance.now(),
+): Clock {
   let aheadAtFirstMs: number | undefined;
   let sleptMs = 0;
   let lookedAtMs = Number.NEGATIVE_INFINITY;
   let lookedAtWallMs = 0;
   const look = (): void => {
     try {
-      const aheadMs = machineMs() - clock.now();
-      aheadAtFirstMs ??= aheadMs;
-      const grownMs = aheadMs - aheadAtFirstMs;
+      // In this order, so that a process that is held up between two readings does not take that for sleep.
+      const [beforeMs, totalMs, afterMs] = [awakeMs(), machineMs(), awakeMs()];
+      aheadAtFirstMs ??= totalMs - beforeMs;
+      const grownMs = totalMs - afterMs - aheadAtFirstMs;
       if (grownMs > sleptMs + SLEEP_MIN_MS) sleptMs = grownMs;
     } catch {
       // The next look tells.

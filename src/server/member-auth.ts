@@ -13,7 +13,7 @@ import type { TokenKind } from "../api/auth/token-kind.ts";
 import type { Logger } from "../base/log.ts";
 import { type JwtKeys, readJwtKeys } from "../config/auth-token.ts";
 import type { ServerConfig } from "../config/server-config.ts";
-import { systemClock } from "../io/clock.ts";
+import type { Clock } from "../io/clock.ts";
 import type { MemberReplica } from "../node/replica.ts";
 
 const logLinesPerSecond = 10;
@@ -35,9 +35,10 @@ export function memberAuth(
   config: ServerConfig,
   keys: JwtKeys | undefined,
   logger: Logger,
+  clock: Clock,
 ): MemberAuth {
-  const log = new RareLog(logger.named("api/auth"), systemClock, logLinesPerSecond);
-  const tokens = tokenKind(replica, config, keys);
+  const log = new RareLog(logger.named("api/auth"), clock, logLinesPerSecond);
+  const tokens = tokenKind(replica, config, keys, clock);
   const callers = new Callers({
     auth: replica.auth,
     tokens,
@@ -63,8 +64,9 @@ function tokenKind(
   replica: MemberReplica,
   { auth, electionTimeoutMs }: ServerConfig,
   keys: JwtKeys | undefined,
+  clock: Clock,
 ): TokenKind {
-  const parts = { auth: replica.auth, clock: systemClock };
+  const parts = { auth: replica.auth, clock };
   if (keys !== undefined) return new JwtKind({ ...parts, signer: new JwtSigner(keys) });
   if (auth.token.kind !== "simple") return noTokenKind;
   const appliedIndex = () => replica.status().appliedIndex;

@@ -18,7 +18,7 @@ import type { Logger } from "../base/log.ts";
 import type { JwtKeys } from "../config/auth-token.ts";
 import type { LimitsFile } from "../config/limits-file.ts";
 import type { ServerConfig } from "../config/server-config.ts";
-import { systemClock } from "../io/clock.ts";
+import type { Clock } from "../io/clock.ts";
 import type { NativeListenOptions } from "../native/native-listener.ts";
 import type { MemberReplica } from "../node/replica.ts";
 import { HealthService } from "../rpc/grpc/server/health.ts";
@@ -57,13 +57,14 @@ export function memberServices(
   replica: MemberReplica,
   config: ServerConfig,
   log: Logger,
+  clock: Clock,
   tokenKeys: JwtKeys | undefined,
   interceptors: readonly ServerInterceptor[] = [],
   limitsFile?: LimitsFile,
 ): MemberServices {
   const { electionTimeoutMs } = config;
-  const guard = new ClusterGuard({ clock: systemClock, electionTimeoutMs, replica: () => replica });
-  const auth = memberAuth(replica, config, tokenKeys, log);
+  const guard = new ClusterGuard({ clock, electionTimeoutMs, replica: () => replica });
+  const auth = memberAuth(replica, config, tokenKeys, log, clock);
   const { callers } = auth;
   const times = new CallTimes(config.extensiveMetrics);
   const limits = memberLimits(config.limits);
@@ -80,25 +81,20 @@ export function memberServices(
       ...(rules === undefined ? [] : [rules.guard]),
     ],
     maxReceiveMessageBytes: config.maxRequestBytes + messageOverheadBytes,
-    slowCalls: slowCallLog(
-      config.upkeep.warnUnaryMs,
-      log,
-      () => systemClock.wallNow(),
-      times.observe,
-    ),
+    slowCalls: slowCallLog(config.upkeep.warnUnaryMs, log, () => clock.wallNow(), times.observe),
     causeOfFailure,
     onHandlerError: (error, method) =>
       log.named("api/services").error("a handler failed", { method: method.path, error }),
   });
   const watch = new WatchService(
     { progressIntervalMs: config.watchProgressNotifyIntervalMs },
-    { replica, clock: systemClock, callers },
+    { replica, clock, callers },
   );
   const { maxTxnOps, maxRequestBytes } = config;
   const kvOptions = { maxTxnOps, maxRequestBytes, longRanges: limits.longRanges };
   new KvService(replica, kvOptions, callers).register(grpc);
   watch.register(grpc);
-  const lease = new LeaseService(replica, systemClock, callers);
+  const lease = new LeaseService(replica, clock, callers);
   lease.register(grpc);
   grpc.addService(MaintenanceDefinition, new MaintenanceService(replica, log));
   grpc.addService(ClusterDefinition, new ClusterService(replica, callers));
@@ -108,7 +104,7 @@ export function memberServices(
   const health = new HealthService();
   health.register(grpc);
   const registry = memberRegistry(replica, grpc, watch, times);
-  const history = new MetricsHistory({ registry, clock: systemClock });
+  const history = new MetricsHistory({ registry, clock });
   const versions = () => versionsOf(replica);
   const payloadBytesMax = maxRequestBytes + messageOverheadBytes;
   const { inFlight } = limits;

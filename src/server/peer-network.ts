@@ -10,7 +10,7 @@ import { bindHost, type ListenUrl } from "../config/listen-url.ts";
 import { PeerTls } from "../config/peer-tls.ts";
 import { lapseOf } from "../config/pem-files.ts";
 import type { ServerConfig } from "../config/server-config.ts";
-import { systemClock } from "../io/clock.ts";
+import { type Clock, systemClock } from "../io/clock.ts";
 import type { Disk } from "../io/disk.ts";
 import { systemHostNames } from "../io/host-names.ts";
 import type { MemberDependencies, TransportFacts } from "../node/open-member.ts";
@@ -38,6 +38,7 @@ export class PeerNetwork {
   readonly #disk: Disk;
   readonly #log: Logger;
   readonly #listeners: { readonly listener: PeerListener; readonly secure: boolean }[] = [];
+  readonly #clock: Clock;
   readonly #dialer: PeerDialer;
   readonly #client: HttpPeerClient;
   #tls: PeerTls;
@@ -45,14 +46,15 @@ export class PeerNetwork {
   #pages: PeerPages | undefined;
   #certificates: CertificateWatch<PeerTls> | undefined;
 
-  private constructor(config: ServerConfig, tls: PeerTls, disk: Disk, log: Logger) {
+  private constructor(config: ServerConfig, tls: PeerTls, disk: Disk, log: Logger, clock: Clock) {
+    this.#clock = clock;
     this.#config = config;
     this.#disk = disk;
     this.#log = log;
     this.#tls = tls;
     // A second for the other's queue, and an election: as long as etcd gives it.
     this.#dialer = new PeerDialer(
-      systemClock,
+      clock,
       1000 + config.electionTimeoutMs,
       tls.client,
       config.peerLocalAddress,
@@ -61,7 +63,12 @@ export class PeerNetwork {
   }
 
   /** Listens on every peer address. Rejects with the first failure, with everything closed again. */
-  static async open(config: ServerConfig, disk: Disk, log: Logger): Promise<PeerNetwork> {
+  static async open(
+    config: ServerConfig,
+    disk: Disk,
+    log: Logger,
+    clock = systemClock,
+  ): Promise<PeerNetwork> {
     const tls = await PeerTls.load(config);
     if (tls.madeCertificate !== undefined) {
       log.named("api/server").warn("made a self-signed certificate", { file: tls.madeCertificate });
@@ -74,7 +81,7 @@ export class PeerNetwork {
     }
     const lapse = lapseOf(tls.server?.cert);
     if (lapse !== undefined) log.named("api/server").warn(lapse, { file: tls.files[0] });
-    const network = new PeerNetwork(config, tls, disk, log);
+    const network = new PeerNetwork(config, tls, disk, log, clock);
     try {
       for (const url of config.listenPeerUrls) await network.#listen(url);
       network.#watchCertificates();
@@ -152,7 +159,7 @@ export class PeerNetwork {
     const transport = new PeerTransport(
       { identity, tls: this.#tls.client, localAddress },
       {
-        clock: systemClock,
+        clock: this.#clock,
         disk: this.#disk,
         random: new Random(memberId ^ BigInt(Date.now())),
         log: this.#log,

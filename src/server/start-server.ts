@@ -11,9 +11,10 @@ import type { ListenUrl } from "../config/listen-url.ts";
 import { lapseOf } from "../config/pem-files.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { ServerTls } from "../config/tls.ts";
-import { systemClock } from "../io/clock.ts";
+import { type Clock, systemClock } from "../io/clock.ts";
 import { type Disk, systemDisk } from "../io/disk.ts";
 import { diskWithoutSync } from "../io/disk-without-sync.ts";
+import { wakefulClock } from "../io/wakeful-clock.ts";
 import type { Discover } from "../node/members/bootstrap.ts";
 import { discoverMembers, type Registry } from "../node/members/discovery.ts";
 import { type MemberOptions, type OpenedMember, openMember } from "../node/open-member.ts";
@@ -52,6 +53,7 @@ export interface StartOptions {
   readonly signal?: AbortSignal;
   /** Told of every call, before all others. */
   readonly interceptors?: readonly ServerInterceptor[];
+  readonly clock?: Clock;
 }
 
 const drainMs = 5000;
@@ -91,10 +93,12 @@ export async function startServer(
   const lapse = lapseOf(tls?.options.cert);
   if (lapse !== undefined) log.named("api/server").warn(lapse, { file: tls?.files[0] });
   const disk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
-  const parts: Parts = { network: await openPeerNetwork(config, disk, log, options) };
+  // Leases and tokens run out while the machine sleeps, too. One clock for all parts, which compare their times.
+  const clock = options.clock ?? wakefulClock();
+  const parts: Parts = { clock, network: await openPeerNetwork(config, disk, log, clock, options) };
   try {
     parts.member = await openMember(memberOptions(config, options.memory === true), {
-      clock: systemClock,
+      clock,
       uptimeMs: () => uptime() * 1000,
       disk,
       logger: log,
@@ -109,7 +113,15 @@ export async function startServer(
     warnOfSlowApplies(replica, config, log);
     const failure = failureOf(parts.member);
     const { interceptors } = options;
-    const services = memberServices(replica, config, log, tokenKeys, interceptors, limitsFile);
+    const services = memberServices(
+      replica,
+      config,
+      log,
+      clock,
+      tokenKeys,
+      interceptors,
+      limitsFile,
+    );
     parts.network?.servePages({
       replica,
       callers: services.callers,
@@ -146,6 +158,7 @@ interface Parts {
   listeners?: ClientListeners;
   member?: OpenedMember;
   readonly network: PeerNetwork | undefined;
+  readonly clock: Clock;
 }
 
 async function closeAll({ upkeep, listeners, member, network }: Parts): Promise<void> {
@@ -163,6 +176,7 @@ async function openPeerNetwork(
   config: ServerConfig,
   disk: Disk,
   log: Logger,
+  clock: Clock,
   { memory, embedded }: StartOptions,
 ): Promise<PeerNetwork | undefined> {
   const hasPurpose =
@@ -171,7 +185,7 @@ async function openPeerNetwork(
     config.initialClusterState === "existing";
   if (!hasPurpose && (memory || embedded)) return undefined;
   try {
-    return await PeerNetwork.open(config, disk, log);
+    return await PeerNetwork.open(config, disk, log, clock);
   } catch (error) {
     if (hasPurpose || (error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
     const urls = config.listenPeerUrls.map((one) => one.url).join(", ");
@@ -204,11 +218,11 @@ function upkeepOf(
   replica: MemberReplica,
   config: ServerConfig,
   log: Logger,
-  { network }: Parts,
+  { network, clock }: Parts,
 ): Upkeep {
   return new Upkeep(
     { ...config.upkeep, requestTimeoutMs: requestTimeoutMsOf(config) },
-    { replica, clock: systemClock, log, peerClient: network?.dependencies.peerClient },
+    { replica, clock, log, peerClient: network?.dependencies.peerClient },
   );
 }
 
