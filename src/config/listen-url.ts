@@ -85,12 +85,6 @@ export function isWildcard(listen: ListenUrl): boolean {
   return listen.target.kind === "tcp" && isWildcardHost(listen.target.host);
 }
 
-/** What to hand to `listen`. "localhost" means 127.0.0.1, as it does for etcd, whatever the resolver prefers. */
-export function bindHost(host: string): string {
-  if (host === "localhost") return "127.0.0.1";
-  return host === "" ? "::" : host;
-}
-
 export function isIpAddress(host: string): boolean {
   if (/^\d+(\.\d+){3}$/.test(host)) return host.split(".").every((part) => Number(part) <= 255);
   return host.includes(":") && URL.canParse(`http://[${host}]/`);

@@ -7,6 +7,7 @@ import type { Page } from "../api/http-page.ts";
 import { MetricRegistry } from "../api/metrics.ts";
 import { registerProcessMetrics } from "../api/process-metrics.ts";
 import type { Logger } from "../base/log.ts";
+import { bindHost } from "../config/bind-host.ts";
 import { CertificateWatch } from "../config/certificate-watch.ts";
 import type { ServerTls } from "../config/tls.ts";
 import { type Clock, systemClock } from "../io/clock.ts";
@@ -18,7 +19,7 @@ import type { KeepaliveOptions } from "../rpc/grpc/keepalive.ts";
 import { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { ServerInterceptor } from "../rpc/grpc/types.ts";
 import type { HttpHandler } from "../rpc/http2/http-handler.ts";
-import { type Listener, listen } from "../rpc/http2/listener.ts";
+import { type Listener, type ListenOptions, listen } from "../rpc/http2/listener.ts";
 import { etcdHeaderLimits } from "../rpc/http2/options.ts";
 import { ElectionDefinition } from "../wire/generated/election.ts";
 import { LockDefinition } from "../wire/generated/lock.ts";
@@ -151,14 +152,12 @@ export class GrpcProxy {
   }
 
   async #listen(
-    { host, port }: ListenAddress,
+    address: ListenAddress,
     secure: boolean,
-    handlers: Pick<Parameters<typeof listen>[0], "onGrpcStream" | "httpHandler">,
+    handlers: Pick<ListenOptions, "onGrpcStream" | "httpHandler">,
   ): Promise<void> {
     const { maxConcurrentStreams } = this.#options;
-    const listener = await listen({
-      host,
-      port,
+    const options: ListenOptions = {
       ...handlers,
       tls: secure ? this.#tls?.options : undefined,
       tlsRules: this.#tlsRules(),
@@ -168,8 +167,8 @@ export class GrpcProxy {
         this.#server.onSession(session);
         return true;
       },
-    });
-    this.#listeners.push(listener);
+    };
+    this.#listeners.push(await bindHost(address, (bound) => listen({ ...bound, ...options })));
   }
 
   #tlsRules(): TlsRules {

@@ -2,15 +2,17 @@
 // that can not be reached is left out until a later try reaches it. Keeps nothing: what one side has not
 // taken yet stops the other side from being read.
 
+import type { HostPort } from "../base/address.ts";
 import { formatAddress } from "../base/address.ts";
 import type { Logger } from "../base/log.ts";
 import { repeat } from "../base/repeat.ts";
+import { bindHost } from "../config/bind-host.ts";
 import type { Clock, Timer } from "../io/clock.ts";
-import type { Connection, Network, NetworkAddress, NetworkListener } from "../io/network.ts";
+import type { Connection, Network, NetworkListener } from "../io/network.ts";
 import { EndpointPicker, type GatewayEndpoint } from "./endpoint-picker.ts";
 
 export interface TcpGatewayOptions {
-  readonly listen: NetworkAddress;
+  readonly listen: HostPort;
   readonly endpoints: readonly GatewayEndpoint[];
   /** So often what could not be reached is tried again. */
   readonly retryDelayMs: number;
@@ -49,9 +51,9 @@ export class TcpGateway {
   ): Promise<TcpGateway> {
     const gateway = new TcpGateway(options, dependencies);
     const { network, clock, log } = dependencies;
-    gateway.#listener = await network.listen(options.listen, (connection) => {
-      gateway.#accept(connection);
-    });
+    gateway.#listener = await bindHost(options.listen, (address) =>
+      network.listen(address, (connection) => gateway.#accept(connection)),
+    );
     gateway.#retries = repeat(clock, options.retryDelayMs, () => gateway.#retry());
     log.info("ready to proxy client requests", { endpoints: options.endpoints.map(addressOf) });
     return gateway;

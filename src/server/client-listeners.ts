@@ -4,7 +4,7 @@
 
 import type { Logger } from "../base/log.ts";
 import { CertificateWatch } from "../config/certificate-watch.ts";
-import { bindHost, type ListenUrl } from "../config/listen-url.ts";
+import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { ServerTls } from "../config/tls.ts";
 import { systemClock } from "../io/clock.ts";
@@ -15,9 +15,9 @@ import { Keepalive, PingEnforcement } from "../rpc/grpc/keepalive.ts";
 import { type Listener, type ListenOptions, listen } from "../rpc/http2/listener.ts";
 import { etcdHeaderLimits } from "../rpc/http2/options.ts";
 import type { Http2Session } from "../rpc/http2/types.ts";
+import { bindTarget } from "./bind-target.ts";
 import { groupByAddress, type ListenGroup } from "./listen-groups.ts";
 import type { MemberServices } from "./member-services.ts";
-import { removeStaleSocket } from "./stale-socket.ts";
 
 /** What we advertise where the flag leaves it open: etcd's default is no limit at all. */
 const concurrentStreamsMax = 100_000;
@@ -102,13 +102,8 @@ export class ClientListeners {
     await this.#services.endTracing();
   }
 
-  /** Where a group is bound, and with which TLS. */
-  async #doorOf({ target, secure, plain }: ListenGroup) {
-    if (target.kind === "unix") await removeStaleSocket(target.path);
+  #tlsOf({ secure, plain }: ListenGroup) {
     return {
-      ...(target.kind === "unix"
-        ? { path: target.path }
-        : { host: bindHost(target.host), port: target.port }),
       tls: secure ? this.#tls?.options : undefined,
       alsoPlain: plain,
       tlsRules: this.#tlsRules,
@@ -117,7 +112,9 @@ export class ClientListeners {
 
   async #listenNative(group: ListenGroup): Promise<NativeListener> {
     const { native } = this.#services;
-    const listener = await NativeListener.open({ ...(await this.#doorOf(group)), ...native });
+    const listener = await bindTarget(group.target, this.#config, (address) =>
+      NativeListener.open({ ...address, ...this.#tlsOf(group), ...native }),
+    );
     this.#listeners.push({ listener, secure: group.secure });
     return listener;
   }
@@ -127,8 +124,8 @@ export class ClientListeners {
     handlers: Pick<ListenOptions, "onGrpcStream" | "httpHandler">,
   ): Promise<Listener> {
     const { maxConcurrentStreams } = this.#config;
-    const listener = await listen({
-      ...(await this.#doorOf(group)),
+    const options: ListenOptions = {
+      ...this.#tlsOf(group),
       ...handlers,
       httpBodyBytesMax: httpBodyBytesMax(this.#config.maxRequestBytes),
       http2Options: {
@@ -137,7 +134,10 @@ export class ClientListeners {
       },
       onSession: (session) => this.#admit(session),
       sessionEvents: { onPing: (session) => this.#onPing(session) },
-    });
+    };
+    const listener = await bindTarget(group.target, this.#config, (address) =>
+      listen({ ...address, ...options }),
+    );
     this.#listeners.push({ listener, secure: group.secure });
     return listener;
   }

@@ -6,7 +6,7 @@ import type { Logger } from "../base/log.ts";
 import { Random } from "../base/random.ts";
 import { serverVersion } from "../base/versions.ts";
 import { CertificateWatch } from "../config/certificate-watch.ts";
-import { bindHost, type ListenUrl } from "../config/listen-url.ts";
+import type { ListenUrl } from "../config/listen-url.ts";
 import { PeerTls } from "../config/peer-tls.ts";
 import { lapseOf } from "../config/pem-files.ts";
 import type { ServerConfig } from "../config/server-config.ts";
@@ -25,7 +25,7 @@ import {
   PeerTransport,
 } from "../peer/index.ts";
 import { HttpPeerClient } from "../peer/peer-client.ts";
-import { removeStaleSocket } from "./stale-socket.ts";
+import { bindTarget } from "./bind-target.ts";
 
 const notYet: PeerPageReply = {
   status: 503,
@@ -128,18 +128,15 @@ export class PeerNetwork {
 
   async #listen(url: ListenUrl): Promise<void> {
     const { target, secure } = url;
-    if (target.kind === "unix") await removeStaleSocket(target.path);
-    const place =
-      target.kind === "unix"
-        ? { path: target.path }
-        : { host: bindHost(target.host), port: target.port };
-    const listener = await PeerListener.open({
-      ...place,
+    const options = {
       tls: secure ? this.#listenTls() : undefined,
       server: undefined,
       page: this.#page,
       log: this.#log,
-    });
+    };
+    const listener = await bindTarget(target, this.#config, (address) =>
+      PeerListener.open({ ...address, ...options }),
+    );
     this.#listeners.push({ listener, secure });
   }
 
