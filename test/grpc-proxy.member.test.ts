@@ -7,6 +7,7 @@ import { Portal } from "../src/portal.ts";
 import { GrpcProxy, type GrpcProxyOptions } from "../src/proxy/grpc-proxy.ts";
 import { GrpcServer } from "../src/rpc/grpc/server/server.ts";
 import { EtcdErrors } from "../src/wire/errors.ts";
+import { freePorts } from "./support/free-ports.mjs";
 
 const closing: (() => unknown)[] = [];
 afterEach(async () => {
@@ -193,4 +194,20 @@ test("proxies that are listed under a prefix tell of each other", async () => {
   const urls = async () =>
     (await cluster.memberList()).members.flatMap(({ clientUrls }) => clientUrls);
   await expect.poll(urls).toEqual(["other:1", "proxy.example:2379"]);
+});
+
+test("metrics come packed, and from the next member when the first is down", async () => {
+  const down = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const alone = await start({ endpoints: [down] });
+  const failed = await fetch(`${alone.url}/metrics`);
+  expect([failed.status, await failed.text()]).toEqual([500, expect.stringContaining(down)]);
+  const { url } = await start({ endpoints: [down, ...alone.portal.endpoints] });
+  for (const [path, series] of [
+    ["//metrics", "etcd_server_has_leader 1"],
+    ["/proxy/metrics", 'grpc_code="Unavailable"'],
+  ]) {
+    const page = await fetch(url + path);
+    expect(page.headers.get("content-encoding")).toBe("gzip");
+    expect(await page.text()).toContain(series);
+  }
 });

@@ -1,24 +1,16 @@
 // Everything beside gRPC: health, version, metrics and the JSON gateway, with etcd's rules about who may ask
 // (hosts, browsers from elsewhere).
 
-import { promisify } from "node:util";
 import { hostOf } from "../base/address.ts";
 import type { Logger } from "../base/log.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../rpc/http2/http-handler.ts";
 import { Gateway } from "./gateway/gateway.ts";
 import { jsonHeaders, refusalJson } from "./gateway/gateway-status.ts";
 import { HealthPages, type HealthSource } from "./health-pages.ts";
-import {
-  getOnly,
-  notFound,
-  type Page,
-  type PageReply,
-  type PageRequest,
-  reply,
-  textReply,
-} from "./http-page.ts";
+import { getOnly, type Page, type PageReply, reply, textReply } from "./http-page.ts";
 import { parseTarget } from "./http-target.ts";
 import { type MetricRegistry, metricsContentType } from "./metrics.ts";
+import { handlerOf, servePage } from "./serve-page.ts";
 
 export interface Versions {
   readonly server: string;
@@ -45,18 +37,20 @@ export interface HttpPagesOptions {
 }
 
 export class HttpPages {
+  /** For --listen-metrics-urls: metrics and health only. */
+  readonly metrics: HttpHandler;
   readonly #options: HttpPagesOptions;
   readonly #clientPages: ReadonlyMap<string, Page>;
-  readonly #metricsPages: ReadonlyMap<string, Page>;
 
   constructor(options: HttpPagesOptions) {
     this.#options = options;
     const health = new HealthPages(options.health, options.log);
     health.register(options.registry);
     const metricsPage = countedPage(options.registry);
-    this.#metricsPages = new Map([...health.pages(), ["/metrics", metricsPage]]);
+    const metricsPages = new Map([...health.pages(), ["/metrics", metricsPage]]);
+    this.metrics = handlerOf(metricsPages);
     this.#clientPages = new Map([
-      ...this.#metricsPages,
+      ...metricsPages,
       ["/version", getOnly(() => this.#version())],
       ...(options.morePages ?? []),
     ]);
@@ -70,13 +64,6 @@ export class HttpPages {
       body: refusalJson(status, status === 413 ? `${reason}; see --max-request-bytes` : reason),
     }),
   });
-
-  /** For --listen-metrics-urls: metrics and health only. */
-  readonly metrics: HttpHandler = (request, reply) => {
-    const { path, query, location } = parseTarget(request.path);
-    if (location !== undefined) return reply.send(307, { location }, "");
-    return serve(this.#metricsPages, path, query, request, reply, {});
-  };
 
   #serveClient(request: HttpRequest, reply: HttpReply): void | Promise<void> {
     const { gateway, log } = this.#options;
@@ -106,7 +93,7 @@ export class HttpPages {
     if (gateway !== undefined && path === "/v3") {
       return reply.send(307, { ...cors, location: "/v3/" }, "");
     }
-    return serve(this.#clientPages, path, query, request, reply, cors);
+    return servePage(this.#clientPages, path, query, request, reply, cors);
   }
 
   /** A browser sends some requests without asking first: they would be done, though the page does not see the answer. */
@@ -155,43 +142,8 @@ function countedPage(registry: MetricRegistry): Page {
   };
 }
 
-async function serve(
-  pages: ReadonlyMap<string, Page>,
-  path: string,
-  query: string,
-  { method, headers, secure }: HttpRequest,
-  reply: HttpReply,
-  common: Readonly<Record<string, string>>,
-): Promise<void> {
-  const page = pages.get(path);
-  const request: PageRequest = {
-    method,
-    path,
-    query: new URLSearchParams(query),
-    headers,
-    secure,
-  };
-  const answer = page === undefined ? notFound : await page(request);
-  const all = { ...common, ...answer.headers };
-  if (path !== "/metrics" || !takesGzip(headers["accept-encoding"])) {
-    return reply.send(answer.status, all, answer.body);
-  }
-  const { gzip } = await import("node:zlib");
-  const packed = await promisify(gzip)(answer.body);
-  reply.send(
-    answer.status,
-    { ...all, "content-encoding": "gzip", vary: "accept-encoding" },
-    packed,
-  );
-}
-
 function send(reply: HttpReply, answer: PageReply): void {
   reply.send(answer.status, answer.headers, answer.body);
-}
-
-function takesGzip(accepted = ""): boolean {
-  const offer = /(?:^|,)\s*gzip\s*(?:;\s*q=([\d.]+)\s*)?(?:,|$)/i.exec(accepted.slice(0, 256));
-  return offer !== null && Number(offer[1] ?? 1) > 0;
 }
 
 const misleadingNameText =

@@ -6,6 +6,7 @@ import { silentLogger } from "../base/log.ts";
 import type { FlagName } from "../config/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { TestAuthority } from "../config/testing/authority.ts";
+import { fetchMetrics } from "../proxy/fetch-page.ts";
 import { startServer } from "../server/start-server.ts";
 import { runCommandLine } from "./cli.ts";
 
@@ -50,4 +51,9 @@ test("without --cacert the machine's authorities count", async () => {
 test("a --cacert of another authority is named, with whose it is", async () => {
   const other = saved("other.pem", (await TestAuthority.create("other")).cert);
   await expect.poll(() => put(`--cacert=${other}`)).toMatch(/other\.pem is not .*"CN=other"/);
+});
+
+test("with certificates, metrics are fetched over TLS from an endpoint without a scheme", async () => {
+  const { host } = new URL(server.clientUrls[0] as string);
+  expect(await fetchMetrics(host, { ca: authority.cert }, 60_000)).toContain("has_leader 1");
 });

@@ -3,9 +3,9 @@
 // watches are shared; all else is passed on.
 
 import { registerGrpcMetrics } from "../api/grpc-metrics.ts";
-import type { Page } from "../api/http-page.ts";
 import { MetricRegistry } from "../api/metrics.ts";
 import { registerProcessMetrics } from "../api/process-metrics.ts";
+import { handlerOf } from "../api/serve-page.ts";
 import type { Logger } from "../base/log.ts";
 import { bindHost } from "../config/bind-host.ts";
 import { CertificateWatch } from "../config/certificate-watch.ts";
@@ -18,14 +18,13 @@ import type { ChannelOptions } from "../rpc/grpc/client/channel.ts";
 import type { KeepaliveOptions } from "../rpc/grpc/keepalive.ts";
 import { GrpcServer } from "../rpc/grpc/server/server.ts";
 import type { ServerInterceptor } from "../rpc/grpc/types.ts";
-import type { HttpHandler } from "../rpc/http2/http-handler.ts";
 import { type Listener, type ListenOptions, listen } from "../rpc/http2/listener.ts";
 import { etcdHeaderLimits } from "../rpc/http2/options.ts";
 import { ElectionDefinition } from "../wire/generated/election.ts";
 import { LockDefinition } from "../wire/generated/lock.ts";
 import { AuthDefinition, ClusterDefinition, MaintenanceDefinition } from "../wire/generated/rpc.ts";
 import { ClusterProxy, type ClusterProxyOptions } from "./cluster-proxy.ts";
-import { fetchPage } from "./fetch-page.ts";
+import { fetchMetrics } from "./fetch-page.ts";
 import { KvProxy } from "./kv-proxy.ts";
 import { registerLeaseProxy } from "./lease-proxy.ts";
 import { Namespace } from "./namespace.ts";
@@ -60,6 +59,8 @@ export interface GrpcProxyOptions extends ClusterProxyOptions {
 }
 
 const drainMs = 3_000;
+/** Leaves time for another member within the 10 s that Prometheus waits. */
+const memberPageTimeoutMs = 4_000;
 const maxReceiveBytes = 4 * 1024 * 1024;
 
 export class GrpcProxy {
@@ -115,13 +116,14 @@ export class GrpcProxy {
   /** Rejects when an address can not be bound. */
   async open(): Promise<void> {
     const { listen: address, metrics } = this.#options;
-    const page = proxyPages({
+    const pages = proxyPages({
       upstream: this.#upstream,
       self: this.#self,
       registry: this.#registry,
-      fetchPage: (url) => fetchPage(url, this.#options.channel.tls ?? {}),
+      fetchMetrics: (endpoint) =>
+        fetchMetrics(endpoint, this.#options.channel.tls, memberPageTimeoutMs),
     });
-    const httpHandler = handlerOf(page);
+    const httpHandler = handlerOf(pages);
     await this.#listen(address, true, { onGrpcStream: this.#server.onStream, httpHandler });
     const where = `${address.host}:${this.port}`;
     this.#log.info("listening for gRPC proxy client requests", { address: where });
@@ -228,15 +230,6 @@ export class GrpcProxy {
     const events = () => this.#watches.coalescedEvents;
     registry.counter(name("events_coalescing_total"), "Events got once for several.", events);
   }
-}
-
-function handlerOf(page: Page): HttpHandler {
-  return async (request, reply) => {
-    const { pathname, searchParams } = new URL(request.path, "http://proxy");
-    const { method, headers, secure } = request;
-    const answer = await page({ method, path: pathname, query: searchParams, headers, secure });
-    reply.send(answer.status, answer.headers, answer.body);
-  };
 }
 
 function callLog(log: Logger): ServerInterceptor {

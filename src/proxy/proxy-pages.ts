@@ -1,12 +1,11 @@
 // The pages of the proxy: /health of the cluster behind it, /proxy/health of the way through it, /metrics of a member,
 // /proxy/metrics of its own.
 
-import { getOnly, notFound, type Page, reply } from "../api/http-page.ts";
+import { getOnly, type Page, reply, textReply } from "../api/http-page.ts";
 import { type MetricRegistry, metricsContentType } from "../api/metrics.ts";
 import { errorText } from "../base/error-text.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { RangeRequest, WatchRequest } from "../wire/generated/rpc.ts";
-import type { FetchedPage } from "./fetch-page.ts";
 import type { Upstream } from "./upstream.ts";
 
 export interface ProxyPagesDependencies {
@@ -14,15 +13,15 @@ export interface ProxyPagesDependencies {
   /** A client of this proxy itself; undefined when it advertises no address. */
   readonly self: Upstream | undefined;
   readonly registry: MetricRegistry;
-  readonly fetchPage: (url: string) => Promise<FetchedPage>;
+  readonly fetchMetrics: (endpoint: string) => Promise<string>;
 }
 
 const readTimeoutMs = 1_000;
 const watchTimeoutMs = 3_000;
 
-export function proxyPages(dependencies: ProxyPagesDependencies): Page {
-  const { upstream, self, registry, fetchPage } = dependencies;
-  const pages = new Map<string, Page>([
+export function proxyPages(dependencies: ProxyPagesDependencies): ReadonlyMap<string, Page> {
+  const { upstream, self, registry } = dependencies;
+  return new Map<string, Page>([
     ["/health", getOnly(() => health(() => read(upstream)))],
     [
       "/proxy/health",
@@ -35,22 +34,21 @@ export function proxyPages(dependencies: ProxyPagesDependencies): Page {
       ),
     ],
     ["/proxy/metrics", getOnly(() => reply(200, registry.expose(), metricsContentType))],
-    [
-      "/metrics",
-      getOnly(async (request) => {
-        const [endpoint = ""] = upstream.endpoints;
-        const scheme = request.secure ? "https://" : "http://";
-        const base = /^https?:/.test(endpoint) ? endpoint : `${scheme}${endpoint}`;
-        try {
-          const { body } = await fetchPage(`${base}/metrics`);
-          return reply(200, body.toString(), "text/plain; version=0.0.4");
-        } catch {
-          return reply(500, "Internal server error\n");
-        }
-      }),
-    ],
+    ["/metrics", getOnly(() => memberMetrics(dependencies))],
   ]);
-  return (request) => pages.get(request.path)?.(request) ?? notFound;
+}
+
+/** Of the first member that answers, so that counters come from the same one while it is up. */
+async function memberMetrics({ upstream, fetchMetrics }: ProxyPagesDependencies) {
+  const failures: string[] = [];
+  for (const endpoint of upstream.endpoints) {
+    try {
+      return reply(200, await fetchMetrics(endpoint), metricsContentType);
+    } catch (error) {
+      failures.push(`${endpoint}: ${errorText(error)}`);
+    }
+  }
+  return textReply(500, ["Cannot get the metrics of any member.", ...failures].join("\n"));
 }
 
 async function health(check: () => Promise<void>) {

@@ -1,11 +1,8 @@
 // portal check datascale: how much memory a server takes for many keys, by its own metrics.
 
 import { randomBytes } from "node:crypto";
-import { request as requestPlain } from "node:http";
-import { request as requestTls } from "node:https";
 import type { Client } from "../../client/client.ts";
-import { parseEndpoint } from "../../client/endpoint.ts";
-import { usableTls } from "../../io/tls-trust.ts";
+import { fetchMetrics } from "../../proxy/fetch-page.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
@@ -36,7 +33,6 @@ const LOADS: Readonly<Record<LoadSize, Load>> = {
 
 const PAIR_BYTES = 1_024;
 const METRIC = "process_resident_memory_bytes";
-const METRICS_BYTES_MAX = 16 * 1024 * 1024;
 
 export async function checkDatascale(
   run: CommandRun,
@@ -119,28 +115,7 @@ async function memoryOf(run: CommandRun, when: string): Promise<number> {
   );
 }
 
-async function metricsOf(run: CommandRun, endpointText: string): Promise<string> {
-  const endpoint = parseEndpoint(endpointText);
-  const tls = await loadTls(run.globals, run.globals.endpoints);
-  const isSecure = tls !== undefined || endpoint.secure;
-  const where =
-    endpoint.kind === "unix"
-      ? { socketPath: endpoint.path }
-      : { host: endpoint.host, port: endpoint.port };
-  const options = { ...where, ...usableTls(tls ?? {}), path: "/metrics" };
-  return new Promise((resolve, reject) => {
-    const request = (isSecure ? requestTls : requestPlain)(options, (response) => {
-      let text = "";
-      response.setEncoding("utf8");
-      response.on("data", (chunk: string) => {
-        text += chunk;
-        if (text.length > METRICS_BYTES_MAX) response.destroy();
-      });
-      response.on("end", () => resolve(text));
-      response.on("error", reject);
-    });
-    request.on("error", reject);
-    request.setTimeout(run.globals.commandTimeoutMs, () => request.destroy(new Error("no answer")));
-    request.end();
-  });
+async function metricsOf({ globals }: CommandRun, endpoint: string): Promise<string> {
+  const tls = await loadTls(globals, globals.endpoints);
+  return fetchMetrics(endpoint, tls, globals.commandTimeoutMs);
 }
