@@ -8,7 +8,7 @@ import { type Endpoint, formatEndpoint, parseEndpoint } from "../client/endpoint
 import { PortalError } from "../client/errors.ts";
 import { systemNetwork } from "../io/network.ts";
 import { causeOf } from "../rpc/grpc/failure-cause.ts";
-import type { GlobalOptions } from "./commands/global-options.ts";
+import { type FlagNames, type GlobalOptions, globalFlagNames } from "./commands/global-options.ts";
 import { CommandError, ExitCode } from "./exit-code.ts";
 import { fullDiskHint, noSpaceHint } from "./explain-no-space.ts";
 
@@ -31,13 +31,14 @@ export async function explainFailure(
     const status = await client?.maintenance.status().catch(() => undefined);
     return new CommandError(ExitCode.error, error.message, noSpaceHint(status));
   }
+  const flags = globals.flagNames ?? globalFlagNames;
   const isConnection =
     (error.code === Status.UNAVAILABLE && error.reason === "unavailable") ||
     (error.code === Status.DEADLINE_EXCEEDED && !error.message.startsWith("etcdserver:"));
   if (!isConnection) {
     // etcdctl says so too: without a name the connection is not made.
     const code = error.reason === "authFailed" ? ExitCode.badConnection : ExitCode.error;
-    return new CommandError(code, error.message, hintFor(error));
+    return new CommandError(code, error.message, hintFor(error, flags));
   }
   const plain = !globals.caFile && !globals.certFile && !globals.insecureSkipTlsVerify;
   const aboutTls = await tlsHint(error, globals, client);
@@ -45,14 +46,14 @@ export async function explainFailure(
     endpoints.map(async (text) => {
       const endpoint = parseEndpoint(text);
       const finding = await probe(endpoint, plain && !endpoint.secure);
-      return describe(finding, formatEndpoint(endpoint), error, aboutTls);
+      return describe(finding, formatEndpoint(endpoint), error, aboutTls, flags);
     }),
   );
   // Where one of them answers, the others being away is not why the call failed.
   const isAnswered = found.includes(undefined);
   const first = isAnswered ? undefined : found[0];
   const mayBeRefused = globals.certFile && closedAtOnce.test(error.message);
-  const hint = mayBeRefused ? aboutTls : hintFor(error);
+  const hint = mayBeRefused ? aboutTls : hintFor(error, flags);
   return first ?? new CommandError(ExitCode.error, error.message, hint);
 }
 
@@ -61,13 +62,14 @@ function describe(
   where: string,
   error: PortalError,
   aboutTls: string,
+  flags: FlagNames,
 ): CommandError | undefined {
   switch (finding) {
     case "refused":
       return new CommandError(
         ExitCode.error,
         `nothing listens on ${where}`,
-        "start one with `portal server`, or say where it is with --endpoints",
+        `start one with \`portal server\`, or say where it is with ${flags.endpoints}`,
       );
     case "silent":
       return new CommandError(
@@ -79,13 +81,13 @@ function describe(
       return new CommandError(
         ExitCode.error,
         `no such host: ${where}`,
-        "check the spelling of --endpoints",
+        `check the spelling of ${flags.endpoints}`,
       );
     case "speaks-tls":
       return new CommandError(
         ExitCode.error,
         `${where} expects TLS`,
-        `use --endpoints=https://${where} --cacert=<file>`,
+        `use ${flags.endpoints}${flags.endpoints.startsWith("--") ? "=" : " "}https://${where} ${flags.tls[0]}=<file>`,
       );
     case "reachable":
       return isTlsTrouble(error)
@@ -94,7 +96,7 @@ function describe(
   }
 }
 
-function hintFor(error: PortalError): string | undefined {
+function hintFor(error: PortalError, flags: FlagNames): string | undefined {
   switch (error.reason) {
     case "compacted":
       return "history before the compaction is gone: use a newer --rev, or none";
@@ -113,11 +115,11 @@ function hintFor(error: PortalError): string | undefined {
     case "tooManyLearners":
       return "promote or remove a learner first, or raise --max-learners of the servers";
     case "userEmpty":
-      return "authentication is on: say who you are with --user name, which asks for the password";
+      return `authentication is on: say who you are with ${flags.user} name, which asks for the password`;
     case "permissionDenied":
       return "its roles do not allow that: `portal user get <name> --detail` shows what they do";
     case "authFailed":
-      return "check the name and the password of --user";
+      return `check the name and the password of ${flags.user}`;
     case "rootUserNotFound":
       return "`portal user add root` first, and remember its password";
     case "userNotFound":
@@ -156,23 +158,24 @@ function isTlsTrouble(error: PortalError): boolean {
 
 async function tlsHint(
   error: PortalError,
-  { caFile, certFile }: GlobalOptions,
+  { caFile, certFile, flagNames: flags = globalFlagNames }: GlobalOptions,
   client: Client | undefined,
 ): Promise<string> {
+  const [caFlag, certFlag, keyFlag] = flags.tls;
   if (/wrong version number|packet length|before secure TLS/i.test(error.message)) {
-    return "the server seems to speak cleartext: use http:// or no scheme in --endpoints";
+    return `the server seems to speak cleartext: use http:// or no scheme in ${flags.endpoints}`;
   }
   const contents = async (pem: unknown) =>
     (await import("../config/pem-contents.ts")).describeContents(Buffer.from(String(pem)));
   if (/self.signed|issuer|unable to verify|signature failure/i.test(error.message)) {
-    const advice = "give the CA that signed the server's certificate with --cacert";
+    const advice = `give the CA that signed the server's certificate with ${caFlag}`;
     if (!caFile) return advice;
     return `${caFile} is not that of this server: it ${await contents(client?.tls?.ca)}; ${advice}`;
   }
   if (certFile && (/alert/i.test(error.message) || closedAtOnce.test(error.message))) {
     return `the server may not accept ${certFile}, which ${await contents(client?.tls?.cert)}: see its log`;
   }
-  return "check --cacert, --cert and --key; https:// in --endpoints asks for TLS";
+  return `check ${caFlag}, ${certFlag} and ${keyFlag}; https:// in ${flags.endpoints} asks for TLS`;
 }
 
 /** Knocks at `endpoint`; one that hears no cleartext (`mayBeTls`) is tried with TLS. */

@@ -30,7 +30,9 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-async function put(...more: string[]): Promise<string> {
+const put = (...more: string[]) => run("put", "a", "b", ...more);
+
+async function run(...words: string[]): Promise<string> {
   let said = "";
   const write = (text: string | Uint8Array) => {
     said += Buffer.from(text);
@@ -38,7 +40,7 @@ async function put(...more: string[]): Promise<string> {
   };
   const output = { write, once() {} };
   const io = { env: {}, stdin: (async function* () {})(), stdout: output, stderr: output };
-  await runCommandLine(["put", "a", "b", `--endpoints=${server.clientUrls[0]}`, ...more], io);
+  await runCommandLine([...words, `--endpoints=${server.clientUrls[0]}`], io);
   return said;
 }
 
@@ -56,4 +58,15 @@ test("a --cacert of another authority is named, with whose it is", async () => {
 test("with certificates, metrics are fetched over TLS from an endpoint without a scheme", async () => {
   const { host } = new URL(server.clientUrls[0] as string);
   expect(await fetchMetrics(host, { ca: authority.cert }, 60_000)).toContain("has_leader 1");
+});
+
+test.each([
+  ["--dest", ["make-mirror"]],
+  ["--from", ["migrate", "--from"]],
+])("the files of a second cluster are named with their %s flags", async (side, command) => {
+  const ask = (...more: string[]) => run(...command, server.clientUrls[0] as string, ...more);
+  expect(await ask(`${side}-cacert=${saved("empty", "")}`)).toContain(`${side}-cacert: `);
+  const swapped = [`${side}-cert=${join(folder, "key")}`, `${side}-key=${join(folder, "cert")}`];
+  expect(await ask(...swapped)).toContain(`${side}-cert and ${side}-key are swapped`);
+  await expect.poll(() => ask()).toContain(`certificate with ${side}-cacert`);
 });

@@ -46,7 +46,14 @@ export class Cli {
 /** How to get into a cluster. */
 export type Access = Pick<
   GlobalOptions,
-  "caFile" | "certFile" | "keyFile" | "insecureSkipTlsVerify" | "user" | "password" | "token"
+  | "caFile"
+  | "certFile"
+  | "keyFile"
+  | "insecureSkipTlsVerify"
+  | "user"
+  | "password"
+  | "token"
+  | "flagNames"
 >;
 
 /** One run of one client command. */

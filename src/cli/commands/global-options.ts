@@ -24,7 +24,22 @@ export interface GlobalOptions {
   readonly user: string | undefined;
   readonly password: string | undefined;
   readonly token: string | undefined;
+  /** Where endpoints, user and certificates come from other flags than the global ones. */
+  readonly flagNames?: FlagNames;
 }
+
+/** For messages. */
+export interface FlagNames {
+  readonly endpoints: string;
+  readonly user: string;
+  readonly tls: readonly [ca: string, cert: string, key: string];
+}
+
+export const globalFlagNames: FlagNames = {
+  endpoints: "--endpoints",
+  user: "--user",
+  tls: ["--cacert", "--cert", "--key"],
+};
 
 /** `default` is for the help text; values are resolved by `resolveGlobalOptions`. */
 interface GlobalFlag {

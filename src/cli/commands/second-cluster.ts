@@ -41,6 +41,11 @@ export function towardsSecond(
     certFile: text("Cert"),
     keyFile: text("Key"),
     insecureSkipTlsVerify: false,
+    flagNames: {
+      endpoints: prefix === "from" ? "--from" : "the destination's address",
+      user: `--${prefix}-user`,
+      tls: [`--${prefix}-cacert`, `--${prefix}-cert`, `--${prefix}-key`],
+    },
   });
 }
 

@@ -6,6 +6,7 @@ import { systemClock } from "../../io/clock.ts";
 import { delay } from "../../io/delay.ts";
 import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
+import { globalFlagNames } from "../commands/global-options.ts";
 import { towardsSecond } from "../commands/second-cluster.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
@@ -39,7 +40,11 @@ export async function migrate(
     );
   }
   const from = towardsSecond(run, flags.from, "from", { ...flags });
-  const to = run.towards(flags.to?.split(",") ?? run.globals.endpoints, run.globals);
+  const flagNames = { ...globalFlagNames, endpoints: "--to" };
+  const to = run.towards(flags.to?.split(",") ?? run.globals.endpoints, {
+    ...run.globals,
+    flagNames,
+  });
   const view = new MigrationView(run.cli, run.globals.writeOut === "json", to.globals.endpoints);
   await checkBoth(from, to, flags, view);
   await from.withClient((source) =>
