@@ -32,7 +32,29 @@ async function start(command: string[], env: Record<string, string> = {}) {
   return server;
 }
 
-async function underSystemd(command: string[], prefix: string) {
+type Launch = (
+  command: string[],
+  env: Record<string, string>,
+  cwd: string,
+) => Promise<{ pid: number }>;
+
+/** For what is no member itself. */
+const besideMember: Launch = async (words, env, cwd) => {
+  const { endpoint } = await start([etcd]);
+  const child = spawn(portalScript, [...words, `--endpoints=${endpoint}`], {
+    cwd,
+    env: { ...process.env, ...env },
+    stdio: "ignore",
+  });
+  const ended = once(child, "exit");
+  onTestFinished(async () => {
+    child.kill();
+    await ended;
+  });
+  return { pid: child.pid as number };
+};
+
+async function underSystemd(command: string[], prefix: string, launch: Launch = start) {
   const folder = mkdtempSync(join(tmpdir(), "notify-"));
   const NOTIFY_SOCKET = prefix + join(folder, "s");
   const systemd = spawn("python3", ["-c", receiver, NOTIFY_SOCKET]);
@@ -45,7 +67,7 @@ async function underSystemd(command: string[], prefix: string) {
     heard += chunk;
   });
   await expect.poll(() => heard).toContain("bound");
-  const { pid } = await start(command, { NOTIFY_SOCKET, WATCHDOG_USEC: "300000" });
+  const { pid } = await launch(command, { NOTIFY_SOCKET, WATCHDOG_USEC: "300000" }, folder);
   await expect.poll(() => heard).toMatch(/READY=1.*WATCHDOG=1.*WATCHDOG=1/s);
   process.kill(pid, "SIGTERM");
   await expect.poll(() => heard).toContain("STOPPING=1");
@@ -62,6 +84,18 @@ test.runIf(has("python3") && has("perl")).each([
     expect(heard).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
   },
 );
+
+test
+  .runIf(has("python3") && has("perl"))
+  .each([
+    "gateway start --listen-addr=127.0.0.1:0",
+    "grpc-proxy start --listen-addr=127.0.0.1:0 --advertise-client-url=",
+    "agent --data-dir=agent",
+    "transfer --listen=127.0.0.1:0",
+  ])("so does portal %s", async (command) => {
+  const { pid, heard } = await underSystemd(command.split(" "), "", besideMember);
+  expect(heard).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
+});
 
 test.runIf(has("python3") && has("systemd-notify"))(
   "without a launcher, systemd-notify does",
@@ -88,6 +122,19 @@ test("without nohup a hangup stops it in order", async () => {
   process.kill(server.pid, "SIGHUP");
   expect(await server.exited).toMatchObject({ status: 0 });
 });
+
+const asFirstProcess = ["--pid", "--kill-child", "--mount-proc"];
+
+test.runIf(spawnSync("unshare", [...asFirstProcess, "true"]).status === 0 && has("pgrep"))(
+  "as the first process of a container it ends on SIGTERM, with status 0",
+  async () => {
+    const server = await start(["unshare", ...asFirstProcess, etcd]);
+    const pid = Number(spawnSync("pgrep", ["-P", String(server.pid)]).stdout);
+    expect(readFileSync(`/proc/${pid}/status`, "utf8")).toMatch(/^NSpid:.*\t1$/m);
+    process.kill(pid, "SIGTERM");
+    expect(await server.exited).toMatchObject({ status: 0 });
+  },
+);
 
 /** Runs a member at a terminal, closes that when it serves, and prints how the member ended. */
 const terminal = `
