@@ -51,8 +51,14 @@ describe("RangeCache", () => {
     expect(cache.size).toBe(0);
   });
 
+  test("counts what was asked, too", () => {
+    const cache = new RangeCache(100_000);
+    for (let i = 0; i < 20; i++) fill(cache, `${i}`, "k".repeat(30_000));
+    expect(cache.size).toBe(3);
+  });
+
   test("is bounded, and lets go of what was used least recently", () => {
-    const cache = new RangeCache(160_000);
+    const cache = new RangeCache(161_000);
     const value = Buffer.alloc(10_000);
     for (let i = 0; i < 20; i++) {
       const key = bytes(`k${i}`);

@@ -87,7 +87,7 @@ export class RangeCache {
     if (former !== undefined) this.#remove(former);
     const entry = { id, key: latin1(key), end: latin1(rangeEnd), revision, answer };
     this.#entries.set(id, entry);
-    this.#bytes += answer.length;
+    this.#bytes += bytesOf(entry);
     if (revision === 0) this.#index(entry);
     for (const oldest of this.#entries.values()) {
       if (this.#entries.size <= entriesMax && this.#bytes <= this.#bytesMax) break;
@@ -130,11 +130,16 @@ export class RangeCache {
 
   #remove(entry: Entry): void {
     this.#entries.delete(entry.id);
-    this.#bytes -= entry.answer.length;
+    this.#bytes -= bytesOf(entry);
     this.#ranges.delete(entry);
     const singles = this.#singles.get(entry.key);
     if (singles?.delete(entry) && singles.size === 0) this.#singles.delete(entry.key);
   }
+}
+
+/** Keys and tokens may be far longer than the answer. */
+function bytesOf({ id, key, end, answer }: Entry): number {
+  return id.length + key.length + end.length + answer.length;
 }
 
 type Keys = Pick<Entry, "key" | "end">;

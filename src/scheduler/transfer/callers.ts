@@ -29,6 +29,8 @@ interface User {
 }
 
 const usersMax = 1_000;
+/** In records. A store without users checks no name. */
+const nameLengthMax = 1_000;
 
 export class Callers {
   readonly #options: CallersOptions;
@@ -47,7 +49,9 @@ export class Callers {
 
   /** Rejects with the store's PortalError when a password is wrong. */
   async of(request: FastifyRequest): Promise<Caller> {
-    const token = (await this.#tokens?.of(request.headers, request.ip)) ?? "";
+    const given = (await this.#tokens?.of(request.headers, request.ip)) ?? "";
+    // It is kept, and a part of a string keeps the whole: up to a mebibyte of cookies.
+    const token = Buffer.from(given).toString();
     const by = nameOf(request.headers.authorization) ?? request.ip;
     const { store, events } = this.#userOf(token);
     return { token, by, store, events, now: () => this.#clock.wallNow() };
@@ -90,5 +94,5 @@ export class Callers {
 function nameOf(authorization = ""): string | undefined {
   const credentials = /^basic (\S+)$/i.exec(authorization)?.[1];
   if (credentials === undefined) return undefined;
-  return Buffer.from(credentials, "base64").toString().split(":", 1)[0];
+  return Buffer.from(credentials, "base64").toString().split(":", 1)[0]?.slice(0, nameLengthMax);
 }
