@@ -268,8 +268,8 @@ export class StoreImporter {
   }
 
   get #isFull(): boolean {
-    const { operations, bytes } = this.#batch;
-    return operations.length >= commitOperationsMax || bytes >= commitBytesMax;
+    const { rows, bytes } = this.#batch;
+    return rows >= commitOperationsMax || bytes >= commitBytesMax;
   }
 
   async #commitWhenFull(): Promise<void> {
@@ -277,7 +277,7 @@ export class StoreImporter {
   }
 
   async #commit(): Promise<void> {
-    if (this.#batch.operations.length > 0) {
+    if (this.#batch.rows > 0) {
       const committed = this.#backend.commit(this.#batch);
       committed.catch(() => {}); // whoever waits for it is told
       this.#underWay.push(committed);

@@ -220,22 +220,24 @@ function nameOfRow(rowKey: Buffer): string {
 
 function readSections(name: string, row: Buffer, start = 0, end = row.length): VersionSection[] {
   const reader = new RowReader(row, start, end);
-  const sections: VersionSection[] = [];
+  // Mostly one section of one entry, and an array that grows begins with room for many.
+  let sections: VersionSection[] | undefined;
   while (reader.at < reader.end) {
     const key = name + reader.text(reader.number());
     const count = reader.number();
-    const versions: Version[] = [];
+    const versions = new Array<Version>(count);
     for (let i = 0; i < count; i++) {
       const main = reader.number();
       const packed = reader.number();
       const sub = Math.floor(packed / 2);
       const chunkMain = main - reader.number();
       const chunkSub = reader.number();
-      versions.push({ main, sub, chunkMain, chunkSub, isTombstone: packed % 2 === 1 });
+      versions[i] = { main, sub, chunkMain, chunkSub, isTombstone: packed % 2 === 1 };
     }
-    sections.push({ key, versions });
+    if (sections) sections.push({ key, versions });
+    else sections = [{ key, versions }];
   }
-  return sections;
+  return sections ?? [];
 }
 
 const versionBytesMax = 8 + 8 + 8 + 5;

@@ -2,6 +2,10 @@
 // Reads are synchronous and see the last committed batch; writes are batches that commit atomically
 // and asynchronously. Sorted files and a memory version implement it; one contract suite runs on both.
 
+import { assert } from "../base/assert.ts";
+import { emptyBytes } from "../base/bytes.ts";
+import { BatchRows, type RowSlot } from "./batch-rows.ts";
+
 /** The tables of a member's database. */
 export const tableNames = [
   "current",
@@ -145,20 +149,61 @@ export interface BackendSnapshot {
   close(): void;
 }
 
-/** Puts and deletes in order; a later one on the same key wins. The batch keeps references to the given bytes. */
+/**
+ * Puts and deletes in order; a later one on the same key wins. The batch may keep references to the given values.
+ * `replacedBytes` is about the length of the value that the key had, where the writer knows: for `size`, and to time merges.
+ */
 export class WriteBatch {
-  readonly operations: WriteOperation[] = [];
+  readonly tables = new Map<TableName, BatchRows>();
+  rows = 0;
   bytes = 0;
 
-  put(table: TableName, key: Uint8Array, value: Uint8Array, replacedBytes?: number): void {
-    this.operations.push({ table, key, value, replacedBytes });
-    this.bytes += key.length + value.length;
+  put(table: TableName, key: Uint8Array, value: Uint8Array, replacedBytes = -1): void {
+    this.#add(table, key, value, replacedBytes);
   }
 
-  delete(table: TableName, key: Uint8Array, replacedBytes?: number): void {
-    this.operations.push({ table, key, value: undefined, replacedBytes });
-    this.bytes += key.length;
+  delete(table: TableName, key: Uint8Array, replacedBytes = -1): void {
+    this.#add(table, key, undefined, replacedBytes);
   }
+
+  /** Made anew each time, table by table. */
+  get operations(): WriteOperation[] {
+    const slot = newRowSlot();
+    return [...this.tables].flatMap(([table, rows]) =>
+      Array.from({ length: rows.count }, (_, row) => {
+        rows.read(row, slot);
+        const value = slot.isTombstone
+          ? undefined
+          : slot.source.subarray(slot.valueStart, slot.valueEnd);
+        return { table, key: Buffer.from(slot.key.subarray(0, slot.keyLength)), value };
+      }),
+    );
+  }
+
+  #add(table: TableName, key: Uint8Array, value: Uint8Array | undefined, replacedBytes: number) {
+    assert(
+      key.length > 0 && key.length <= backendKeyBytesMax,
+      "a key of this length cannot be stored",
+    );
+    const rows = this.tables.get(table) ?? new BatchRows();
+    if (rows.count === 0) this.tables.set(table, rows);
+    rows.add(key, value, replacedBytes);
+    this.rows++;
+    this.bytes += key.length + (value?.length ?? 0);
+  }
+}
+
+export function newRowSlot(): RowSlot {
+  const key = Buffer.allocUnsafe(backendKeyBytesMax);
+  return {
+    key,
+    keyLength: 0,
+    source: emptyBytes,
+    valueStart: 0,
+    valueEnd: 0,
+    isTombstone: false,
+    replacedBytes: -1,
+  };
 }
 
 export interface WriteOperation {
@@ -166,6 +211,4 @@ export interface WriteOperation {
   readonly key: Uint8Array;
   /** undefined deletes. */
   readonly value: Uint8Array | undefined;
-  /** About the length of the value that the key had, where the writer knows: for `size`, and to time merges. */
-  readonly replacedBytes: number | undefined;
 }

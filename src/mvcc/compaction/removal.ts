@@ -34,14 +34,14 @@ export class Removal {
   }
 
   get isFull(): boolean {
-    const { operations, bytes } = this.batch;
-    return operations.length >= stepsPerCommit * this.#dropsPerStep || bytes >= bytesPerCommit;
+    const { rows, bytes } = this.batch;
+    return rows >= stepsPerCommit * this.#dropsPerStep || bytes >= bytesPerCommit;
   }
 
   /** What is to be committed, if anything. */
   take(): WriteBatch | undefined {
     const { batch } = this;
     this.batch = new WriteBatch();
-    return batch.operations.length > 0 ? batch : undefined;
+    return batch.rows > 0 ? batch : undefined;
   }
 }

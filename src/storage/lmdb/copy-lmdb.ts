@@ -19,7 +19,7 @@ export function copyLmdb(disk: Disk, path: string, backend: Backend): Promise<vo
         throw new DatabaseDamagedError(path, 0, "it has a table that no Portal made");
       for (const [key, value] of rows) {
         batch.put(table, key, value);
-        if (batch.bytes < batchBytes && batch.operations.length < batchRows) continue;
+        if (batch.bytes < batchBytes && batch.rows < batchRows) continue;
         await backend.commit(batch);
         batch = new WriteBatch();
       }

@@ -8,7 +8,6 @@ import { Status, StatusError } from "../../base/status.ts";
 import {
   type Backend,
   type BackendSnapshot,
-  backendKeyBytesMax,
   type RowVisitor,
   type ScanRange,
   type ScanVisitor,
@@ -75,12 +74,6 @@ export class SortedBackend implements Backend {
   }
 
   commit(batch: WriteBatch, onVisible?: () => void): Promise<void> {
-    for (const { key } of batch.operations) {
-      assert(
-        key.length > 0 && key.length <= backendKeyBytesMax,
-        "a key of this length cannot be stored",
-      );
-    }
     const committed = this.#writing(this.#commits.then(() => this.#commit(batch, onVisible)));
     this.#commits = committed.catch(() => {});
     return committed;
