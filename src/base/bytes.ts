@@ -74,7 +74,11 @@ export function writeUint64(target: Uint8Array, at: number, value: number): numb
 
 /** Reads a uint64, big-endian. The caller vouches that it is at most 2^53 - 1; asserted. */
 export function readUint64(source: Uint8Array, at: number): number {
-  const value = readUint32(source, at) * two32 + readUint32(source, at + 4);
+  const high = readUint32(source, at);
+  const low = readUint32(source, at + 4);
+  // A product would be a boxed number however small, and so would every field that it ever came into.
+  if (high === 0) return low;
+  const value = high * two32 + low;
   assert(Number.isSafeInteger(value), "uint64 out of the safe range");
   return value;
 }

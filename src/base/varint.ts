@@ -136,6 +136,8 @@ export class FieldReader {
 
   /** uint64, int64 or bool as a number, signed. Beyond 2^53 it is rounded (order is kept, it never wraps). */
   int64(): number {
+    // `low` is a double to V8: without `| 0`, here and for lengths, all that is computed from it would be boxed.
+    if (this.high === 0 && this.low < 0x8000_0000) return this.low | 0;
     if (this.high < 0x8000_0000) return this.high * two32 + this.low;
     return (this.high - two32) * two32 + this.low;
   }
@@ -189,11 +191,11 @@ export class FieldReader {
 
   #readLength(): void {
     this.#readVarint();
-    if (this.high !== 0 || this.low > this.#end - this.#at) {
+    if (this.high !== 0 || this.low > Math.min(this.#end - this.#at, 0x7fff_ffff)) {
       throw malformed(`field ${this.field} is longer than its message`);
     }
     this.valueStart = this.#at;
-    this.#at += this.low;
+    this.#at += this.low | 0;
     this.valueEnd = this.#at;
   }
 
