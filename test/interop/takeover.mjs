@@ -1,6 +1,6 @@
 // Portal on the data directory of a real etcd, as somebody has it who changes the binary and nothing else: after
-// a stop, after kill -9, a log with a part that the database lacks, what etcdutl has restored, three members one after
-// the other. Prints "N passed, N failed".
+// a stop, after kill -9, a log with a part that the database lacks, what etcdutl has restored.
+// Prints "N passed, N failed".
 
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
@@ -25,7 +25,8 @@ try {
   await checks.check("with more in the log than in the database", () =>
     takeOver((server) => server.kill(), ["--snapshot-count=50", "--backend-batch-interval=10s"]),
   );
-  await checks.check("what etcdutl restored", restored);
+  await checks.check("what etcdutl restored", () => restored({ hasServed: false }));
+  await checks.check("what etcdutl restored and etcd served", () => restored({ hasServed: true }));
   await checks.check("without its log it is refused", withoutLog);
 } finally {
   rmSync(root, { recursive: true, force: true });
@@ -58,7 +59,7 @@ async function takeOver(end, args = []) {
   same(existsSync(join(place.dataDir, "member/snap/db")), false);
 }
 
-async function restored() {
+async function restored({ hasServed }) {
   const file = join(root, "backup.db");
   const place = await newPlace();
   const etcd = await startEtcd({ ...place, binary: binary("etcd") });
@@ -74,6 +75,11 @@ async function restored() {
   rmSync(next.dataDir, { recursive: true, force: true });
   const args = ["snapshot", "restore", file, `--data-dir=${next.dataDir}`];
   execFileSync(binary("etcdutl"), args, { stdio: "ignore" });
+  if (hasServed) {
+    const second = await startEtcd({ ...next, binary: binary("etcd") });
+    await second.terminate();
+    await second.stop();
+  }
   // A cluster of its own, with another member.
   const data = ({ members, ...rest }) => rest;
   await onPortal(next, async (endpoint) => same(data(await factsOf(endpoint)), data(wanted)));

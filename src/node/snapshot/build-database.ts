@@ -15,7 +15,8 @@ import { Lease } from "../../wire/generated/lease.ts";
 import type { Member } from "../../wire/generated/rpc.ts";
 import { memberJson } from "../../wire/member-json.ts";
 import { MetaKey } from "../apply/state-machine.ts";
-import { encodeConfState } from "../members/conf-state.ts";
+import { confStateOf, encodeConfState } from "../members/conf-state.ts";
+import { Membership } from "../members/membership.ts";
 import { checkAuthRow } from "./auth-rows.ts";
 import { type MemberRows, type Row, readMemberRows } from "./member-rows.ts";
 import {
@@ -96,9 +97,12 @@ export async function buildDatabase(parts: BuildDatabaseParts): Promise<Snapshot
     await put(MetaKey.members, members);
     await put(MetaKey.alarms, alarms);
     await put(MetaKey.term, Buffer.from(String(point.term)));
-    await put(MetaKey.confState, encodeConfState(point.confState));
+    // A database that etcdutl restored names the old cluster's voters until the members change. etcd, too, goes by the members.
+    const confState =
+      edit || parts.point ? point.confState : confStateOf(new Membership(members).list());
+    await put(MetaKey.confState, encodeConfState(confState));
     await importer.finish(bumped);
-    return point;
+    return { ...point, confState };
   } finally {
     await file.close();
   }
