@@ -42,7 +42,9 @@ for (const kind of ["etcd", "portal"]) {
       check("kind", spanKind, "SPAN_KIND_SERVER");
       check("service", resource["service.name"], "kv");
       check("instance", resource["service.instance.id"], "one");
-      check("method", `${attributes["rpc.service"] ?? ""}`.length >= 0, true);
+      // Newer conventions put the service into the method's attribute.
+      const method = [attributes["rpc.service"], attributes["rpc.method"]].filter(Boolean);
+      check("method", method.join("/"), span.name);
       check("unknown bytes", span.unknown, 0);
       if (!(span.nanos > 0 && span.nanos < 10e9)) throw new Error(`took ${span.nanos} ns`);
       if (Math.abs(span.start / 1e6 - Date.now()) > 60_000) throw new Error(`at ${span.start}`);
