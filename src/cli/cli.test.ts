@@ -33,6 +33,7 @@ test("a slip of the finger gets a suggestion", async () => {
   const command = await run(["gett", "a"]);
   expect(command.exitCode).toBe(1);
   expect(command.err).toBe("Error: unknown command 'gett'\nHint: Did you mean get?\n");
+  expect((await run(["set", "a", "1"])).err).toContain("Did you mean put?");
   const flag = await run(["get", "--prefx", "a"]);
   expect(flag.err).toContain("Did you mean --prefix?");
 });

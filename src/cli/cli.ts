@@ -59,6 +59,17 @@ async function runIn(cli: Cli): Promise<number> {
   }
 }
 
+/** What people type who know etcd v2, Redis or Consul. By its letters, `set` would be taken for `get`. */
+const commandsByHabit: ReadonlyMap<string, string> = new Map([
+  ["set", "put"],
+  ["rm", "del"],
+  ["delete", "del"],
+  ["ls", "get --prefix '' --keys-only"],
+  ["keys", "get --prefix '' --keys-only"],
+  ["start", "server"],
+  ["status", "cluster status"],
+]);
+
 function report(cli: Cli, error: unknown): number {
   const { red, dim } = cli.colors(cli.io.stderr);
   const say = (message: string, hint?: string) => {
@@ -75,7 +86,9 @@ function report(cli: Cli, error: unknown): number {
     if (isHelp) return ExitCode.success;
     const [message = "", ...suggestion] = error.message.replace(/^error: /, "").split("\n");
     const dashed = /^unknown option '(-.*)'$/.exec(message);
-    const hint = suggestion.join(" ").replace(/^\(|\)$/g, "");
+    const [first = ""] = cli.argv;
+    const meant = message === `unknown command '${first}'` && commandsByHabit.get(first);
+    const hint = meant ? `Did you mean ${meant}?` : suggestion.join(" ").replace(/^\(|\)$/g, "");
     const aboutDash = "a key or value that begins with '-' goes after '--'";
     say(message, hint || (dashed ? aboutDash : "`portal --help` lists all commands"));
     return ExitCode.error;

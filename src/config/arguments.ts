@@ -60,7 +60,11 @@ export function parseArguments(argv: readonly string[]): ParsedArguments {
 }
 
 export function unknownFlag(name: string): ConfigError {
-  const near = nearest(name, [...flagNames, "config-file", "version", "help"]);
+  // What other servers call it; by its letters, --port is nearest to --cors.
+  const isAddress = ["port", "host", "bind", "listen", "address"].includes(name);
+  const near = isAddress
+    ? "listen-client-urls"
+    : nearest(name, [...flagNames, "config-file", "version", "help"]);
   return new ConfigError(`flag provided but not defined: --${name}`, {
     hint: near ? `Did you mean --${near}?` : "See --help for the flags there are.",
     exitCode: 2,

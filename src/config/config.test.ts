@@ -154,6 +154,9 @@ test("mistakes are told with a way out and etcd's exit status", async () => {
     hint: "Did you mean --data-dir?",
     exitCode: 2,
   });
+  expect(await refusal(["--port=3000"])).toMatchObject({
+    hint: "Did you mean --listen-client-urls?",
+  });
   expect(await refusal(["--heartbeat-interval=abc"])).toMatchObject({
     message:
       'invalid value "abc" for flag -heartbeat-interval: it must be a whole number, 0 or more',
