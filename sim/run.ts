@@ -38,7 +38,7 @@ interface Work {
   readonly lastsMsMax: number;
 }
 
-/** Every so manyth seed of the work, for one process. */
+/** Every nth seed of the work, for one process. */
 interface Job extends Work {
   readonly job: number;
   readonly jobs: number;
@@ -128,7 +128,7 @@ async function doJob(text: string): Promise<void> {
 }
 
 function readOptions() {
-  return parseArgs({
+  const { values } = parseArgs({
     options: {
       seed: { type: "string" },
       seeds: { type: "string" },
@@ -143,7 +143,11 @@ function readOptions() {
       long: { type: "boolean", default: false },
       help: { type: "boolean", short: "h", default: false },
     },
-  }).values;
+  });
+  for (const name of ["seed", "from", "jobs"] as const) {
+    if (!/^\d+$/.test(values[name] ?? "0")) throw new Error(`--${name} takes a whole number`);
+  }
+  return values;
 }
 
 async function main(): Promise<number> {

@@ -16,7 +16,15 @@ import {
 } from "node:fs";
 import { join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
-import { ensureInstalled, fail, formatDuration, packageCommand, root, say } from "./support.mjs";
+import {
+  ensureInstalled,
+  fail,
+  formatDuration,
+  isInstalled,
+  packageCommand,
+  root,
+  say,
+} from "./support.mjs";
 
 const stamp = join(root, "dist/.stamp");
 const lock = join(root, "dist/.lock");
@@ -28,6 +36,11 @@ const lockPatienceMs = 120_000;
 export function ensureBuilt(options) {
   ensureInstalled();
   buildIfStale(options);
+}
+
+/** The same for what only runs the build: a clone that was built and then pruned stays as it is. */
+export function ensureRunnable() {
+  if (!isInstalled() || !isBuilt()) ensureBuilt();
 }
 
 export function buildIfStale({ force = false } = {}) {
@@ -89,7 +102,7 @@ function runOrFail(command, args, what) {
   const result = spawnSync(command, args, { cwd: root, stdio: ["ignore", "inherit", "inherit"] });
   if (result.status !== 0) {
     rmSync(lock, { force: true });
-    fail(`${what} failed (see above). Mend the errors and run the command again.`);
+    fail(`${what} failed (see above). Fix the errors and run the command again.`);
   }
 }
 

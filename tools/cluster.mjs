@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { ensureBuilt } from "./build.mjs";
+import { ensureRunnable } from "./build.mjs";
 import { LocalCluster } from "./cluster/local-cluster.mjs";
 import { Screen, screenLines } from "./cluster/screen.mjs";
 import { onEnding } from "./ending.mjs";
@@ -28,7 +28,7 @@ const startedMs = performance.now();
 
 requireNode();
 const { settings, serverArguments } = readArguments(process.argv.slice(2));
-ensureBuilt();
+ensureRunnable();
 const { Client } = await import("../dist/src/index.js");
 const folder = settings.temp
   ? mkdtempSync(join(tmpdir(), "portal-cluster-"))
@@ -37,7 +37,9 @@ const cluster = openCluster();
 const isInteractive = process.stdin.isTTY && process.stdout.isTTY && !settings.plain;
 process.on("exit", () => {
   for (const member of cluster.members) member.abandon();
+  if (settings.temp) rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
 });
+
 async function run() {
   const view = isInteractive ? new InteractiveView() : new PlainView();
   let end;
@@ -59,8 +61,8 @@ async function run() {
   view.close();
   say("stopping the members ...");
   await cluster.stop();
-  if (settings.temp) rmSync(folder, { recursive: true, force: true });
-  else say(`the data is kept in ${shown(folder)}; npm run cluster goes on from there`);
+  if (!settings.temp)
+    say(`the data is kept in ${shown(folder)}; npm run cluster goes on from there`);
   process.exit(0);
 }
 

@@ -15,10 +15,9 @@ import {
 import { dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { ensureBuilt } from "./build.mjs";
-import { requireNode, root, say } from "./support.mjs";
+import { fail, requireNode, root, say } from "./support.mjs";
 
-const { values } = parseArgs({ options: { out: { type: "string" } } });
-const out = resolve(values.out ?? join(root, "dist/package"));
+const out = resolve(readOptions().out ?? join(root, "dist/package"));
 
 requireNode();
 ensureBuilt();
@@ -43,6 +42,14 @@ say(`${relative(".", portal)} is ready, ${Math.round(statSync(portal).size / 1e6
 say(
   `to install it, with etcd, man page and completion: cp -RP ${relative(".", out)}/* /usr/local/`,
 );
+
+function readOptions() {
+  try {
+    return parseArgs({ options: { out: { type: "string" } } }).values;
+  } catch (error) {
+    return fail(`${error.message}\nUsage: npm run package [-- --out FOLDER]`);
+  }
+}
 
 /** Free for a new file, even while the old one runs. */
 function place(name) {

@@ -1,18 +1,13 @@
 // `npm start`: from a fresh clone to a running member with a dashboard and a scheduler. Installs and builds what is
 // missing, then runs one member on 127.0.0.1:2379 with its data in ./portal-data, and, in a process of its own so that
-// nothing there can harm the member, the dashboard on 127.0.0.1:2377 and this machine's agent. Arguments after `--` go
-// to the member, but for these:
-//
-//   --no-transfer             no dashboard and no REST calls
-//   --no-agent                this machine runs no workers
-//   --transfer-listen H:P     where the dashboard listens
+// nothing there can harm the member, the dashboard on 127.0.0.1:2377 and this machine's agent.
 
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { constants } from "node:os";
 import { delimiter, join } from "node:path";
-import { ensureBuilt } from "./build.mjs";
+import { ensureRunnable } from "./build.mjs";
 import { onEnding } from "./ending.mjs";
 import { fail, requireNode, root, say } from "./support.mjs";
 
@@ -21,9 +16,21 @@ const main = join(root, "dist/src/main.js");
 const nodeOptions = ["--max-semi-space-size=32"];
 /** A scheduler that ends sooner would end again. */
 const worthAgainMs = 10_000;
+const usage = `Usage: npm start [-- FLAGS]
+
+  --no-transfer             no dashboard and no REST calls
+  --no-agent                run no workers on this machine
+  --transfer-listen H:P     where the dashboard listens
+
+Other flags go to the member, such as --data-dir DIR or --listen-client-urls http://127.0.0.1:2479.
+\`bin/portal server --help\` lists them.`;
 
 requireNode();
-ensureBuilt();
+if (process.argv.some((word) => word === "--help" || word === "-h")) {
+  console.log(usage);
+  process.exit(0);
+}
+ensureRunnable();
 if (!existsSync(main)) fail("dist/src/main.js is missing. Run: node tools/build.mjs --force");
 await start(ownOptions(process.argv.slice(2)));
 

@@ -53,9 +53,14 @@ export function isInstalled() {
   );
 }
 
+/** False after an install for production, which can run a build but not make one. */
+export function hasBuildTools() {
+  return existsSync(packageCommand("tsc"));
+}
+
 /** Installs the locked packages when they are missing or not those of the lockfile. */
 export function ensureInstalled() {
-  if (isInstalled()) return;
+  if (isInstalled() && hasBuildTools()) return;
   if (lstatSync(join(root, "node_modules"), { throwIfNoEntry: false })?.isSymbolicLink()) {
     // npm ci empties the folder that the link leads to, which may be someone else's.
     fail("node_modules is a link and its packages are not those of the lockfile. Remove the link.");
@@ -63,12 +68,18 @@ export function ensureInstalled() {
   say("installing packages (npm ci) ...");
   const started = performance.now();
   const npm = process.platform === "win32" ? "npm.cmd" : "npm";
-  const result = spawnSync(npm, ["ci", "--no-audit", "--no-fund", "--loglevel=error"], {
-    cwd: root,
-    // So that sources that do not compile are not taken for a registry that fails.
-    env: { ...process.env, PORTAL_BUILD_FOLLOWS: "1" },
-    stdio: ["ignore", "inherit", "inherit"],
-  });
+  // NODE_ENV=production or an `omit` setting would leave out the compiler, or its native part.
+  const everything = ["--include=dev", "--include=optional"];
+  const result = spawnSync(
+    npm,
+    ["ci", ...everything, "--no-audit", "--no-fund", "--loglevel=error"],
+    {
+      cwd: root,
+      // So that sources that do not compile are not taken for a registry that fails.
+      env: { ...process.env, PORTAL_BUILD_FOLLOWS: "1" },
+      stdio: ["ignore", "inherit", "inherit"],
+    },
+  );
   if (result.error?.code === "ENOENT") fail("npm was not found; it comes with Node.");
   if (result.status !== 0) {
     fail(

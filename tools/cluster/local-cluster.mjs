@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { root } from "../support.mjs";
 
 const portal = join(root, "bin/portal");
+const layoutName = "cluster.json";
 const portStep = 2;
 const statusTimeoutMs = 400;
 const stopPatienceMs = 10_000;
@@ -15,11 +16,15 @@ const stopPatienceMs = 10_000;
 export class LocalCluster {
   members;
   #events = [];
+  #folder;
+  #layout;
   /** Hears of each event line. */
   onEvent = () => {};
 
   constructor({ folder, size, port, Client, serverArguments = [] }) {
     const layout = readLayout(folder, { size, port });
+    this.#folder = folder;
+    this.#layout = layout;
     const facts = Array.from({ length: layout.size }, (_, index) => {
       const name = `m${index + 1}`;
       const clientPort = layout.port + portStep * index;
@@ -60,6 +65,9 @@ export class LocalCluster {
         );
       }
     }
+    // Not sooner: after a refusal the folder is still free for other ports.
+    mkdirSync(this.#folder, { recursive: true });
+    writeFileSync(join(this.#folder, layoutName), `${JSON.stringify(this.#layout)}\n`);
     for (const member of this.members) member.start();
   }
 
@@ -157,9 +165,16 @@ class LocalMember {
     this.role = "starting";
     this.#tell(`${name} starts`);
     child.on("error", (error) => this.#onExit(child, error.message));
-    child.on("exit", (status, signal) => {
+    let lastOutput = "";
+    child.stderr.on("data", (chunk) => {
+      lastOutput = `${lastOutput}${chunk}`.slice(-4096);
+    });
+    child.on("close", (status, signal) => {
       log.end();
       this.#onExit(child, signal ?? `status ${status}`);
+      if (!status) return;
+      const [, reason = `see ${name}.log`] = /^portal server: (.*)/m.exec(lastOutput) ?? [];
+      this.#tell(`${name}: ${reason}`);
     });
   }
 
@@ -188,7 +203,7 @@ class LocalMember {
     if (!this.#child) return;
     this.#isPaused = !this.#isPaused;
     this.#child.kill(this.#isPaused ? "SIGSTOP" : "SIGCONT");
-    this.#tell(`${this.name} ${this.#isPaused ? "stands still" : "goes on"}`);
+    this.#tell(`${this.name} ${this.#isPaused ? "is paused" : "resumes"}`);
   }
 
   async refresh() {
@@ -221,7 +236,7 @@ class LocalMember {
     const child = this.#child;
     void this.client.close().catch(() => {});
     if (!child) return;
-    const ended = new Promise((resolve) => child.once("exit", resolve));
+    const ended = new Promise((resolve) => child.once("close", resolve));
     if (this.#isPaused) child.kill("SIGCONT");
     child.kill("SIGTERM");
     await Promise.race([ended, sleep(stopPatienceMs, undefined, { ref: false })]);
@@ -237,13 +252,8 @@ class LocalMember {
 
 /** As an earlier run made it; throws when something else is asked for. */
 function readLayout(folder, asked) {
-  const file = join(folder, "cluster.json");
-  if (!existsSync(file)) {
-    const layout = { size: asked.size ?? 3, port: asked.port ?? 2379 };
-    mkdirSync(folder, { recursive: true });
-    writeFileSync(file, `${JSON.stringify(layout)}\n`);
-    return layout;
-  }
+  const file = join(folder, layoutName);
+  if (!existsSync(file)) return { size: asked.size ?? 3, port: asked.port ?? 2379 };
   const kept = JSON.parse(readFileSync(file, "utf8"));
   if ((asked.size ?? kept.size) !== kept.size || (asked.port ?? kept.port) !== kept.port) {
     throw new Error(

@@ -1,0 +1,96 @@
+// The scripts of a clone, when the environment or the arguments are not what they expect.
+import { spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { patience } from "../src/base/testing/patience.ts";
+import { freePorts } from "../test/support/free-ports.mjs";
+import { LocalCluster } from "./cluster/local-cluster.mjs";
+import { root } from "./support.mjs";
+
+test("the build tools are installed under NODE_ENV=production, also after an install without them", () => {
+  const clone = bareClone();
+  const env = { NODE_ENV: "production", npm_config_offline: "true" };
+  write(clone, "compiler/package.json", {
+    name: "compiler",
+    version: "1.0.0",
+    bin: { tsc: "tsc" },
+  });
+  write(clone, "compiler/tsc", "");
+  write(clone, "library/package.json", { name: "library", version: "1.0.0" });
+  write(clone, "package.json", {
+    dependencies: { library: "file:library" },
+    devDependencies: { compiler: "file:compiler" },
+  });
+  expect(run(clone, ["npm", "install", "--no-audit"], env).status).toBe(0);
+  const script = `import("./tools/support.mjs").then(({ ensureInstalled, hasBuildTools }) => {
+    console.log("before: " + hasBuildTools());
+    ensureInstalled();
+    console.log("after: " + hasBuildTools());
+  })`;
+  expect(run(clone, ["node", "-e", script], env).output).toMatch(/before: false.*after: true/s);
+});
+
+test("a global install from git, which npm cannot build, fails and says what works", () => {
+  const env = { npm_config_global: "true", _PACOTE_NO_PREPARE_: "git+file:///portal" };
+  expect(run(bareClone(), ["node", "tools/prepare.mjs"], env)).toEqual({
+    status: 1,
+    output: expect.stringContaining("npm pack URL"),
+  });
+});
+
+test.each([
+  ["tools/start.mjs", "--help"],
+  ["tools/package.mjs", "--output"],
+  ["tools/sim.mjs", "--seed=x"],
+])("%s %s prints its usage", (script, flag) => {
+  expect(run(root, ["node", script, flag]).output).toMatch(/^Usage:\s+npm /m);
+});
+
+test("a cluster whose port is taken leaves its folder free for other ports", async () => {
+  const other = createServer().listen(0, "127.0.0.1");
+  onTestFinished(() => void other.close());
+  await once(other, "listening");
+  const folder = newFolder();
+  const flags = [`--port=${other.address().port}`, `--data-dir=${folder}`];
+  expect(run(root, ["node", "tools/cluster.mjs", ...flags]).output).toContain("is in use");
+  expect(readdirSync(folder)).toEqual([]);
+});
+
+test("a cluster says why a member does not start", async () => {
+  const [port] = await freePorts(1);
+  const Client = class {};
+  const serverArguments = ["--snapshot-cont=1"];
+  const cluster = new LocalCluster({ folder: newFolder(), size: 1, port, Client, serverArguments });
+  cluster.members[0].start();
+  await expect.poll(() => cluster.events.at(-1), patience).toMatch(/m1: flag .* --snapshot-cont$/);
+});
+
+function run(cwd, [command, ...args], more = {}) {
+  // npm's own variables would point an install at the repository.
+  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("npm_"));
+  const env = { ...Object.fromEntries(inherited), ...more };
+  const { status, stdout, stderr } = spawnSync(command, args, { cwd, env, encoding: "utf8" });
+  return { status, output: stdout + stderr };
+}
+
+/** The tools, with nothing installed. */
+function bareClone() {
+  const folder = newFolder();
+  cpSync(join(root, "tools"), join(folder, "tools"), { recursive: true });
+  return folder;
+}
+
+function write(folder, name, json) {
+  mkdirSync(dirname(join(folder, name)), { recursive: true });
+  writeFileSync(join(folder, name), JSON.stringify(json));
+}
+
+function newFolder() {
+  const folder = mkdtempSync(join(tmpdir(), "portal-first-run-"));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
