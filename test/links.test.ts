@@ -13,6 +13,12 @@ test("no link between the documents is dead", () => {
   expect(links.filter(({ from, to }) => !leadsSomewhere(from, to))).toEqual([]);
 });
 
+test("the README links to every page of the manual", () => {
+  const readme = proseOf("README.md");
+  const pages = documentsIn("docs").filter((page) => !page.endsWith(".zh-CN.md"));
+  expect(pages.filter((page) => !readme.includes(`](${page})`))).toEqual([]);
+});
+
 function documentsIn(folder: string): string[] {
   return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = join(folder, entry.name);
