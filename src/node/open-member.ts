@@ -6,12 +6,13 @@ import { join } from "node:path";
 import { AuthStore } from "../auth/auth-store.ts";
 import { silentLogger } from "../base/log.ts";
 import { Random } from "../base/random.ts";
-import { type FolderLock, lockFolder } from "../io/folder-lock.ts";
+import type { FolderLock } from "../io/folder-lock.ts";
 import { Lessor } from "../lease/lessor.ts";
 import { WatchHub } from "../mvcc/watch-hub.ts";
 import { LogStorage } from "../raft/log-storage.ts";
 import { RawNode } from "../raft/raw-node.ts";
 import { confStateOfStore, MetaKey, StateMachine } from "./apply/state-machine.ts";
+import { lockMemberFolders } from "./member-folders.ts";
 import { MemberMetrics } from "./member-metrics.ts";
 import type { MemberDependencies, MemberOptions } from "./member-options.ts";
 import { Membership } from "./members/membership.ts";
@@ -48,10 +49,7 @@ export async function openMember(
 ): Promise<OpenedMember> {
   const { dataDir } = options;
   if (dataDir === undefined) return openLocked(options, dependencies, undefined);
-  const memberFolder = join(dataDir, "member");
-  await dependencies.disk.makeFolder(memberFolder);
-  // What a crash leaves of the lock goes with the member: a data directory without one is as good as new.
-  const lock = await (dependencies.lockFolder ?? lockFolder)(dataDir, memberFolder);
+  const lock = await lockMemberFolders(dataDir, options.walDir, dependencies);
   try {
     return await openLocked(options, dependencies, lock);
   } catch (error) {

@@ -138,7 +138,7 @@ export class MemberReplica implements Replica {
         onTurnDone: () => {
           if (this.#whenDrained && this.#isDrained()) this.#whenDrained();
         },
-        onFailed: (error) => this.#fail(error),
+        onFailed: (error) => this.fail(error),
       },
     });
     this.#peerSide = new PeerSide({
@@ -147,7 +147,7 @@ export class MemberReplica implements Replica {
       loop: this.#loop,
       onRemoved: () => this.onRemoved?.(),
     });
-    parts.store.onDamage = (error) => this.#fail(error);
+    parts.store.onDamage = (error) => this.fail(error);
     this.#housekeeping = new Housekeeping(this, options, parts);
     this.#space = new SpaceGate(options, parts, this.#housekeeping);
     this.#duties = clusterDuties(options, parts, {
@@ -434,7 +434,7 @@ export class MemberReplica implements Replica {
     const isFull = error instanceof WalFullError;
     if (!this.#isStarted) {
       // Before it serves, a member has nothing to go on with: whoever starts it is told at once.
-      this.#fail(isFull ? new Error("no space for the log") : error);
+      this.fail(isFull ? new Error("no space for the log") : error);
       return false;
     }
     this.#housekeeping.disk.onLogRefused(error);
@@ -446,7 +446,8 @@ export class MemberReplica implements Replica {
     return true;
   }
 
-  #fail(error: Error): void {
+  /** Stops serving for good. */
+  fail(error: Error): void {
     if (this.#failure) return;
     this.#failure = error;
     this.#serving = false;

@@ -11,10 +11,11 @@ import type { ListenUrl } from "../config/listen-url.ts";
 import { lapseOf } from "../config/pem-files.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { ServerTls } from "../config/tls.ts";
-import { type Clock, systemClock } from "../io/clock.ts";
+import { type Clock, systemClock, type Timer } from "../io/clock.ts";
 import { type Disk, systemDisk } from "../io/disk.ts";
 import { diskWithoutSync } from "../io/disk-without-sync.ts";
 import { wakefulClock } from "../io/wakeful-clock.ts";
+import { watchLogFolder } from "../node/member-folders.ts";
 import type { Discover } from "../node/members/bootstrap.ts";
 import { discoverMembers, type Registry } from "../node/members/discovery.ts";
 import { type MemberOptions, type OpenedMember, openMember } from "../node/open-member.ts";
@@ -145,6 +146,11 @@ export async function startServer(
     await parts.member.keepData();
     parts.upkeep = upkeepOf(replica, config, log, parts);
     parts.upkeep.start();
+    if (!options.memory) {
+      parts.logWatch = watchLogFolder(config.dataDir, config.walDir, { disk, clock }, (error) =>
+        replica.fail(error),
+      );
+    }
     return { clientUrls, nativeUrls, failure, close: () => closeAll(parts) };
   } catch (error) {
     await closeAll(parts);
@@ -154,6 +160,7 @@ export async function startServer(
 
 /** What is open, and is closed in this order. */
 interface Parts {
+  logWatch?: Timer;
   upkeep?: Upkeep;
   listeners?: ClientListeners;
   member?: OpenedMember;
@@ -161,7 +168,8 @@ interface Parts {
   readonly clock: Clock;
 }
 
-async function closeAll({ upkeep, listeners, member, network }: Parts): Promise<void> {
+async function closeAll({ logWatch, upkeep, listeners, member, network }: Parts): Promise<void> {
+  logWatch?.cancel();
   upkeep?.stop();
   await listeners?.close(drainMs);
   try {

@@ -103,7 +103,7 @@ export class Wal {
     return (await listSegments(dependencies.disk, folder)).length > 0;
   }
 
-  /** Makes a new log; it appears in `folder` complete or, after a crash, not at all. */
+  /** Makes a new log; it appears in `folder` complete or, after a crash, not at all. Other files there stay. */
   static async create(
     options: WalOptions & { readonly nodeId: bigint; readonly clusterId: bigint },
     dependencies: WalDependencies,
@@ -113,7 +113,9 @@ export class Wal {
     if (await Wal.exists(folder, dependencies)) {
       throw new StatusError(Status.ALREADY_EXISTS, `Cannot create a log: ${folder} holds one`);
     }
-    const building = `${folder}.tmp`;
+    // One that is there is somebody's choice: a mount point, a link, or shared with other things.
+    const isGiven = await disk.exists(folder);
+    const building = isGiven ? join(folder, "first.tmp") : `${folder.replace(/\/+$/, "")}.tmp`;
     await disk.remove(building);
     await disk.makeFolder(building);
     const name = { sequence: 0, firstIndex: 0 };
@@ -126,8 +128,11 @@ export class Wal {
     try {
       await tail.write(head.buffer, head.length, 0);
       await disk.syncFolder(building);
-      await disk.remove(folder);
-      await disk.rename(building, folder);
+      if (isGiven) {
+        await disk.rename(tail.path, join(folder, fileName));
+        await disk.syncFolder(folder);
+        await disk.remove(building);
+      } else await disk.rename(building, folder);
       await disk.syncFolder(dirname(folder));
     } catch (error) {
       await tail.close();
@@ -155,7 +160,7 @@ export class Wal {
     const { folder } = options;
     const { recovered, tail: at } = await recover(disk, folder, options.from);
     for (const name of await disk.list(folder)) {
-      if (name.endsWith(".tmp")) await disk.remove(join(folder, name));
+      if (/^(0|1|first|room)\.tmp$/.test(name)) await disk.remove(join(folder, name));
     }
     const last = at.segments[at.segments.length - 1] as SegmentName;
     const path = join(folder, segmentFileName(last.sequence, last.firstIndex));
