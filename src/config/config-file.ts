@@ -70,11 +70,16 @@ export interface ParsedFile {
 
 /** Reads and checks the file; throws a ConfigError that names the file and the key. */
 export function readConfigFile(path: string): ParsedFile {
-  const { documents, repeatedKeys } = readYamlFile(path, "--config-file");
+  const { documents, repeatedKeys, remergedKeys } = readYamlFile(path, "--config-file");
   const { texts, warnings } = parseConfigFile(documents[0], path);
   const notes = repeatedKeys.map(
     (key) => `${key} stands more than once in ${path}: the last one counts`,
   );
+  for (const key of remergedKeys) {
+    notes.push(
+      `${key} in ${path} counts, though a merge key (<<) after it has it too; etcd would take the merged one`,
+    );
+  }
   if (documents.length === 0) notes.push(`${path} is empty: every setting has its default`);
   if (documents.length > 1) {
     notes.push(`${path} has ${documents.length} documents (---): all but the first are ignored`);

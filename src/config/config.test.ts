@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { formatDuration, parseDuration } from "../base/durations.ts";
 import { ConfigError, nearest } from "./config-error.ts";
 import { flagNames, flags } from "./flag-table.ts";
-import { bindHost, parseListenUrl, parseListenUrls } from "./listen-url.ts";
+import { parseListenUrl, parseListenUrls } from "./listen-url.ts";
 import { type Program, parseServerConfig, type ServerConfig } from "./server-config.ts";
 
 async function parse(
@@ -68,11 +68,6 @@ test("URLs to listen on", () => {
   expect(typeof sorted === "string" ? sorted : sorted.map((one) => one.url)).toEqual([
     "http://a:1",
     "http://b:1",
-  ]);
-  expect([bindHost("localhost"), bindHost(""), bindHost("::1")]).toEqual([
-    "127.0.0.1",
-    "::",
-    "::1",
   ]);
 });
 

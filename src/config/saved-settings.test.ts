@@ -31,6 +31,11 @@ test.each<[string, object]>([
   ["cors: http://a, http://b", { corsOrigins: ["http://a", "http://b"] }],
   ["client-transport-security:\n\u00a0\u00a0auto-tls:\u00a0yes", { tls: { autoTls: true } }],
   ['{\n\t"name": "json",\n\t"pre-vote": false\n}', { name: "json", preVote: false }],
+  ["cors: 'http://a,\nhttp://b'\nname: n", { corsOrigins: ["http://a", "http://b"], name: "n" }],
+  [
+    "cors: [\nhttp://a,\nhttp://b\n]\nname: n",
+    { corsOrigins: ["http://a", "http://b"], name: "n" },
+  ],
   ["# nothing yet\n", { name: "default" }],
   [
     "client-transport-security: &tls {cert-file: a, key-file: b}\npeer-transport-security:\n  <<: *tls\n  key-file: c",
@@ -45,6 +50,16 @@ test("the last of equal keys and the first of several documents count, and that 
   expect(config.name).toBe("b");
   expect(warnings.join("\n")).toMatch(/name stands more than once.*\n.* has 2 documents/);
   expect((await fromFile("")).warnings[0]).toContain("is empty");
+});
+
+test("a key counts before a merge key too, which is told", async () => {
+  const { config, warnings } = await fromFile("name: own\n<<: {name: merged}");
+  expect([config.name, warnings[0]]).toEqual(["own", expect.stringContaining("merge key")]);
+});
+
+test("a quote or bracket that is never closed is refused at its place", async () => {
+  await expect(fromFile('name: "a\ndata-dir: "b"\n')).rejects.toThrow("at line 1");
+  await expect(fromFile("cors: [a\nname: b\n")).rejects.toThrow("at line 2");
 });
 
 test("a file names the same folder in every encoding, or is refused", async () => {
