@@ -165,6 +165,9 @@ async function tlsHint(
   if (/wrong version number|packet length|before secure TLS/i.test(error.message)) {
     return `the server seems to speak cleartext: use http:// or no scheme in ${flags.endpoints}`;
   }
+  if (/altnames/.test(error.message)) {
+    return `the server's certificate is for other names: use one of them in ${flags.endpoints}, or issue it anew with this one in subjectAltName`;
+  }
   const contents = async (pem: unknown) =>
     (await import("../config/pem-contents.ts")).describeContents(Buffer.from(String(pem)));
   if (/self.signed|issuer|unable to verify|signature failure/i.test(error.message)) {

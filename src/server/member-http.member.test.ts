@@ -43,6 +43,7 @@ test.each([
   [413, 8, /\d+ bytes.*--max-request-bytes/, `content-length: ${blanks.length}`, blanks],
   [413, 8, /too large/, "transfer-encoding: chunked", `600000\r\n${blanks}\r\n0\r\n\r\n`],
   [431, 8, /1 MiB/, `cookie: ${"a".repeat(2 << 20)}`, ""],
+  [417, 3, /100-continue/, "expect: more", ""],
   [421, 7, /--host-whitelist/, "host: other.example", ""],
   [403, 7, /--cors/, "origin: http://other.example", ""],
   [400, 3, /Content-Length/, "content-length: many", ""],
@@ -51,6 +52,11 @@ test.each([
   const [head, object = ""] = reply.split("\r\n\r\n");
   expect(head).toMatch(new RegExp(`^HTTP/1.1 ${status} .*application/json`, "s"));
   expect(JSON.parse(object)).toEqual({ code, message: expect.stringMatching(reason) });
+});
+
+test("so is that of a request without a host", async () => {
+  const reply = await text(open().end("POST /v3/kv/put HTTP/1.1\r\n\r\n"));
+  expect(reply).toMatch(/ 400 .*"code":3.*Host header/s);
 });
 
 test("over HTTP/2 too", async () => {

@@ -33,6 +33,7 @@ const refusalCodes: Readonly<Record<number, StatusCode>> = {
   403: Status.PERMISSION_DENIED,
   408: Status.DEADLINE_EXCEEDED,
   413: Status.RESOURCE_EXHAUSTED,
+  417: Status.INVALID_ARGUMENT,
   421: Status.PERMISSION_DENIED,
   431: Status.RESOURCE_EXHAUSTED,
   503: Status.UNAVAILABLE,

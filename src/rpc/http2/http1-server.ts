@@ -6,12 +6,18 @@ import type { TLSSocket } from "node:tls";
 import { callAbortController } from "../../base/call-signal.ts";
 import { farewellMs, guardHeads, headBytesMax } from "../../io/http-heads.ts";
 import { plainAddress } from "../../io/tls-door.ts";
-import type { HttpEntrance, HttpReply, HttpRequest } from "./http-handler.ts";
+import type { HttpEntrance, HttpRefusal, HttpReply, HttpRequest } from "./http-handler.ts";
 import type { BodyRefusal } from "./request-body.ts";
 
 /** A node:http server without a socket of its own: connections are emitted into it. */
 export function makeHttp1Server(entrance: HttpEntrance): http.Server {
-  const server = http.createServer({ maxHeaderSize: headBytesMax, keepAliveTimeout: 0 });
+  const server = http.createServer({
+    maxHeaderSize: headBytesMax,
+    keepAliveTimeout: 0,
+    connectionsCheckingInterval: 5_000,
+    // Node would refuse without a word.
+    requireHostHeader: false,
+  });
   guardHeads(server, (status, reason) => entrance.refusal(status, reason, {}));
   let isClosed = false;
   server.on("close", () => {
@@ -22,6 +28,7 @@ export function makeHttp1Server(entrance: HttpEntrance): http.Server {
     if (!isTooLong(incoming, entrance)) response.writeContinue();
     server.emit("request", incoming, response);
   });
+  server.on("checkExpectation", (incoming, response) => server.emit("request", incoming, response));
   server.on("request", (incoming, response) => {
     response.on("error", () => {}).on("close", closeIfOver);
     serve(incoming, response, entrance);
@@ -35,6 +42,16 @@ function isTooLong({ headers }: http.IncomingMessage, entrance: HttpEntrance): b
   return Number(headers["content-length"]) > entrance.bodyBytesMax;
 }
 
+function faultOf({
+  headers,
+  httpVersion,
+}: http.IncomingMessage): [status: number, reason: string] | undefined {
+  if (httpVersion !== "1.1") return undefined;
+  if (headers.host === undefined) return [400, "the Host header is missing"];
+  if (headers.expect === undefined || /\b100-continue\b/i.test(headers.expect)) return undefined;
+  return [417, "Expect may only be 100-continue"];
+}
+
 function serve(
   incoming: http.IncomingMessage,
   response: http.ServerResponse,
@@ -42,9 +59,8 @@ function serve(
 ): void {
   const reply = new Http1Reply(response);
   const body = entrance.newBody();
-  const refuse = (status: BodyRefusal): void => {
+  const refuse = (status: number, { headers, body: text }: HttpRefusal): void => {
     incoming.off("data", onData).off("end", onEnd).resume();
-    const { headers, body: text } = entrance.bodyRefusal(status, headersOf(incoming));
     const length = Buffer.byteLength(text);
     response.writeHead(status, { ...headers, connection: "close", "content-length": length });
     response.write(text);
@@ -52,9 +68,11 @@ function serve(
     incoming.once("end", () => response.end());
     response.once("close", () => clearTimeout(timer));
   };
+  const refuseBody = (status: BodyRefusal) =>
+    refuse(status, entrance.bodyRefusal(status, headersOf(incoming)));
   const onData = (chunk: Buffer): void => {
     const refusal = body.add(chunk, 0, chunk.length);
-    if (refusal !== undefined) refuse(refusal);
+    if (refusal !== undefined) refuseBody(refusal);
   };
   const onEnd = (): void => {
     if (response.destroyed) return body.release();
@@ -74,7 +92,9 @@ function serve(
     };
     entrance.answer(request, reply, body);
   };
-  if (isTooLong(incoming, entrance)) return refuse(413);
+  if (isTooLong(incoming, entrance)) return refuseBody(413);
+  const fault = faultOf(incoming);
+  if (fault) return refuse(fault[0], entrance.refusal(...fault, headersOf(incoming)));
   incoming.on("data", onData).on("end", onEnd);
   incoming.on("close", () => incoming.readableEnded || body.release());
 }
