@@ -79,6 +79,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   protected headersSent = false;
   /** When the handler began, by `core.slow`; -1: nobody asks. */
   protected startedMs = -1;
+  #waitingBytes = 0;
   #phase: "open" | "answered" | "cancelled" = "open";
   #extras: CallExtras | undefined;
   /** Undefined as long as none of the user's code has run. */
@@ -380,6 +381,25 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     this.failCall(Status.DEADLINE_EXCEEDED, "context deadline exceeded");
   }
 
+  /** A whole message waits for the end of its request, and counts as partly received. Without room the call ends. */
+  protected beginWaiting({ length }: Buffer): void {
+    // Many clients end every request with a frame of its own: the long messages of others must not keep them out.
+    if (length <= 1024) return;
+    const { budget } = this.core;
+    const bytes = Math.min(length, budget.limitBytes);
+    if (!budget.take(bytes)) {
+      const text = `grpc: unfinished requests hold more than max (${budget.limitBytes})`;
+      return this.failCall(Status.RESOURCE_EXHAUSTED, text);
+    }
+    this.#waitingBytes = bytes;
+  }
+
+  protected endWaiting(): void {
+    if (this.#waitingBytes === 0) return;
+    this.core.budget.give(this.#waitingBytes);
+    this.#waitingBytes = 0;
+  }
+
   #cancel(code: StatusCode, reason: string): void {
     if (this.#phase !== "open") return;
     this.#phase = "cancelled";
@@ -397,6 +417,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     const counted = code >= 0 && code < handled.length ? code : Status.UNKNOWN;
     handled[counted] = (handled[counted] as number) + 1;
     this.account?.leave(this.countedBytes);
+    this.endWaiting();
     const extras = this.#extras;
     if (extras === undefined) return;
     if (extras.deadlineEntry !== undefined) this.core.deadlines.remove(extras.deadlineEntry);

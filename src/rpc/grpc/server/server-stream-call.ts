@@ -193,6 +193,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
       this.guard(this.#handler?.onMessage(message, start, end));
     } else if (this.#single === undefined) {
       this.#single = Buffer.from(message.subarray(start, end));
+      if (!this.#inputEnded) this.beginWaiting(this.#single);
     } else {
       this.failCall(Status.UNIMPLEMENTED, "received more than one request message");
     }
@@ -221,6 +222,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
       this.failCall(Status.UNIMPLEMENTED, "received no request message");
       return;
     }
+    this.endWaiting();
     this.countReceived(message.length);
     this.guard(this.#handler?.onMessage(message, 0, message.length));
   }

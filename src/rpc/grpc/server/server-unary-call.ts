@@ -148,7 +148,8 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
         return;
       }
       this.#message = this.#keep(reader);
-      if (this.#message === undefined) return;
+      if (this.#message !== undefined && !endStream) this.beginWaiting(this.#message);
+      if (!this.isOpen) return;
     }
     if (reader.failure !== undefined) {
       this.failCall(reader.failure.code, reader.failure.message);
@@ -165,6 +166,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     } else {
       const message = this.#message;
       this.#message = undefined;
+      this.endWaiting();
       this.#deliver(message, 0, message.length);
     }
   }
