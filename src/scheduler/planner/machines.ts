@@ -145,6 +145,8 @@ export class Machines {
       part(counts.room, ["has", "have"], `no room for ${describeNeed(wish)}`),
       part(counts.drained, ["is", "are"], "drained"),
     ].filter((text) => text !== "");
+    if (this.#machines.size === 1)
+      return `no agent takes it: the only one ${parts.join().replace(/^1 /, "")}`;
     return `no agent takes it: of ${this.#machines.size}, ${parts.join(", ")}`;
   }
 

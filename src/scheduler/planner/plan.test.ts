@@ -158,6 +158,20 @@ test("start-first begins the successor beside the old one, and never has fewer t
   expect(world.placed.map((text) => text.split(":")[1])).toEqual(["2", "2"]);
 });
 
+test("start-first without a place for one more says what would help, and that helps", () => {
+  const world = new PlanWorld();
+  world.agent("a");
+  const change = (order: "start-first" | "stop-first") => {
+    world.worker({ name: "demo", placement: { apartFrom: ["demo"] }, update: { order } });
+    world.settle();
+  };
+  change("start-first");
+  change("start-first");
+  expect(world.explain("demo")).toMatch(/the only one has workers.*stop-first can reuse/s);
+  change("stop-first");
+  expect(world.placed).toEqual(["demo/0@a:3"]);
+});
+
 test("a generation that fails is taken back, and what it has not reached is left alone", () => {
   const world = new PlanWorld();
   world.agent("a");

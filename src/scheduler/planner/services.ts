@@ -156,7 +156,13 @@ export function delayAfter({ count }: Pick<SetbackRecord, "count">): number {
  */
 export function replaceStale(planning: Planning, staff: Staff): void {
   const { fresh, stale, spec, worker } = staff;
-  if (stale.length === 0 || spec.update.order === "start-first") return;
+  if (stale.length === 0) return;
+  if (spec.update.order === "start-first") {
+    const why =
+      "With update.order start-first, an instance is replaced only when there is a place for one more; stop-first can reuse its place.";
+    if (staff.unplaced > 0) planning.say(worker.name, why);
+    return;
+  }
   const { maxParallel, healthyMs } = spec.update;
   const unproved = fresh.filter((placed) => !isHealthy(planning, placed, healthyMs)).length;
   let changing = unproved + staff.underWay;

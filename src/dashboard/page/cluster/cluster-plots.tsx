@@ -83,12 +83,12 @@ function plotsOf(ticks: readonly ClusterTick[], names: string, isLive: boolean) 
     label,
     values: ticks.map((tick) => combine(Object.values(tick.members).map((one) => one[field]))),
   });
-  const latency = [together("half", "writeMs50", worst), together("99 of 100", "writeMs99", worst)];
+  const latency = [together("median", "writeMs50", worst), together("p99", "writeMs99", worst)];
   const traffic = [together("in", "receivedBytes"), together("out", "sentBytes")];
   return [
     ["Requests", [together("reads", "reads"), together("writes", "writes")], formatRate, 10],
     ["Write latency", latency, formatMs, 2],
-    ["Disk sync, 99 of 100", eachMember("fsyncMs99"), formatMs, 2],
+    ["Disk sync, p99", eachMember("fsyncMs99"), formatMs, 2],
     // How far one is behind shows only to somebody who asks all at once.
     [isLive ? "Entries behind" : "Keys", eachMember(isLive ? "lag" : "keys"), formatCount, 10],
     ["Database", eachMember("dbBytes"), formatBytes, 1e6],
