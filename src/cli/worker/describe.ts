@@ -62,6 +62,7 @@ export function workerText(worker: WorkerView, reasons: readonly string[], scree
 }
 
 export function instanceTable(instances: readonly InstanceView[], screen: Screen): string {
+  const hasProgress = instances.some(({ progress }) => progress !== undefined);
   const rows = instances.map((instance) => [
     instance.id,
     phaseOf(instance, screen.colors),
@@ -71,8 +72,10 @@ export function instanceTable(instances: readonly InstanceView[], screen: Screen
     instance.cpuUsed.toFixed(2),
     instance.memoryBytes === 0 ? "" : humanBytes(instance.memoryBytes),
     instance.startedAt === undefined ? "" : age(instance.startedAt, screen.now),
+    ...(hasProgress ? [progressOf(instance)] : []),
   ]);
   const columns = ["INSTANCE", "STATE", "AGENT", "PID", "RESTARTS", "CPU", "MEMORY", "SINCE"];
+  if (hasProgress) columns.push("PROGRESS");
   return plainTable(columns, rows, screen);
 }
 
@@ -158,6 +161,11 @@ function phaseOf({ phase, ready, isDone }: InstanceView, colors: Colors): string
   if (isDone) return colors.green("done");
   if (ready) return colors.green("ready");
   return phase === "failed" || phase === "lost" ? colors.red(phase) : colors.yellow(phase);
+}
+
+/** The text is the program's own, and must not steer the terminal. */
+function progressOf({ progress, message }: InstanceView): string {
+  return progress === undefined ? "" : `${percent(progress)} ${message.replace(/\p{Cc}/gu, " ")}`;
 }
 
 function paint(status: WorkerStatus, colors: Colors): string {
