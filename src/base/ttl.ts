@@ -8,3 +8,11 @@ export function leaseSecondsOf(
   const { ttlMs, ttlSeconds } = options;
   return typeof ttlMs === "number" ? Math.ceil(ttlMs / 1000) : (ttlSeconds ?? defaultSeconds);
 }
+
+/**
+ * A bare number in the place of `{ ttlMs }` is seconds to some libraries and milliseconds to others, so it is neither here. As an
+ * option by a name that nobody knows it gets its warning.
+ */
+export function ttlOptions<Options extends object>(given: Options): Options {
+  return typeof given === "number" ? ({ "a bare number": given } as Options) : given;
+}

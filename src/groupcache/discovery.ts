@@ -1,7 +1,9 @@
 // Peers that find each other through Portal or etcd: each has a key `{service}/{address}` on a lease, and follows the
 // others'. A process that dies is off the list when its lease ends.
 
+import { LenientRules } from "../base/lenient-rules.ts";
 import type { Logger } from "../base/log.ts";
+import { givenOptions, Kind } from "../base/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { leaseSecondsOf } from "../base/ttl.ts";
 import { ClientKeySource, KeptKeys, type KeyspaceClient, LiveView } from "../client/index.ts";
@@ -35,8 +37,15 @@ export interface DiscoverOptions {
   readonly ttlSeconds?: number;
 }
 
+const rules = new LenientRules<DiscoverOptions>("discover", {
+  service: Kind.any,
+  ttlMs: Kind.timeout,
+  ttlSeconds: Kind.number,
+});
+
 /** The client stays yours: close it after the cache. */
-export function discover(client: KeyspaceClient, options: DiscoverOptions): PeerDirectory {
+export function discover(client: KeyspaceClient, given: DiscoverOptions): PeerDirectory {
+  const options = givenOptions(rules.read(given));
   const { service } = options;
   if (typeof service !== "string" || !/^(?!\/).*[^/]$/s.test(service)) {
     const text = `Cannot discover peers of ${JSON.stringify(service)}: name a service, without "/" at its ends`;

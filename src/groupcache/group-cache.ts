@@ -7,8 +7,9 @@ import { formatAddress, isWildcardHost } from "../base/address.ts";
 import { typeName } from "../base/given-bytes.ts";
 import { hint, insteadOf, LenientRules } from "../base/lenient-rules.ts";
 import { type Logger, silentLogger } from "../base/log.ts";
-import { Kind } from "../base/option-rules.ts";
+import { givenOptions, Kind } from "../base/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
+import { asLogger } from "../base/text-log.ts";
 import { type Clock, systemClock } from "../io/clock.ts";
 import { type Network, systemNetwork } from "../io/network.ts";
 import type { ChannelOptions } from "../rpc/grpc/client/channel.ts";
@@ -118,7 +119,7 @@ export class GroupCache implements AsyncDisposable {
     given: GroupCacheOptions = {},
     dependencies: GroupCacheDependencies = {},
   ): Promise<GroupCache> {
-    const options = cacheRules.read(given);
+    const options = givenOptions(cacheRules.read(given));
     const { host, port } = parseListen(options);
     const { network = systemNetwork } = dependencies;
     const limits = {
@@ -153,7 +154,7 @@ export class GroupCache implements AsyncDisposable {
     this.#options = options;
     this.#server = server;
     this.#clock = clock;
-    this.#log = (options.log ?? silentLogger).named("groupcache", { address });
+    this.#log = asLogger(options.log ?? silentLogger).named("groupcache", { address });
     this.#freeBytes = options.bytesMax ?? 1024 * 1024 * 1024;
     this.#registry = options.registry ?? new Registry();
     this.#removeMetrics = addMetrics(this.#registry, () => this.#groups.values());
@@ -203,7 +204,7 @@ export class GroupCache implements AsyncDisposable {
    */
   group(name: string, given: GroupOptions): Group {
     checkName(name);
-    const options = groupRules.read(given);
+    const options = givenOptions(groupRules.read(given));
     const cannot = `Cannot make the group ${JSON.stringify(name)}`;
     const { bytesMax = defaultGroupBytesMax, eviction = "lru" } = options;
     if (this.#closing !== undefined) {

@@ -9,6 +9,7 @@ import { toJson } from "../base/given-json.ts";
 import { insteadOf, LenientRules } from "../base/lenient-rules.ts";
 import { Kind } from "../base/option-rules.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
+import { ttlOptions } from "../base/ttl.ts";
 import type { Clock } from "../io/clock.ts";
 import { Change, type FetchResponse } from "../wire/generated/groupcache.ts";
 import type { CacheEntry } from "./entries.ts";
@@ -144,7 +145,7 @@ export class LocalGroup implements Group {
     const cannot = `Cannot set ${nameOf(this.name, key)}`;
     const bytes = ownValue(value, cannot);
     const ttlMs =
-      checkTtl(setRules.read(options).ttlMs, cannot) ??
+      checkTtl(setRules.read(ttlOptions(options ?? {})).ttlMs, cannot) ??
       this.#options.ttlMs ??
       Number.POSITIVE_INFINITY;
     if (this.#fits(bytes))

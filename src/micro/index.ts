@@ -5,6 +5,7 @@
 export { toJson } from "../base/given-json.ts";
 export { createLogger, type Logger, type LogOptions } from "../base/log.ts";
 export { Status, type StatusCode, StatusError } from "../base/status.ts";
+export { logTo, type PlainLogger } from "../base/text-log.ts";
 export type { AuthOptions } from "./auth/account-auth.ts";
 export { type AsAccountOptions, asAccount } from "./auth/as-account.ts";
 export type {

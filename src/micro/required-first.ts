@@ -11,9 +11,14 @@ export function requiredFirst<Given>(
   name: keyof typeof methodOf,
   first: object,
   second: object | undefined,
+  rules: { read(options: object): object },
 ): Given {
-  if (methodOf[name] in Object(first)) return { ...second, [name]: first } as Given;
-  if (second !== undefined && name in second) return { ...first, ...second } as Given;
+  if (methodOf[name] in Object(first))
+    return { ...rules.read(second ?? {}), [name]: first } as Given;
+  if (name in Object(second)) {
+    const { [name]: required, ...options }: Record<string, unknown> = { ...first, ...second };
+    return { ...rules.read(options), [name]: required } as Given;
+  }
   const text = `The first argument must be the ${name}, not ${typeName(first)}: give (${name}, options)`;
   throw new StatusError(Status.INVALID_ARGUMENT, text);
 }

@@ -1,6 +1,7 @@
 // What all versions of Auth do alike: secrets, tokens and decisions, over accounts and rules that each version keeps in its own way.
 
 import { type KeyObject, randomBytes } from "node:crypto";
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { AccountTokens, type TokenTimes } from "./account-tokens.ts";
@@ -52,6 +53,8 @@ export interface AuthRecords {
   rules(): Promise<RuleTable>;
   close(): Promise<void>;
 }
+
+export const authKinds = { key: Kind.any, tokenTtlMs: Kind.timeout, refreshTtlMs: Kind.timeout };
 
 export class AccountAuth implements Auth {
   readonly name: string;

@@ -2,11 +2,13 @@
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/clock.ts";
+import { PartRules } from "../part-rules.ts";
 import {
   AccountAuth,
   type AccountRecord,
   type AuthOptions,
   type AuthRecords,
+  authKinds,
 } from "./account-auth.ts";
 import type { Rule } from "./auth.ts";
 import { RuleTable } from "./rule-table.ts";
@@ -14,9 +16,11 @@ import { RuleTable } from "./rule-table.ts";
 const accountsMax = 100_000;
 const rulesMax = 10_000;
 
+const rules = new PartRules<AuthOptions>("a MemoryAuth", { ...authKinds });
+
 export class MemoryAuth extends AccountAuth {
   constructor(options: AuthOptions, { clock }: { readonly clock?: Clock } = {}) {
-    super("memory", options, new MemoryRecords(), clock);
+    super("memory", rules.read(options), new MemoryRecords(), clock);
   }
 }
 

@@ -2,6 +2,7 @@
 // store can not be reached, those that were known last go on.
 
 import { type Logger, silentLogger } from "../../base/log.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { toText } from "../../client/bytes.ts";
 import { compare, type KeyspaceClient, op } from "../../client/index.ts";
@@ -9,12 +10,14 @@ import { ClientKeySource, type KeyChange } from "../../client/key-source.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
+import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import {
   AccountAuth,
   type AccountRecord,
   type AuthOptions,
   type AuthRecords,
+  authKinds,
 } from "./account-auth.ts";
 import type { Rule } from "./auth.ts";
 import { ruleSchema } from "./auth-schemas.ts";
@@ -36,6 +39,12 @@ const rulesBytesMax = 16 * 1024 * 1024;
 /** How long a decision waits for the rules to be read for the first time. */
 const firstReadMs = 5_000;
 
+const rules = new PartRules<PortalAuthOptions & Surroundings>("a PortalAuth", {
+  prefix: Kind.bytes,
+  ...authKinds,
+  ...surroundings,
+});
+
 export class PortalAuth extends AccountAuth {
   constructor(
     client: KeyspaceClient,
@@ -48,6 +57,7 @@ export class PortalAuth extends AccountAuth {
       "client",
       first,
       second,
+      rules,
     );
     const { prefix = "/micro/auth/" } = options;
     super("portal", options, new PortalRecords(prefix, options), options.clock);

@@ -1,6 +1,7 @@
 // The key that tokens are signed with, as programs give it, and the method that belongs to it.
 
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
+import { typeName } from "../../base/given-bytes.ts";
 import type { JwtKeys } from "../../base/jwt.ts";
 
 /** Shorter ones can be found by trying. */
@@ -9,6 +10,11 @@ const secretBytesMin = 32;
 /** Throws a TypeError, which does not show the key. */
 export function tokenKeys(key: string | KeyObject): JwtKeys {
   const found = typeof key === "string" ? parseKey(key) : key;
+  if (found?.type === undefined) {
+    throw new TypeError(
+      `The key for tokens is ${typeName(key)}: give text, or a key of node:crypto`,
+    );
+  }
   if (found.type === "secret") {
     if ((found.symmetricKeySize ?? 0) < secretBytesMin) {
       throw new TypeError(`The key for tokens has less than ${secretBytesMin} bytes`);

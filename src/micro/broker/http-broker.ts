@@ -4,10 +4,14 @@
 
 import { randomBytes } from "node:crypto";
 import { outsideOfCalls } from "../../base/call-context.ts";
+import { hint } from "../../base/lenient-rules.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
+import { consumerKinds } from "../events/consumer.ts";
 import { checkMessage, checkName } from "../events/topics.ts";
+import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import type { Registry } from "../registry/registry.ts";
 import { requiredFirst } from "../required-first.ts";
 import { advertised } from "../transport/calls/address.ts";
@@ -18,6 +22,7 @@ import { DirectInbox, type DirectSubscription } from "./direct-inbox.ts";
 import { DirectSender, serviceOf } from "./direct-sender.ts";
 import { checkHandler } from "./handler-errors.ts";
 import { refuseLate } from "./late-calls.ts";
+import { subscribeRules } from "./subscribe-rules.ts";
 import type { EventHandler } from "./topic-broker.ts";
 
 export interface HttpBrokerOptions extends ConsumerOptions {
@@ -39,6 +44,20 @@ export interface HttpBrokerDependencies {
   readonly clock?: Clock;
   readonly log?: Logger;
 }
+
+const rules = new PartRules<HttpBrokerOptions & { transport?: Transport } & Surroundings>(
+  "an HttpBroker",
+  {
+    listen: Kind.text,
+    advertiseHost: Kind.text,
+    tls: Kind.object,
+    timeoutMs: Kind.timeout,
+    transport: Kind.object,
+    ...consumerKinds,
+    ...surroundings,
+  },
+  { address: hint("give listen") },
+);
 
 export class HttpBroker implements Broker {
   readonly name = "http";
@@ -63,6 +82,7 @@ export class HttpBroker implements Broker {
       "registry",
       first,
       second,
+      rules,
     );
     const { registry, clock = systemClock } = options;
     this.#options = options;
@@ -105,9 +125,10 @@ export class HttpBroker implements Broker {
   async #subscribe(
     topic: string,
     handler: EventHandler,
-    options: SubscribeOptions,
+    given: SubscribeOptions,
   ): Promise<Subscription> {
     checkHandler(topic, handler);
+    const options = subscribeRules.read(given);
     checkName("topic", topic);
     if (options.queue !== undefined) checkName("group", options.queue);
     this.#listening ??= outsideOfCalls(() => this.#listen());

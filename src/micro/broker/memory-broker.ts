@@ -1,9 +1,12 @@
 // The broker within one process. Everyone who is given the same `topics` shares the messages.
 
 import type { Logger } from "../../base/log.ts";
+import { Kind } from "../../base/option-rules.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
+import { consumerKinds } from "../events/consumer.ts";
 import { MemoryTopics } from "../events/memory-topics.ts";
+import { PartRules, surroundings } from "../part-rules.ts";
 import { TopicBroker } from "./topic-broker.ts";
 
 export interface MemoryBrokerDependencies {
@@ -13,17 +16,26 @@ export interface MemoryBrokerDependencies {
   readonly log?: Logger;
 }
 
+const rules = new PartRules<ConsumerOptions & MemoryBrokerDependencies>("a MemoryBroker", {
+  topics: Kind.object,
+  ...consumerKinds,
+  ...surroundings,
+});
+
 /**
  * ```ts
  * const topics = new MemoryTopics();
- * const one = new MemoryBroker({}, { topics });
- * const other = new MemoryBroker({}, { topics }); // hears what `one` publishes
+ * const one = new MemoryBroker({ topics });
+ * const other = new MemoryBroker({ topics }); // hears what `one` publishes
  * ```
  */
 export class MemoryBroker extends TopicBroker {
-  constructor(options: ConsumerOptions = {}, dependencies: MemoryBrokerDependencies = {}) {
-    const { clock } = dependencies;
-    const topics = dependencies.topics ?? new MemoryTopics({}, clock ? { clock } : {});
-    super(options, { ...dependencies, topics });
+  constructor(
+    given: ConsumerOptions & MemoryBrokerDependencies = {},
+    dependencies: MemoryBrokerDependencies = {},
+  ) {
+    const options = { ...rules.read(given), ...dependencies };
+    const topics = options.topics ?? new MemoryTopics({}, options);
+    super(options, { ...options, topics });
   }
 }

@@ -2,15 +2,24 @@
 
 import type { KeyspaceClient } from "../../client/index.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
+import { consumerKinds } from "../events/consumer.ts";
 import {
   PortalTopics,
   type PortalTopicsDependencies,
   type PortalTopicsOptions,
+  topicsKinds,
 } from "../events/portal/portal-topics.ts";
+import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import { TopicBroker } from "./topic-broker.ts";
 
 export type PortalBrokerOptions = PortalTopicsOptions & ConsumerOptions;
+
+const rules = new PartRules<PortalBrokerOptions & Surroundings>("a PortalBroker", {
+  ...topicsKinds,
+  ...consumerKinds,
+  ...surroundings,
+});
 
 export class PortalBroker extends TopicBroker {
   readonly #topics: PortalTopics;
@@ -26,8 +35,12 @@ export class PortalBroker extends TopicBroker {
       "client",
       first,
       second,
+      rules,
     );
-    const topics = new PortalTopics(options.client, options);
+    const ofTopics = Object.entries(options).filter(
+      ([name]) => name in topicsKinds || name in surroundings,
+    );
+    const topics = new PortalTopics(options.client, Object.fromEntries(ofTopics));
     super(options, { ...options, topics });
     this.#topics = topics;
   }

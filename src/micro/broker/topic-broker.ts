@@ -17,6 +17,7 @@ import type {
 } from "./broker.ts";
 import { checkHandler, tellOfFailure } from "./handler-errors.ts";
 import { refuseLate } from "./late-calls.ts";
+import { subscribeRules } from "./subscribe-rules.ts";
 
 export interface TopicBrokerDependencies {
   readonly topics: Topics;
@@ -70,9 +71,10 @@ export class TopicBroker implements Broker {
   async #subscribe(
     topic: string,
     handler: EventHandler,
-    options: SubscribeOptions,
+    given: SubscribeOptions,
   ): Promise<Subscription> {
     checkHandler(topic, handler);
+    const options = subscribeRules.read(given);
     const group = options.queue === undefined ? {} : { group: options.queue };
     const reader = await this.#topics.open(topic, { ...group, from: "new" });
     const world = { clock: this.#clock, ...(this.#log && { log: this.#log }) };

@@ -1,10 +1,11 @@
 // What the options of a call may be.
 
-import { hint, insteadOf, LenientRules } from "../../base/lenient-rules.ts";
+import { hint, insteadOf } from "../../base/lenient-rules.ts";
 import { Kind } from "../../base/option-rules.ts";
-import type { CallOptions } from "./client.ts";
+import { PartRules } from "../part-rules.ts";
+import type { CallOptions, PublishOptions } from "./client.ts";
 
-export const callRules = new LenientRules<CallOptions>(
+export const callRules = new PartRules<CallOptions>(
   "a call",
   {
     signal: Kind.signal,
@@ -24,3 +25,5 @@ export const callRules = new LenientRules<CallOptions>(
     metadata: insteadOf("headers"),
   },
 );
+
+export const publishRules = new PartRules<PublishOptions>("publish", { headers: Kind.any });

@@ -1,8 +1,10 @@
 // Leaves an endpoint of a node alone while most calls of it fail: closed at first; open when, within the window, at least `callsMin`
 // calls ended and the given part of them failed; after a pause one call is let through, and decides.
 
+import { Kind } from "../../base/option-rules.ts";
 import { Status, type StatusCode, type StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { PartRules } from "../part-rules.ts";
 
 export interface BreakerOptions {
   /** Part of the calls, from 0 to 1. Default 0.5. */
@@ -30,6 +32,13 @@ const parts = 6;
 /** Of breakers; the one that was used longest ago goes. */
 const breakersMax = 10_000;
 
+const rules = new PartRules<BreakerOptions>("breaker", {
+  failures: Kind.number,
+  callsMin: Kind.number,
+  windowMs: Kind.timeout,
+  pauseMs: Kind.timeout,
+});
+
 export class CircuitBreakers {
   readonly #options: Required<BreakerOptions>;
   readonly #clock: Clock;
@@ -37,7 +46,7 @@ export class CircuitBreakers {
 
   constructor(options: BreakerOptions = {}, clock: Clock = systemClock) {
     const defaults = { failures: 0.5, callsMin: 20, windowMs: 60_000, pauseMs: 10_000 };
-    this.#options = { ...defaults, ...options };
+    this.#options = { ...defaults, ...rules.read({ ...options }) };
     this.#clock = clock;
   }
 

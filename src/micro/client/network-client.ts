@@ -1,6 +1,6 @@
 // The client that finds instances by a registry and calls them over a transport.
 
-import { hint, insteadOf, LenientRules } from "../../base/lenient-rules.ts";
+import { hint, insteadOf } from "../../base/lenient-rules.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
@@ -12,6 +12,7 @@ import { mapEach } from "../call/message-streams.ts";
 import { type Codecs, standardCodecs } from "../codec/codecs.ts";
 import type { Endpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
+import { PartRules } from "../part-rules.ts";
 import { nameOf } from "../registry/not-found.ts";
 import type { Registry } from "../registry/registry.ts";
 import { NodeSelector } from "../selector/node-selector.ts";
@@ -19,8 +20,9 @@ import type { Selector } from "../selector/selector.ts";
 import { type StrategyName, strategies } from "../selector/strategies.ts";
 import { standardTransports } from "../transport/standard-transports.ts";
 import type { CallHead, DialOptions, Reply, Transport } from "../transport/transport.ts";
+import { readDial } from "../transport/transport-rules.ts";
 import { type Attempt, Attempts } from "./attempts.ts";
-import { callRules } from "./call-rules.ts";
+import { callRules, publishRules } from "./call-rules.ts";
 import { type BreakerOptions, CircuitBreakers } from "./circuit-breakers.ts";
 import type { CallOptions, Client, PublishOptions, StreamOptions } from "./client.ts";
 import { Connections } from "./connections.ts";
@@ -50,7 +52,7 @@ export interface NetworkClientOptions extends OutgoingOptions {
 /** Headers that differ from call to call and say nothing about the reply. */
 const unlikeHeaders: ReadonlySet<string> = new Set(["traceparent", "tracestate"]);
 
-const clientRules = new LenientRules<NetworkClientOptions>(
+const clientRules = new PartRules<NetworkClientOptions>(
   "a client",
   {
     registry: Kind.object,
@@ -86,7 +88,7 @@ export class NetworkClient implements Client {
     const { breaker = {}, transports = standardTransports(), clock = systemClock } = options;
     this.#clock = clock;
     this.#calls = new OutgoingCalls(options, clock);
-    this.#connections = new Connections(transports, options.dial ?? {}, clock);
+    this.#connections = new Connections(transports, readDial(options.dial), clock);
     this.#selector = selectorOf(options, clock);
     this.#attempts = new Attempts(options, {
       selector: this.#selector,
@@ -133,7 +135,12 @@ export class NetworkClient implements Client {
     options: PublishOptions = {},
   ): Promise<void> {
     this.#checkOpen();
-    await publishTo(this.#broker, topic, value, this.#calls.headersFor(options.headers));
+    await publishTo(
+      this.#broker,
+      topic,
+      value,
+      this.#calls.headersFor(publishRules.read(options).headers),
+    );
   }
 
   async close(): Promise<void> {

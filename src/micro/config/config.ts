@@ -4,8 +4,10 @@
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { type Logger, silentLogger } from "../../base/log.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { checkMessage, validValue } from "../contract/check-message.ts";
+import { checkMessage, checkSchema, validValue } from "../contract/check-message.ts";
+import { PartRules } from "../part-rules.ts";
 import { type ConfigLayer, type ConfigTree, isTree, mergeAll, valueAt } from "./config-tree.ts";
 import { type ConfigSource, fromObject } from "./sources.ts";
 
@@ -18,6 +20,8 @@ export interface ConfigOptions {
 
 /** Of which the last good value is remembered. */
 const pathsMax = 10_000;
+
+const rules = new PartRules<ConfigOptions>("Config.open", { schema: Kind.any, log: Kind.object });
 
 /**
  * ```ts
@@ -50,9 +54,11 @@ export class Config implements AsyncDisposable {
   /** Reads all sources, later ones over earlier ones. Rejects when one can not be read, or the whole is not valid. */
   static async open(
     sources: readonly (ConfigSource | ConfigTree)[],
-    options: ConfigOptions = {},
+    given: ConfigOptions = {},
     dependencies: { readonly log?: Logger } = {},
   ): Promise<Config> {
+    const options = rules.read(given);
+    checkSchema("The schema of the configuration", options.schema);
     const log = (options.log ?? dependencies.log ?? silentLogger).named("config");
     const config = new Config(options, log);
     try {
@@ -76,6 +82,7 @@ export class Config implements AsyncDisposable {
   get(path: string, schema?: StandardSchemaV1): unknown {
     const value = valueAt(this.#tree, path);
     if (schema === undefined) return value;
+    checkSchema(`What ${path} is to be checked by`, schema);
     try {
       const valid = validate(path, schema, value);
       this.#note(path, value);
@@ -93,6 +100,7 @@ export class Config implements AsyncDisposable {
     schema?: Schema,
     options: { readonly signal?: AbortSignal } = {},
   ): AsyncGenerator<StandardSchemaV1.InferOutput<Schema>, void> {
+    checkSchema(`What ${path} is to be checked by`, schema);
     const { signal } = options;
     let told: { readonly value: unknown } | undefined;
     let version = -1;

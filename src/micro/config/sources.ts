@@ -4,6 +4,7 @@
 import { parse as parseYaml } from "yaml";
 import { typeName } from "../../base/given-bytes.ts";
 import { isThenable } from "../../base/given-json.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { repeat } from "../../base/repeat.ts";
 import { EncodingError, parseSavedText } from "../../base/saved-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -12,6 +13,7 @@ import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
 import { type Disk, systemDisk } from "../../io/disk.ts";
 import { readSmallFile } from "../../io/text-file.ts";
+import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import {
   type ConfigLayer,
@@ -42,12 +44,18 @@ export interface FileSourceOptions {
   readonly checkMs?: number;
 }
 
+const fileRules = new PartRules<FileSourceOptions>("fromFile", {
+  isOptional: Kind.any,
+  checkMs: Kind.timeout,
+});
+
 /** A file in JSON or YAML, as its name says. Read again when it changes. */
 export function fromFile(
   path: string,
-  options: FileSourceOptions = {},
+  given: FileSourceOptions = {},
   dependencies: { readonly disk?: Disk; readonly clock?: Clock } = {},
 ): ConfigSource {
+  const options = fileRules.read(given);
   const { disk = systemDisk, clock = systemClock } = dependencies;
   const read = async () => {
     const bytes = await readSmallFile(disk, path);
@@ -120,6 +128,12 @@ export interface KeySourceOptions {
   readonly clock?: Clock;
 }
 
+const rules = new PartRules<KeySourceOptions & Surroundings>("fromKeys", {
+  prefix: Kind.text,
+  timeoutMs: Kind.timeout,
+  ...surroundings,
+});
+
 /** Keys of Portal or etcd; changes count at once. The client stays open. */
 export function fromKeys(client: KeyspaceClient, options: KeySourceOptions): ConfigSource;
 /** @deprecated Use `fromKeys(client, options)`. */
@@ -132,8 +146,13 @@ export function fromKeys(first: object, second: object): ConfigSource {
     "client",
     first,
     second,
+    rules,
   );
   const { client, prefix, timeoutMs = 10_000, clock = systemClock } = options;
+  if (prefix === undefined) {
+    const text = 'Cannot read keys as configuration: give { prefix: "/config/app/" }';
+    throw new StatusError(Status.INVALID_ARGUMENT, text);
+  }
   const name = `the keys under ${prefix}`;
   const open = async (listener: SourceListener, signal: AbortSignal) => {
     let isReady = false;

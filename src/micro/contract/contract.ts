@@ -2,6 +2,7 @@
 // schemas or from a protobuf service, and shared by the service and its callers, whose types follow from it.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { Kind } from "../../base/option-rules.ts";
 import type {
   MessageInit,
   MessageOf,
@@ -10,6 +11,7 @@ import type {
   ServiceDefinition,
 } from "../../rpc/grpc/types.ts";
 import type { ProtoType } from "../codec/codec.ts";
+import { PartRules } from "../part-rules.ts";
 import { checkSchema } from "./check-message.ts";
 
 /** How an endpoint is described by schemas of zod, valibot or any library that follows Standard Schema. */
@@ -136,6 +138,13 @@ export function defineService(
   return { name, endpoints };
 }
 
+const specRules = new PartRules<EndpointSpec>("an endpoint", {
+  request: Kind.any,
+  response: Kind.any,
+  stream: Kind.any,
+  idempotent: Kind.any,
+});
+
 function fromSpec(service: string, name: string, spec: EndpointSpec): Endpoint {
   checkName("endpoint", name);
   const kinds = { request: "client-stream", response: "server-stream", both: "bidi" } as const;
@@ -148,6 +157,8 @@ function fromSpec(service: string, name: string, spec: EndpointSpec): Endpoint {
   if (stranger !== undefined && !spec.request && !spec.response) {
     throw new TypeError(`${service}/${name} would drop its messages: give { request, response }`);
   }
+  // Under a misspelt name a schema would be missing, and its messages with it.
+  if (!spec.request || !spec.response) specRules.read({ ...spec });
   return {
     service,
     name,

@@ -2,10 +2,12 @@
 
 import { PerformanceObserver } from "node:perf_hooks";
 import { createLogger, type Logger } from "../../base/log.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { readProcessFacts } from "../../io/process-facts.ts";
 import type { Call } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
+import { PartRules } from "../part-rules.ts";
 import { CallRecord } from "./call-record.ts";
 import type { DebugSpan, DebugStats, LogRequest } from "./debug-contract.ts";
 import { RecentLines } from "./recent-lines.ts";
@@ -18,6 +20,12 @@ export interface DebugOptions {
   /** Gets every log line as well, with its line feed. Default: they are only remembered. */
   readonly write?: (line: string) => void;
 }
+
+const rules = new PartRules<DebugOptions>("a Debug", {
+  linesMax: Kind.number,
+  spansMax: Kind.number,
+  write: Kind.function,
+});
 
 /**
  * Make one for a process, and give it to its services: `portal services stats`, `logs` and `trace` ask for what it has. Whoever may call the
@@ -39,7 +47,7 @@ export class Debug {
     options: DebugOptions = {},
     { clock = systemClock }: { readonly clock?: Clock } = {},
   ) {
-    const { linesMax = 1_000, spansMax = 1_000, write } = options;
+    const { linesMax = 1_000, spansMax = 1_000, write } = rules.read(options);
     this.#calls = new CallRecord(spansMax, clock);
     this.#lines = new RecentLines(linesMax, clock);
     this.log = createLogger(

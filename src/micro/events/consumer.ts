@@ -5,9 +5,11 @@
 import { backoffDelayMs } from "../../base/backoff.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { mayBeIgnored } from "../../base/may-be-ignored.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { Wakeup } from "../../base/wakeup.ts";
 import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
 import { ProcessHold } from "../../io/process-hold.ts";
+import { aboveZero, PartRules } from "../part-rules.ts";
 import { deadLetter, isDeadLetterTopic } from "./dead-letters.ts";
 import type { StoredMessage, TakenMessage, TopicReader, Topics } from "./topics.ts";
 
@@ -41,6 +43,18 @@ export interface Delivery extends StoredMessage {
   reject(error: unknown): Promise<void>;
 }
 
+export const consumerKinds = {
+  ackWaitMs: Kind.timeout,
+  attemptsMax: Kind.number,
+  retryDelay: Kind.either(Kind.object, Kind.duration),
+  pendingMax: aboveZero,
+};
+
+const delayRules = new PartRules<{ minMs?: number; maxMs?: number }>("retryDelay", {
+  minMs: Kind.timeout,
+  maxMs: Kind.timeout,
+});
+
 export class Consumer implements AsyncDisposable {
   readonly topic: string;
   readonly #group: string | undefined;
@@ -70,7 +84,7 @@ export class Consumer implements AsyncDisposable {
     this.#options = {
       ackWaitMs: options.ackWaitMs ?? 30_000,
       attemptsMax: options.attemptsMax ?? 10,
-      retryDelay: options.retryDelay ?? { minMs: 200, maxMs: 60_000 },
+      retryDelay: delaysOf(options.retryDelay ?? {}),
       pendingMax: options.pendingMax ?? 100,
     };
   }
@@ -228,4 +242,11 @@ export class Consumer implements AsyncDisposable {
     this.#room.wake();
     return timer !== undefined;
   }
+}
+
+/** Programs without types give one of the two, or a number for both. */
+function delaysOf(given: number | { readonly minMs?: number; readonly maxMs?: number }) {
+  if (typeof given === "number") return { minMs: given, maxMs: given };
+  const { minMs = 200, maxMs = Math.max(minMs, 60_000) } = delayRules.read(given);
+  return { minMs, maxMs };
 }

@@ -2,27 +2,27 @@
 // of groups, now or later. The topics may be in memory, Portal or etcd.
 
 import { isBytes } from "../../base/given-bytes.ts";
-import { insteadOf, LenientRules } from "../../base/lenient-rules.ts";
+import { insteadOf } from "../../base/lenient-rules.ts";
 import { Kind } from "../../base/option-rules.ts";
+import { Status, StatusError } from "../../base/status.ts";
 import { topicOf } from "../broker/typed-messages.ts";
 import { standardCodecs } from "../codec/codecs.ts";
 import type { Topic } from "../contract/topic.ts";
+import { PartRules, surroundings } from "../part-rules.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
+import { consumerKinds } from "./consumer.ts";
 import { deadLetterTopic, replayDeadLetters } from "./dead-letters.ts";
 import { type ConsumeOptions, EventStream, type EventsDependencies } from "./event-stream.ts";
 import type { StartAt, StoredMessage } from "./topics.ts";
 
-const consumeRules = new LenientRules<ConsumeOptions>(
+const consumeRules = new PartRules<ConsumeOptions>(
   "consume",
   {
     group: Kind.any,
     from: Kind.any,
     signal: Kind.signal,
-    ackWaitMs: Kind.timeout,
-    attemptsMax: Kind.number,
-    retryDelay: Kind.object,
-    pendingMax: Kind.number,
+    ...consumerKinds,
   },
   {
     queue: insteadOf("group"),
@@ -30,6 +30,8 @@ const consumeRules = new LenientRules<ConsumeOptions>(
     fromBeginning: insteadOf("from", 'give from: "beginning"'),
   },
 );
+
+const rules = new PartRules<EventsDependencies>("Events", { topics: Kind.object, ...surroundings });
 
 /**
  * ```ts
@@ -45,7 +47,11 @@ export class Events {
   readonly #dependencies: EventsDependencies;
 
   constructor(dependencies: EventsDependencies) {
-    this.#dependencies = dependencies;
+    if (typeof dependencies?.topics?.publish !== "function") {
+      const text = "Cannot make Events without topics: give { topics: new PortalTopics(client) }";
+      throw new StatusError(Status.INVALID_ARGUMENT, text);
+    }
+    this.#dependencies = rules.read(dependencies);
   }
 
   /** Bytes are sent as they are, all else as JSON. Resolves to the event's id when it is kept. */

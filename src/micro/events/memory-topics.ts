@@ -1,8 +1,10 @@
 // Topics in the memory of one process. Each keeps its latest messages, bounded in number, bytes and age; who reads more
 // slowly than that misses the oldest ones. Groups stay, with what they have not read, as long as the topic does.
 
+import { type Logger } from "../../base/log.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { aboveZero, PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import {
   checkMessage,
   checkName,
@@ -36,13 +38,25 @@ interface Kept extends StoredMessage {
   readonly group: string | undefined;
 }
 
+const rules = new PartRules<MemoryTopicsOptions & Surroundings>("MemoryTopics", {
+  messagesMax: aboveZero,
+  bytesMax: aboveZero,
+  ageMsMax: aboveZero,
+  topicsMax: aboveZero,
+  ...surroundings,
+});
+
 export class MemoryTopics implements Topics {
   readonly name = "memory";
   readonly #options: Required<MemoryTopicsOptions>;
   readonly #clock: Clock;
   readonly #topics = new Map<string, MemoryTopic>();
 
-  constructor(options: MemoryTopicsOptions = {}, dependencies: { readonly clock?: Clock } = {}) {
+  constructor(
+    given: MemoryTopicsOptions & { readonly log?: Logger } = {},
+    dependencies: { readonly clock?: Clock; readonly log?: Logger } = {},
+  ) {
+    const options = rules.read(given);
     this.#options = {
       messagesMax: options.messagesMax ?? 10_000,
       bytesMax: options.bytesMax ?? 16 * 1024 * 1024,

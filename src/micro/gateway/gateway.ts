@@ -1,12 +1,16 @@
 // Services for those who speak plain HTTP: `POST /greeter/hello` with JSON calls the endpoint "hello" of any instance of "greeter" that the
 // registry knows. Messages pass as they are; the service reads and checks them.
 
+import { hint } from "../../base/lenient-rules.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
+import { Kind } from "../../base/option-rules.ts";
+import { Status, StatusError } from "../../base/status.ts";
 import { requestsAreStreamed } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
 import { NetworkClient, type NetworkClientOptions } from "../client/network-client.ts";
 import { bytesCodec } from "../codec/bytes-codec.ts";
 import type { Endpoint } from "../contract/contract.ts";
+import { PartRules } from "../part-rules.ts";
 import type { Registry } from "../registry/registry.ts";
 import {
   openStatusPages,
@@ -24,6 +28,7 @@ import type {
   Socket,
   TransportListener,
 } from "../transport/transport.ts";
+import { readListen } from "../transport/transport-rules.ts";
 import { Catalogue } from "./catalogue.ts";
 import { handingOn } from "./handed-on.ts";
 
@@ -49,6 +54,22 @@ export interface GatewayOptions {
   readonly log?: Logger;
 }
 
+const rules = new PartRules<GatewayOptions>(
+  "a gateway",
+  {
+    registry: Kind.object,
+    address: Kind.text,
+    listen: Kind.object,
+    expose: Kind.function,
+    middleware: Kind.listOf(Kind.function),
+    client: Kind.object,
+    pages: Kind.object,
+    drainMs: Kind.timeout,
+    log: Kind.object,
+  },
+  { port: hint('give address: "host:port"'), tls: hint("give listen: { tls }") },
+);
+
 /**
  * ```ts
  * const gateway = new Gateway({ registry, address: "0.0.0.0:8080" });
@@ -62,7 +83,12 @@ export class Gateway implements CallHandler {
   #listener: TransportListener | undefined;
   #pages: StatusPages | undefined;
 
-  constructor(options: GatewayOptions) {
+  constructor(given: GatewayOptions) {
+    const options = rules.read(given);
+    if (options.registry === undefined) {
+      const text = "Cannot make a gateway without a registry: give { registry }";
+      throw new StatusError(Status.INVALID_ARGUMENT, text);
+    }
     const { registry, middleware = [], client, log = silentLogger } = options;
     this.#options = options;
     this.#catalogue = new Catalogue({ registry, log: log.named("gateway") });
@@ -89,7 +115,7 @@ export class Gateway implements CallHandler {
     try {
       if (pages !== undefined) this.#pages = await openStatusPages(pages, this);
       await this.#catalogue.start();
-      this.#listener = await new HttpTransport().listen(address, this, listen);
+      this.#listener = await new HttpTransport().listen(address, this, readListen(listen));
     } catch (error) {
       await this.close();
       throw error;

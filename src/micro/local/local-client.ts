@@ -5,7 +5,7 @@ import type { Broker } from "../broker/broker.ts";
 import { publishTo } from "../broker/typed-messages.ts";
 import { type Call, requestsAreStreamed } from "../call/call.ts";
 import { mapEach } from "../call/message-streams.ts";
-import { callRules } from "../client/call-rules.ts";
+import { callRules, publishRules } from "../client/call-rules.ts";
 import type {
   CallOptions,
   Client,
@@ -62,7 +62,12 @@ export class LocalClient implements Client {
     value: Value,
     options: PublishOptions = {},
   ): Promise<void> {
-    return publishTo(this.#broker, topic, value, this.#calls.headersFor(options.headers));
+    return publishTo(
+      this.#broker,
+      topic,
+      value,
+      this.#calls.headersFor(publishRules.read(options).headers),
+    );
   }
 
   async close(): Promise<void> {}

@@ -1,9 +1,11 @@
 // Keeps one endpoint from taking everything: so many calls of it at a time, some more wait for their turn, the rest is refused.
 
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Call } from "../call/call.ts";
 import { abortReason } from "../call/call-time.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
+import { PartRules } from "../part-rules.ts";
 
 export interface BulkheadOptions {
   /** Calls of one endpoint at a time. Default 10. */
@@ -18,8 +20,14 @@ interface Compartment {
   readonly waiting: Set<() => void>;
 }
 
+const rules = new PartRules<BulkheadOptions>("bulkhead", {
+  running: Kind.number,
+  queued: Kind.number,
+});
+
 /** For a client or a server; each endpoint has a bulkhead of its own. A call that waits gives up with its signal. */
-export function bulkhead({ running = 10, queued = 100 }: BulkheadOptions = {}): Middleware {
+export function bulkhead(options: BulkheadOptions = {}): Middleware {
+  const { running = 10, queued = 100 } = rules.read(options);
   const compartments = new Map<string, Compartment>();
 
   const leave = (name: string, compartment: Compartment) => {

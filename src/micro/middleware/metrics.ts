@@ -1,7 +1,10 @@
 // Prometheus metrics of calls, at whichever end: how many, how long, how they ended, and how many are under way.
 
 import { Gauge, Histogram, type Registry, register } from "prom-client";
+import { hint } from "../../base/lenient-rules.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
+import { PartRules } from "../part-rules.ts";
 
 export interface MetricsOptions {
   /** Default: prom-client's own. */
@@ -12,12 +15,18 @@ export interface MetricsOptions {
 
 const defaultBuckets = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30];
 
+const rules = new PartRules<MetricsOptions>(
+  "metrics",
+  { register: Kind.object, buckets: Kind.any },
+  { registry: hint("give register") },
+);
+
 /**
  * `micro_call_seconds{side,service,endpoint,code}`, a histogram whose count is the number of calls, and `micro_calls_running{side,service,
  * endpoint}`. A stream is measured to its end. Can be used many times with the same register.
  */
 export function metrics(options: MetricsOptions = {}): Middleware {
-  const { register: registry = register, buckets = defaultBuckets } = options;
+  const { register: registry = register, buckets = defaultBuckets } = rules.read(options);
   const labels = ["side", "service", "endpoint"];
   const seconds =
     (registry.getSingleMetric("micro_call_seconds") as Histogram | undefined) ??

@@ -1,25 +1,35 @@
 // So many calls per second, and no more.
 
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { TokenBucket } from "../../base/token-bucket.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import type { Call } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
+import { PartRules } from "../part-rules.ts";
 
 export interface RateLimitOptions {
   readonly perSecond: number;
   /** At once, after a quiet time. Default: as many as in a second. */
   readonly burst?: number;
   /** Calls with the same text share a limit, e.g. `(call) => call.headers["x-tenant"] ?? ""`. Default: each endpoint has its own. */
-  readonly by?: (call: Call) => string;
+  readonly by?: (call: Call) => string | Promise<string>;
   readonly clock?: Clock;
 }
 
 /** Callers who stay away are forgotten; when so many are active, they share what is left of the oldest. */
 const bucketsMax = 10_000;
 
+const rules = new PartRules<RateLimitOptions>("rateLimit", {
+  perSecond: Kind.number,
+  burst: Kind.number,
+  by: Kind.function,
+  clock: Kind.object,
+});
+
 /** For a client or a server. Calls over the limit fail with RESOURCE_EXHAUSTED. */
-export function rateLimit(options: RateLimitOptions): Middleware {
+export function rateLimit(given: RateLimitOptions): Middleware {
+  const options = rules.read(given);
   const { perSecond, burst = Math.max(1, perSecond), clock = systemClock } = options;
   if (!(perSecond >= 0))
     throw new TypeError(`A rate limit needs perSecond, a number: it is ${perSecond}`);
@@ -27,8 +37,9 @@ export function rateLimit(options: RateLimitOptions): Middleware {
   const buckets = new Map<string, TokenBucket>();
 
   return async (call, next) => {
+    // As a promise, each call would have a limit of its own.
+    const name = await by(call);
     const nowMs = clock.now();
-    const name = by(call);
     let bucket = buckets.get(name);
     if (bucket === undefined) {
       if (buckets.size >= bucketsMax) forgetOne(buckets, nowMs);

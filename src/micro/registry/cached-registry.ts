@@ -3,9 +3,11 @@
 
 import { outsideOfCalls } from "../../base/call-context.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { StatusError } from "../../base/status.ts";
 import { ClosedError } from "../../client/errors.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import { CachedService } from "./cached-service.ts";
 import type { WatchOptions } from "./event-hub.ts";
@@ -33,6 +35,13 @@ export interface CachedRegistryDependencies {
 /** A registry that is away is not asked more often, whatever the number of calls. */
 const retryMs = 5_000;
 const namesMs = 1_000;
+
+const rules = new PartRules<CachedRegistryOptions & Surroundings>("a CachedRegistry", {
+  staleMs: Kind.timeout,
+  refreshMs: Kind.timeout,
+  servicesMax: Kind.number,
+  ...surroundings,
+});
 
 /**
  * ```ts
@@ -63,6 +72,7 @@ export class CachedRegistry implements Registry {
       "registry",
       first,
       second,
+      rules,
     );
     const { registry } = options;
     this.name = registry.name;

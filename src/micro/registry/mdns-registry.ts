@@ -3,10 +3,12 @@
 
 import { randomBytes } from "node:crypto";
 import { type Logger, silentLogger } from "../../base/log.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { repeat } from "../../base/repeat.ts";
 import { ClosedError } from "../../client/errors.ts";
 import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
 import { delay } from "../../io/delay.ts";
+import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { EventHub, type WatchOptions } from "./event-hub.ts";
 import {
   type Announced,
@@ -46,6 +48,14 @@ const answerDelayMs = 20;
 /** Records that go into one packet: most networks carry 1,500 bytes in one piece. */
 const packetBytes = 1_300;
 
+const rules = new PartRules<MdnsRegistryOptions & Surroundings>("an MdnsRegistry", {
+  interface: Kind.text,
+  port: Kind.number,
+  answerMs: Kind.timeout,
+  nodesMax: Kind.number,
+  ...surroundings,
+});
+
 export class MdnsRegistry implements Registry {
   readonly name = "mdns";
   readonly isLocal = true;
@@ -65,10 +75,14 @@ export class MdnsRegistry implements Registry {
   #isFull = false;
   #isClosed = false;
 
-  constructor(options: MdnsRegistryOptions = {}, dependencies: MdnsRegistryDependencies = {}) {
+  constructor(
+    given: MdnsRegistryOptions & MdnsRegistryDependencies = {},
+    dependencies: MdnsRegistryDependencies = {},
+  ) {
+    const options = { ...rules.read(given), ...dependencies };
     this.#options = options;
-    this.#clock = dependencies.clock ?? systemClock;
-    this.#log = (dependencies.log ?? silentLogger).named("registry");
+    this.#clock = options.clock ?? systemClock;
+    this.#log = (options.log ?? silentLogger).named("registry");
   }
 
   async register(service: ServiceRecord, options: RegisterOptions = {}): Promise<void> {

@@ -1,7 +1,9 @@
 // A registry within one process, for tests and for services that live together. Those who are given the same
 // `MemoryServices` see each other.
 
+import { Kind } from "../../base/option-rules.ts";
 import { ClosedError } from "../../client/errors.ts";
+import { PartRules } from "../part-rules.ts";
 import { type EventFeed, EventHub, type WatchOptions } from "./event-hub.ts";
 import type { Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
 import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts";
@@ -14,6 +16,10 @@ export class MemoryServices {
   /** @deprecated Use `watch` of a MemoryRegistry. */
   readonly events = new EventHub();
 }
+
+const rules = new PartRules<{ services?: MemoryServices }>("a MemoryRegistry", {
+  services: Kind.object,
+});
 
 /**
  * ```ts
@@ -31,7 +37,7 @@ export class MemoryRegistry implements Registry {
 
   /** Without `services`, it shares with nobody. */
   constructor(options: { readonly services?: MemoryServices } = {}) {
-    this.#services = options.services ?? new MemoryServices();
+    this.#services = rules.read(options).services ?? new MemoryServices();
   }
 
   async register(service: ServiceRecord): Promise<void> {

@@ -2,6 +2,7 @@
 // nodes of a process hang on one lease, renewed on one stream; a lease that is lost is replaced, and the keys with it.
 
 import { type Logger, silentLogger } from "../../base/log.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { Client } from "../../client/client.ts";
 import { ClosedError } from "../../client/errors.ts";
@@ -11,6 +12,7 @@ import type { KeyspaceClient } from "../../client/keyspace-client.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
+import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import { EventFeed, type WatchOptions } from "./event-hub.ts";
 import { nameOf } from "./not-found.ts";
@@ -39,6 +41,12 @@ const answerMs = 5_000;
 const watchStartMs = 2_500;
 /** At the end nobody waits for a store that does not answer: leases run out by themselves. */
 const closeMs = 2_000;
+
+const rules = new PartRules<PortalRegistryOptions & Surroundings>("a PortalRegistry", {
+  prefix: Kind.text,
+  ttlMs: Kind.timeout,
+  ...surroundings,
+});
 
 /**
  * ```ts
@@ -73,6 +81,7 @@ export class PortalRegistry implements Registry {
       "client",
       first,
       second,
+      rules,
     );
     const { client } = options;
     if (client instanceof Client) this.address = client.endpoints.join(", ");

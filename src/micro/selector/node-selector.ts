@@ -1,7 +1,9 @@
 // Chooses the node for each call: from what the registry lists, by a strategy, past nodes that do not answer. A killed
 // instance is out of use with the first call that fails there, long before the registry forgets it.
 
+import { Kind } from "../../base/option-rules.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { CachedRegistry } from "../registry/cached-registry.ts";
 import { nodeNotFound, serviceNotFound } from "../registry/not-found.ts";
 import type { Registry, ServiceNode, ServiceRecord } from "../registry/registry.ts";
@@ -34,6 +36,14 @@ interface Pool {
 /** Services of which marks are kept. The one whose nodes changed longest ago is forgotten first. */
 const poolsMax = 1_000;
 
+const rules = new PartRules<
+  NodeSelectorOptions & Pick<NodeSelectorDependencies, "random"> & Surroundings
+>("a NodeSelector", {
+  strategy: Kind.either(Kind.oneOf(...Object.keys(strategies)), Kind.function),
+  random: Kind.function,
+  ...surroundings,
+});
+
 /**
  * ```ts
  * const selector = new NodeSelector(registry, { strategy: "leastLoaded" });
@@ -61,6 +71,7 @@ export class NodeSelector implements Selector {
       "registry",
       first,
       second,
+      rules,
     );
     const { strategy = "random" } = options;
     this.#strategy = typeof strategy === "function" ? strategy : strategies[strategy];

@@ -19,6 +19,7 @@ import type { Registry, ServiceRecord } from "../registry/registry.ts";
 import { advertised } from "../transport/calls/address.ts";
 import { standardTransports } from "../transport/standard-transports.ts";
 import type { ListenOptions, Transport, TransportListener } from "../transport/transport.ts";
+import { readListen } from "../transport/transport-rules.ts";
 import { CallReceiver } from "./call-receiver.ts";
 import { describeEndpoints } from "./describe-contract.ts";
 import { type Handlers, HandlerTable, type ServerOptions } from "./handler-table.ts";
@@ -134,7 +135,7 @@ export class NetworkServer implements Server {
   async start(): Promise<void> {
     const { codecs = standardCodecs, address = "127.0.0.1:0", listen } = this.#options;
     const receiver = new CallReceiver(this.#handlers, codecs);
-    this.#listener = await this.#transport.listen(address, receiver, listen);
+    this.#listener = await this.#transport.listen(address, receiver, readListen(listen));
     try {
       await this.#subscribers.start();
       await this.#registration.start(this.#contracts.map((contract) => this.#record(contract)));

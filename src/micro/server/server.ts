@@ -8,6 +8,8 @@ import type { Handlers } from "./handler-table.ts";
 export interface SubscriberOptions {
   /** Subscribers that name the same queue share the messages. Default: each gets all. */
   readonly queue?: string;
+  /** How many handlers run side by side. Default 1. */
+  readonly handlersMax?: number;
 }
 
 export interface Server {

@@ -1,11 +1,15 @@
 // The topics that a server hears. Messages go through the same middleware as calls.
 
+import { hint } from "../../base/lenient-rules.ts";
 import type { Logger } from "../../base/log.ts";
+import { Kind } from "../../base/option-rules.ts";
 import type { Broker, BrokerEvent, Subscription } from "../broker/broker.ts";
+import { checkHandler } from "../broker/handler-errors.ts";
 import { needBroker, readMessage } from "../broker/typed-messages.ts";
 import { type Call, runWithin } from "../call/call.ts";
 import { type Middleware, runThrough } from "../call/middleware.ts";
 import type { Topic } from "../contract/topic.ts";
+import { PartRules } from "../part-rules.ts";
 import type { SubscriberOptions } from "./server.ts";
 
 interface Subscriber {
@@ -13,6 +17,12 @@ interface Subscriber {
   readonly handler: (value: never, call: Call) => unknown;
   readonly options: SubscriberOptions;
 }
+
+const rules = new PartRules<SubscriberOptions>(
+  "a service's subscribe",
+  { queue: Kind.any, handlersMax: Kind.number },
+  { group: hint("give queue, or each subscriber gets every message") },
+);
 
 export class Subscribers {
   readonly #broker: Broker | undefined;
@@ -29,7 +39,8 @@ export class Subscribers {
   }
 
   add(subscriber: Subscriber): void {
-    this.#wanted.push(subscriber);
+    checkHandler(subscriber.topic.name, subscriber.handler);
+    this.#wanted.push({ ...subscriber, options: rules.read(subscriber.options) });
   }
 
   /** Rejects when a topic can not be heard; then none is. */
@@ -43,7 +54,7 @@ export class Subscribers {
           name,
           (event) => this.#deliver(subscriber, event),
           {
-            ...(subscriber.options.queue !== undefined && { queue: subscriber.options.queue }),
+            ...subscriber.options,
             // Without a log here the broker tells it.
             ...(log && {
               onError: (error) => log.error("a subscriber failed", { topic: name, error }),

@@ -1,12 +1,13 @@
 // A service as a program: what it offers, where it listens and is found, and the order in which it starts and stops.
 
-import { insteadOf, LenientRules } from "../../base/lenient-rules.ts";
+import { insteadOf } from "../../base/lenient-rules.ts";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Call } from "../call/call.ts";
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
+import { PartRules } from "../part-rules.ts";
 import { waitForServices } from "../registry/wait-for-services.ts";
 import { checkHandlers, type Handlers } from "../server/handler-table.ts";
 import { NetworkServer, type NetworkServerOptions } from "../server/network-server.ts";
@@ -34,7 +35,7 @@ export interface ServiceOptions extends NetworkServerOptions {
   readonly server?: Server;
 }
 
-const rules = new LenientRules<ServiceOptions>(
+const rules = new PartRules<ServiceOptions>(
   "a service",
   {
     registry: Kind.object,

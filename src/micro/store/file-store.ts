@@ -4,11 +4,13 @@
 
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Bytes } from "../../client/bytes.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { type Disk, systemDisk } from "../../io/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/text-file.ts";
+import { PartRules } from "../part-rules.ts";
 import { type Expiry, FileExpiry } from "./file-expiry.ts";
 import {
   checkKey,
@@ -17,9 +19,11 @@ import {
   compareKeys,
   type ListOptions,
   listLimit,
+  listRules,
   type Store,
   type StoreOptions,
   StoreRecord,
+  storeKinds,
   type WriteOptions,
 } from "./store.ts";
 
@@ -42,6 +46,8 @@ const ending = ".record";
 /** File systems take names of 255 bytes. */
 const nameBytesMax = 255 - ending.length;
 
+const rules = new PartRules<FileStoreOptions>("a FileStore", { folder: Kind.text, ...storeKinds });
+
 export class FileStore implements Store {
   readonly name = "file";
   readonly #options: FileStoreOptions;
@@ -50,7 +56,8 @@ export class FileStore implements Store {
   readonly #expiry: FileExpiry;
   readonly #folder: string;
 
-  constructor(options: FileStoreOptions, dependencies: FileStoreDependencies = {}) {
+  constructor(given: FileStoreOptions, dependencies: FileStoreDependencies = {}) {
+    const options = rules.read(given);
     const { folder, service = "default", table = "default" } = options;
     this.#options = options;
     this.#disk = dependencies.disk ?? systemDisk;
@@ -96,7 +103,8 @@ export class FileStore implements Store {
     return (await this.records(options)).map(({ key }) => key);
   }
 
-  async records(options: ListOptions = {}): Promise<readonly StoreRecord[]> {
+  async records(given: ListOptions = {}): Promise<readonly StoreRecord[]> {
+    const options = listRules.read(given);
     const files = await this.#disk.list(this.#folder);
     const keys = files.flatMap((file) => this.#keyOf(file) ?? []);
     const { limit = listLimit } = options;

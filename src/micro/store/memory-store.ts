@@ -1,18 +1,22 @@
 // A store in the memory of one process: it ends with it, and has a bound. Whoever is given the same object, or a table of
 // it, shares the records.
 
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Bytes } from "../../client/bytes.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { PartRules } from "../part-rules.ts";
 import {
   checkKey,
   checkRecord,
   choose,
   compareKeys,
   type ListOptions,
+  listRules,
   type Store,
   type StoreOptions,
   StoreRecord,
+  storeKinds,
   type WriteOptions,
 } from "./store.ts";
 
@@ -34,6 +38,11 @@ interface Shared {
   bytes: number;
 }
 
+const rules = new PartRules<MemoryStoreOptions & StoreOptions>("a MemoryStore", {
+  bytesMax: Kind.number,
+  ...storeKinds,
+});
+
 export class MemoryStore implements Store {
   readonly name = "memory";
   readonly #shared: Shared;
@@ -46,7 +55,7 @@ export class MemoryStore implements Store {
     options: MemoryStoreOptions = {},
     dependencies: { readonly clock?: Clock; readonly shared?: Shared } = {},
   ) {
-    const { table = "default", bytesMax = 64 * 1024 * 1024 } = options;
+    const { table = "default", bytesMax = 64 * 1024 * 1024 } = rules.read(options);
     const { clock = systemClock } = dependencies;
     this.#shared = dependencies.shared ?? { tables: new Map(), bytesMax, clock, bytes: 0 };
     this.#records = this.#shared.tables.get(table) ?? new Map();
@@ -54,6 +63,7 @@ export class MemoryStore implements Store {
   }
 
   async read(key: string): Promise<StoreRecord | undefined> {
+    if (key && typeof key !== "string") checkKey(key);
     const kept = this.#records.get(key);
     if (kept && kept.expiresAtMs > this.#shared.clock.now()) return copyOf(kept.record);
     this.#remove(key);
@@ -84,7 +94,7 @@ export class MemoryStore implements Store {
 
   async list(options: ListOptions = {}): Promise<readonly string[]> {
     this.#dropExpired();
-    return choose([...this.#records.keys()].sort(compareKeys), options);
+    return choose([...this.#records.keys()].sort(compareKeys), listRules.read(options));
   }
 
   async records(options: ListOptions = {}): Promise<readonly StoreRecord[]> {

@@ -1,10 +1,13 @@
 // A store in Portal or etcd, for all instances of a service: a key for each record. What expires hangs on a lease, which
 // records that were written about the same time share.
 
+import { hint } from "../../base/lenient-rules.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { type Bytes, toBytes } from "../../client/bytes.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
 import { prefixEnd } from "../../client/key-range.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
+import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import { SharedLeases } from "./shared-leases.ts";
 import {
@@ -13,9 +16,11 @@ import {
   compareKeys,
   type ListOptions,
   listLimit,
+  listRules,
   type Store,
   type StoreOptions,
   StoreRecord,
+  storeKinds,
   type WriteOptions,
 } from "./store.ts";
 
@@ -29,6 +34,12 @@ export interface PortalStoreDependencies {
   readonly client: KeyspaceClient;
   readonly clock?: Clock;
 }
+
+const rules = new PartRules<PortalStoreOptions & Surroundings>(
+  "a PortalStore",
+  { prefix: Kind.text, ...storeKinds, ...surroundings },
+  { ttlMs: hint("give it to write") },
+);
 
 export class PortalStore implements Store {
   readonly name = "portal";
@@ -47,6 +58,7 @@ export class PortalStore implements Store {
       "client",
       first,
       second,
+      rules,
     );
     const { prefix = "/micro/store/", service = "default", table = "default" } = options;
     this.#options = options;
@@ -88,7 +100,8 @@ export class PortalStore implements Store {
   }
 
   table(name: string): PortalStore {
-    return new PortalStore(this.#options.client, { ...this.#options, table: name });
+    const { client, ...options } = this.#options;
+    return new PortalStore(client, { ...options, table: name });
   }
 
   async close(): Promise<void> {}
@@ -98,7 +111,7 @@ export class PortalStore implements Store {
   }
 
   async #find(options: ListOptions, keysOnly: boolean): Promise<readonly StoreRecord[]> {
-    const { prefix = "", suffix = "", after, limit = listLimit } = options;
+    const { prefix = "", suffix = "", after, limit = listLimit } = listRules.read(options);
     const found: StoreRecord[] = [];
     if (limit <= 0) return found;
     const isWithin = after !== undefined && compareKeys(after, prefix) >= 0;

@@ -3,10 +3,12 @@
 
 import { bytesOf } from "../../base/given-bytes.ts";
 import { checkText } from "../../base/given-text.ts";
-import { insteadOf, LenientRules } from "../../base/lenient-rules.ts";
+import { insteadOf } from "../../base/lenient-rules.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { ttlOptions } from "../../base/ttl.ts";
 import { type Bytes, toText } from "../../client/bytes.ts";
+import { PartRules } from "../part-rules.ts";
 
 export interface StoreOptions {
   /** Services do not see each other's records. Default "default". */
@@ -72,7 +74,22 @@ const valueBytesMax = 512 * 1024;
 /** How many `list` gives when it is not told. */
 export const listLimit = 1_000;
 
-const writeRules = new LenientRules<WriteOptions>(
+/** Numbers and ids of databases have a text. A promise has none: all who gave one would share a table. */
+const name = {
+  wanted: "a string",
+  accepts: (value: unknown) => !/^\[object \w+\]$/.test(String(value)),
+};
+
+export const storeKinds = { service: name, table: name };
+
+export const listRules = new PartRules<ListOptions>("list", {
+  prefix: name,
+  suffix: name,
+  after: Kind.text,
+  limit: Kind.number,
+});
+
+const writeRules = new PartRules<WriteOptions>(
   "write",
   { ttlMs: Kind.timeout },
   { ttl: insteadOf("ttlMs"), ttlSeconds: insteadOf("ttlMs") },
@@ -90,7 +107,8 @@ export function checkRecord(
     const text = `Cannot write ${key}: it has ${bytes.length} bytes, ${valueBytesMax} are allowed. Divide it`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
-  const { ttlMs = Number.POSITIVE_INFINITY } = writeRules.read(options);
+
+  const { ttlMs = Number.POSITIVE_INFINITY } = writeRules.read(ttlOptions(options));
   if (ttlMs > 0)
     return { bytes: new Uint8Array(bytes), ttlMs: Number.isFinite(ttlMs) ? ttlMs : undefined };
   const text = `Cannot write ${key} for ${ttlMs} ms: give a time above 0, or none`;

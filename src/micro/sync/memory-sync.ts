@@ -2,7 +2,14 @@
 // shares them.
 
 import { Status, StatusError } from "../../base/status.ts";
-import { keyOf, type Sync, type SyncLeadership, type SyncLock, type SyncOptions } from "./sync.ts";
+import {
+  keyOf,
+  type Sync,
+  type SyncLeadership,
+  type SyncLock,
+  type SyncOptions,
+  syncRules,
+} from "./sync.ts";
 
 /** Who wait for one thing, the holder first. */
 type Line = Turn[];
@@ -15,7 +22,7 @@ export class MemorySync implements Sync {
   #revision = 0;
 
   async lock(name: string, options: SyncOptions = {}): Promise<SyncLock> {
-    return this.#join(keyOf("lock", name), name, options.signal);
+    return this.#join(keyOf("lock", name), name, syncRules.read(options).signal);
   }
 
   async tryLock(name: string, options: SyncOptions = {}): Promise<SyncLock | undefined> {
@@ -23,7 +30,7 @@ export class MemorySync implements Sync {
   }
 
   async lead(name: string, candidate: string, options: SyncOptions = {}): Promise<SyncLeadership> {
-    return this.#join(keyOf("leader", name), candidate, options.signal);
+    return this.#join(keyOf("leader", name), candidate, syncRules.read(options).signal);
   }
 
   async leader(name: string): Promise<string | undefined> {

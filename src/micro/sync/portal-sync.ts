@@ -1,14 +1,30 @@
 // Locks and leaders in Portal or etcd: the client's own, under a prefix of the toolkit.
 
+import { hint } from "../../base/lenient-rules.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { leaseSecondsOf } from "../../base/ttl.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
+import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
-import { keyOf, type Sync, type SyncLeadership, type SyncLock, type SyncOptions } from "./sync.ts";
+import {
+  keyOf,
+  type Sync,
+  type SyncLeadership,
+  type SyncLock,
+  type SyncOptions,
+  syncRules,
+} from "./sync.ts";
 
 export interface PortalSyncOptions {
   /** Before all keys. Default "/micro/sync/". */
   readonly prefix?: string;
 }
+
+const rules = new PartRules<PortalSyncOptions & Surroundings>(
+  "a PortalSync",
+  { prefix: Kind.bytes, ...surroundings },
+  { ttlMs: hint("give it to lock or lead") },
+);
 
 export class PortalSync implements Sync {
   readonly name = "portal";
@@ -23,6 +39,7 @@ export class PortalSync implements Sync {
       "client",
       first,
       second,
+      rules,
     );
     this.#client = options.client.namespace(options.prefix ?? "/micro/sync/");
   }
@@ -51,7 +68,8 @@ export class PortalSync implements Sync {
   }
 }
 
-function withTtl(options: SyncOptions): SyncOptions {
+function withTtl(given: SyncOptions): SyncOptions {
+  const options = { ...given, ...syncRules.read(given) };
   const { ttlSeconds: _, ...rest } = options;
   return { ...rest, ttlMs: 1_000 * leaseSecondsOf(options, 10) };
 }

@@ -2,7 +2,10 @@
 // has is told by a signal; hand it to the work.
 
 import { typeName } from "../../base/given-bytes.ts";
+import { hint } from "../../base/lenient-rules.ts";
+import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { PartRules } from "../part-rules.ts";
 
 export interface SyncOptions {
   /** Stops waiting. */
@@ -48,6 +51,12 @@ export interface Sync {
   leader(name: string): Promise<string | undefined>;
   close(): Promise<void>;
 }
+
+export const syncRules = new PartRules<SyncOptions>(
+  "lock and lead",
+  { signal: Kind.signal, ttlMs: Kind.timeout, ttlSeconds: Kind.number },
+  { timeoutMs: hint("give signal: AbortSignal.timeout(ms)") },
+);
 
 /** Throws INVALID_ARGUMENT for what is no name: all who gave such a one would share "undefined" or "[object Object]". */
 export function keyOf(kind: "lock" | "leader", name: string): string {

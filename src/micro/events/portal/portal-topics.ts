@@ -2,9 +2,11 @@
 // number; see `retention.ts`. How a group shares a topic is in `group-reader.ts`.
 
 import { type Logger, silentLogger } from "../../../base/log.ts";
+import { Kind } from "../../../base/option-rules.ts";
 import { leaseSecondsOf } from "../../../base/ttl.ts";
 import { KeptKeys, type KeyspaceClient } from "../../../client/index.ts";
 import { type Clock, systemClock } from "../../../io/clock.ts";
+import { aboveZero, PartRules, type Surroundings, surroundings } from "../../part-rules.ts";
 import { requiredFirst } from "../../required-first.ts";
 import { encodeMessage } from "../message-bytes.ts";
 import {
@@ -46,6 +48,19 @@ export interface PortalTopicsDependencies {
   readonly log?: Logger;
 }
 
+export const topicsKinds = {
+  prefix: Kind.bytes,
+  messagesMax: aboveZero,
+  ageMsMax: aboveZero,
+  ttlMs: Kind.timeout,
+  ttlSeconds: Kind.number,
+};
+
+const rules = new PartRules<PortalTopicsOptions & Surroundings>("PortalTopics", {
+  ...topicsKinds,
+  ...surroundings,
+});
+
 export class PortalTopics implements Topics {
   readonly name = "portal";
   readonly #world: Required<PortalTopicsDependencies>;
@@ -63,6 +78,7 @@ export class PortalTopics implements Topics {
       "client",
       first,
       second,
+      rules,
     );
     const { clock = systemClock, log = silentLogger } = options;
     const client = options.client.namespace(options.prefix ?? "/micro/topics/");
