@@ -6,6 +6,7 @@ import { ClientRules } from "./call-options.ts";
 import { isCompacted } from "./errors.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { KeyspaceClient } from "./keyspace-client.ts";
+import { watchUntilSetBack } from "./set-back.ts";
 
 export interface Entry {
   readonly key: string;
@@ -70,9 +71,12 @@ export class ClientKeySource implements KeySource {
     revision: number,
     signal: AbortSignal,
   ): AsyncGenerator<readonly KeyChange[], void> {
-    const watcher = this.#client.watch({ prefix }, { startRevision: revision + 1, signal });
+    const batches = watchUntilSetBack(this.#client, prefix, {
+      startRevision: revision + 1,
+      signal,
+    });
     try {
-      for await (const { events } of watcher.batches()) {
+      for await (const { events } of batches) {
         yield events.map(({ type, kv }) => ({ type, entry: this.#entry(kv) }));
       }
     } catch (error) {

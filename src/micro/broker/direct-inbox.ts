@@ -84,12 +84,15 @@ export class DirectInbox implements CallHandler {
           place.id,
           kept.map(({ id }) => id),
         );
-        if (queue === undefined) return;
+
         let lost = 0;
         for (const message of subscriber.waiting()) {
-          if (!(await this.#passOn(place, queue, message))) lost++;
+          if (queue === undefined || !(await this.#passOn(place, queue, message))) lost++;
         }
-        const reason = `no other subscriber of the queue ${queue} takes what was waiting`;
+        const reason =
+          queue === undefined
+            ? "the subscription was closed while they were waiting"
+            : `no other subscriber of the queue ${queue} takes what was waiting`;
         if (lost > 0) this.#lost.tell(place.topic, reason, lost);
       },
     };

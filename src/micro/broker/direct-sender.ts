@@ -50,7 +50,8 @@ export class DirectSender {
   }
 
   async publish(topic: string, { headers, body }: TopicMessage): Promise<void> {
-    const message = { headers, body, id: crypto.randomUUID(), attempt: 1 };
+    // A copy: its owner may change it while the subscribers are looked up.
+    const message = { headers, body: new Uint8Array(body), id: crypto.randomUUID(), attempt: 1 };
     const queues = new Map<string, ServiceNode[]>();
     const sending: Promise<void>[] = [];
     for (const node of await this.#subscribers(topic)) {
@@ -113,7 +114,13 @@ export class DirectSender {
     try {
       await this.#send(node, message);
     } catch (error) {
-      this.#log.warn("a subscriber misses a message", { topic, node: node.address, error });
+      // One that is full says so itself.
+      const isFull = error instanceof StatusError && error.code === Status.RESOURCE_EXHAUSTED;
+      this.#log[isFull ? "warn" : "error"]("a subscriber misses a message", {
+        topic,
+        node: node.address,
+        error,
+      });
     }
   }
 

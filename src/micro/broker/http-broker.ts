@@ -5,8 +5,9 @@
 import { randomBytes } from "node:crypto";
 import { outsideOfCalls } from "../../base/call-context.ts";
 import { hint } from "../../base/lenient-rules.ts";
-import { type Logger, silentLogger } from "../../base/log.ts";
+import { type Logger } from "../../base/log.ts";
 import { Kind } from "../../base/option-rules.ts";
+import { warningLog } from "../../base/text-log.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { consumerKinds } from "../events/consumer.ts";
@@ -88,7 +89,7 @@ export class HttpBroker implements Broker {
     this.#options = options;
     this.#registry = registry;
     this.#transport = options.transport ?? new HttpTransport(clock);
-    this.#log = (options.log ?? silentLogger).named("broker");
+    this.#log = (options.log ?? warningLog(clock)).named("broker");
     const { timeoutMs = 5_000, tls } = options;
     const world = { registry, transport: this.#transport, log: this.#log };
     this.#sender = new DirectSender({ timeoutMs, ...(tls && { tls }) }, world);
@@ -158,6 +159,7 @@ export class HttpBroker implements Broker {
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([...this.#subscriptions].map((subscription) => subscription.close()));
+    // Who subscribed was told if there is no listener.
     const listener = await this.#listening?.catch(() => undefined);
     await listener?.close(1_000);
     await this.#sender.close();

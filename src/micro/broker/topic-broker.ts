@@ -1,12 +1,11 @@
 // A broker over kept topics: a subscription is a consumer whose messages go to a handler, a queue is a group. What is
 // not acknowledged comes again, and what a slow subscriber has not read waits in the topic, not in memory of its own.
 
-import { AsyncLocalStorage } from "node:async_hooks";
 import { type Logger, silentLogger } from "../../base/log.ts";
 import { mayBeIgnored } from "../../base/may-be-ignored.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { Consumer, type ConsumerOptions, type Delivery } from "../events/consumer.ts";
-import { DeliveryLoop } from "../events/delivery-loop.ts";
+import { DeliveryLoop, handling } from "../events/delivery-loop.ts";
 import type { Topics } from "../events/topics.ts";
 import type {
   Broker,
@@ -26,12 +25,6 @@ export interface TopicBrokerDependencies {
 }
 
 export type EventHandler = (event: BrokerEvent) => void | Promise<void>;
-
-/**
- * The subscription whose handler the running code belongs to. One for all of them: each makes every promise of the process slower, for
- * good.
- */
-const handling = new AsyncLocalStorage<TopicSubscription>();
 
 export class TopicBroker implements Broker {
   readonly name: string;

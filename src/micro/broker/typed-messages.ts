@@ -1,5 +1,6 @@
 // Messages of a broker as values: JSON, checked by the topic's schema where they arrive.
 
+import { typeName } from "../../base/given-bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { standardCodecs } from "../codec/codecs.ts";
 import { checkReceived } from "../contract/check-received.ts";
@@ -10,7 +11,10 @@ import type { Broker, BrokerMessage } from "./broker.ts";
 const defaultType = "application/json";
 
 export function topicOf<Value>(topic: string | Topic<Value>): Topic<Value> {
-  return typeof topic === "string" ? { name: topic } : topic;
+  if (typeof topic === "string") return { name: topic };
+  if (typeof topic?.name === "string") return topic;
+  const text = `Cannot use ${typeName(topic)} as a topic: give its name, or what defineTopic gives`;
+  throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
 /** Rejects with FAILED_PRECONDITION when there is no broker. */

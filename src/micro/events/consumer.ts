@@ -3,15 +3,17 @@
 // messages are given out and not acknowledged; beyond that `next` waits.
 
 import { backoffDelayMs } from "../../base/backoff.ts";
-import { type Logger, silentLogger } from "../../base/log.ts";
+import { type Logger } from "../../base/log.ts";
 import { mayBeIgnored } from "../../base/may-be-ignored.ts";
 import { Kind } from "../../base/option-rules.ts";
+import { warningLog } from "../../base/text-log.ts";
 import { Wakeup } from "../../base/wakeup.ts";
 import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
 import { ProcessHold } from "../../io/process-hold.ts";
 import { aboveZero, PartRules } from "../part-rules.ts";
-import { deadLetter, isDeadLetterTopic } from "./dead-letters.ts";
+import { deadLetter } from "./dead-letters.ts";
 import type { StoredMessage, TakenMessage, TopicReader, Topics } from "./topics.ts";
+import { isDeadLetterTopic } from "./topics.ts";
 
 export interface ConsumerOptions {
   /** What is not acknowledged in this time comes again. Default 30,000; Infinity waits for as long as this process lives. */
@@ -80,7 +82,9 @@ export class Consumer implements AsyncDisposable {
     this.#reader = source.reader;
     this.#topics = dependencies.topics;
     this.#clock = dependencies.clock ?? systemClock;
-    this.#log = (dependencies.log ?? silentLogger).named("events", { topic: source.topic });
+    this.#log = (dependencies.log ?? warningLog(this.#clock, "warn")).named("events", {
+      topic: source.topic,
+    });
     this.#options = {
       ackWaitMs: options.ackWaitMs ?? 30_000,
       attemptsMax: options.attemptsMax ?? 10,
@@ -92,6 +96,7 @@ export class Consumer implements AsyncDisposable {
   /** Waits for a message; undefined when the consumer was stopped. */
   next(): Promise<Delivery | undefined> {
     const next = this.#last.then(() => this.#next());
+    // Its caller gets the failure; the next one only waits for its turn.
     this.#last = next.catch(() => undefined);
     return next;
   }
@@ -156,6 +161,8 @@ export class Consumer implements AsyncDisposable {
       void this.#giveBack(taken);
     });
     const { id, headers, body, publishedAtMs } = taken.message;
+    // It stays ours until its next attempt, but an `ack` in a `finally` must not take that away.
+    let isRetried = false;
     return {
       topic: this.topic,
       id,
@@ -165,8 +172,9 @@ export class Consumer implements AsyncDisposable {
       publishedAtMs,
       attempt: taken.attempt,
       // What the store has not heard of comes again, whether somebody waits for it or not.
-      ack: () => mayBeIgnored(this.#ack(taken)),
+      ack: () => (isRetried ? Promise.resolve(false) : mayBeIgnored(this.#ack(taken))),
       retry: async (error) => {
+        isRetried = true;
         if (this.#release(taken)) await this.#retry(taken, error);
       },
       reject: async (error) => {
@@ -190,7 +198,10 @@ export class Consumer implements AsyncDisposable {
   }
 
   async #bury(taken: TakenMessage, error: unknown): Promise<void> {
-    this.#log.error("given up", { id: taken.message.id, attempts: taken.attempt, error });
+    this.#log.error(
+      this.#group === undefined ? "an event is given up" : "an event is a dead letter",
+      { id: taken.message.id, attempts: taken.attempt, error },
+    );
     try {
       if (this.#group !== undefined) {
         const letter = deadLetter(this.topic, this.#group, taken, error);

@@ -3,19 +3,11 @@
 
 import { errorText } from "../../base/error-text.ts";
 import type { TakenMessage, TopicMessage, Topics } from "./topics.ts";
+import { deadLetterTopic, type StartAt } from "./topics.ts";
 
-const infix = "/dead/";
 const headerPrefix = "dead-letter-";
 const errorCharactersMax = 500;
-
-/** Where the dead letters of a group are. */
-export function deadLetterTopic(topic: string, group: string): string {
-  return `${topic}${infix}${group}`;
-}
-
-export function isDeadLetterTopic(topic: string): boolean {
-  return topic.includes(infix);
-}
+const pageLetters = 100;
 
 export function deadLetter(
   topic: string,
@@ -40,9 +32,19 @@ export async function replayDeadLetters(
   group: string,
 ): Promise<number> {
   const from = deadLetterTopic(topic, group);
+  // Only those that are there now: what fails again comes back, and would go round for ever.
+  const ids = new Set<string>();
+  for (let start: StartAt = "beginning"; ; ) {
+    const page = await topics.read(from, { from: start, limit: pageLetters });
+    const last = page.at(-1);
+    for (const { id } of page) ids.add(id);
+    if (last === undefined || page.length < pageLetters) break;
+    start = { after: last.id };
+  }
   let count = 0;
   for (;;) {
-    const letters = await topics.read(from, { from: "beginning", limit: 100 });
+    const page = await topics.read(from, { from: "beginning", limit: pageLetters });
+    const letters = page.filter(({ id }) => ids.has(id));
     if (letters.length === 0) return count;
     for (const { id, headers, body } of letters) {
       const own = Object.entries(headers).filter(([name]) => !name.startsWith(headerPrefix));

@@ -1,8 +1,10 @@
 // Gives what a consumer delivers to a handler, so many at a time and each in a context of its own, until it is stopped.
 // A store that fails is asked again; only a client that is closed ends the loop early.
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { inOwnContext } from "../../base/call-context.ts";
-import { type Logger, silentLogger } from "../../base/log.ts";
+import { type Logger } from "../../base/log.ts";
+import { warningLog } from "../../base/text-log.ts";
 import { Wakeup } from "../../base/wakeup.ts";
 import { hasReason } from "../../client/index.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
@@ -19,6 +21,12 @@ export interface DeliveryLoopOptions {
 
 const retryMs = 1_000;
 
+/**
+ * The subscription or stream whose handler the running code belongs to. One for all of them: each makes every promise of the process
+ * slower, for good.
+ */
+export const handling = new AsyncLocalStorage<object>();
+
 export class DeliveryLoop {
   /** Resolves when no more messages are taken: to the failure, if one is the reason. */
   readonly ended: Promise<unknown>;
@@ -33,7 +41,10 @@ export class DeliveryLoop {
   constructor(
     consumer: Consumer,
     options: DeliveryLoopOptions,
-    { clock = systemClock, log = silentLogger }: { readonly clock?: Clock; readonly log?: Logger },
+    {
+      clock = systemClock,
+      log = warningLog(clock, "warn"),
+    }: { readonly clock?: Clock; readonly log?: Logger },
   ) {
     this.#consumer = consumer;
     this.#options = options;

@@ -4,16 +4,15 @@ import { setMaxListeners } from "node:events";
 import { callAbortController } from "../../base/call-signal.ts";
 import type { Logger } from "../../base/log.ts";
 import { mayBeIgnored } from "../../base/may-be-ignored.ts";
-import { Kind, OptionRules } from "../../base/option-rules.ts";
+import { givenOptions, Kind, OptionRules } from "../../base/option-rules.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
 import { checkHandler, tellOfFailure } from "../broker/handler-errors.ts";
-import { LostMessages } from "../broker/lost-messages.ts";
 import { readMessage, topicOf } from "../broker/typed-messages.ts";
 import type { Topic } from "../contract/topic.ts";
 import { untilSignal } from "../service/until-signal.ts";
 import { Consumer, type ConsumerOptions, type Delivery } from "./consumer.ts";
-import { DeliveryLoop } from "./delivery-loop.ts";
+import { DeliveryLoop, handling } from "./delivery-loop.ts";
 import type { StartAt, Topics } from "./topics.ts";
 
 export interface EventsDependencies {
@@ -67,11 +66,10 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
   readonly #signal: AbortSignal | undefined;
   readonly #dependencies: EventsDependencies;
   readonly #hasAckWait: boolean;
-  /** Where there are neither dead letters nor a log that tell of an event which is not valid. */
-  readonly #lost: LostMessages | undefined;
+
   /** Once `run` was called: what stops it, and resolves when it has ended. */
   #stopRun: (() => Promise<void>) | undefined;
-  readonly #onAbort = () => void this.close().catch(() => undefined);
+  readonly #onAbort = () => void this.close();
 
   /** @internal */
   constructor(
@@ -82,10 +80,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     this.#topic = topic;
     this.#dependencies = dependencies;
     this.#hasAckWait = options.ackWaitMs !== undefined;
-    const isTold = options.group !== undefined || dependencies.log !== undefined;
-    this.#lost = isTold
-      ? undefined
-      : new LostMessages(dependencies.clock ?? systemClock, undefined);
+
     this.#opening = open(topicOf(topic).name, options, dependencies);
     this.ready = this.#opening.then(() => undefined);
     this.ready.catch(() => undefined); // Nobody has to wait for it.
@@ -132,7 +127,8 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     const running = this.#runUntil(ending, handler, options).finally(() => stop.abort());
     this.#stopRun = () => {
       stop.abort();
-      return running;
+      // A handler that waited for the end would wait for itself.
+      return handling.getStore() === this ? Promise.resolve() : running;
     };
     await running;
   }
@@ -152,7 +148,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     handler: ConsumeHandler<Value>,
     options: RunOptions,
   ): Promise<void> {
-    const { handlersMax = 1, drainMs = 5_000 } = options;
+    const { handlersMax = 1, drainMs = 5_000 } = givenOptions(options);
     const { clock = systemClock, log } = this.#dependencies;
     await using consumer = await this.#opening;
     // A handler that runs is at work, however long it takes.
@@ -162,13 +158,8 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     const handle = async (delivery: Delivery) => {
       const event = await this.#read(delivery);
       if (event === undefined) return;
-      let isRetried = false;
-      const retry = (error?: unknown) => {
-        isRetried = true;
-        return event.retry(error);
-      };
-      await handler({ ...event, retry }, { signal: late.signal });
-      if (!isRetried && !late.signal.aborted) await event.ack();
+      await handling.run(this, handler, event, { signal: late.signal });
+      if (!late.signal.aborted) await event.ack();
     };
     const onError = (error: unknown, delivery: Delivery) =>
       tellOfFailure(error, delivery, options, log);
@@ -185,7 +176,6 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     try {
       return { ...delivery, value: await readMessage(this.#topic, delivery) };
     } catch (error) {
-      this.#lost?.tell(delivery.topic, String(error));
       await delivery.reject(error);
       return undefined;
     }

@@ -12,9 +12,10 @@ import { PartRules, surroundings } from "../part-rules.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 import { consumerKinds } from "./consumer.ts";
-import { deadLetterTopic, replayDeadLetters } from "./dead-letters.ts";
+import { replayDeadLetters } from "./dead-letters.ts";
 import { type ConsumeOptions, EventStream, type EventsDependencies } from "./event-stream.ts";
 import type { StartAt, StoredMessage } from "./topics.ts";
+import { deadLetterTopic } from "./topics.ts";
 
 const consumeRules = new PartRules<ConsumeOptions>(
   "consume",
@@ -87,7 +88,7 @@ export class Events {
   }
 
   /** What a group has given up, oldest first. Their headers say why: `dead-letter-error`. */
-  deadLetters(
+  async deadLetters(
     topic: string | Topic,
     group: string,
     limit = 100,

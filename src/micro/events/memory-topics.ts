@@ -3,12 +3,14 @@
 
 import { type Logger } from "../../base/log.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { warningLog } from "../../base/text-log.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { aboveZero, PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import {
   checkMessage,
   checkName,
   checkStart,
+  checkTopic,
   type PublishOptions,
   type ReaderOptions,
   type ReadPageOptions,
@@ -50,6 +52,7 @@ export class MemoryTopics implements Topics {
   readonly name = "memory";
   readonly #options: Required<MemoryTopicsOptions>;
   readonly #clock: Clock;
+  readonly #log: Logger;
   readonly #topics = new Map<string, MemoryTopic>();
 
   constructor(
@@ -64,6 +67,7 @@ export class MemoryTopics implements Topics {
       topicsMax: options.topicsMax ?? 10_000,
     };
     this.#clock = dependencies.clock ?? systemClock;
+    this.#log = (options.log ?? dependencies.log ?? warningLog(this.#clock)).named("events");
   }
 
   async publish(
@@ -71,6 +75,7 @@ export class MemoryTopics implements Topics {
     message: TopicMessage,
     options: PublishOptions = {},
   ): Promise<string> {
+    checkTopic(topic);
     const checked = checkMessage(topic, message);
     return this.#topic(topic).publish(checked, options.group);
   }
@@ -101,9 +106,13 @@ export class MemoryTopics implements Topics {
   #topic(name: string): MemoryTopic {
     const found = this.#topics.get(name);
     if (found) return found;
-    checkName("topic", name);
+    checkTopic(name);
     if (this.#topics.size >= this.#options.topicsMax) this.#dropIdle();
-    const topic = new MemoryTopic(this.#options, this.#clock);
+    const topic = new MemoryTopic(
+      this.#options,
+      this.#clock,
+      this.#log.named("events", { topic: name }),
+    );
     this.#topics.set(name, topic);
     return topic;
   }
@@ -119,14 +128,18 @@ export class MemoryTopics implements Topics {
 class MemoryTopic {
   readonly #options: Required<MemoryTopicsOptions>;
   readonly #clock: Clock;
+  readonly #log: Logger;
   /** By sequence, oldest first. */
   readonly #messages = new Map<number, Kept>();
   readonly #groups = new Map<string, MemoryGroup>();
   readonly #waiting = new Set<() => void>();
   #bytes = 0;
   #last = 0;
+  /** The last one that had to go for a limit. */
+  #trimmed = 0;
 
-  constructor(options: Required<MemoryTopicsOptions>, clock: Clock) {
+  constructor(options: Required<MemoryTopicsOptions>, clock: Clock, log: Logger) {
+    this.#log = log;
     this.#options = options;
     this.#clock = clock;
   }
@@ -154,7 +167,7 @@ class MemoryTopic {
   group(name: string | undefined, from: StartAt): MemoryGroup {
     const found = name === undefined ? undefined : this.#groups.get(name);
     if (found) return found;
-    const group = new MemoryGroup(this, name, this.#before(from));
+    const group = new MemoryGroup(this, name, Math.max(this.#trimmed, this.#before(from)));
     if (name !== undefined) this.#groups.set(name, group);
     return group;
   }
@@ -178,9 +191,20 @@ class MemoryTopic {
     for (const id of ids) this.#drop(this.#messages.get(Number(id)));
   }
 
+  /** Where a reader that was at `sequence` goes on. It is told when it has missed something. */
+  catchUp(sequence: number, group: string | undefined): number {
+    this.#trim();
+    const count = this.#trimmed - sequence;
+    if (count <= 0) return sequence;
+    this.#log.error("events were deleted before they were read; raise the limits of the topics", {
+      group,
+      count,
+    });
+    return this.#trimmed;
+  }
+
   /** The first message after `sequence` that is there and meant for `group`. */
   after(sequence: number, group: string | undefined): Kept | undefined {
-    this.#trim();
     const [first] = this.#messages.keys();
     for (let next = Math.max(sequence + 1, first ?? 0); next <= this.#last; next++) {
       const message = this.#messages.get(next);
@@ -226,6 +250,7 @@ class MemoryTopic {
     for (const message of this.#messages.values()) {
       const fits = this.#messages.size <= messagesMax && this.#bytes <= bytesMax;
       if (fits && message.keptAtMs >= oldestMs) return;
+      this.#trimmed = message.sequence;
       this.#drop(message);
     }
   }
@@ -258,6 +283,7 @@ class MemoryGroup {
       signal.throwIfAborted();
       const again = this.#again.shift();
       if (again) return { message: again.message, attempt: again.attempt + 1 };
+      this.#at = this.#topic.catchUp(this.#at, this.#name);
       const message = this.#topic.after(this.#at, this.#name);
       if (message) {
         this.#at = message.sequence;

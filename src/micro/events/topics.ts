@@ -77,15 +77,28 @@ export interface Topics {
 const nameCharactersMax = 255;
 const bodyBytesMax = 1024 * 1024;
 const headerBytesMax = 16 * 1024;
+/** Room for what a dead letter says beside the headers that it had. */
+const deadLetterHeaderBytes = 1024;
+const deadInfix = "/dead/";
 
 /** Throws INVALID_ARGUMENT for a topic or group that no store takes. */
 export function checkName(what: "topic" | "group", name: string): void {
   checkText(`The name of a ${what}`, name, nameCharactersMax);
 }
 
+/** As `checkName`. The dead letters of a group are named after both their topic and the group. */
+export function checkTopic(name: string): void {
+  const isDead = typeof name === "string" && isDeadLetterTopic(name);
+  checkText("The name of a topic", name, (isDead ? 3 : 1) * nameCharactersMax);
+}
+
 /** The message with its body as bytes. Throws RESOURCE_EXHAUSTED for what is larger than every store takes. */
 export function checkMessage(topic: string, message: TopicMessage): TopicMessage {
-  const { headers = {} } = message;
+  const { headers = {} } = message ?? {};
+  if (message?.body === undefined) {
+    const text = `Cannot publish to ${topic}: give { headers, body }, or publish values with Events or a client`;
+    throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+  }
   const body = bytesOf(message.body, `Cannot publish to ${topic}`);
   let headerBytes = 0;
   for (const [name, value] of headerEntries(headers)) {
@@ -95,6 +108,7 @@ export function checkMessage(topic: string, message: TopicMessage): TopicMessage
     }
     headerBytes += name.length + value.length;
   }
+  if (isDeadLetterTopic(topic)) headerBytes -= deadLetterHeaderBytes;
   if (body.length <= bodyBytesMax && headerBytes <= headerBytesMax)
     return { headers: Object.fromEntries(headerEntries(headers)), body };
   const sizes = `${body.length} bytes and ${headerBytes} of headers, ${bodyBytesMax} and ${headerBytesMax} are allowed`;
@@ -108,4 +122,14 @@ export function checkStart(from: StartAt): void {
   if (from instanceof Date ? !Number.isNaN(from.getTime()) : /^\d/.test(from?.after)) return;
   const text = `Cannot read from ${inspect(from)}: give "new", "beginning", a Date, or { after } with the id of an event`;
   throw new StatusError(Status.INVALID_ARGUMENT, text);
+}
+
+/** Where the dead letters of a group are. */
+export function deadLetterTopic(topic: string, group: string): string {
+  checkName("group", group);
+  return `${topic}${deadInfix}${group}`;
+}
+
+export function isDeadLetterTopic(topic: string): boolean {
+  return topic.includes(deadInfix);
 }

@@ -16,6 +16,7 @@ import {
   op,
 } from "../../../client/index.ts";
 import type { Clock, Timer } from "../../../io/clock.ts";
+import { atMost } from "../../../io/delay.ts";
 import type { StoredMessage, TakenMessage, TopicReader } from "../topics.ts";
 import { type Claim, GroupClaims } from "./group-claims.ts";
 import { type Candidate, decodeWork, GroupPicture } from "./group-picture.ts";
@@ -41,6 +42,8 @@ const forgetMessages = 100;
 const forgetMs = 1_000;
 /** Keys that one transaction may delete. */
 const forgottenMax = 1_000;
+/** A store that does not answer holds up no stop for longer. */
+const leaveMs = 2_000;
 
 export class GroupReader implements TopicReader {
   readonly #topic: TopicKeys;
@@ -52,8 +55,11 @@ export class GroupReader implements TopicReader {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #claims: GroupClaims;
-  readonly #picture: GroupPicture;
-  readonly #views: readonly LiveView[];
+  #picture: GroupPicture;
+  #views: readonly LiveView[];
+  /** How far each view had come when it was last looked at. */
+  #reached: readonly number[] = [];
+  #isSetBack = false;
   readonly #backoff = new Backoff({ initialMs: 20, maxMs: 5_000, jitter: "half" });
   /** Claimed, and not taken yet. */
   readonly #ready: { readonly message: StoredMessage; readonly claim: Claim }[] = [];
@@ -77,14 +83,7 @@ export class GroupReader implements TopicReader {
     this.#log = log.named("events", { group: place.group });
     this.#claims = new GroupClaims(this.#keys, this.#id, client);
     this.#picture = new GroupPicture(place.group, this.#id, place.at);
-    const follow = (prefix: string, store: ClientKeySource) => {
-      const onChange = (changes: readonly KeyChange[]) => this.#changed(changes);
-      return new LiveView({ prefixes: [prefix], onChange }, { store, clock, log });
-    };
-    this.#views = [
-      follow(this.#keys.prefix, new ClientKeySource(client)),
-      follow(this.#topic.log, new ClientKeySource(client, { keysOnly: true })),
-    ];
+    this.#views = this.#follow();
   }
 
   /** `start` is asked for the revision after which a group begins that is not there yet. */
@@ -95,19 +94,14 @@ export class GroupReader implements TopicReader {
     dependencies: GroupDependencies,
   ): Promise<GroupReader> {
     const { client, kept } = dependencies;
-    const { at } = topic.group(group);
-    let found = await client.get(at);
-    if (found === undefined) {
-      const create = op.put(at, revisionText(await start()));
-      await client.txn().when(compare.missing(at)).do(create).commit({ repeatable: true });
-      found = await client.get(at);
-    }
-    const reader = new GroupReader({ topic, group, at: Number(found?.text) }, dependencies);
+    const at = await placeOf(client, topic.group(group), start);
+    const reader = new GroupReader({ topic, group, at }, dependencies);
     try {
       await kept.put(reader.#keys.member(reader.#id), "");
       await Promise.all(reader.#views.map((view) => view.ready));
       return reader;
     } catch (error) {
+      // The first failure is the one to tell.
       await reader.close().catch(() => undefined);
       throw error;
     }
@@ -116,6 +110,8 @@ export class GroupReader implements TopicReader {
   async take(signal: AbortSignal): Promise<TakenMessage> {
     for (;;) {
       signal.throwIfAborted();
+      this.#noteReached();
+      if (this.#isSetBack) await this.#beginAnew();
       const ready = this.#ready.shift();
       if (ready) return this.#taken(ready.message, ready.claim);
       const next = this.#picture.next(this.#clock.now(), this.#batchSize());
@@ -143,8 +139,43 @@ export class GroupReader implements TopicReader {
       unseen.map((claim) => this.#settle({ ...claim, attempt: claim.attempt - 1 }, false)),
     );
     // Everything that it has is free with this.
-    const left = unlessClosed(this.#kept.delete(this.#keys.member(this.#id)));
-    await Promise.all([left, ...this.#views.map((view) => view.close())]);
+    const left = unlessClosed(this.#kept.delete(this.#keys.member(this.#id))).catch(
+      (error: unknown) => this.#log.warn("cannot leave the group, the lease will do it", { error }),
+    );
+    await Promise.all([
+      atMost(this.#clock, leaveMs, left),
+      ...this.#views.map((view) => view.close()),
+    ]);
+  }
+
+  #follow(): LiveView[] {
+    const onChange = (changes: readonly KeyChange[]) => this.#changed(changes);
+    const follow = (prefix: string, keysOnly: boolean) => {
+      const store = new ClientKeySource(this.#client, { keysOnly });
+      return new LiveView(
+        { prefixes: [prefix], onChange },
+        { store, clock: this.#clock, log: this.#log },
+      );
+    };
+    return [follow(this.#keys.prefix, false), follow(this.#topic.log, true)];
+  }
+
+  #noteReached(): void {
+    const reached = this.#views.map(({ revision }) => revision);
+    this.#isSetBack ||= reached.some((revision, i) => revision < (this.#reached[i] ?? 0));
+    this.#reached = reached;
+  }
+
+  /** The revisions that are known here mean other messages now. */
+  async #beginAnew(): Promise<void> {
+    this.#log.error("the store was set back: the group goes on from what it has there");
+    const at = await placeOf(this.#client, this.#keys, async () => 0);
+    await this.#kept.put(this.#keys.member(this.#id), "");
+    await Promise.all(this.#views.map((view) => view.close()));
+    this.#picture = new GroupPicture(this.#group, this.#id, at);
+    this.#views = this.#follow();
+    this.#reached = [];
+    this.#isSetBack = false;
   }
 
   /** One at a time, and more while they are taken as fast as they come: what waits here is not there for others. */
@@ -179,12 +210,11 @@ export class GroupReader implements TopicReader {
 
   /** Somebody has deleted what the group knew. */
   async #createAgain(): Promise<void> {
-    const { at } = this.#keys;
-    await this.#client
-      .txn()
-      .when(compare.missing(at))
-      .do(op.put(at, revisionText(this.#picture.at)))
-      .commit({ repeatable: true });
+    const reached = Math.max(...this.#reached);
+    const { revision } = await this.#client.kv.count(this.#keys.at);
+    this.#isSetBack ||= revision < reached;
+    if (this.#isSetBack) return;
+    await placeOf(this.#client, this.#keys, async () => this.#picture.at);
     await this.#kept.put(this.#keys.member(this.#id), "");
   }
 
@@ -236,6 +266,7 @@ export class GroupReader implements TopicReader {
 
   #changed(changes: readonly KeyChange[]): void {
     const { at, claims, members } = this.#keys;
+    this.#noteReached();
     let membersChanged = false;
     for (const { type, entry } of changes) {
       const { key, modRevision } = entry;
@@ -284,4 +315,17 @@ export class GroupReader implements TopicReader {
       if (ms !== Number.POSITIVE_INFINITY) timer = this.#clock.setTimer(ms, done, { unref: true });
     });
   }
+}
+
+/** Up to where a group has settled everything. `start` says it for one that is not there yet. */
+async function placeOf(
+  client: KeyspaceClient,
+  { at }: GroupKeys,
+  start: () => Promise<number>,
+): Promise<number> {
+  const found = await client.get(at);
+  if (found !== undefined) return Number(found.text);
+  const create = op.put(at, revisionText(await start()));
+  await client.txn().when(compare.missing(at)).do(create).commit({ repeatable: true });
+  return Number((await client.get(at))?.text);
 }

@@ -6,6 +6,7 @@ import { type Logger, silentLogger } from "../../../base/log.ts";
 import type { KeyspaceClient, KeyValue } from "../../../client/index.ts";
 import { isCompacted } from "../../../client/index.ts";
 import { PageSize } from "../../../client/page-size.ts";
+import { watchUntilSetBack } from "../../../client/set-back.ts";
 import type { Clock } from "../../../io/clock.ts";
 import { delay } from "../../../io/delay.ts";
 import { decodeMessage } from "../message-bytes.ts";
@@ -57,6 +58,14 @@ async function* follow(
   while (!signal.aborted) {
     try {
       const page = await readAfter(client, keys, position.at, size.limit);
+      if (page.revision < position.at) {
+        // Nobody knows what of it is new.
+        log.error("the store was set back: the topic is read from its beginning", {
+          keys: keys.log,
+        });
+        position.at = 0;
+        continue;
+      }
       for (const kv of page.kvs) {
         position.at = kv.createRevision;
         const message = messageOf(keys, kv);
@@ -69,12 +78,14 @@ async function* follow(
       }
       position.at = Math.max(position.at, page.revision);
       const options = { startRevision: position.at + 1, ignore: "deletes", signal } as const;
-      const watcher = client.watch({ prefix: keys.log }, { ...options, bufferedEventsMax });
-      for await (const { kv } of watcher) {
-        position.at = kv.modRevision;
-        // A publisher that was not sure has written the same again.
-        const message = kv.version === 1 ? messageOf(keys, kv) : undefined;
-        if (message) yield message;
+      const batches = watchUntilSetBack(client, keys.log, { ...options, bufferedEventsMax });
+      for await (const { events } of batches) {
+        for (const { kv } of events) {
+          position.at = kv.modRevision;
+          // A publisher that was not sure has written the same again.
+          const message = kv.version === 1 ? messageOf(keys, kv) : undefined;
+          if (message) yield message;
+        }
       }
     } catch (error) {
       if (signal.aborted) return;
@@ -130,6 +141,7 @@ export class LogReader implements TopicReader {
 
   async close(): Promise<void> {
     this.#stop.abort();
+    // Nobody waits for that message any more.
     this.#next?.catch(() => undefined);
     await this.#messages.return();
   }

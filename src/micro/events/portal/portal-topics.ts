@@ -1,8 +1,9 @@
 // Topics in Portal or etcd: a message is a key, publishing is a put, and readers watch. They are bounded by age and
 // number; see `retention.ts`. How a group shares a topic is in `group-reader.ts`.
 
-import { type Logger, silentLogger } from "../../../base/log.ts";
+import { type Logger } from "../../../base/log.ts";
 import { Kind } from "../../../base/option-rules.ts";
+import { warningLog } from "../../../base/text-log.ts";
 import { leaseSecondsOf } from "../../../base/ttl.ts";
 import { KeptKeys, type KeyspaceClient } from "../../../client/index.ts";
 import { type Clock, systemClock } from "../../../io/clock.ts";
@@ -13,6 +14,7 @@ import {
   checkMessage,
   checkName,
   checkStart,
+  checkTopic,
   type PublishOptions,
   type ReaderOptions,
   type ReadPageOptions,
@@ -80,7 +82,7 @@ export class PortalTopics implements Topics {
       second,
       rules,
     );
-    const { clock = systemClock, log = silentLogger } = options;
+    const { clock = systemClock, log = warningLog(clock) } = options;
     const client = options.client.namespace(options.prefix ?? "/micro/topics/");
     this.#world = { client, clock, log };
     const { messagesMax = 10_000, ageMsMax = 24 * 60 * 60 * 1_000 } = options;
@@ -93,7 +95,7 @@ export class PortalTopics implements Topics {
     message: TopicMessage,
     options: PublishOptions = {},
   ): Promise<string> {
-    checkName("topic", topic);
+    checkTopic(topic);
     const value = encodeMessage(checkMessage(topic, message));
     await this.#retention.beforePublishing(topic);
     const keys = new TopicKeys(topic);
@@ -106,7 +108,7 @@ export class PortalTopics implements Topics {
   }
 
   async open(topic: string, { group, from }: ReaderOptions): Promise<TopicReader> {
-    checkName("topic", topic);
+    checkTopic(topic);
     const keys = new TopicKeys(topic);
     if (group === undefined) return new LogReader(keys, await this.#start(keys, from), this.#world);
     checkName("group", group);

@@ -6,10 +6,11 @@
 import { outsideOfCalls } from "../../../base/call-context.ts";
 import { type Logger, silentLogger } from "../../../base/log.ts";
 import { repeat } from "../../../base/repeat.ts";
-import { compare, type KeyspaceClient, op } from "../../../client/index.ts";
+import { compare, type KeyspaceClient, type KeyValue, op } from "../../../client/index.ts";
 import type { Clock, Timer } from "../../../io/clock.ts";
 import { SharedLeases } from "../../store/shared-leases.ts";
 import { TopicKeys } from "./topic-keys.ts";
+import { countUnread } from "./unread.ts";
 
 export interface RetentionOptions {
   readonly messagesMax: number;
@@ -83,7 +84,11 @@ export class Retention {
       if (count <= messagesMax) return count;
       const limit = Math.min(deletedMax, count - messagesMax);
       const order = { sortBy: "createRevision", order: "ascending", keysOnly: true } as const;
-      const { kvs } = await this.#client.getAll({ prefix: keys.log }, { ...order, limit });
+      const oldest = await this.#client.getAll({ prefix: keys.log }, { ...order, limit });
+      // By the count of this very read: others may have deleted what was too much a moment ago.
+      const kvs = oldest.kvs.slice(0, Math.max(0, oldest.count - messagesMax));
+      if (kvs.length === 0) return oldest.count;
+      await this.#tellOfUnread(topic, kvs);
       for (let i = 0; i < kvs.length; i += stepsMax) {
         const deletions = kvs.slice(i, i + stepsMax).map(({ key }) => op.delete(key));
         const txn = this.#client.txn().do(...deletions);
@@ -94,6 +99,20 @@ export class Retention {
 
   close(): void {
     this.#timer?.cancel();
+  }
+
+  async #tellOfUnread(topic: string, doomed: readonly KeyValue[]): Promise<void> {
+    try {
+      for (const [group, count] of await countUnread(this.#client, new TopicKeys(topic), doomed)) {
+        this.#log.error(
+          "events are deleted that a group has not handled; raise messagesMax, or forget the group",
+          { topic, group, count },
+        );
+      }
+    } catch (error) {
+      // A publisher need not have the right to read the groups.
+      this.#log.warn("cannot see how far the groups are", { topic, error });
+    }
   }
 
   #of(topic: string): Publishing {

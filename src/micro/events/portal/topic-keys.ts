@@ -13,11 +13,13 @@ const revisionDigits = 16;
 
 export class TopicKeys {
   readonly log: string;
+  readonly groups: string;
   readonly #topic: string;
 
   constructor(topic: string) {
     this.#topic = encodeURIComponent(topic);
     this.log = `${this.#topic}/log/`;
+    this.groups = `${this.#topic}/groups/`;
   }
 
   newMessage(nowMs: number, group: string | undefined): string {
@@ -35,7 +37,7 @@ export class TopicKeys {
   }
 
   group(group: string): GroupKeys {
-    return new GroupKeys(`${this.#topic}/groups/${encodeURIComponent(group)}/`);
+    return new GroupKeys(`${this.groups}${encodeURIComponent(group)}/`);
   }
 }
 

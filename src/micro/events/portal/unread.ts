@@ -1,0 +1,29 @@
+// Which groups lose something when messages of their topic are deleted.
+
+import type { KeyspaceClient, KeyValue } from "../../../client/index.ts";
+import { decodeWork } from "./group-picture.ts";
+import { isFor, type TopicKeys } from "./topic-keys.ts";
+
+/** By group, how many of `messages` it has not settled; without the groups that have settled all. */
+export async function countUnread(
+  client: KeyspaceClient,
+  keys: TopicKeys,
+  messages: readonly KeyValue[],
+): Promise<Map<string, number>> {
+  const { kvs } = await client.getAll({ prefix: keys.groups });
+  const known = new Map(kvs.map(({ keyText, text }) => [keyText, text]));
+  const counts = new Map<string, number>();
+  for (const [key, at] of known) {
+    const [name = "", last] = key.slice(keys.groups.length).split("/");
+    if (last !== "at") continue;
+    const group = decodeURIComponent(name);
+    const own = keys.group(group);
+    const { length } = messages.filter(({ keyText, createRevision }) => {
+      if (createRevision <= Number(at) || !isFor(keyText, group)) return false;
+      const work = known.get(own.claimOn(createRevision));
+      return work === undefined || !decodeWork(work, 0)?.isDone;
+    });
+    if (length > 0) counts.set(group, length);
+  }
+  return counts;
+}
