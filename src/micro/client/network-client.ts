@@ -179,7 +179,8 @@ export class NetworkClient implements Client {
       kept ?? (await this.#attempts.run(call, time, withHarm(endpoint, options), attempt));
     if (kept === undefined && cacheMs > 0) this.#cache.set(key, reply, cacheMs);
     Object.assign(call.replyHeaders, reply.headers);
-    return codec.decode(reply.body, endpoint.responseType);
+    // Bytes in a message may share their memory with the body, which is kept for others.
+    return codec.decode(cacheMs > 0 ? Buffer.from(reply.body) : reply.body, endpoint.responseType);
   }
 
   #timeOfAttempt(call: Call, time: CallTime, attemptMs: number): CallTime {

@@ -1,10 +1,13 @@
 // Services for those who speak plain HTTP: `POST /greeter/hello` with JSON calls the endpoint "hello" of any instance of "greeter" that the
 // registry knows. Messages pass as they are; the service reads and checks them.
 
+import { isThenable } from "../../base/given-json.ts";
 import { hint } from "../../base/lenient-rules.ts";
-import { type Logger, silentLogger } from "../../base/log.ts";
+import { type Logger } from "../../base/log.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { warningLog } from "../../base/text-log.ts";
+import { systemClock } from "../../io/clock.ts";
 import { requestsAreStreamed } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
 import { NetworkClient, type NetworkClientOptions } from "../client/network-client.ts";
@@ -80,6 +83,8 @@ export class Gateway implements CallHandler {
   readonly #options: GatewayOptions;
   readonly #catalogue: Catalogue;
   readonly #client: NetworkClient;
+  readonly #log: Logger;
+  #opening: Promise<void> | undefined;
   #listener: TransportListener | undefined;
   #pages: StatusPages | undefined;
 
@@ -89,9 +94,10 @@ export class Gateway implements CallHandler {
       const text = "Cannot make a gateway without a registry: give { registry }";
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
-    const { registry, middleware = [], client, log = silentLogger } = options;
+    const { registry, middleware = [], client, log = warningLog(systemClock) } = options;
     this.#options = options;
-    this.#catalogue = new Catalogue({ registry, log: log.named("gateway") });
+    this.#log = log.named("gateway");
+    this.#catalogue = new Catalogue({ registry, log: this.#log });
     this.#client = new NetworkClient({
       ...client,
       registry,
@@ -111,11 +117,9 @@ export class Gateway implements CallHandler {
 
   /** Resolves when it serves everything that is registered. */
   async start(): Promise<void> {
-    const { address = "127.0.0.1:0", listen, pages } = this.#options;
     try {
-      if (pages !== undefined) this.#pages = await openStatusPages(pages, this);
-      await this.#catalogue.start();
-      this.#listener = await new HttpTransport().listen(address, this, readListen(listen));
+      this.#opening ??= this.#open();
+      await this.#opening;
     } catch (error) {
       await this.close();
       throw error;
@@ -123,6 +127,8 @@ export class Gateway implements CallHandler {
   }
 
   async close(): Promise<void> {
+    // What is being opened can be closed only afterwards. A failure goes to who called `start`.
+    if (this.#listener === undefined) await Promise.allSettled([this.#opening]);
     const listener = this.#listener;
     this.#listener = undefined;
     await listener?.close(this.#options.drainMs ?? 5_000);
@@ -159,8 +165,21 @@ export class Gateway implements CallHandler {
     socket.end();
   }
 
+  async #open(): Promise<void> {
+    const { address = "127.0.0.1:0", listen, pages } = this.#options;
+    if (pages !== undefined) this.#pages = await openStatusPages(pages, this);
+    await this.#catalogue.start();
+    this.#listener = await new HttpTransport().listen(address, this, readListen(listen));
+  }
+
   #find(service: string, endpoint: string): Endpoint | undefined {
-    const isExposed = this.#options.expose?.(service) ?? true;
+    const isExposed = this.#options.expose === undefined || this.#options.expose(service);
+    if (isThenable(isExposed)) {
+      this.#log.error(
+        "expose gives a promise, so nothing is exposed; give true or false, or decide in middleware",
+      );
+      return undefined;
+    }
     return isExposed ? this.#catalogue.find(service, endpoint) : undefined;
   }
 

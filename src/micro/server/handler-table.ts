@@ -89,6 +89,9 @@ const mistakeCodes: ReadonlySet<StatusCode> = new Set([
   Status.FAILED_PRECONDITION,
 ]);
 
+/** No answers to a request: a cache's `load` has thrown in another process, or what is stored can not be read. */
+const faultCodes: ReadonlySet<StatusCode> = new Set([Status.UNKNOWN, Status.DATA_LOSS]);
+
 export class HandlerTable {
   readonly #services = new Map<string, Map<string, Served>>();
   readonly #contracts: Contract[] = [];
@@ -159,6 +162,7 @@ export class HandlerTable {
           this.#running--;
         }),
       );
+      if (reply === undefined && endpoint.response) await this.#tellOfNoReply(endpoint);
       if (!repliesAreStreamed(endpoint.kind)) return { reply, headers: call.replyHeaders };
       const messages = iterateWithin(call, reply as AsyncIterable<unknown>);
       return { reply: this.#guard(call, messages), headers: call.replyHeaders };
@@ -222,6 +226,14 @@ export class HandlerTable {
     return mapEach(untilAborted(messages, call.signal), write);
   }
 
+  /** The most common wrong reply, and one that costs nothing to find. The caller's own check refuses it. */
+  async #tellOfNoReply({ service, name, response }: Endpoint): Promise<void> {
+    const what = "There is no reply; is a return missing in the handler or a middleware?";
+    await checkMessage(response, undefined, Status.INTERNAL, what).catch((error: unknown) =>
+      this.#tell(service, name, error),
+    );
+  }
+
   async *#guard(call: Call, messages: AsyncIterable<unknown>): AsyncGenerator<unknown> {
     try {
       yield* messages;
@@ -233,6 +245,7 @@ export class HandlerTable {
   /** What is not meant for callers is logged and stays here. */
   #toStatusError(call: Call, error: unknown): StatusError {
     if (error instanceof StatusError && error.code !== Status.OK && statusName(error.code)) {
+      if (faultCodes.has(error.code)) this.#tell(call.service, call.endpoint, error, error.message);
       if (!error.notExecuted) return error;
       // A step of the handler's own was refused. With its code, the caller would look for the fault in the request.
       if (missingCodes.has(error.code)) {

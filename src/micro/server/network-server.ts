@@ -3,7 +3,8 @@
 
 import { randomBytes } from "node:crypto";
 import { toJson } from "../../base/given-json.ts";
-import { type Logger, silentLogger } from "../../base/log.ts";
+import { type Logger } from "../../base/log.ts";
+import { warningLog } from "../../base/text-log.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost, delay } from "../../io/delay.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
@@ -50,7 +51,7 @@ export interface NetworkServerOptions extends ServerOptions, RegistrationOptions
   /** How long calls under way may go on at a stop. Default 5,000. */
   readonly drainMs?: number;
   readonly clock?: Clock;
-  /** Default: that of `debug`; without one, what handlers throw is a process warning, and nothing else is told. */
+  /** Default: that of `debug`; without one, what goes wrong is a process warning. */
   readonly log?: Logger;
   /**
    * Remembers calls and log lines, and answers who asks for them. All who may call the service may ask, and lines and names can say more than
@@ -83,7 +84,7 @@ export class NetworkServer implements Server {
     this.#options = options;
     this.#transport = options.transport ?? standardTransports()[0];
     this.#clock = clock;
-    this.#log = (given ?? silentLogger).named("service");
+    this.#log = (given ?? warningLog(clock, "warn")).named("service");
     const handlerLog = given && this.#log;
     this.#handlers = new HandlerTable({ ...options, middleware }, { clock, log: handlerLog });
     this.#subscribers = new Subscribers(broker, middleware, handlerLog);

@@ -12,6 +12,8 @@ export interface RegistrationOptions extends RegisterOptions {
   readonly id?: string;
   /** Between two checks. Default 5,000. */
   readonly checkMs?: number;
+  /** A check that takes longer has failed. Default 30,000. */
+  readonly checkTimeoutMs?: number;
 }
 
 export interface RegistrationDependencies {
@@ -48,6 +50,7 @@ export class Registration {
     this.#records = records;
     this.#isStopped = false;
     this.#isHealthy = await this.#check();
+    if (this.#isStopped) return;
     this.#onHealth(this.#isHealthy);
     if (this.#isHealthy) await this.#register();
     else this.#log.warn("not registered yet: the check fails");
@@ -117,11 +120,20 @@ export class Registration {
   }
 
   async #check(): Promise<boolean> {
+    const { check, checkTimeoutMs = 30_000 } = this.#options;
+    if (check === undefined) return true;
+    let timer: Timer | undefined;
+    const late = new Promise<never>((_, reject) => {
+      const fail = () => reject(new Error(`no answer within ${checkTimeoutMs} ms`));
+      timer = this.#clock.setTimer(checkTimeoutMs, fail, { unref: true });
+    });
     try {
-      return (await this.#options.check?.()) ?? true;
+      return (await Promise.race([check.call(this.#options), late])) ?? true;
     } catch (error) {
       this.#log.warn("the check failed", { error });
       return false;
+    } finally {
+      timer?.cancel();
     }
   }
 

@@ -1,9 +1,12 @@
 // A service as a program: what it offers, where it listens and is found, and the order in which it starts and stops.
 
 import { insteadOf } from "../../base/lenient-rules.ts";
-import { type Logger, silentLogger } from "../../base/log.ts";
+import type { Logger } from "../../base/log.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { warningLog } from "../../base/text-log.ts";
+import { systemClock } from "../../io/clock.ts";
+import { atMost } from "../../io/delay.ts";
 import type { Call } from "../call/call.ts";
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
@@ -58,6 +61,7 @@ const rules = new PartRules<ServiceOptions>(
     callsMax: Kind.number,
     check: Kind.function,
     checkMs: Kind.timeout,
+    checkTimeoutMs: Kind.timeout,
     ttlMs: Kind.timeout,
     dependsOn: Kind.listOf(Kind.either(Kind.text, Kind.object)),
     dependsOnTimeoutMs: Kind.timeout,
@@ -87,7 +91,10 @@ export class Service<Types extends TypesByEndpoint> {
   readonly #unwanted = new AbortController();
   #isWaiting = false;
   #hasStarted = false;
+  #hasGivenUpStart = false;
   #stopping: Promise<void> | undefined;
+  /** The start, from `beforeStart` until callers find the service. */
+  #opening: Promise<void> | undefined;
 
   /** Throws a TypeError when a handler is missing or no function. */
   constructor(contract: Contract<Types>, handlers: Handlers<Types>, options: ServiceOptions = {}) {
@@ -131,20 +138,18 @@ export class Service<Types extends TypesByEndpoint> {
     return this.#pages?.address ?? "";
   }
 
-  /** Resolves when callers find it. When that fails, what was begun is taken back. */
+  /** Resolves when callers find it, or it was stopped before. When that fails, what was begun is taken back. */
   async start(): Promise<void> {
     this.#checkNew();
     this.#state = "started";
-    const { server, pages, beforeStart, afterStart } = this.#options;
+    const { server, afterStart } = this.#options;
     this.#server = server ?? new NetworkServer(this.#options);
     try {
       for (const tell of this.#parts) tell(this.#server);
       if (this.#options.dependsOn?.length) await this.#waitForOthers(this.#options.dependsOn);
-      await beforeStart?.();
-      if (pages !== undefined) this.#pages = await openStatusPages(pages, this.#server);
-      await this.#server.start();
-      this.#hasStarted = true;
-      await afterStart?.();
+      this.#opening = this.#open(this.#server);
+      await this.#opening;
+      if (this.#stopping === undefined) await afterStart?.();
     } catch (error) {
       await this.stop().catch((failure: unknown) => {
         this.#log.error("cannot clean up after a start that failed", { error: failure });
@@ -185,7 +190,18 @@ export class Service<Types extends TypesByEndpoint> {
 
   get #log(): Logger {
     const { log, debug } = this.#options;
-    return (log ?? debug?.log ?? silentLogger).named("service");
+    return (log ?? debug?.log ?? warningLog(systemClock)).named("service");
+  }
+
+  async #open(server: Server): Promise<void> {
+    const { pages, beforeStart } = this.#options;
+    await beforeStart?.();
+    if (this.#stopping !== undefined) return;
+    if (pages !== undefined) this.#pages = await openStatusPages(pages, server);
+    await server.start();
+    this.#hasStarted = true;
+    // The stop may have been unable to wait for so long.
+    if (this.#hasGivenUpStart) await Promise.all([server.stop(), this.#pages?.close()]);
   }
 
   async #waitForOthers(services: readonly (string | Contract)[]): Promise<void> {
@@ -199,10 +215,15 @@ export class Service<Types extends TypesByEndpoint> {
   }
 
   async #stop(): Promise<void> {
-    const { beforeStop, afterStop } = this.#options;
+    const { beforeStop, afterStop, drainMs = 5_000, clock = systemClock } = this.#options;
     const wasBegun = this.#state === "started" && !this.#isWaiting;
     this.#unwanted.abort();
     this.#state = "stopped";
+    if (this.#opening !== undefined && !this.#hasStarted) {
+      // What is being opened can be closed only afterwards. A failure goes to who called `start`.
+      await atMost(clock, drainMs, Promise.allSettled([this.#opening]));
+      this.#hasGivenUpStart = true;
+    }
     const steps: (ServiceStep | undefined)[] = [
       this.#hasStarted ? beforeStop : undefined,
       () => this.#server?.stop(),
