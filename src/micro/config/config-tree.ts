@@ -94,8 +94,12 @@ function read(text: string, known: unknown): unknown {
     const truths = new Map([
       ["true", true],
       ["1", true],
+      ["yes", true],
+      ["on", true],
       ["false", false],
       ["0", false],
+      ["no", false],
+      ["off", false],
     ]);
     return truths.get(text.trim().toLowerCase()) ?? text;
   }
@@ -106,7 +110,9 @@ function read(text: string, known: unknown): unknown {
       return text;
     }
   }
-  return Array.isArray(known) ? text.split(",").map((item) => item.trim()) : text;
+  if (!Array.isArray(known)) return text;
+  const items = text.trim() === "" ? [] : text.split(",").map((item) => item.trim());
+  return typeof known[0] === "number" ? items.map((item) => read(item, 0)) : items;
 }
 
 function childOf(node: unknown, name: string): unknown {

@@ -3,9 +3,11 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { type Logger, silentLogger } from "../../base/log.ts";
+import { type Logger } from "../../base/log.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { warningLog } from "../../base/text-log.ts";
+import { systemClock } from "../../io/clock.ts";
 import { checkMessage, checkSchema, validValue } from "../contract/check-message.ts";
 import { PartRules } from "../part-rules.ts";
 import { type ConfigLayer, type ConfigTree, isTree, mergeAll, valueAt } from "./config-tree.ts";
@@ -59,7 +61,7 @@ export class Config implements AsyncDisposable {
   ): Promise<Config> {
     const options = rules.read(given);
     checkSchema("The schema of the configuration", options.schema);
-    const log = (options.log ?? dependencies.log ?? silentLogger).named("config");
+    const log = (options.log ?? dependencies.log ?? warningLog(systemClock)).named("config");
     const config = new Config(options, log);
     try {
       await config.#read(sources.map((source) => (isSource(source) ? source : fromObject(source))));

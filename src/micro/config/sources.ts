@@ -2,12 +2,14 @@
 // source too, for defaults.
 
 import { parse as parseYaml } from "yaml";
+import { errorText } from "../../base/error-text.ts";
 import { typeName } from "../../base/given-bytes.ts";
 import { isThenable } from "../../base/given-json.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { repeat } from "../../base/repeat.ts";
 import { EncodingError, parseSavedText } from "../../base/saved-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { logTo } from "../../base/text-log.ts";
 import { ClientKeySource, type KeyspaceClient, LiveView } from "../../client/index.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
@@ -59,7 +61,8 @@ export function fromFile(
   const { disk = systemDisk, clock = systemClock } = dependencies;
   const read = async () => {
     const bytes = await readSmallFile(disk, path);
-    if (bytes !== undefined || options.isOptional) return bytes ?? Buffer.alloc(0);
+    if (bytes !== undefined) return bytes;
+    if (options.isOptional && !(await isThere(disk, path))) return Buffer.alloc(0);
     const what = `Cannot read the configuration file ${path}: it is not there, or has more than 1 MiB`;
     throw new StatusError(Status.NOT_FOUND, what);
   };
@@ -68,11 +71,16 @@ export function fromFile(
     const layer = parseFile(path, last);
     let told: string | undefined;
     let isLooking = false;
+    let wasEmpty = false;
     const look = async () => {
       if (isLooking) return;
       isLooking = true;
       try {
         const bytes = await read();
+        // A file that is being saved is empty, or missing, for a moment.
+        const mayBeSaved = bytes.length === 0 && !wasEmpty;
+        wasEmpty = bytes.length === 0;
+        if (mayBeSaved) return;
         const isNews = !bytes.equals(last) && !signal.aborted;
         last = bytes; // Also when it is wrong: that is told once.
         if (isNews) listener.changed(parseFile(path, bytes));
@@ -156,6 +164,8 @@ export function fromKeys(first: object, second: object): ConfigSource {
   const name = `the keys under ${prefix}`;
   const open = async (listener: SourceListener, signal: AbortSignal) => {
     let isReady = false;
+    const failed = (line: string) => isReady && listener.failed(line);
+    const log = logTo({ warn: failed, error: failed });
     const read = () => {
       const texts: NamedText[] = [];
       for (const { key, value } of view.under(prefix).values()) {
@@ -168,14 +178,18 @@ export function fromKeys(first: object, second: object): ConfigSource {
     const store = new ClientKeySource(client);
     const view = new LiveView(
       { prefixes: [prefix], bytesMax: 1 << 20, onChange },
-      { store, clock },
+      { store, clock, log },
     );
     signal.addEventListener("abort", () => void view.close(), { once: true });
     await atMost(clock, timeoutMs, view.ready);
     if (view.revision === 0) {
       await view.close();
-      const what = `Cannot read ${name}: there was no answer in ${timeoutMs} ms. Look whether the store can be reached`;
-      throw new StatusError(Status.UNAVAILABLE, what);
+      const why =
+        view.failure === undefined
+          ? "Look whether the store can be reached"
+          : errorText(view.failure);
+      const what = `Cannot read ${name}: there was no answer in ${timeoutMs} ms. ${why}`;
+      throw new StatusError(Status.UNAVAILABLE, what, { cause: view.failure });
     }
     isReady = true;
     return read();
@@ -189,6 +203,13 @@ export function fromObject(tree: ConfigTree): ConfigSource {
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
   return { name: "the defaults", open: async () => tree };
+}
+
+async function isThere(disk: Disk, path: string): Promise<boolean> {
+  // Reading it has told of every other failure.
+  const file = await disk.open(path, "read").catch(() => undefined);
+  await file?.close();
+  return file !== undefined;
 }
 
 function parseFile(path: string, bytes: Buffer): ConfigTree {

@@ -74,7 +74,7 @@ export class FileStore implements Store {
     if (!(await this.#expiry.isOver(record))) {
       return new StoreRecord(key, new Uint8Array(Buffer.from(record.value, "base64")));
     }
-    await this.#disk.remove(path);
+    await this.#removeExpired(path, text);
     return undefined;
   }
 
@@ -85,11 +85,12 @@ export class FileStore implements Store {
     const record: FileRecord = { value: text, ...(await this.#expiry.after(ttlMs)) };
     await this.#disk.makeFolder(this.#folder);
     // Under a name of its own first: somebody else may write the same key.
-    const draft = join(this.#folder, `${randomBytes(8).toString("hex")}.draft`);
+    const draft = this.#draftPath();
     try {
       await writeTextFile(this.#disk, draft, JSON.stringify(record), { durable: true });
       await this.#disk.rename(draft, path);
     } catch (error) {
+      // The first failure is the one to tell.
       await this.#disk.remove(draft).catch(() => undefined);
       throw error;
     }
@@ -127,6 +128,25 @@ export class FileStore implements Store {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Somebody may have written the key since it was read: the file is set aside, and put back unless it is the old one. */
+  async #removeExpired(path: string, expired: string): Promise<void> {
+    const aside = this.#draftPath();
+    try {
+      await this.#disk.rename(path, aside);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === "ENOENT") return;
+      throw error;
+    }
+    const isLatest =
+      (await readTextFile(this.#disk, aside)) !== expired &&
+      (await readTextFile(this.#disk, path)) === undefined;
+    await (isLatest ? this.#disk.rename(aside, path) : this.#disk.remove(aside));
+  }
+
+  #draftPath(): string {
+    return join(this.#folder, `${randomBytes(8).toString("hex")}.draft`);
   }
 
   /** Undefined for a file that no write has made: somebody put it there. */

@@ -112,7 +112,7 @@ export function checkRecord(
   if (ttlMs > 0)
     return { bytes: new Uint8Array(bytes), ttlMs: Number.isFinite(ttlMs) ? ttlMs : undefined };
   const text = `Cannot write ${key} for ${ttlMs} ms: give a time above 0, or none`;
-  throw new StatusError(Status.INVALID_ARGUMENT, text);
+  throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
 export function checkKey(key: string): void {
