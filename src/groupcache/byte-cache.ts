@@ -28,6 +28,8 @@ export type Eviction = keyof typeof policies;
 export const evictions = Object.keys(policies) as readonly Eviction[];
 
 export class ByteCache {
+  /** What the policy leaves for entries. */
+  readonly entryBytesMax: number;
   readonly #bytesMax: number;
   readonly #eviction: Eviction;
   #entries: Entries;
@@ -40,6 +42,7 @@ export class ByteCache {
     this.#bytesMax = bytesMax;
     this.#eviction = eviction;
     this.#entries = this.#makeEntries();
+    this.entryBytesMax = this.freeBytes;
   }
 
   get stats(): CacheStats {

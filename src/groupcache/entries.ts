@@ -33,7 +33,7 @@ export interface Entries {
 const entryBytes = 256;
 
 /** What an entry takes of the cache's bytes. */
-export function sizeOf(entry: CacheEntry, key: string): number {
+export function sizeOf(entry: Pick<CacheEntry, "value">, key: string): number {
   // Two bytes per character at most.
   return entryBytes + 2 * key.length + (entry.value?.length ?? 0);
 }

@@ -6,10 +6,10 @@ import { Registry } from "prom-client";
 import { formatAddress, isWildcardHost } from "../base/address.ts";
 import { typeName } from "../base/given-bytes.ts";
 import { hint, insteadOf, LenientRules } from "../base/lenient-rules.ts";
-import { type Logger, silentLogger } from "../base/log.ts";
+import { type Logger } from "../base/log.ts";
 import { givenOptions, Kind } from "../base/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
-import { asLogger } from "../base/text-log.ts";
+import { asLogger, warningLog } from "../base/text-log.ts";
 import { type Clock, systemClock } from "../io/clock.ts";
 import { type Network, systemNetwork } from "../io/network.ts";
 import type { ChannelOptions } from "../rpc/grpc/client/channel.ts";
@@ -48,7 +48,7 @@ export interface GroupCacheOptions {
   readonly peerTimeoutMs?: number;
   /** Where the metrics go. Default: a registry of its own, see `metrics`. */
   readonly registry?: Registry;
-  /** Default: nothing is written. */
+  /** Default: values that can not be kept as they were given are process warnings. */
   readonly log?: Logger;
 }
 
@@ -154,7 +154,7 @@ export class GroupCache implements AsyncDisposable {
     this.#options = options;
     this.#server = server;
     this.#clock = clock;
-    this.#log = asLogger(options.log ?? silentLogger).named("groupcache", { address });
+    this.#log = asLogger(options.log ?? warningLog(clock)).named("groupcache", { address });
     this.#freeBytes = options.bytesMax ?? 1024 * 1024 * 1024;
     this.#registry = options.registry ?? new Registry();
     this.#removeMetrics = addMetrics(this.#registry, () => this.#groups.values());
@@ -167,6 +167,7 @@ export class GroupCache implements AsyncDisposable {
         stalenessMs: options.stalenessMs ?? 15_000,
         channel: channelOptions(options, timeoutMs),
         onGap: () => this.#forgetAll(),
+        onAgain: (change) => this.#groups.get(change.groupname)?.apply(change),
         onPeer: (link) => {
           for (const group of this.#groups.values()) this.#takeOver(group, link);
         },
@@ -231,6 +232,7 @@ export class GroupCache implements AsyncDisposable {
     }
     const group = new LocalGroup(name, options, {
       clock: this.#clock,
+      log: this.#log,
       peers: this.#peers,
       valueBytesMax: valueBytesMax(this.#options),
       copiesSettleMs: 4 * (this.#options.peerTimeoutMs ?? defaultPeerTimeoutMs),

@@ -20,7 +20,7 @@ export interface GroupStats {
   /** How often `load` ran here and gave a value or undefined, and how often it failed. */
   readonly localLoads: number;
   readonly localLoadErrs: number;
-  /** Loaded here and not kept, for being larger than `valueBytesMax`. */
+  /** Not kept, for being larger than `valueBytesMax` or than the group. */
   readonly oversized: number;
   /** What this process owns or loaded. */
   readonly main: CacheStats;

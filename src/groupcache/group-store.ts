@@ -6,6 +6,7 @@ import type { Clock } from "../io/clock.ts";
 import type { Change, Entry } from "../wire/generated/groupcache.ts";
 import { ByteCache, type CacheStats, type Eviction } from "./byte-cache.ts";
 import type { CacheEntry } from "./entries.ts";
+import { sizeOf } from "./entries.ts";
 import { ownBytes } from "./loader.ts";
 import { offerEntries, TakeOver } from "./take-over.ts";
 
@@ -32,7 +33,10 @@ export class GroupStore {
 
   constructor(options: GroupStoreOptions, { clock, trustedFromMs }: GroupStoreDependencies) {
     const copiesBytes = Math.ceil(options.bytesMax / 8);
-    this.#main = new ByteCache(Math.max(1, options.bytesMax - copiesBytes), options.eviction);
+    this.#main = new ByteCache(
+      Math.max(1, Math.floor(options.bytesMax) - copiesBytes),
+      options.eviction,
+    );
     this.#copies = new ByteCache(copiesBytes, options.eviction);
     this.#copiesSettleMs = options.copiesSettleMs;
     this.#clock = clock;
@@ -50,6 +54,11 @@ export class GroupStore {
   /** Room for copies. */
   get freeBytes(): number {
     return this.#copies.freeBytes;
+  }
+
+  /** False for what is larger than all the room. */
+  canKeep(key: string, value: Uint8Array | undefined): boolean {
+    return sizeOf({ value }, key) <= this.#main.entryBytesMax;
   }
 
   find(key: string): CacheEntry | undefined {

@@ -1,6 +1,8 @@
 // Runs a group's own function that loads values: in time, not too many at once, and with an outcome that can be kept.
 
 import { bytesIn, bytesOf, type GivenBytes, typeName } from "../base/given-bytes.ts";
+import { LenientRules } from "../base/lenient-rules.ts";
+import { Kind } from "../base/option-rules.ts";
 import { orAborted } from "../base/or-aborted.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/clock.ts";
@@ -32,6 +34,12 @@ export interface LoadedValue {
   /** Undefined: as the group says. */
   readonly ttlMs: number | undefined;
 }
+
+/** A row of a database that has a column "value" looks the same, and would lose its other columns. */
+const loadedRules = new LenientRules("what load gives (write objects with toJson)", {
+  value: Kind.any,
+  ttlMs: Kind.any,
+});
 
 export class Loader {
   readonly #options: LoaderOptions;
@@ -76,7 +84,9 @@ export class Loader {
     const cannot = `Cannot cache ${nameOf(groupName, key)} as load gave it`;
     const isWrapped =
       typeof loaded === "object" && "value" in loaded && bytesIn(loaded) === undefined;
-    const { value, ttlMs } = isWrapped ? loaded : { value: loaded, ttlMs: undefined };
+    const { value, ttlMs } = isWrapped
+      ? loadedRules.read(loaded)
+      : { value: loaded, ttlMs: undefined };
     return { value: ownValue(value, cannot), ttlMs: checkTtl(ttlMs, cannot) };
   }
 
@@ -92,7 +102,7 @@ export class Loader {
 export function ownValue(value: unknown, cannot: string): Uint8Array {
   if (typeof value === "string" && /\p{Surrogate}/u.test(value)) {
     const text = `${cannot}: half a character is in its value; use toWellFormed()`;
-    throw new StatusError(Status.INVALID_ARGUMENT, text);
+    throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
   }
   return new Uint8Array(bytesOf(value, cannot));
 }
@@ -103,7 +113,7 @@ export function checkTtl(ttlMs: number | undefined, cannot: string): number | un
   if (typeof ttlMs === "number" && !Number.isNaN(ttlMs)) return ttlMs;
   const what = typeof ttlMs === "number" ? "NaN" : typeName(ttlMs);
   const text = `${cannot}: its time to live is ${what}; give a number of milliseconds`;
-  throw new StatusError(Status.INVALID_ARGUMENT, text);
+  throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
 /** For error texts: keys may be long. */

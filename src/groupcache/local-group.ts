@@ -7,6 +7,7 @@ import { outsideOfCalls } from "../base/call-context.ts";
 import { type GivenBytes, typeName } from "../base/given-bytes.ts";
 import { toJson } from "../base/given-json.ts";
 import { insteadOf, LenientRules } from "../base/lenient-rules.ts";
+import { type Logger } from "../base/log.ts";
 import { Kind } from "../base/option-rules.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import { ttlOptions } from "../base/ttl.ts";
@@ -38,6 +39,7 @@ export interface GroupPeers {
 export interface GroupDependencies {
   readonly clock: Clock;
   readonly peers: GroupPeers;
+  readonly log?: Logger;
   readonly valueBytesMax: number;
   readonly copiesSettleMs: number;
 }
@@ -133,7 +135,7 @@ export class LocalGroup implements Group {
   async getJson<Value = unknown>(key: string): Promise<Value | undefined> {
     const json = await this.getText(key);
     try {
-      return json === undefined ? undefined : (JSON.parse(json) as Value);
+      return json === undefined ? undefined : (JSON.parse(json.replace(/^\uFEFF/, "")) as Value);
     } catch (cause) {
       const text = `Cannot read ${nameOf(this.name, key)} as JSON: write it with toJson or setJson`;
       throw new StatusError(Status.DATA_LOSS, text, { cause });
@@ -148,6 +150,7 @@ export class LocalGroup implements Group {
       checkTtl(setRules.read(ttlOptions(options ?? {})).ttlMs, cannot) ??
       this.#options.ttlMs ??
       Number.POSITIVE_INFINITY;
+    if (this.#fits(bytes) && !this.#store.canKeep(key, bytes)) this.#noteOversized(bytes);
     if (this.#fits(bytes))
       return this.#change({ key, entry: { key, value: bytes, ttlMs: toWireTtl(ttlMs) } });
     // The source has the new value, so the old one is wrong in any case.
@@ -266,9 +269,20 @@ export class LocalGroup implements Group {
     this.#counters.localLoads++;
     const expiresAtMs = this.#dependencies.clock.now() + this.#ttlOf(loaded);
     const entry = { value: loaded.value, expiresAtMs, loadedAtMs };
-    if (!this.#fits(entry.value)) this.#counters.oversized++;
+    if (!this.#fits(entry.value) || !this.#store.canKeep(key, entry.value))
+      this.#noteOversized(entry.value);
     else if (flight.isCurrent && !this.#isClosed) this.#store.keep(key, entry);
     return entry;
+  }
+
+  /** Told once; the counter has the rest. */
+  #noteOversized(value: Uint8Array | undefined): void {
+    if (this.#counters.oversized++ > 0) return;
+    const limit = this.#fits(value) ? "the group's bytesMax" : "valueBytesMax";
+    this.#dependencies.log?.error(`a value is too large to be kept; see ${limit}`, {
+      group: this.name,
+      bytes: value?.length,
+    });
   }
 
   #fits(value: Uint8Array | undefined): boolean {

@@ -86,7 +86,16 @@ export class PeerLink implements Owner {
     return Math.ceil(this.#clock.now() - this.#behindSinceMs);
   }
 
-  fetch(groupname: string, key: string, epoch: number, timeoutMs: number): Promise<FetchResponse> {
+  async fetch(
+    groupname: string,
+    key: string,
+    epoch: number,
+    timeoutMs: number,
+  ): Promise<FetchResponse> {
+    // Until it has heard of the changes that it missed, it would answer with what was removed here.
+    const hasMissed =
+      this.#missed.size > 0 || this.#missedEverything || this.#failure !== undefined;
+    if (hasMissed && !(await this.sync())) throw this.#failure;
     return this.#client.fetch({ groupname, key, epoch }, { timeoutMs });
   }
 

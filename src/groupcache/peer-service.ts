@@ -69,7 +69,11 @@ export class PeerService {
       return await group.serve(key, epoch);
     } catch (error) {
       if (group.isClosed) throw new StatusError(Status.UNAVAILABLE, "The peer is ending");
-      const code = error instanceof StatusError ? error.code : Status.UNKNOWN;
+      // A mistake of `load` itself is no answer about the key, and must not pass for a fault of whoever asks.
+      const isAnswer =
+        error instanceof StatusError &&
+        !(error.notExecuted && error.code === Status.INVALID_ARGUMENT);
+      const code = isAnswer ? error.code : Status.UNKNOWN;
       const message = errorText(error);
       const failure = { code, message: message.slice(0, failureLengthMax) };
       return { value: undefined, ttlMs: 0, mayKeep: false, epoch: group.epoch, failure };

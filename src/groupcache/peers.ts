@@ -22,6 +22,8 @@ export interface PeersOptions {
   readonly channel: ChannelOptions;
   /** Changes were missed: all that is kept may be old. */
   readonly onGap: () => void;
+  /** A change is told once more, which goes for this process too. */
+  readonly onAgain: (change: Change) => void;
   /** There is one more. */
   readonly onPeer: (link: PeerLink) => void;
 }
@@ -218,7 +220,7 @@ export class Peers implements GroupPeers {
 
   /**
    * Who did not hear of a change may give its old value to others, until it hears of it or knows that it is cut off. After
-   * that time all others forget their copies once more.
+   * that time all forget their copies once more.
    */
   #tellAgain(change: Change): void {
     const { groupname } = change;
@@ -239,6 +241,7 @@ export class Peers implements GroupPeers {
       for (const [id, { change, dueMs }] of this.#again) {
         if (dueMs > this.#clock.now()) break;
         this.#again.delete(id);
+        this.#options.onAgain(change);
         void this.tell(change);
       }
       this.#waitForAgain();

@@ -98,6 +98,7 @@ class Queue {
   readonly #slots = new Map<string, Slot>();
   /** Goes on from call to call: a new one would begin by passing all places whose entries are gone. */
   #first = this.#slots.entries();
+  #takes = 0;
   bytes = 0;
 
   get size(): number {
@@ -125,6 +126,11 @@ class Queue {
     const slot = this.#slots.get(key);
     if (slot === undefined) return undefined;
     this.#slots.delete(key);
+    // An iterator that stands still keeps every table that the Map has had since, with the values in them.
+    if (++this.#takes > this.#slots.size) {
+      this.#takes = 0;
+      this.#first = this.#slots.entries();
+    }
     this.bytes -= slot.bytes;
     return slot;
   }
