@@ -40,6 +40,7 @@ export class Secrets {
     const done = this.#last.then(work).finally(() => {
       this.#waiting--;
     });
+    // Its caller gets the failure; the next one only waits for its turn.
     this.#last = done.catch(() => undefined);
     return done;
   }

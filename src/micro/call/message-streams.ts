@@ -56,6 +56,7 @@ export function untilAborted<Message>(
         next: () =>
           new Promise((resolve, reject) => {
             const onAbort = () => {
+              // The call has its error already.
               iterator.return?.()?.catch(() => undefined);
               reject(abortReason(signal));
             };

@@ -85,6 +85,7 @@ export class Connections {
     for (const [key, entry] of this.#entries) {
       if (entry.running > 0 || nowMs - entry.usedMs < idleMs) continue;
       this.#entries.delete(key);
+      // No call is on it that could be told of a failure.
       void entry.connection.close().catch(() => undefined);
     }
   }

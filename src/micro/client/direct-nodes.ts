@@ -60,6 +60,7 @@ export class DirectNodes {
   }
 
   async #ask(registry: Registry, service: string, entry: Entry): Promise<void> {
+    // Without the registry the first transport is tried, and the call tells how that went.
     const found = await findNode(registry, service, entry.node.address).catch(() => undefined);
     const { transport = "" } = found?.metadata ?? {};
     if (this.#transports.includes(transport))

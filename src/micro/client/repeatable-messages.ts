@@ -53,6 +53,7 @@ export class RepeatableMessages {
 
   /** The source is told that nobody wants the rest; not waited for, since it may be in a wait of its own. */
   close(): void {
+    // The call is over, so nobody is left to hear of a failure.
     if (!this.#hasEnded) this.#source.return?.()?.catch(() => undefined);
   }
 

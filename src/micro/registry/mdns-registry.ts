@@ -129,11 +129,13 @@ export class MdnsRegistry implements Registry {
 
   async close(): Promise<void> {
     if (this.#isClosed) return;
+    // Without a good-bye the records run out by themselves.
     await this.#leave([...this.#own.keys()]).catch(() => undefined);
     this.#isClosed = true;
     this.#looks?.cancel();
     this.#answer?.cancel();
     this.#events.close();
+    // Who needed the socket was told if there is none.
     await this.#socket?.then((socket) => socket.close()).catch(() => undefined);
   }
 
