@@ -1,5 +1,5 @@
 // What the documentation shows is run: the programs in examples/ (those that need a server: store-examples.process.test.ts), and the JavaScript blocks of
-// docs/client.md, docs/groupcache.md and docs/grpc.md, whose comments `// -> ...` say what they print.
+// docs/client.md and docs/grpc.md, whose comments `// -> ...` say what they print.
 import { execFile } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { formatWithOptions, promisify } from "node:util";
 import { afterAll, expect, test } from "vitest";
-import * as groupcache from "../src/groupcache/index.ts";
 import * as portalKv from "../src/index.ts";
 import { runExampleIn } from "./support/run-example.ts";
 
@@ -28,10 +27,7 @@ test("examples/cluster.mjs loses its leader and nothing else", async () => {
   expect(await runExample("cluster.mjs")).toBe("members: m1,m2,m3\nstill here\nstill here\n");
 });
 
-test.each([
-  ["docs/client.md", 6],
-  ["docs/groupcache.md", 3],
-])("%s prints what it says", async (name, blocksMin) => {
+test.each([["docs/client.md", 6]])("%s prints what it says", async (name, blocksMin) => {
   const portal = await portalKv.Portal.start({ memory: true });
   const page = readFileSync(join(root, name), "utf8");
   try {
@@ -71,7 +67,7 @@ test.each([
 async function runBlock(code: string, client: portalKv.Client): Promise<string[]> {
   const lines: string[] = [];
   const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));
-  const scope = { ...portalKv, ...groupcache, client, console: { log } };
+  const scope = { ...portalKv, client, console: { log } };
   const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
   const run = new AsyncFunction(...Object.keys(scope), code) as (...values: unknown[]) => unknown;
   await run(...Object.values(scope));

@@ -6,7 +6,7 @@ import { Registry } from "prom-client";
 import { formatAddress, isWildcardHost } from "../base/address.ts";
 import { typeName } from "../base/given-bytes.ts";
 import { hint, insteadOf, LenientRules } from "../base/lenient-rules.ts";
-import { type Logger } from "../base/log.ts";
+import type { Logger } from "../base/log.ts";
 import { givenOptions, Kind } from "../base/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { asLogger, warningLog } from "../base/text-log.ts";

@@ -7,7 +7,7 @@ import { outsideOfCalls } from "../base/call-context.ts";
 import { type GivenBytes, typeName } from "../base/given-bytes.ts";
 import { toJson } from "../base/given-json.ts";
 import { insteadOf, LenientRules } from "../base/lenient-rules.ts";
-import { type Logger } from "../base/log.ts";
+import type { Logger } from "../base/log.ts";
 import { Kind } from "../base/option-rules.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import { ttlOptions } from "../base/ttl.ts";

@@ -106,3 +106,20 @@ it("who heard of a change does not stay with a copy from a peer that did not", a
     for (const peer of [a, b, deaf]) expect(new Set(await read(peer))).toEqual(new Set(["new"]));
   }, patience);
 });
+
+it("does not fetch back what it removed while the owner was away", async () => {
+  const source = { value: "old" };
+  const [a, b] = await startPeers(2, { stalenessMs: 600_000 }, source);
+  if (!a || !b) throw new Error("two were started");
+  const keys = Array.from({ length: 40 }, (_, i) => `k${i}`);
+  for (const key of keys) await b.group.get(key);
+  a.network.cut(b.cache.address);
+  source.value = "new";
+  await Promise.all(keys.map((key) => a.group.remove(key)));
+  a.network.heal();
+  await vi.waitFor(async () => {
+    await a.group.get(`other ${a.group.stats.gets}`);
+    expect(a.group.stats.peerLoads).toBeGreaterThan(0);
+  }, patience);
+  for (const key of keys) expect(await a.group.getText(key)).toBe("new");
+});

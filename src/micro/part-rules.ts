@@ -1,8 +1,8 @@
 // How the parts of the toolkit read their options: leniently, with null for "not given", and with any logger as `log`.
 
-import { LenientRules } from "../base/lenient-rules.ts";
+import { type Advice, LenientRules } from "../base/lenient-rules.ts";
 import type { Logger } from "../base/log.ts";
-import { givenOptions, Kind, type OptionKind } from "../base/option-rules.ts";
+import { givenOptions, Kind, type OptionKind, type OptionKinds } from "../base/option-rules.ts";
 import { asLogger } from "../base/text-log.ts";
 import type { Clock } from "../io/clock.ts";
 
@@ -21,7 +21,25 @@ export const aboveZero: OptionKind = {
 };
 
 export class PartRules<Options extends object> extends LenientRules<Options> {
+  readonly #limits: readonly string[];
+
+  constructor(
+    owner: string,
+    kinds: OptionKinds<Options>,
+    advice?: Readonly<Record<string, Advice>>,
+  ) {
+    super(owner, kinds, advice);
+    this.#limits = Object.entries(kinds).flatMap(([name, kind]) =>
+      kind === aboveZero ? name : [],
+    );
+  }
+
   override read<Read extends object = Options>(options: Read): Read {
+    // Lenient rules would take it for "not given".
+    for (const name of this.#limits) {
+      if (Reflect.get(Object(options), name) === 0)
+        throw this.refusal(`The option ${name} must be ${aboveZero.wanted}, not 0`);
+    }
     const read = givenOptions(super.read(options));
     const { log } = read as Surroundings;
     return !log || "named" in log ? read : { ...read, log: asLogger(log) };

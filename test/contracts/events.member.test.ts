@@ -116,6 +116,41 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     return found;
   }
 
+  it("gives an event again that is acknowledged after its retry", async () => {
+    const stream = await consume({ group: "g" });
+    await events.publish(topic, 1);
+    const event = await next(stream);
+    await event.retry();
+    expect(await event.ack()).toBe(false);
+    expect(await values(stream, 1)).toEqual([1]);
+  });
+
+  it("lets a handler close its consumer", async () => {
+    const stream = await consume({ group: "g" });
+    for (const value of [1, 2]) await events.publish(topic, value);
+    await stream.run(() => stream.close());
+    expect(await values(await consume({ group: "g" }), 1)).toEqual([2]);
+  });
+
+  it("has dead letters for the longest names and headers", async () => {
+    const group = "g".repeat(255);
+    const stream = await consume({ group });
+    await events.publish(topic, 1, { long: "x".repeat(16_340) });
+    await (await next(stream)).reject(new Error("no"));
+    expect(await events.deadLetters(topic, group)).toHaveLength(1);
+  });
+
+  it("replays a dead letter once, also when it fails again at once", async () => {
+    const stream = await consume({ group: "g" });
+    const fail = async () => (await next(stream)).reject(new Error("no"));
+    await events.publish(topic, 1);
+    await fail();
+    const remove = topics.remove.bind(topics);
+    vi.spyOn(topics, "remove").mockImplementationOnce((...given) => remove(...given).then(fail));
+    expect(await events.replayDeadLetters(topic, "g")).toBe(1);
+    expect(await events.deadLetters(topic, "g")).toHaveLength(1);
+  });
+
   it("runs a handler: what it does is acknowledged, what fails comes again, and a stop waits for it", async () => {
     const stream = await consume({ group: "g" });
     const stop = new AbortController();

@@ -6,36 +6,42 @@ import { fileURLToPath } from "node:url";
 import { formatWithOptions } from "node:util";
 import { expect, test } from "vitest";
 import * as zod from "zod";
+import * as groupcache from "../../src/groupcache/index.ts";
 import * as portalKv from "../../src/index.ts";
 import * as micro from "../../src/micro/index.ts";
 
 const docs = fileURLToPath(new URL("../../docs", import.meta.url));
 
-test.each(["micro.md", "events.md", "micro/access.md", "micro/inspect.md", "micro/state.md"])(
-  "%s prints what it says",
-  async (name) => {
-    await using portal = await portalKv.Portal.start({ memory: true });
-    const { endpoints } = portal;
-    class Client extends portalKv.Client {
-      constructor() {
-        super({ endpoints });
-      }
+test.each([
+  "micro.md",
+  "events.md",
+  "groupcache.md",
+  "micro/access.md",
+  "micro/inspect.md",
+  "micro/state.md",
+])("%s prints what it says", async (name) => {
+  await using portal = await portalKv.Portal.start({ memory: true });
+  const { endpoints } = portal;
+  class Client extends portalKv.Client {
+    constructor() {
+      super({ endpoints });
     }
-    const modules: Readonly<Record<string, object>> = {
-      "portal-kv": { ...portalKv, Client },
-      "portal-kv/micro": micro,
-      zod,
-    };
-    const lines: string[] = [];
-    const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));
-    const text = readFileSync(join(docs, name), "utf8");
-    const code = [...text.matchAll(/^```js\n(.*?)^```$/gms)].map(([, block]) => block).join("\n");
-    const program = code.replace(/^import (.*) from (".*");$/gm, "const $1 = modules[$2];");
-    const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
-    const run = new AsyncFunction("modules", "console", program) as (
-      ...values: unknown[]
-    ) => Promise<void>;
-    await run(modules, { log });
-    expect(lines).toEqual([...code.matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]));
-  },
-);
+  }
+  const modules: Readonly<Record<string, object>> = {
+    "portal-kv": { ...portalKv, Client },
+    "portal-kv/micro": micro,
+    "portal-kv/groupcache": groupcache,
+    zod,
+  };
+  const lines: string[] = [];
+  const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));
+  const text = readFileSync(join(docs, name), "utf8");
+  const code = [...text.matchAll(/^```js\n(.*?)^```$/gms)].map(([, block]) => block).join("\n");
+  const program = code.replace(/^import (.*) from (".*");$/gm, "const $1 = modules[$2];");
+  const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
+  const run = new AsyncFunction("modules", "console", program) as (
+    ...values: unknown[]
+  ) => Promise<void>;
+  await run(modules, { log });
+  expect(lines).toEqual([...code.matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]));
+});

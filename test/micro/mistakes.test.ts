@@ -36,6 +36,20 @@ test.each<[string, () => unknown]>([
   ["give ttlMs", () => new MemoryStore().write("a", "b", untyped({ ttl: 5 }))],
   ["a Promise as the name of a lock", () => new MemorySync().lock(later)],
   ["a Promise as configuration", () => Config.open([later])],
+  ["Infinity for no limit", () => new MemoryTopics({ messagesMax: 0 })],
+  ["without topics", () => new Events(untyped(new MemoryTopics()))],
+  ["a Promise as a topic", () => events.read(later)],
+  ["The name of a group", () => events.deadLetters("a", untyped(undefined))],
+  ["options of list must be an object", () => new MemoryStore().list(untyped("ann/"))],
+  ["option table", () => new MemoryStore().table(later)],
+  [
+    "options of lock and lead",
+    () =>
+      new MemorySync().lock(
+        "a",
+        untyped(() => {}),
+      ),
+  ],
   ["needs perSecond", () => rateLimit(untyped({ perMinute: 5 }))],
 ])("is refused: %s", async (text, act) => {
   await expect(async () => act()).rejects.toThrow(text);

@@ -5,7 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { outsideOfCalls } from "../../base/call-context.ts";
 import { hint } from "../../base/lenient-rules.ts";
-import { type Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { warningLog } from "../../base/text-log.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";

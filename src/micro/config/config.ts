@@ -3,7 +3,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { type Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { warningLog } from "../../base/text-log.ts";

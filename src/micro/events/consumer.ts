@@ -3,7 +3,7 @@
 // messages are given out and not acknowledged; beyond that `next` waits.
 
 import { backoffDelayMs } from "../../base/backoff.ts";
-import { type Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log.ts";
 import { mayBeIgnored } from "../../base/may-be-ignored.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { warningLog } from "../../base/text-log.ts";

@@ -3,7 +3,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { inOwnContext } from "../../base/call-context.ts";
-import { type Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log.ts";
 import { warningLog } from "../../base/text-log.ts";
 import { Wakeup } from "../../base/wakeup.ts";
 import { hasReason } from "../../client/index.ts";

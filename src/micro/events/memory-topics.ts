@@ -1,7 +1,7 @@
 // Topics in the memory of one process. Each keeps its latest messages, bounded in number, bytes and age; who reads more
 // slowly than that misses the oldest ones. Groups stay, with what they have not read, as long as the topic does.
 
-import { type Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { warningLog } from "../../base/text-log.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";

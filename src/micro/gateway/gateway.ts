@@ -3,7 +3,7 @@
 
 import { isThenable } from "../../base/given-json.ts";
 import { hint } from "../../base/lenient-rules.ts";
-import { type Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { warningLog } from "../../base/text-log.ts";

@@ -230,7 +230,7 @@ export class HandlerTable {
   async #tellOfNoReply({ service, name, response }: Endpoint): Promise<void> {
     const what = "There is no reply; is a return missing in the handler or a middleware?";
     await checkMessage(response, undefined, Status.INTERNAL, what).catch((error: unknown) =>
-      this.#tell(service, name, error),
+      this.#tell(service, name, error, ""),
     );
   }
 

@@ -3,7 +3,7 @@
 
 import { randomBytes } from "node:crypto";
 import { toJson } from "../../base/given-json.ts";
-import { type Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log.ts";
 import { warningLog } from "../../base/text-log.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost, delay } from "../../io/delay.ts";

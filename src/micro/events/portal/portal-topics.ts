@@ -1,7 +1,7 @@
 // Topics in Portal or etcd: a message is a key, publishing is a put, and readers watch. They are bounded by age and
 // number; see `retention.ts`. How a group shares a topic is in `group-reader.ts`.
 
-import { type Logger } from "../../../base/log.ts";
+import type { Logger } from "../../../base/log.ts";
 import { Kind } from "../../../base/option-rules.ts";
 import { warningLog } from "../../../base/text-log.ts";
 import { leaseSecondsOf } from "../../../base/ttl.ts";

@@ -1,10 +1,13 @@
 // Also on an etcd when PORTAL_TEST_STORE names its endpoint.
 
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
+import { logTo } from "../../../base/text-log.ts";
 import { Client } from "../../../client/index.ts";
+import { systemClock } from "../../../io/clock.ts";
 import { Portal } from "../../../portal.ts";
 import { Events } from "../events.ts";
 import { PortalTopics } from "./portal-topics.ts";
+import { Retention } from "./retention.ts";
 
 it("gives a lease to messages that were published without one, and gives them out once", async () => {
   const { PORTAL_TEST_STORE: given } = process.env;
@@ -39,4 +42,31 @@ it("gives a lease to messages that were published without one, and gives them ou
   await topics.close();
   await client.close();
   await portal?.close();
+});
+
+it("deletes no more than is too much when two clean up at once, and names the group that misses it", async () => {
+  await using portal = await Portal.start({ memory: true });
+  await using client = new Client({ endpoints: portal.endpoints });
+  const lines: string[] = [];
+  const log = logTo({ warn() {}, error: (line) => void lines.push(line) });
+  await using topics = new PortalTopics(client);
+  const events = new Events({ topics });
+  await events.consume("t", { group: "away" }).close();
+  await using busy = events.consume("t", { group: "busy", from: "beginning" });
+  for (let i = 0; i < 20; i++) {
+    await events.publish("t", i);
+    await (await busy.next())?.ack();
+  }
+  const keys = client.namespace("/micro/topics/");
+  const trim = () =>
+    new Retention(
+      { messagesMax: 10, ageMsMax: 60_000 },
+      { client: keys, clock: systemClock, log },
+    ).trim("t");
+  // The second one comes between the first one's counting and its deleting.
+  const count = keys.kv.count.bind(keys.kv);
+  vi.spyOn(keys.kv, "count").mockImplementationOnce((...given) => count(...given).finally(trim));
+  await trim();
+  expect(await events.read("t")).toHaveLength(10);
+  expect(lines).toEqual([expect.stringContaining("group='away' count=10")]);
 });

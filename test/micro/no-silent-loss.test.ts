@@ -1,0 +1,208 @@
+// What goes wrong in a program that has no log either does no harm, or is a process warning.
+
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { z } from "zod";
+import { patience } from "../../src/base/testing/patience.ts";
+import { GroupCache } from "../../src/groupcache/group-cache.ts";
+import { systemDisk } from "../../src/io/disk.ts";
+import { ManualClock } from "../../src/io/testing/manual-clock.ts";
+import { HttpBroker } from "../../src/micro/broker/http-broker.ts";
+import { MemoryBroker } from "../../src/micro/broker/memory-broker.ts";
+import { createClient } from "../../src/micro/client/create-client.ts";
+import { Config } from "../../src/micro/config/config.ts";
+import { fromEnvironment, fromFile } from "../../src/micro/config/sources.ts";
+import { defineService } from "../../src/micro/contract/contract.ts";
+import { Events } from "../../src/micro/events/events.ts";
+import { MemoryTopics } from "../../src/micro/events/memory-topics.ts";
+import { Gateway } from "../../src/micro/gateway/gateway.ts";
+import { createTestClient } from "../../src/micro/local/local-client.ts";
+import { rateLimit } from "../../src/micro/middleware/rate-limit.ts";
+import { CachedRegistry } from "../../src/micro/registry/cached-registry.ts";
+import { MemoryRegistry } from "../../src/micro/registry/memory-registry.ts";
+import { Service } from "../../src/micro/service/service.ts";
+import { FileStore } from "../../src/micro/store/file-store.ts";
+import { MemoryStore } from "../../src/micro/store/memory-store.ts";
+
+const untyped = (value: unknown) => value as never;
+const menu = defineService("menu", { today: { response: z.string() } });
+const soup = { today: () => "soup" };
+let registry: MemoryRegistry;
+let warnings = "";
+beforeEach(() => {
+  registry = new MemoryRegistry();
+  warnings = "";
+  const spy = vi.spyOn(process, "emitWarning").mockImplementation((text, more) => {
+    warnings += `${text} ${JSON.stringify(more)}\n`;
+  });
+  return () => spy.mockRestore();
+});
+
+async function makeFolder(): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), "portal-micro-"));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  return folder;
+}
+
+test.each<[string, () => unknown]>([
+  ["did you mean staleMs", () => new CachedRegistry(registry, untyped({ stale: 5 }))],
+  ["give listen", () => new HttpBroker(untyped({ address: "a" }), { registry })],
+  ['"exposed" is not an option', () => new Gateway(untyped({ registry, exposed: [] }))],
+  ["give queue", () => new MemoryBroker().subscribe("a", () => {}, untyped({ group: "g" }))],
+  ["give tls", () => createClient(menu, { dial: untyped({ ca: "" }) })],
+  ['"reply" is not an option', () => defineService("a", { b: untyped({ reply: z.string() }) })],
+  ["a bare number", () => new MemoryStore().write("a", "b", untyped(60))],
+])("works, with a warning: %s", async (text, act) => {
+  await act();
+  expect(warnings).toContain(text);
+});
+
+test("console is a log, and null is no option", async () => {
+  const log = { info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  await using service = new Service(
+    menu,
+    soup,
+    untyped({ registry, log, propagateMs: 0, address: null }),
+  );
+  await service.start();
+  await using client = createClient(menu, { registry });
+  expect(await client.today(undefined, untyped({ signal: null, attemptMs: null }))).toBe("soup");
+  expect(log.info).toHaveBeenCalledWith(`service: serving address='${service.address}'`);
+});
+
+test.each(["beforeStart", "check"])("a stop during %s leaves nothing running", async (step) => {
+  let stopping: Promise<void> | undefined;
+  const steps: string[] = [];
+  const service: Service<never> = new Service(untyped(menu), untyped(soup), {
+    registry,
+    propagateMs: 0,
+    async [step]() {
+      await Promise.resolve();
+      stopping = service.stop();
+      await new Promise(setImmediate);
+      steps.push("opened");
+    },
+    afterStop: () => void steps.push("closed"),
+  });
+  await service.start();
+  await stopping;
+  expect([service.address, await registry.listServices(), steps]).toEqual([
+    "",
+    [],
+    ["opened", "closed"],
+  ]);
+});
+
+test("a gateway that is closed during its start does not listen", async () => {
+  const gateway = new Gateway({ registry });
+  await Promise.all([gateway.start(), gateway.close()]);
+  expect(gateway.address).toBe("");
+});
+
+test("a check that hangs takes the service out of the registry", async () => {
+  const check = vi.fn(() => new Promise<boolean>(() => {})).mockResolvedValueOnce(true);
+  await using service = new Service(menu, soup, {
+    registry,
+    propagateMs: 0,
+    check,
+    checkMs: 1,
+    checkTimeoutMs: 1,
+  });
+  await service.start();
+  await expect.poll(() => registry.listServices(), patience).toEqual([]);
+  expect(warnings).toContain("no answer within 1 ms");
+});
+
+test.each([() => undefined, async () => false])(
+  "a gateway exposes nothing by %s",
+  async (expose) => {
+    await using service = new Service(menu, soup, { registry, propagateMs: 0 });
+    await service.start();
+    await using gateway = new Gateway({ registry, expose: untyped(expose) });
+    await gateway.start();
+    const answer = await fetch(`http://${gateway.address}/menu/today`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+    });
+    expect(await answer.json()).toMatchObject({ code: "unimplemented" });
+  },
+);
+
+test("a service tells of middleware that drops the reply", async () => {
+  const client = createTestClient(menu, soup, {
+    middleware: [async (_, next) => void (await next())],
+  });
+  await expect(client.today()).rejects.toThrow("breaks the contract");
+  expect(warnings).toContain("is a return missing");
+});
+
+test("a rate limit holds when its key is looked up", async () => {
+  const client = createTestClient(menu, soup, {
+    middleware: [rateLimit({ perSecond: 0, by: async () => "ann" })],
+  });
+  await client.today();
+  await expect(client.today()).rejects.toThrow("per second of ann");
+});
+
+test("a reader hears of events that went before it came to them", async () => {
+  const events = new Events({ topics: new MemoryTopics({ messagesMax: 2 }) });
+  await using stream = events.consume("t");
+  for (let i = 0; i < 5; i++) await events.publish("t", i);
+  expect((await stream.next())?.value).toBe(3);
+  expect(warnings).toMatch(/before they were read.*count=3/);
+});
+
+test("a message is sent as it was when it was published", async () => {
+  await using broker = new HttpBroker(registry);
+  const seen: number[] = [];
+  await broker.subscribe("t", ({ body }) => void seen.push(...body));
+  const body = Uint8Array.of(1);
+  const published = broker.publish("t", { headers: {}, body });
+  body.fill(2);
+  await published;
+  await expect.poll(() => seen, patience).toEqual([1]);
+});
+
+test("texts of the environment become what their defaults are", async () => {
+  await using config = await Config.open([
+    { debug: true, ports: [1], hosts: ["a"] },
+    fromEnvironment("", { DEBUG: "off", PORTS: "80, 443", HOSTS: "" }),
+  ]);
+  expect(config.get("")).toEqual({ debug: false, ports: [80, 443], hosts: [] });
+});
+
+test("a configuration file that can not be used is told, also an optional one", async () => {
+  const path = join(await makeFolder(), "app.json");
+  await writeFile(path, "{}");
+  await using _ = await Config.open([fromFile(path, { isOptional: true, checkMs: 5 })]);
+  await writeFile(path, `{}${" ".repeat(1 << 20)}`);
+  await expect.poll(() => warnings, patience).toContain("more than 1 MiB");
+});
+
+test("reading an expired record spares the one that replaces it meanwhile", async () => {
+  const [folder, clock] = [await makeFolder(), new ManualClock()];
+  const writer = new FileStore({ folder }, { clock });
+  await writer.write("a", "old", { ttlMs: 1 });
+  await clock.advance(2);
+  const open = vi.fn(systemDisk.open).mockImplementationOnce(async (...given) => {
+    const file = await systemDisk.open(...given);
+    await writer.write("a", "new");
+    return file;
+  });
+  await new FileStore({ folder }, { clock, disk: { ...systemDisk, open } }).read("a");
+  expect((await writer.read("a"))?.text).toBe("new");
+});
+
+test("a cache tells of what it does not keep", async () => {
+  await using cache = await GroupCache.start();
+  const group = cache.group("g", {
+    bytesMax: 65_536,
+    load: () => ({ value: "3", currency: "EUR" }),
+  });
+  await group.set("a", new Uint8Array(100_000));
+  await group.get("b");
+  expect(group.stats.oversized).toBe(1);
+  expect(warnings).toMatch(/the group's bytesMax.*"currency"/s);
+});
