@@ -27,7 +27,7 @@ export interface PeerLinkOptions {
 }
 
 interface Waiting {
-  /** Undefined: it is part of "everything". */
+  /** Undefined: it is part of "everything", or only waits for those before it. */
   readonly change: Change | undefined;
   readonly settle: (isTold: boolean) => void;
 }
@@ -95,7 +95,7 @@ export class PeerLink implements Owner {
     // Until it has heard of the changes that it missed, it would answer with what was removed here.
     const hasMissed =
       this.#missed.size > 0 || this.#missedEverything || this.#failure !== undefined;
-    if (hasMissed && !(await this.sync())) throw this.#failure;
+    if (hasMissed && !(await this.#catchUp())) throw this.#failure;
     return this.#client.fetch({ groupname, key, epoch }, { timeoutMs });
   }
 
@@ -156,6 +156,14 @@ export class PeerLink implements Owner {
   async close(): Promise<void> {
     this.#failure ??= new Error("closed");
     await this.#channel.close();
+  }
+
+  /** Unlike `sync`, it does not wait for changes that come later: they may never end. */
+  #catchUp(): Promise<boolean> {
+    return new Promise((settle) => {
+      this.#waiting.push({ change: undefined, settle });
+      void this.sync();
+    });
   }
 
   async #sendAll(): Promise<boolean> {

@@ -69,7 +69,9 @@ export class PortalSync implements Sync {
 }
 
 function withTtl(given: SyncOptions): SyncOptions {
-  const options = { ...given, ...syncRules.read(given) };
+  // Other names are for the client to judge.
+  const own = Kind.object.accepts(given) ? ({ ttlMs: given.ttlMs } as SyncOptions) : given;
+  const options = { ...given, ...syncRules.read(own) };
   const { ttlSeconds: _, ...rest } = options;
   return { ...rest, ttlMs: 1_000 * leaseSecondsOf(options, 10) };
 }
