@@ -43,7 +43,7 @@ const forgetMs = 1_000;
 /** Keys that one transaction may delete. */
 const forgottenMax = 1_000;
 /** A store that does not answer holds up no stop for longer. */
-const leaveMs = 2_000;
+export const leaveMs = 2_000;
 
 export class GroupReader implements TopicReader {
   readonly #topic: TopicKeys;

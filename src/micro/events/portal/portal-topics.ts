@@ -7,6 +7,7 @@ import { warningLog } from "../../../base/text-log.ts";
 import { leaseSecondsOf } from "../../../base/ttl.ts";
 import { KeptKeys, type KeyspaceClient } from "../../../client/index.ts";
 import { type Clock, systemClock } from "../../../io/clock.ts";
+import { atMost } from "../../../io/delay.ts";
 import { aboveZero, PartRules, type Surroundings, surroundings } from "../../part-rules.ts";
 import { requiredFirst } from "../../required-first.ts";
 import { encodeMessage } from "../message-bytes.ts";
@@ -24,7 +25,7 @@ import {
   type TopicReader,
   type Topics,
 } from "../topics.ts";
-import { GroupReader } from "./group-reader.ts";
+import { GroupReader, leaveMs } from "./group-reader.ts";
 import { unlessClosed } from "./lasting.ts";
 import { LogReader, messageOf, readAfter } from "./log-reader.ts";
 import { Retention } from "./retention.ts";
@@ -141,7 +142,7 @@ export class PortalTopics implements Topics {
 
   async close(): Promise<void> {
     this.#retention.close();
-    await unlessClosed(this.#kept.close());
+    await atMost(this.#world.clock, leaveMs, unlessClosed(this.#kept.close()));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
