@@ -27,15 +27,18 @@ export function asLogger(given: Logger): Logger {
 }
 
 const quietMs = 60_000;
+/** With more, some are told again early. */
+const kindsMax = 1_000;
 
 /** For what must not pass without a word where there is no log: lines from `least` on, each kind once a minute at most. */
 export function warningLog(clock: { now(): number }, least: "warn" | "error" = "error"): Logger {
-  // Messages are fixed texts, so there are few.
   const toldAtMs = new Map<string, number>();
   return textLog((level, message, fields) => {
     if (level !== "error" && level !== least) return;
-    if (clock.now() - (toldAtMs.get(message) ?? Number.NEGATIVE_INFINITY) < quietMs) return;
-    toldAtMs.set(message, clock.now());
+    const kind = `${message} ${fields.topic} ${fields.group}`;
+    if (clock.now() - (toldAtMs.get(kind) ?? Number.NEGATIVE_INFINITY) < quietMs) return;
+    if (toldAtMs.size >= kindsMax) toldAtMs.clear();
+    toldAtMs.set(kind, clock.now());
     process.emitWarning(lineOf(message, fields));
   }, {});
 }

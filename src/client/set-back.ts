@@ -3,7 +3,7 @@
 
 import { systemClock } from "../io/clock.ts";
 import { delay } from "../io/delay.ts";
-import { CompactedError } from "./errors.ts";
+import { CompactedError, hasReason } from "./errors.ts";
 import type { KeyspaceClient } from "./keyspace-client.ts";
 import type { WatchBatch } from "./watch-event.ts";
 import type { WatchOptions } from "./watcher.ts";
@@ -32,7 +32,8 @@ export async function* watchUntilSetBack(
         if (revision >= reached) return;
         setBackTo = revision;
         watcher.cancel();
-      } catch {
+      } catch (error) {
+        if (hasReason(error, "closed")) return;
         // The store is still away. What lasts ends the watch, too.
         await delay(systemClock, retryMs, signal);
       }

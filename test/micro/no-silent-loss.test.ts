@@ -206,3 +206,13 @@ test("a cache tells of what it does not keep", async () => {
   expect(group.stats.oversized).toBe(1);
   expect(warnings).toMatch(/the group's bytesMax.*"currency"/s);
 });
+
+test("records of the table null stay where they are", async () => {
+  const store = new FileStore({ folder: await makeFolder() });
+  await store.table("null").write("a", "b");
+  expect(await store.table(untyped(null)).list()).toEqual(["a"]);
+});
+
+test("a gateway takes no false for exposing everything", () => {
+  expect(() => new Gateway({ registry, expose: untyped(false) })).toThrow("a function");
+});

@@ -198,10 +198,12 @@ export class Consumer implements AsyncDisposable {
   }
 
   async #bury(taken: TakenMessage, error: unknown): Promise<void> {
-    this.#log.error(
-      this.#group === undefined ? "an event is given up" : "an event is a dead letter",
-      { id: taken.message.id, attempts: taken.attempt, error },
-    );
+    this.#log.error("given up", {
+      group: this.#group,
+      id: taken.message.id,
+      attempts: taken.attempt,
+      error,
+    });
     try {
       if (this.#group !== undefined) {
         const letter = deadLetter(this.topic, this.#group, taken, error);

@@ -56,7 +56,7 @@ export class MemoryTopics implements Topics {
   readonly #topics = new Map<string, MemoryTopic>();
 
   constructor(
-    given: MemoryTopicsOptions & { readonly log?: Logger } = {},
+    given: MemoryTopicsOptions & { readonly clock?: Clock; readonly log?: Logger } = {},
     dependencies: { readonly clock?: Clock; readonly log?: Logger } = {},
   ) {
     const options = rules.read(given);
@@ -66,7 +66,7 @@ export class MemoryTopics implements Topics {
       ageMsMax: options.ageMsMax ?? 24 * 60 * 60 * 1_000,
       topicsMax: options.topicsMax ?? 10_000,
     };
-    this.#clock = dependencies.clock ?? systemClock;
+    this.#clock = options.clock ?? dependencies.clock ?? systemClock;
     this.#log = (options.log ?? dependencies.log ?? warningLog(this.#clock)).named("events");
   }
 

@@ -63,7 +63,8 @@ const rules = new PartRules<GatewayOptions>(
     registry: Kind.object,
     address: Kind.text,
     listen: Kind.object,
-    expose: Kind.function,
+    // A `false` that was passed over would expose everything.
+    expose: { ...Kind.function, isExact: true },
     middleware: Kind.listOf(Kind.function),
     client: Kind.object,
     pages: Kind.object,

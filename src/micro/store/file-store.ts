@@ -25,6 +25,7 @@ import {
   StoreRecord,
   storeKinds,
   type WriteOptions,
+  withNullNames,
 } from "./store.ts";
 
 export interface FileStoreOptions extends StoreOptions {
@@ -57,7 +58,7 @@ export class FileStore implements Store {
   readonly #folder: string;
 
   constructor(given: FileStoreOptions, dependencies: FileStoreDependencies = {}) {
-    const options = rules.read(given);
+    const options = rules.read(withNullNames(given));
     const { folder, service = "default", table = "default" } = options;
     this.#options = options;
     this.#disk = dependencies.disk ?? systemDisk;

@@ -18,6 +18,7 @@ import {
   StoreRecord,
   storeKinds,
   type WriteOptions,
+  withNullNames,
 } from "./store.ts";
 
 export interface MemoryStoreOptions extends Pick<StoreOptions, "table"> {
@@ -55,7 +56,7 @@ export class MemoryStore implements Store {
     options: MemoryStoreOptions = {},
     dependencies: { readonly clock?: Clock; readonly shared?: Shared } = {},
   ) {
-    const { table = "default", bytesMax = 64 * 1024 * 1024 } = rules.read(options);
+    const { table = "default", bytesMax = 64 * 1024 * 1024 } = rules.read(withNullNames(options));
     const { clock = systemClock } = dependencies;
     this.#shared = dependencies.shared ?? { tables: new Map(), bytesMax, clock, bytes: 0 };
     this.#records = this.#shared.tables.get(table) ?? new Map();

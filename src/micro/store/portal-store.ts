@@ -22,6 +22,7 @@ import {
   StoreRecord,
   storeKinds,
   type WriteOptions,
+  withNullNames,
 } from "./store.ts";
 
 export interface PortalStoreOptions extends StoreOptions {
@@ -56,8 +57,8 @@ export class PortalStore implements Store {
   constructor(first: object, second?: object) {
     const options = requiredFirst<PortalStoreOptions & PortalStoreDependencies>(
       "client",
-      first,
-      second,
+      withNullNames(first),
+      withNullNames(second),
       rules,
     );
     const { prefix = "/micro/store/", service = "default", table = "default" } = options;

@@ -82,6 +82,14 @@ const name = {
 
 export const storeKinds = { service: name, table: name };
 
+/** Records of a service or table that was given as null are stored under "null", not under the default. */
+export function withNullNames<Options extends object | undefined>(options: Options): Options {
+  const nulls = Object.keys(storeKinds).filter((key) => Reflect.get(Object(options), key) === null);
+  return nulls.length === 0
+    ? options
+    : { ...options, ...Object.fromEntries(nulls.map((key) => [key, "null"])) };
+}
+
 export const listRules = new PartRules<ListOptions>("list", {
   prefix: name,
   suffix: name,
