@@ -61,9 +61,9 @@ ${rows("open")}
   const seconds = entries.reduce((sum, [, one]) => sum + (one.ci ? (one.seconds ?? 0) : 0), 0);
   return `# etcd's e2e suite on Portal
 
-etcd's own black-box tests (\`tests/e2e\` of 3.7.3, ${entries.length} tests), unchanged, with the real etcdctl and etcdutl
-and with \`bin/etcd\` in the place of etcd: ${of("pass").length} pass, ${of("skipped").length} skip themselves here as they do on a real etcd,
-${of("n/a").length} do not apply, ${open.length === 0 ? "none" : open.length} are open. CI runs ${ciTests(list).length} of them, about ${Math.round(seconds / 60)} minutes.
+etcd 3.7.3 has ${entries.length} black-box tests in \`tests/e2e\`. They run unchanged on \`bin/etcd\`, with the real etcdctl and etcdutl:
+${of("pass").length} pass, ${of("skipped").length} skip themselves as they do on etcd, ${of("n/a").length} do not apply, and ${open.length === 0 ? "none" : open.length} fail.
+CI runs ${ciTests(list).length} of the passing tests, in about ${Math.round(seconds / 60)} minutes, and leaves out slower ones.
 
     node test/interop/e2e.mjs                      # CI's part
     node test/interop/e2e.mjs --all                # all that apply, about half an hour
