@@ -8,6 +8,8 @@ import { type Clock, systemClock } from "./clock.ts";
 const LOOK_MS = 50;
 /** The machine tells hundredths of a second: less than this is no sleep. */
 const SLEEP_MIN_MS = 500;
+/** No machine falls asleep and wakes within this, so a busy member reads one clock a request instead of two. */
+const AWAKE_MS = 0.1;
 
 /**
  * Milliseconds since the machine started, with those during which it was suspended (without them where there is no /proc);
@@ -28,6 +30,7 @@ export function wakefulClock(
   let sleptMs = 0;
   let lookedAtMs = Number.NEGATIVE_INFINITY;
   let lookedAtWallMs = 0;
+  let comparedAtMs = Number.NEGATIVE_INFINITY;
   const look = (): void => {
     try {
       // In this order, so that a process that is held up between two readings does not take that for sleep.
@@ -42,6 +45,8 @@ export function wakefulClock(
   return {
     now() {
       const now = clock.now();
+      if (now > comparedAtMs && now - comparedAtMs < AWAKE_MS) return now + sleptMs;
+      comparedAtMs = now;
       const wallNow = clock.wallNow();
       // The wall clock goes on during a sleep, so the very first answer after one is right.
       if (now - lookedAtMs >= LOOK_MS || wallNow - lookedAtWallMs >= LOOK_MS) {
