@@ -111,6 +111,10 @@ test("older flags work and name their successors, wherever they are given", asyn
   }
   const both = await parse(["--feature-gates=InitialCorruptCheck=false", `--${check}`]);
   expect(both.config.upkeep.initialCorruptCheck).toBe(false);
+  await expect(parse(["--discovery-fallback=proxy"])).rejects.toHaveProperty(
+    "hint",
+    expect.stringContaining("grpc-proxy"),
+  );
   await expect(parse(["--ca-file=a"])).rejects.toHaveProperty(
     "hint",
     expect.stringContaining("--trusted-ca-file"),

@@ -118,6 +118,9 @@ export function buildServerConfig(
   if (values["discovery-fallback"] === "proxy" && options.fromFile !== true) {
     throw new ConfigError(
       `v2 proxy is deprecated, and --discovery-fallback can't be configured as "proxy"`,
+      {
+        hint: "Leave the flag out. For a proxy, use the command `gateway start` or `grpc-proxy start`.",
+      },
     );
   }
   const config = settingsFrom(program, values, texts, options.fromFile ?? false);
