@@ -7,6 +7,7 @@ import { Lessor, RenewResult } from "../../src/lease/lessor.ts";
 import { metaKeys } from "../../src/mvcc/flush.ts";
 import { WatchHub } from "../../src/mvcc/watch-hub.ts";
 import { WriteTxn } from "../../src/mvcc/write-txn.ts";
+import { AppliedPoll } from "../../src/node/loop/applied-poll.ts";
 import { Proposals } from "../../src/node/loop/proposals.ts";
 import { ReadRounds } from "../../src/node/loop/read-rounds.ts";
 import type { MemberDependencies } from "../../src/node/open-member.ts";
@@ -128,6 +129,19 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
         (original) =>
           function (this: ReadRounds, context) {
             original.call(this, context, 0);
+          },
+      ),
+  },
+  {
+    name: "reads pass a long command that another member has applied",
+    seedsMax: 200,
+    plant: () =>
+      replaceMethod(
+        AppliedPoll,
+        "take",
+        (original) =>
+          function (this: AppliedPoll, message) {
+            return original.call(this, { ...message, index: 0 });
           },
       ),
   },

@@ -265,6 +265,10 @@ export class SimulatedTransport implements Transport {
   }
 
   /** Both ways are taken, as in a cluster with etcd in it. */
+  answersPolls(): boolean {
+    return true;
+  }
+
   takesArchives(): boolean {
     return this.#world.random.chance(0.6);
   }

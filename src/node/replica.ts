@@ -22,6 +22,7 @@ import { hastenFirstElection } from "./leadership/first-election.ts";
 import { handOver } from "./leadership/hand-over.ts";
 import { KnownLeader } from "./leadership/known-leader.ts";
 import type { LeaseCalls } from "./lease-calls.ts";
+import { AppliedPoll } from "./loop/applied-poll.ts";
 import { Applier } from "./loop/applier.ts";
 import type { Log } from "./loop/log.ts";
 import { outcomeOf, Proposals, type Proposer } from "./loop/proposals.ts";
@@ -67,6 +68,7 @@ export class MemberReplica implements Replica {
   readonly #snapshots: SnapshotExchange;
   readonly #proposals: Proposals;
   readonly #reads: ReadRounds;
+  readonly #poll: AppliedPoll;
   readonly #peerSide: PeerSide;
   readonly #space: SpaceGate;
   readonly #housekeeping: Housekeeping;
@@ -115,12 +117,13 @@ export class MemberReplica implements Replica {
       onApplied: () => this.#onApplied(),
       guard: (slice) => this.#loop.tell(slice),
     });
+    const loopParts = { ...parts, ids, applier: this.#applier, reads: this.#reads };
+    this.#poll = new AppliedPoll(loopParts);
     this.#loop = new RaftLoop({
-      ...parts,
-      applier: this.#applier,
+      ...loopParts,
       kept: options,
       proposals: this.#proposals,
-      reads: this.#reads,
+      poll: this.#poll,
       handler: {
         onTick: () => this.#leadership.onTick(),
         onSoftState: (state) => this.#onSoftState(state),
@@ -211,6 +214,7 @@ export class MemberReplica implements Replica {
       while (!(await this.#proposeOnce(field, message))) await this.#leadership.changed(retryMs);
     }
     this.#ready = true;
+    this.#poll.mayAsk = true;
   }
 
   propose(
@@ -422,11 +426,13 @@ export class MemberReplica implements Replica {
   onStoreAdopted(): void {
     this.#stateMachine.reload();
     this.#applier.index = this.store.consistentIndex;
+    this.#poll.onMembers(this.#applier.index);
   }
 
   /** Called by the state machine when a change of members is applied. */
   onMembership(effect: MembershipEffect): void {
     this.#peerSide.follow(effect);
+    this.#poll.onMembers(this.#applier.index + 1);
   }
 
   /** Alone, nobody else knows of what found no space: it is refused and forgotten. A descriptor is waited for. */

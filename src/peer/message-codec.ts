@@ -13,12 +13,12 @@ import {
   writeVarint,
   writeVarintBig,
 } from "../base/varint.ts";
-import type {
-  ConfState,
-  Message,
+import {
+  type ConfState,
+  type Message,
   MessageType,
-  Snapshot,
-  SnapshotMetadata,
+  type Snapshot,
+  type SnapshotMetadata,
 } from "../raft/message.ts";
 import type { Entry } from "../raft/types.ts";
 import { bytesFieldSize, numberFieldSize } from "../wire/reply-writer.ts";
@@ -334,6 +334,7 @@ class MutableMessage {
 
 function messageType(fields: FieldReader): MessageType {
   const type = fields.int32();
+  if (type === MessageType.appliedPoll || type === MessageType.appliedPollResp) return type;
   if (type < 0 || type > messageTypeMax) throw malformed(`message type ${type}`);
   return type as MessageType;
 }

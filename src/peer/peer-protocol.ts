@@ -15,6 +15,9 @@ export const paths = {
 /** By this a member says, when it asks for a stream, which format of database it takes as an archive. */
 export const archiveHeader = { name: "x-portal-archive", value: "2" } as const;
 
+/** And by this, that it answers `MessageType.appliedPoll`. */
+export const pollHeader = { name: "x-portal-poll", value: "1" } as const;
+
 /** The oldest cluster version that a member like this one joins. */
 export const minClusterVersion = "3.0.0";
 

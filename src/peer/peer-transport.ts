@@ -114,6 +114,10 @@ export class PeerTransport implements Transport {
     return this.#peers.get(id)?.takesArchives ?? false;
   }
 
+  answersPolls(id: bigint): boolean {
+    return this.#peers.get(id)?.answersPolls ?? false;
+  }
+
   addPeer(id: bigint, urls: readonly string[]): void {
     if (this.#closed || id === this.context.identity.memberId || this.#peers.has(id)) return;
     this.#remotes.get(id)?.close();

@@ -6,7 +6,7 @@ import { type Message, MessageType } from "../raft/message.ts";
 import type { PeerContext } from "./peer-context.ts";
 import { linkTo, type PeerLink } from "./peer-link.ts";
 import type { PeerCounters } from "./peer-metrics.ts";
-import { archiveHeader, formatId } from "./peer-protocol.ts";
+import { archiveHeader, formatId, pollHeader } from "./peer-protocol.ts";
 import { Pipeline } from "./pipeline.ts";
 import { Prober } from "./prober.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
@@ -20,6 +20,7 @@ const dropLogIntervalMs = 1000;
 export class Peer {
   /** As it said when it last asked for a stream. */
   takesArchives = false;
+  #knowsPolls = false;
   readonly id: bigint;
   readonly #link: PeerLink;
   readonly #writers: Readonly<Record<StreamKind, StreamWriter>>;
@@ -49,6 +50,10 @@ export class Peer {
 
   get counters(): PeerCounters {
     return this.#link.counters;
+  }
+
+  get answersPolls(): boolean {
+    return this.#knowsPolls && this.#writers.message.isWorking;
   }
 
   start(): void {
@@ -90,6 +95,7 @@ export class Peer {
   /** The peer dialled for one of its streams: `response` has a head and no end. It is up: ours need not wait. */
   attach(kind: StreamKind, response: ServerResponse): void {
     this.takesArchives = response.req.headers[archiveHeader.name] === archiveHeader.value;
+    this.#knowsPolls = response.req.headers[pollHeader.name] === pollHeader.value;
     this.#writers[kind].attach(response);
     for (const reader of this.#readers) reader.dial();
   }

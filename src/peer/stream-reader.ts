@@ -8,7 +8,14 @@ import type { Timer } from "../io/clock.ts";
 import type { Message } from "../raft/message.ts";
 import { isRemovalNotice, readReply } from "./http-reply.ts";
 import type { PeerLink } from "./peer-link.ts";
-import { archiveHeader, formatId, hasStreams, identityHeaders, paths } from "./peer-protocol.ts";
+import {
+  archiveHeader,
+  formatId,
+  hasStreams,
+  identityHeaders,
+  paths,
+  pollHeader,
+} from "./peer-protocol.ts";
 import type { PeerAddress } from "./peer-url.ts";
 import { StreamDecoder } from "./stream-decoder.ts";
 import type { StreamKind } from "./stream-encoder.ts";
@@ -65,6 +72,7 @@ export class StreamReader {
         ...identityHeaders(identity),
         "X-Raft-To": formatId(this.#link.peerId),
         [archiveHeader.name]: archiveHeader.value,
+        [pollHeader.name]: pollHeader.value,
       },
     });
     this.#request = request;

@@ -52,6 +52,8 @@ export interface Transport {
   sendSnapshot(message: Message, file: SnapshotFile): void;
   /** False for an etcd, a Portal of another format, and a member that has not been heard. */
   takesArchives?(id: bigint): boolean;
+  /** Whether it is connected and knows `MessageType.appliedPoll`; no other may be sent one. */
+  answersPolls?(id: bigint): boolean;
   addPeer(id: bigint, urls: readonly string[]): void;
   updatePeer(id: bigint, urls: readonly string[]): void;
   removePeer(id: bigint): void;

@@ -3,7 +3,7 @@
 
 import type { Entry } from "./types.ts";
 
-/** raftpb.MessageType. From `storageAppend` on they never leave the member. */
+/** raftpb.MessageType. From `storageAppend` to `forgetLeader` they never leave the member. */
 export const MessageType = {
   hup: 0,
   beat: 1,
@@ -29,6 +29,9 @@ export const MessageType = {
   storageApply: 21,
   storageApplyResp: 22,
   forgetLeader: 23,
+  /** Portal's own, and not the core's: how far a member has applied the log. */
+  appliedPoll: 100,
+  appliedPollResp: 101,
 } as const;
 
 export type MessageType = (typeof MessageType)[keyof typeof MessageType];

@@ -17,6 +17,7 @@ import type { RawNode } from "../../raft/raw-node.ts";
 import type { Ready, SoftState } from "../../raft/ready.ts";
 import type { HardState } from "../../raft/types.ts";
 import type { WalRefusedError } from "../../wal/errors.ts";
+import type { AppliedPoll } from "./applied-poll.ts";
 import type { Applier } from "./applier.ts";
 import { HeldApply } from "./held-apply.ts";
 import type { Log } from "./log.ts";
@@ -58,7 +59,8 @@ export interface RaftLoopParts {
   readonly clock: Clock;
   readonly proposals: Proposals;
   readonly reads: ReadRounds;
-  readonly applier: Pick<Applier, "add" | "isIdle" | "whenIdle">;
+  readonly poll: AppliedPoll;
+  readonly applier: Pick<Applier, "add" | "index" | "isIdle" | "whenIdle">;
   readonly handler: RaftLoopHandler;
   readonly kept: KeptLog;
 }
@@ -79,6 +81,7 @@ export class RaftLoop {
   readonly #clock: Clock;
   readonly #proposals: Proposals;
   readonly #reads: ReadRounds;
+  readonly #poll: AppliedPoll;
   readonly #applier: RaftLoopParts["applier"];
   readonly #handler: RaftLoopHandler;
   readonly #writer: LogWriter;
@@ -102,6 +105,7 @@ export class RaftLoop {
     this.#clock = parts.clock;
     this.#proposals = parts.proposals;
     this.#reads = parts.reads;
+    this.#poll = parts.poll;
     this.#applier = parts.applier;
     this.#handler = parts.handler;
     this.#kept = parts.kept;
@@ -152,7 +156,7 @@ export class RaftLoop {
   receive(messages: readonly Message[]): void {
     this.tell((raw) => {
       for (const message of messages) {
-        if (raw.step(message) !== "dropped") continue;
+        if (this.#poll.take(message) || raw.step(message) !== "dropped") continue;
         const isChanging = raw.leadTransferee !== 0n || raw.leader === 0n;
         if (isChanging) this.#proposals.addForwarded(message.entries);
       }
@@ -198,6 +202,8 @@ export class RaftLoop {
         }
       }
       this.#flush();
+      if (!this.#applier.isIdle) this.#reads.release(this.#applier.index);
+      this.#poll.run();
       this.#handler.onTurnDone();
     } catch (error) {
       this.#fail(error as Error);

@@ -29,6 +29,7 @@ interface Round {
 interface ConfirmedRound {
   readonly waiters: readonly Waiter[];
   readonly index: number;
+  readonly number: number;
 }
 
 type RoundCounters = Record<"readRounds" | "repeatedReadRounds" | "failedReadRounds", Counter>;
@@ -44,6 +45,7 @@ export class ReadRounds {
   #asked: Round | undefined;
   #confirmed: ConfirmedRound[] = [];
   #confirmedWaiters = 0;
+  #confirmedRounds = 0;
 
   constructor(waitersMax: number, ids: RequestIds, counters: RoundCounters) {
     this.#waitersMax = waitersMax;
@@ -53,6 +55,11 @@ export class ReadRounds {
 
   get waiting(): number {
     return this.#gathering.length + (this.#asked?.waiters.length ?? 0) + this.#confirmedWaiters;
+  }
+
+  /** The number of the newest round that waits for its index to be applied. */
+  get lastConfirmed(): number | undefined {
+    return this.#confirmed.at(-1)?.number;
   }
 
   /** False when too many wait already. */
@@ -89,19 +96,18 @@ export class ReadRounds {
     const asked = this.#asked;
     if (asked === undefined || Buffer.compare(asked.context, context) !== 0) return;
     this.#asked = undefined;
-    this.#confirmed.push({ waiters: asked.waiters, index });
+    this.#confirmed.push({ waiters: asked.waiters, index, number: ++this.#confirmedRounds });
     this.#confirmedWaiters += asked.waiters.length;
   }
 
   /** Serves every read whose index is applied. */
   release(appliedIndex: number): void {
-    while (this.#confirmed.length > 0) {
-      const round = this.#confirmed[0] as ConfirmedRound;
-      if (round.index > appliedIndex) return;
-      this.#confirmed.shift();
-      this.#confirmedWaiters -= round.waiters.length;
-      for (const { reader } of round.waiters) reader.onReadable();
-    }
+    while (this.#confirmed[0] && this.#confirmed[0].index <= appliedIndex) this.#releaseFirst();
+  }
+
+  /** Serves the rounds up to this number, whatever their index. */
+  releaseUpTo(round: number): void {
+    while (this.#confirmed[0] && this.#confirmed[0].number <= round) this.#releaseFirst();
   }
 
   /** Refuses all that began at `startedMs` or before. */
@@ -125,11 +131,15 @@ export class ReadRounds {
     if (this.waiting < before) this.#counters.failedReadRounds.value += 1;
   }
 
+  #releaseFirst(): void {
+    const { waiters } = this.#confirmed.shift() as ConfirmedRound;
+    this.#confirmedWaiters -= waiters.length;
+    for (const { reader } of waiters) reader.onReadable();
+  }
+
   #ask(waiters: readonly Waiter[], nowMs: number): Uint8Array {
     this.#counters.readRounds.value += 1;
-    // A request's id, which no other round of any member has.
-    const context = Buffer.allocUnsafe(8);
-    context.writeBigUInt64BE(this.#ids.toBigInt(this.#ids.next()));
+    const context = this.#ids.nextContext();
     this.#asked = { waiters, context, askedMs: nowMs };
     return context;
   }

@@ -22,6 +22,13 @@ export class RequestIds {
     return this.#last;
   }
 
+  /** The next id as bytes, to tell the answers to a question from those to any other, of any member. */
+  nextContext(): Uint8Array {
+    const context = Buffer.allocUnsafe(8);
+    context.writeBigUInt64BE(this.toBigInt(this.next()));
+    return context;
+  }
+
   toBigInt(counter: number): bigint {
     return (BigInt(this.prefix) << 48n) | BigInt(counter);
   }
