@@ -28,6 +28,7 @@ export class Lease {
   /** At the primary: renewals up to this time are covered by the last one in the log. */
   coveredUntilMs = Number.NEGATIVE_INFINITY;
   awaitsCheckpoint = false;
+  isRevoked = false;
   /** Attached keys as latin1 strings. */
   readonly keys = new Set<string>();
   /** No key lies outside these two; they may be gone themselves. */

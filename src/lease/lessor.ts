@@ -173,18 +173,19 @@ export class Lessor {
     return { ttl: lease.ttl };
   }
 
-  /** Applies LeaseRevoke: the lease is gone. Its keys are the caller's to delete, before. */
+  /** Applies LeaseRevoke: the lease is gone. Its keys are the caller's to delete. */
   revoke(id: bigint): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     this.#leases.delete(id);
+    lease.isRevoked = true;
     this.#ending.delete(lease);
     this.#rows.stage("lease", encodeLeaseId(id), undefined);
     for (const key of lease.keys) this.#unstage(id, key);
     release(lease, true);
     // Else leases that are revoked long before their time would stay in memory until then.
     for (const heap of [this.#expiries, this.#checkpoints]) {
-      if (heap.size > 2 * this.size + looksMax) heap.keepOnly((one) => this.#isLive(one));
+      if (heap.size > 2 * this.size + looksMax) heap.keepOnly((one) => !one.isRevoked);
     }
   }
 
@@ -320,7 +321,7 @@ export class Lessor {
     for (let looks = 0; looks < looksMax && due.length < room; looks++) {
       if (this.#expiries.firstTimeMs > nowMs) break;
       const lease = this.#expiries.pop() as Lease;
-      if (!this.#isLive(lease)) continue;
+      if (lease.isRevoked) continue;
       if (lease.expiryMs <= nowMs) due.push(lease);
       else this.#expiries.push(lease, lease.expiryMs);
     }
@@ -335,7 +336,7 @@ export class Lessor {
     while (due.length < limit && this.#checkpoints.firstTimeMs <= nowMs) {
       const lease = this.#checkpoints.pop() as Lease;
       lease.awaitsCheckpoint = false;
-      if (!this.#isLive(lease) || lease.expiryMs <= nowMs) continue;
+      if (lease.isRevoked || lease.expiryMs <= nowMs) continue;
       const remainingTtl = Math.ceil((lease.expiryMs - nowMs) / 1000);
       if (remainingTtl >= lease.ttl) {
         // Renewed in this very moment; its time is full, look again later.
@@ -375,10 +376,6 @@ export class Lessor {
     this.#leases.clear();
     this.#keyRows.clear();
     this.#timeline = this.#restore(backend);
-  }
-
-  #isLive(lease: Lease): boolean {
-    return this.#leases.get(lease.id) === lease;
   }
 
   #setEnd(lease: Lease, endMs: number, nowMs: number): void {

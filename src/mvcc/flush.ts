@@ -54,7 +54,7 @@ export function* flushBatch(state: StoreState, closed: ClosedGeneration): Steps<
     addFoldedRow(state, batch, arena, name, changes);
     if (isStepOver()) yield;
   }
-  for (const rows of [counts, generation.staged.values()]) {
+  for (const rows of [counts, generation.staged.values(), generation.leaseRows]) {
     for (const { table, key, value } of rows) {
       if (value) batch.put(table, key, value);
       else batch.delete(table, key);

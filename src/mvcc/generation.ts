@@ -45,6 +45,8 @@ export class Generation {
   readonly keys = new SortedKeys();
   readonly changes: Change[] = [];
   readonly staged = new Map<string, StagedRow>();
+  /** In order, and a later one wins. They come by the thousand and nobody looks one up, so they need no name. */
+  readonly leaseRows: StagedRow[] = [];
   /** Memory held, about. */
   bytes = 0;
   /** The most of it that one command with pauses has added. */
@@ -62,7 +64,7 @@ export class Generation {
   }
 
   get isEmpty(): boolean {
-    return this.changes.length === 0 && this.staged.size === 0;
+    return this.changes.length === 0 && this.staged.size === 0 && this.leaseRows.length === 0;
   }
 
   /** Appends a put; value bytes are copied from source[valueStart, valueEnd). */
@@ -129,9 +131,10 @@ export class Generation {
   }
 
   stage(table: TableName, key: Buffer, value: Uint8Array | undefined): void {
-    const name = `${table}/${key.latin1Slice(0, key.length)}`;
     this.bytes += key.length + (value?.length ?? 0) + changeOverheadBytes;
-    this.staged.set(name, { table, key, value });
+    const row = { table, key, value };
+    if (table === "lease" || table === "leaseKeys") this.leaseRows.push(row);
+    else this.staged.set(`${table}/${key.latin1Slice(0, key.length)}`, row);
   }
 
   stagedRow(table: TableName, key: Buffer): StagedRow | undefined {

@@ -4,7 +4,7 @@
 // the index that the last flush recorded.
 
 import { assert } from "../base/assert.ts";
-import { latin1Bytes } from "../base/bytes.ts";
+import { asBuffer, latin1Bytes } from "../base/bytes.ts";
 import { failpoints } from "../base/failpoint.ts";
 import { finish, type Steps } from "../base/steps.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
@@ -334,8 +334,7 @@ export class Store {
 
   /** A row that reaches the backend with the flush that covers this command; undefined deletes it. */
   stage(table: TableName, key: Uint8Array, value: Uint8Array | undefined): void {
-    const bytes = Buffer.from(key.buffer as ArrayBuffer, key.byteOffset, key.length);
-    this.#state.active.stage(table, bytes, value);
+    this.#state.active.stage(table, asBuffer(key), value);
   }
 
   setMeta(key: string, value: Uint8Array): void {

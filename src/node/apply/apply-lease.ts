@@ -67,8 +67,10 @@ export class LeaseApplier {
 
   revoke(source: Buffer, start: number, end: number, term: number): Applying {
     const request = decodeRequest(LeaseRevokeRequest, source, start, end);
-    if (!this.#lessor.has(request.ID)) return EtcdErrors.leaseNotFound;
-    return this.#gate.leaseRevoke(request) ?? this.#revoke(request.ID, term);
+    const keys = this.#lessor.keysOf(request.ID);
+    if (!keys) return EtcdErrors.leaseNotFound;
+    if (keys.size > 1) return this.#gate.leaseRevoke(request) ?? this.#revoke(request.ID, term);
+    return this.#gate.leaseRevoke(request) ?? this.#revokeAtOnce(request.ID, keys, term);
   }
 
   /** For the first entry of a term. */
@@ -95,6 +97,15 @@ export class LeaseApplier {
   /** From when a grant or renewal counts here: never from before the client asked. */
   #timeOf(source: Buffer, start: number, end: number): number {
     return this.#lessor.proposedAtMs(source, start, end) ?? this.#now();
+  }
+
+  /** Most leases have one key, and many thousands may end together. */
+  #revokeAtOnce(id: bigint, keys: ReadonlySet<string>, term: number): undefined {
+    const txn = this.#store.begin();
+    this.#lessor.revoke(id);
+    for (const key of keys) txn.deleteKey(key);
+    txn.end();
+    this.#writeHeaderOnly(term);
   }
 
   *#revoke(id: bigint, term: number): Steps<undefined> {
