@@ -81,6 +81,14 @@ export class KeyCounts {
     return { start: bounds[from] as string, end: bounds[to], count };
   }
 
+  /** The whole buckets that `span` reaches into, and their keys. */
+  countAround({ start, end }: KeySpan): (KeySpan & { readonly count: number }) | undefined {
+    return this.countWhole({
+      start: this.#bounds[this.#bucketOf(start)] as string,
+      end: end === undefined ? end : this.#bounds[lowerBound(this.#bounds, end)],
+    });
+  }
+
   /** Splits what grew too large and joins what became small. Costs a scan of the buckets that are split. */
   balance(list: KeyLister): void {
     const keysMax = Math.min(

@@ -1,4 +1,5 @@
-// Counts the keys of a range in steps. Whole buckets are known, so only the two edges are read.
+// Counts the keys of a range in steps. Whole buckets are known, so only the two edges are read. An edge may
+// hold any number of deleted keys, as the front of a queue does: then what lies outside of the range is quicker to count.
 
 import type { Steps } from "../base/steps.ts";
 import { KeyValueView } from "../wire/key-value.ts";
@@ -9,9 +10,36 @@ import type { StoreState } from "./store-state.ts";
 
 /** Beyond this, walking the range is likely cheaper. */
 const changesLookedAtMax = 2000;
+/** Enough for two usual edges. */
+const headStartSteps = 4;
 
 /** Takes what is known at once, since that changes with every write; the steps may be run later. */
 export function countKeys(state: StoreState, span: KeySpan, revision: number): Steps<number> {
+  const within = countWithin(state, span, revision);
+  const around = revision === state.visibleRevision && state.counts.countAround(span);
+  return around ? quickerOf(within, countFromOutside(state, span, revision, around)) : within;
+}
+
+function* quickerOf(usual: Steps<number>, other: Steps<number>): Steps<number> {
+  for (let steps = 0; ; steps++) {
+    const step = (steps > headStartSteps && steps % 2 === 1 ? other : usual).next();
+    if (step.done) return step.value;
+    yield;
+  }
+}
+
+function* countFromOutside(
+  state: StoreState,
+  span: KeySpan,
+  revision: number,
+  around: KeySpan & { readonly count: number },
+): Steps<number> {
+  const margins: KeySpan[] = [{ start: around.start, end: span.start }];
+  if (span.end !== undefined) margins.push({ start: span.end, end: around.end });
+  return around.count - (yield* countByReading(state, margins, revision, 0));
+}
+
+function countWithin(state: StoreState, span: KeySpan, revision: number): Steps<number> {
   const whole = state.counts.countWhole(span);
   const gone = whole && goneSince(state, whole, revision);
   if (!whole || gone === undefined) return countByReading(state, [span], revision, 0);
