@@ -38,11 +38,15 @@ export class Pace {
     if (stoppedMs < this.#endMs && ++this.#pieces < piecesMax) return;
     await new Promise<void>((resolve) => setImmediate(resolve));
     const nowMs = this.#clock.now();
-    // A little less, or two that take turns would drive each other's slices up.
-    this.#endMs = nowMs + Math.min(sliceMsMax, Math.max(sliceMsMin, 0.75 * (nowMs - stoppedMs)));
+    this.#endMs = nowMs + sliceMsAfter(nowMs - stoppedMs);
     this.#pieces = 0;
     if (this.#signal?.aborted) throw cancelled(this.#signal);
   }
+}
+
+/** The length of a slice after others have taken `othersMs`: a little less, or two that take turns would drive each other's up. */
+export function sliceMsAfter(othersMs: number): number {
+  return Math.min(sliceMsMax, Math.max(sliceMsMin, 0.75 * othersMs));
 }
 
 function cancelled({ reason }: AbortSignal): StatusError {

@@ -5,6 +5,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { Clock } from "../../io/clock.ts";
+import { sliceMsAfter } from "../../io/pace.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Entry } from "../../raft/types.ts";
 import { isUnfinished, type Outcome } from "../apply/outcome.ts";
@@ -37,7 +38,6 @@ interface Batch {
 
 /** Usual batches fit into the first slice, and cost no further turn. */
 const sliceMsMax = 4;
-const sliceMsMin = 0.25;
 /** Of short entries; a put takes hardly longer than reading the clock. */
 const entriesPerLook = 64;
 
@@ -144,13 +144,13 @@ export class Applier {
     return this.#parts.clock.now() >= this.#sliceEndMs;
   }
 
-  /** The next slice is nearly as long as the others take meanwhile: a lone reader hardly waits, and many do not starve writes. */
+  /** Not by `Pace.rest`: a usual batch must cost no promise, and a paused entry must be hidden before anybody else runs. */
   #askForTurn(): void {
     const { clock, guard } = this.#parts;
     const pausedMs = clock.now();
     const slice = () => {
-      const othersMs = this.#steps ? 0.75 * (clock.now() - pausedMs) : sliceMsMax;
-      this.#runSlice(Math.min(sliceMsMax, Math.max(sliceMsMin, othersMs)));
+      const ms = this.#steps ? sliceMsAfter(clock.now() - pausedMs) : sliceMsMax;
+      this.#runSlice(Math.min(sliceMsMax, ms));
     };
     if (this.#pauseMs === undefined) setImmediate(guard, slice);
     else clock.setTimer(this.#pauseMs, () => guard(slice));
