@@ -1,14 +1,17 @@
 // `npm run bench -- large`: what one large request costs, and what a probe that reads all the time sees meanwhile. Every
 // trial runs at its usual size and at ten times that, each time on a new member. Some two minutes.
 //
-//   npm run bench -- large [--only NAME,...] [--times 1,10] [--server portal|etcd] [--limit-mb N] [--out FILE]
+//   npm run bench -- large [--only NAME,...] [--times 1,10] [--server portal|etcd] [--members N] [--limit-mb N] [--out FILE]
 //     --only        of the groups in large-trials.mjs; then the rows are printed and no file is written
+//     --members N   a cluster, of which the leader is asked and measured; no file is written
 //     --limit-mb N  Portal gets no more memory, the kernel's cache of its files included; takes root
+
 import { once } from "node:events";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { Worker } from "node:worker_threads";
 import { binary } from "../test/interop/binaries.mjs";
+import { startCluster } from "../test/support/cluster.mjs";
 import { portalScript, startEtcd, startPortal } from "../test/support/servers.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
 import { root } from "../tools/support.mjs";
@@ -22,6 +25,7 @@ const { values: options } = parseArgs({
   allowPositionals: true,
   options: {
     ...{ only: text(), times: text("1,10"), server: text("portal"), "limit-mb": text() },
+    members: text("1"),
     out: text(join(root, "bench/RESULTS.md")),
   },
 });
@@ -38,7 +42,7 @@ const lines = [
 for (const name of options.only?.split(",") ?? Object.keys(trials)) {
   for (const times of options.times.split(",")) await runTrial(trials[name], Number(times));
 }
-if (!options.only) {
+if (!options.only && options.members === "1") {
   writeTables(
     options.out,
     `${describeMachine().join("; ")}.\n\n${lines.join("\n")}`,
@@ -47,9 +51,7 @@ if (!options.only) {
 }
 
 async function runTrial(trial, times) {
-  const server = await (options.server === "etcd"
-    ? startEtcd({ args, binary: binary("etcd") })
-    : startPortal({ args, command: [...limit, portalScript, "server"] }));
+  const server = await (options.members === "1" ? startOne() : startSeveral());
   const load = new LargeLoad(server.endpoint);
   const probe = new Worker(new URL("./large-probe.mjs", import.meta.url), {
     workerData: server.endpoint,
@@ -68,6 +70,24 @@ async function runTrial(trial, times) {
     load.close();
     await server.stop();
   }
+}
+
+function startOne() {
+  return options.server === "etcd"
+    ? startEtcd({ args, binary: binary("etcd") })
+    : startPortal({ args, command: [...limit, portalScript, "server"] });
+}
+
+async function startSeveral() {
+  const cluster = await startCluster({
+    kinds: Array(Number(options.members)).fill(options.server),
+    ...(options.server === "etcd" && { etcdBinary: binary("etcd") }),
+    portalCommand: [...limit, portalScript, "server"],
+    hasProxies: false,
+    args,
+  });
+  const { endpoint, pid } = await cluster.leader();
+  return { endpoint, pid, stop: () => cluster.stop() };
 }
 
 async function measure(pid, probe, work) {
