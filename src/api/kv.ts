@@ -3,6 +3,7 @@
 
 import type { AuthInfo } from "../auth/auth-info.ts";
 import { StatusError } from "../base/status.ts";
+import { finish, type Steps } from "../base/steps.ts";
 import { checkTxn as checkTxnAuth } from "../node/apply/auth-gate.ts";
 import { decodeTxn, promptTxnBytes } from "../node/apply/decode-txn.ts";
 import { rangeOptionsOf } from "../node/apply/range-options.ts";
@@ -29,6 +30,7 @@ import {
   checkPut,
   checkRange,
   checkTxn,
+  checkTxnInSteps,
   hasFarTooManyOperations,
   isReadOnlyTxn,
   isSerializableTxn,
@@ -114,22 +116,31 @@ export class KvService {
 
   #onTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
     if (end - start <= promptTxnBytes) {
-      this.#takeTxn(call, decodeRequest(TxnRequest, message, start, end), message, start, end);
+      const request = decodeRequest(TxnRequest, message, start, end);
+      const error = checkTxn(request, this.#options.maxTxnOps);
+      if (error) refuse(call, error);
+      else this.#takeTxn(call, request, message, start, end);
       return;
     }
     if (hasFarTooManyOperations(message, start, end, this.#options.maxTxnOps)) {
       refuse(call, EtcdErrors.tooManyOperations);
       return;
     }
-    const decoding = decodeTxn(message, start, end);
+    const steps = this.#takeLargeTxn(call, message, start, end);
     const goOn = failing(
       guarded(() => {
-        const step = decoding.next();
-        if (step.done) this.#takeTxn(call, step.value, message, start, end);
-        else if (!call.cancelled) this.#longRanges.turns.add(() => goOn(call, message, start, end));
+        if (steps.next().done || call.cancelled) return;
+        this.#longRanges.turns.add(() => goOn(call, message, start, end));
       }),
     );
     goOn(call, message, start, end);
+  }
+
+  *#takeLargeTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): Steps {
+    const request = yield* decodeTxn(message, start, end);
+    const error = yield* checkTxnInSteps(request, this.#options.maxTxnOps);
+    if (error) refuse(call, error);
+    else this.#takeTxn(call, request, message, start, end);
   }
 
   #takeTxn(
@@ -139,11 +150,6 @@ export class KvService {
     start: number,
     end: number,
   ): void {
-    const error = checkTxn(request, this.#options.maxTxnOps);
-    if (error) {
-      refuse(call, error);
-      return;
-    }
     if (!isReadOnlyTxn(request)) {
       this.#replica.propose(CommandField.txn, call, message, start, end, this.#callers.of(call));
       return;
@@ -155,7 +161,8 @@ export class KvService {
     const { lessor, auth } = this.#replica;
     if (auth.enabled) {
       const asker = this.#callers.of(call);
-      const refusal = checkTxnAuth(auth, lessor, asker, request) ?? refuseStale(auth, asker);
+      const refusal =
+        finish(checkTxnAuth(auth, lessor, asker, request)) ?? refuseStale(auth, asker);
       if (refusal) {
         refuse(call, refusal);
         return;

@@ -2,9 +2,11 @@
 // others are under way together, up to a bound at which the stream pauses. Answers keep the order of the requests.
 
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
+import { finish } from "../base/steps.ts";
 import { type FieldReader, varintSizeBig } from "../base/varint.ts";
 import type { Clock } from "../io/clock.ts";
 import { checkLease } from "../node/apply/auth-gate.ts";
+import { isUnfinished } from "../node/apply/outcome.ts";
 import { RenewResult } from "../node/lease-words.ts";
 import type { Replica } from "../node/replica-types.ts";
 import type { RawStreamCall, RawStreamHandler } from "../rpc/grpc/types.ts";
@@ -124,7 +126,8 @@ export class KeepAliveStream implements RawStreamHandler {
   #checkPermitted(id: bigint): void {
     const { auth, lessor } = this.#replica;
     this.#caller ??= this.#callers.stream(this.#call);
-    const refusal = checkLease(auth, lessor, this.#caller.known(), id);
+    const check = checkLease(auth, lessor, this.#caller.known(), id);
+    const refusal = isUnfinished(check) ? finish(check) : check;
     if (refusal) throw toStatusError(refusal);
   }
 

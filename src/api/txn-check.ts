@@ -3,6 +3,7 @@
 // a delete without an end, and a nested one behind a nested put; those are refused here, since they can end an etcd.
 
 import { asBuffer, latin1Key } from "../base/bytes.ts";
+import { finish, StepCounter, type Steps } from "../base/steps.ts";
 import { FieldReader, WireType } from "../base/varint.ts";
 import { type EtcdError, EtcdErrors } from "../wire/errors.ts";
 import type {
@@ -16,13 +17,29 @@ import { IntervalSet } from "./interval-set.ts";
 
 /** The first rule that `request` breaks, or undefined. */
 export function checkTxn(request: TxnRequest, operationsMax: number): EtcdError | undefined {
+  // Most have one operation in each branch, which can clash with nothing.
+  if (isSingle(request.success) && isSingle(request.failure))
+    return checkOperations(request, operationsMax);
+  return finish(checkTxnInSteps(request, operationsMax));
+}
+
+export function* checkTxnInSteps(
+  request: TxnRequest,
+  operationsMax: number,
+): Steps<EtcdError | undefined> {
+  const work = new StepCounter(keysPerStep);
   return (
     checkOperations(request, operationsMax) ??
-    collectWrites(request.success).error ??
-    collectWrites(request.failure).error
+    (yield* collectWrites(request.success, work)).error ??
+    (yield* collectWrites(request.failure, work)).error
   );
 }
 
+function isSingle(operations: readonly RequestOp[]): boolean {
+  return operations.length <= 1 && operations[0]?.request?.$case !== "requestTxn";
+}
+
+const keysPerStep = 2048;
 const nestedTxnField = 4;
 const countedDepthMax = 128;
 
@@ -148,33 +165,37 @@ interface Writes {
 }
 
 /** What one branch puts and deletes, nested transactions included; `error` when a key is written twice. */
-function collectWrites(operations: readonly RequestOp[]): Writes {
+function* collectWrites(operations: readonly RequestOp[], work: StepCounter): Steps<Writes> {
   const deletes = new IntervalSet();
   const puts = new Set<string>();
   const duplicate = { puts, deletes, error: EtcdErrors.duplicateKey };
   for (const { request } of operations) {
     if (request?.$case === "requestDeleteRange") addDelete(deletes, request.value);
+    if (work.endsStep()) yield;
   }
   for (const { request } of operations) {
     if (request?.$case !== "requestTxn") continue;
-    const onSuccess = collectWrites(request.value.success);
+    const onSuccess = yield* collectWrites(request.value.success, work);
     if (onSuccess.error) return onSuccess;
-    const onFailure = collectWrites(request.value.failure);
+    const onFailure = yield* collectWrites(request.value.failure, work);
     if (onFailure.error) return onFailure;
     if (!onSuccess.deletes.isEmpty || !onFailure.deletes.isEmpty) {
       for (const key of puts) {
         if (onSuccess.deletes.has(key) || onFailure.deletes.has(key)) return duplicate;
+        if (work.endsStep()) yield;
       }
     }
     for (const key of onSuccess.puts) {
       if (puts.has(key) || deletes.has(key)) return duplicate;
       puts.add(key);
+      if (work.endsStep()) yield;
     }
     for (const key of onFailure.puts) {
       // The same key may be put in both branches: only one of them runs.
       if (puts.has(key) && !onSuccess.puts.has(key)) return duplicate;
       if (deletes.has(key)) return duplicate;
       puts.add(key);
+      if (work.endsStep()) yield;
     }
     deletes.addAll(onSuccess.deletes);
     deletes.addAll(onFailure.deletes);
@@ -184,6 +205,7 @@ function collectWrites(operations: readonly RequestOp[]): Writes {
     const key = keyOf(request.value.key);
     if (puts.has(key) || deletes.has(key)) return duplicate;
     puts.add(key);
+    if (work.endsStep()) yield;
   }
   return { puts, deletes, error: undefined };
 }

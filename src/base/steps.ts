@@ -11,6 +11,21 @@ export function finish<Result>(steps: Steps<Result>): Result {
   }
 }
 
+/** For work that is spread over several loops or functions. */
+export class StepCounter {
+  readonly #perStep: number;
+  #count = 0;
+
+  constructor(perStep: number) {
+    this.#perStep = perStep;
+  }
+
+  /** Counts one item; true when it is time to yield. */
+  endsStep(): boolean {
+    return ++this.#count % this.#perStep === 0;
+  }
+}
+
 const sortedPerStep = 1024;
 const mergedPerStep = 8192;
 

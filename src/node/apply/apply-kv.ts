@@ -15,7 +15,7 @@ import { PutView } from "../../wire/kv-requests.ts";
 import { bytesFieldSize, type HeaderEncoder, type ReplyWriter } from "../../wire/reply-writer.ts";
 import type { AuthGate } from "./auth-gate.ts";
 import { decodeTxn, promptTxnBytes } from "./decode-txn.ts";
-import type { Applying, Outcome } from "./outcome.ts";
+import { type Applying, afterCheck, isUnfinished, type Outcome } from "./outcome.ts";
 import { replyBytesMax } from "./packed-key-values.ts";
 import { TxnRun } from "./txn.ts";
 import { writeResponse } from "./txn-result.ts";
@@ -48,12 +48,18 @@ export class KvApplier {
     this.#writer = writer;
   }
 
-  put(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
+  put(source: Buffer, start: number, end: number, term: number): Applying {
     const request = this.#put.read(source, start, end);
     const key = source.latin1Slice(request.keyStart, request.keyEnd);
+    const check = this.#gate.put(key, request.lease, request.prevKv);
+    if (!isUnfinished(check)) return check ?? this.#putPermitted(source, key, term);
+    return afterCheck(this.#store, check, this.#putPermitted.bind(this, source, key, term));
+  }
+
+  /** Of the request that `#put` has read. */
+  #putPermitted(source: Buffer, key: string, term: number): Outcome {
+    const request = this.#put;
     const { prevKv } = request;
-    const refusal = this.#gate.put(key, request.lease, prevKv);
-    if (refusal) return refusal;
     if (request.lease !== 0n && !this.#lessor.has(request.lease)) return EtcdErrors.leaseNotFound;
     let { lease, valueStart, valueEnd } = request;
     let values: Uint8Array = source;
@@ -82,8 +88,7 @@ export class KvApplier {
 
   txn(source: Buffer, start: number, end: number, term: number): Applying {
     if (end - start > promptTxnBytes) return this.#largeTxn(decodeTxn(source, start, end), term);
-    const request = decodeRequest(TxnRequest, source, start, end);
-    return this.#gate.txn(request) ?? this.#run(request, term);
+    return this.#runIfPermitted(decodeRequest(TxnRequest, source, start, end), term);
   }
 
   compact(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
@@ -108,7 +113,14 @@ export class KvApplier {
     } finally {
       txn.end();
     }
-    return this.#gate.txn(request) ?? (yield* this.#run(request, term));
+    return yield* this.#runIfPermitted(request, term);
+  }
+
+  #runIfPermitted(request: TxnRequest, term: number): Steps<Outcome> {
+    const check = this.#gate.txn(request);
+    return check
+      ? afterCheck(this.#store, check, () => this.#run(request, term))
+      : this.#run(request, term);
   }
 
   *#run(request: TxnRequest | DeleteRangeRequest, term: number): Steps<Outcome> {

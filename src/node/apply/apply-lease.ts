@@ -14,7 +14,7 @@ import {
 } from "../../wire/generated/rpc.ts";
 import { type HeaderEncoder, numberFieldSize, type ReplyWriter } from "../../wire/reply-writer.ts";
 import type { AuthGate } from "./auth-gate.ts";
-import type { Applying } from "./outcome.ts";
+import { type Applying, afterCheck, isUnfinished } from "./outcome.ts";
 
 export class LeaseApplier {
   readonly #store: Store;
@@ -66,11 +66,12 @@ export class LeaseApplier {
   }
 
   revoke(source: Buffer, start: number, end: number, term: number): Applying {
-    const request = decodeRequest(LeaseRevokeRequest, source, start, end);
-    const keys = this.#lessor.keysOf(request.ID);
+    const { ID } = decodeRequest(LeaseRevokeRequest, source, start, end);
+    const keys = this.#lessor.keysOf(ID);
     if (!keys) return EtcdErrors.leaseNotFound;
-    if (keys.size > 1) return this.#gate.leaseRevoke(request) ?? this.#revoke(request.ID, term);
-    return this.#gate.leaseRevoke(request) ?? this.#revokeAtOnce(request.ID, keys, term);
+    const check = this.#gate.leaseRevoke(ID);
+    if (isUnfinished(check)) return afterCheck(this.#store, check, () => this.#revoke(ID, term));
+    return check ?? (keys.size > 1 ? this.#revoke(ID, term) : this.#revokeAtOnce(ID, keys, term));
   }
 
   /** For the first entry of a term. */

@@ -1,19 +1,22 @@
 // Whether who asks for a command may have it, looked at when the command is applied: what counts is what the user may
-// do at that entry of the log, the same on every member. etcd's checks, in its order.
+// do at that entry of the log, the same on every member. etcd's checks; those that take long are steps.
 
 import { type AuthInfo, nobody } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import { keyAfter } from "../../auth/key-ranges.ts";
 import { asBuffer } from "../../base/bytes.ts";
+import { finish, StepCounter, type Steps } from "../../base/steps.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { EtcdError } from "../../wire/errors.ts";
 import type {
   DeleteRangeRequest,
-  LeaseRevokeRequest,
   PutRequest,
   RequestOp,
   TxnRequest,
 } from "../../wire/generated/rpc.ts";
+import { type Applying, isUnfinished, type Outcome } from "./outcome.ts";
+
+const checksPerStep = 1024;
 
 export class AuthGate {
   /** Who asks for the command that is being applied. */
@@ -27,7 +30,7 @@ export class AuthGate {
   }
 
   /** `key` as latin1Key makes it. */
-  put(key: string, lease: bigint, prevKv: boolean): EtcdError | undefined {
+  put(key: string, lease: bigint, prevKv: boolean): Applying {
     if (!this.#auth.enabled) return undefined;
     return checkPut(this.#auth, this.#lessor, this.asker, key, lease, prevKv);
   }
@@ -46,43 +49,35 @@ export class AuthGate {
     return this.#auth.checkRange(this.asker, key, rangeEnd);
   }
 
-  txn(request: TxnRequest): EtcdError | undefined {
+  txn(request: TxnRequest): Steps<Outcome> | undefined {
+    if (!this.#auth.enabled) return undefined;
     return checkTxn(this.#auth, this.#lessor, this.asker, request);
   }
 
-  leaseRevoke({ ID }: LeaseRevokeRequest): EtcdError | undefined {
+  leaseRevoke(id: bigint): Applying {
     if (!this.#auth.enabled) return undefined;
-    return checkLease(this.#auth, this.#lessor, this.asker, ID);
+    return checkLease(this.#auth, this.#lessor, this.asker, id);
   }
 }
 
 /** Whether all that a transaction may do is permitted, in either branch and in those nested in it. */
-export function checkTxn(
+export function* checkTxn(
   auth: AuthStore,
   lessor: Lessor,
   asker: AuthInfo | undefined,
   request: TxnRequest,
-): EtcdError | undefined {
-  if (!auth.enabled) return undefined;
+  work = new StepCounter(checksPerStep),
+): Steps<Outcome> {
   for (const { key, rangeEnd } of request.compare) {
     const refusal = auth.checkRange(asker, key, rangeEnd);
     if (refusal) return refusal;
+    if (work.endsStep()) yield;
   }
-  return (
-    checkOperations(auth, lessor, asker, request.success) ??
-    checkOperations(auth, lessor, asker, request.failure)
-  );
-}
-
-function checkOperations(
-  auth: AuthStore,
-  lessor: Lessor,
-  asker: AuthInfo | undefined,
-  operations: readonly RequestOp[],
-): EtcdError | undefined {
-  for (const { request } of operations) {
-    const refusal = checkOperation(auth, lessor, asker, request);
+  for (const operation of request.success.concat(request.failure)) {
+    const check = checkOperation(auth, lessor, asker, operation.request, work);
+    const refusal = isUnfinished(check) ? yield* check : check;
     if (refusal) return refusal;
+    if (work.endsStep()) yield;
   }
   return undefined;
 }
@@ -92,7 +87,8 @@ function checkOperation(
   lessor: Lessor,
   asker: AuthInfo | undefined,
   request: RequestOp["request"],
-): EtcdError | undefined {
+  work: StepCounter,
+): Applying {
   switch (request?.$case) {
     case "requestRange":
       return auth.checkRange(asker, request.value.key, request.value.rangeEnd);
@@ -107,7 +103,7 @@ function checkOperation(
       return refusal ?? auth.checkDeleteRange(asker, key, rangeEnd);
     }
     case "requestTxn":
-      return checkTxn(auth, lessor, asker, request.value);
+      return checkTxn(auth, lessor, asker, request.value, work);
     default:
       return undefined;
   }
@@ -120,21 +116,20 @@ function checkPut(
   key: string,
   lease: bigint,
   prevKv: boolean,
-): EtcdError | undefined {
+): Applying {
   let refusal = auth.checkPutText(asker, key);
-  // Who may not write all keys of a lease could end it, and them, by hanging a key on it.
-  if (!refusal && lease !== 0n) refusal = checkLease(auth, lessor, asker, lease);
   if (!refusal && prevKv) refusal = auth.checkRangeText(asker, key);
-  return refusal;
+  // Who may not write all keys of a lease could end it, and them, by hanging a key on it.
+  return refusal || lease === 0n ? refusal : checkLease(auth, lessor, asker, lease);
 }
 
-/** Whether all keys on a lease may be written; a lease that does not exist has none. */
+/** Whether all keys on a lease may be written; a lease that does not exist has none. Nothing may be applied between the steps. */
 export function checkLease(
   auth: AuthStore,
   lessor: Lessor,
   asker: AuthInfo | undefined,
   id: bigint,
-): EtcdError | undefined {
+): Applying {
   const keys = lessor.keysOf(id);
   if (keys === undefined || keys.size === 0) return undefined;
   if (auth.checkAdmin(asker) === undefined) return undefined;
@@ -144,10 +139,22 @@ export function checkLease(
   const { lowestKey = "", highestKey = "" } = lessor.boundsOf(id) ?? {};
   if (permissions.writes.hasRange(lowestKey, keyAfter(highestKey)))
     return auth.checkRevision(asker);
-  for (const key of keys) {
+  const steps = checkEachKey(auth, lessor, asker, id);
+  return keys.size < checksPerStep ? finish(steps) : steps;
+}
+
+function* checkEachKey(
+  auth: AuthStore,
+  lessor: Lessor,
+  asker: AuthInfo | undefined,
+  id: bigint,
+): Steps<Outcome> {
+  let looked = 0;
+  for (const key of lessor.keysOf(id) ?? []) {
     const refusal = auth.checkPutText(asker, key);
     if (refusal) return refusal;
+    if (++looked % checksPerStep === 0) yield;
   }
-  lessor.vouch(id, permissions);
+  lessor.vouch(id, auth.permissionsOf(asker ?? nobody));
   return undefined;
 }

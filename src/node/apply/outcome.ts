@@ -3,6 +3,7 @@
 // that no reader and no flush sees half of a command.
 
 import type { Steps } from "../../base/steps.ts";
+import type { Store } from "../../mvcc/store.ts";
 import type { EtcdError } from "../../wire/errors.ts";
 
 export type Outcome = EtcdError | undefined;
@@ -10,4 +11,17 @@ export type Applying = Outcome | Steps<Outcome>;
 
 export function isUnfinished(applying: Applying): applying is Steps<Outcome> {
   return applying !== undefined && "next" in applying;
+}
+
+/** Runs a long check, which changes nothing, and then `apply`, unless the check has refused. */
+export function* afterCheck(
+  store: Store,
+  check: Steps<Outcome>,
+  apply: () => Applying,
+): Steps<Outcome> {
+  const txn = store.begin();
+  const refusal = yield* check;
+  txn.end();
+  const applying = refusal ?? apply();
+  return isUnfinished(applying) ? yield* applying : applying;
 }

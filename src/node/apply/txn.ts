@@ -93,7 +93,9 @@ export class TxnRun {
     const nested: Plan[] = [];
     for (let i = 0; i < operations.length; i++) {
       const operation = (operations[i] as RequestOp).request;
-      if (operation?.$case === "requestTxn") nested[i] = yield* this.#plan(operation.value);
+      if (operation?.$case !== "requestTxn") continue;
+      nested[i] = yield* this.#plan(operation.value);
+      if (this.#endsStep()) yield;
     }
     return { succeeded, operations, nested };
   }
