@@ -91,7 +91,9 @@ export class Lessor {
   readonly #graceMs: number;
   readonly #readClocks: () => ClockReading;
   /** Reported as expired, and when they are reported again; in that order. */
-  readonly #ending = new Map<Lease, number>();
+  readonly #reports: { readonly leases: readonly Lease[]; readonly retryMs: number }[] = [];
+  /** How many of those are not revoked yet. */
+  #ending = 0;
   #timeline: LeaseTimeline;
   #isPrimary = false;
   /** Whether the leader of the last applied entry's term puts renewals in the log. An etcd does not. */
@@ -179,7 +181,7 @@ export class Lessor {
     if (lease === undefined) return;
     this.#leases.delete(id);
     lease.isRevoked = true;
-    this.#ending.delete(lease);
+    if (lease.isEnding && --this.#ending === 0) this.#reports.length = 0;
     this.#rows.stage("lease", encodeLeaseId(id), undefined);
     for (const key of lease.keys) this.#unstage(id, key);
     release(lease, true);
@@ -312,20 +314,21 @@ export class Lessor {
    */
   expired(nowMs: number, limit: number): bigint[] {
     const due: Lease[] = [];
-    for (const [lease, retryMs] of this.#ending) {
-      if (retryMs > nowMs) break;
-      this.#ending.delete(lease);
-      due.push(lease);
+    while (this.#reports[0] && this.#reports[0].retryMs <= nowMs) {
+      for (const lease of this.#reports.shift()?.leases ?? [])
+        if (!lease.isRevoked) due.push(lease);
     }
-    const room = limit - this.#ending.size;
-    for (let looks = 0; looks < looksMax && due.length < room; looks++) {
+    for (let looks = 0; looks < looksMax && this.#ending < limit; looks++) {
       if (this.#expiries.firstTimeMs > nowMs) break;
       const lease = this.#expiries.pop() as Lease;
       if (lease.isRevoked) continue;
-      if (lease.expiryMs <= nowMs) due.push(lease);
-      else this.#expiries.push(lease, lease.expiryMs);
+      if (lease.expiryMs <= nowMs) {
+        lease.isEnding = true;
+        this.#ending++;
+        due.push(lease);
+      } else this.#expiries.push(lease, lease.expiryMs);
     }
-    for (const lease of due) this.#ending.set(lease, nowMs + this.#revokeRetryMs);
+    if (due.length > 0) this.#reports.push({ leases: due, retryMs: nowMs + this.#revokeRetryMs });
     return due.map((lease) => lease.id);
   }
 
@@ -360,12 +363,14 @@ export class Lessor {
   demote(): void {
     if (!this.#isPrimary) return;
     this.#isPrimary = false;
-    this.#ending.clear();
+    this.#ending = 0;
+    this.#reports.length = 0;
     this.#expiries.clear();
     this.#checkpoints.clear();
     for (const lease of this.#leases.values()) {
       lease.expiryMs = Number.POSITIVE_INFINITY;
       lease.awaitsCheckpoint = false;
+      lease.isEnding = false;
       release(lease, false);
     }
   }

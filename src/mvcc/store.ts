@@ -148,6 +148,11 @@ export class Store {
     return this.#state.active.newest.size;
   }
 
+  /** Who lets many keys wait for a flush calls this now and then: else the next range sorts them all at once. */
+  sortPending(): void {
+    this.#state.active.keys.place();
+  }
+
   /** Whether a flush would write anything but an index. */
   get dirty(): boolean {
     return !this.#state.active.isEmpty || this.#state.closed.length > 0;

@@ -19,6 +19,7 @@ import { encodeConfState } from "./members/conf-state.ts";
 import type { ReplicaOptions, ReplicaParts } from "./replica-options.ts";
 import { CommandField, type Replica } from "./replica-types.ts";
 import { CompactionPacer } from "./upkeep/compaction-pacer.ts";
+import { LeaseRush } from "./upkeep/lease-rush.ts";
 import { LeaseUpkeep } from "./upkeep/lease-upkeep.ts";
 
 /** About 6 ms of work for the main thread. */
@@ -41,6 +42,7 @@ export class Housekeeping {
   readonly #log: Log;
   readonly #store: Store;
   readonly #leases: LeaseUpkeep;
+  readonly #rush: LeaseRush;
   readonly #watchHub: WatchHub;
   readonly #metrics: MemberMetrics;
   readonly #stateMachine: StateMachine;
@@ -67,6 +69,7 @@ export class Housekeeping {
     this.#store = parts.store;
     this.#compactRevision = parts.store.compactRevision;
     this.#leases = new LeaseUpkeep(replica, parts);
+    this.#rush = new LeaseRush(options, parts);
     this.#watchHub = parts.watchHub;
     this.#metrics = parts.metrics;
     this.#stateMachine = parts.stateMachine;
@@ -83,8 +86,10 @@ export class Housekeeping {
   /** Called after every batch of applied commands. */
   afterApply(): void {
     this.#leases.run();
+    this.#rush.afterApply();
     // A flush that failed is tried again by the tick: not at once, and not for every batch.
-    if (this.#isFlushOwed || (this.#isMuchToFlush() && !this.disk.hasFlushFailed)) this.#flush();
+    const isDue = this.#isMuchToFlush() && !this.disk.hasFlushFailed;
+    if (this.#isFlushOwed || (isDue && !this.#rush.holdsFlush)) this.#flush();
     if (this.#store.compactRevision !== this.#compactRevision) {
       this.#compactRevision = this.#store.compactRevision;
       this.#compaction.begin();
@@ -95,8 +100,8 @@ export class Housekeeping {
 
   /** Called every flush interval. */
   tick(): void {
-    const isDue = this.#store.dirty && this.#isFlushDue();
-    if (isDue || this.disk.hasFlushFailed || this.#isLogLong()) this.#flush();
+    const isDue = (this.#store.dirty && this.#isFlushDue()) || this.#isLogLong();
+    if ((isDue && !this.#rush.holdsFlush) || this.disk.hasFlushFailed) this.#flush();
     this.disk.tick();
     this.#leases.run();
   }

@@ -2,7 +2,7 @@
 // checkpoint. Each leaves its encoded reply in the writer, or returns why it failed.
 
 import type { Steps } from "../../base/steps.ts";
-import { varintSizeBig } from "../../base/varint.ts";
+import { FieldReader, varintSizeBig } from "../../base/varint.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { decodeRequest } from "../../wire/decode-request.ts";
@@ -66,7 +66,7 @@ export class LeaseApplier {
   }
 
   revoke(source: Buffer, start: number, end: number, term: number): Applying {
-    const { ID } = decodeRequest(LeaseRevokeRequest, source, start, end);
+    const ID = revokedId(source, start, end);
     const keys = this.#lessor.keysOf(ID);
     if (!keys) return EtcdErrors.leaseNotFound;
     const check = this.#gate.leaseRevoke(ID);
@@ -131,4 +131,18 @@ export class LeaseApplier {
     this.#writer.begin(this.#header.size(revision, term));
     this.#header.write(this.#writer, revision, term);
   }
+}
+
+/** The usual request, a positive id and nothing else, needs no decoder: making one is a tenth of a lease's end. */
+function revokedId(source: Buffer, start: number, end: number): bigint {
+  if (
+    end - start >= 2 &&
+    end - start <= 10 &&
+    source[start] === 0x08 &&
+    (source[end - 1] as number) < 0x80
+  ) {
+    const reader = new FieldReader(source, start, end);
+    if (reader.next() && reader.position === end) return reader.uint64Big();
+  }
+  return decodeRequest(LeaseRevokeRequest, source, start, end).ID;
 }

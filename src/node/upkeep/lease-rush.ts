@@ -1,0 +1,50 @@
+// Notices that thousands of leases are ending, by what is applied, so on followers too. Flushing them costs nearly as much
+// as ending them, and only the ending has a time to keep: flushes wait meanwhile, as far as memory and quota allow.
+
+import { Quota } from "../apply/quota.ts";
+import type { ReplicaOptions, ReplicaParts } from "../replica-options.ts";
+
+/** So many ends within this time are a rush, which lasts as long again. */
+const rushLeases = 1024;
+const rushMs = 200;
+/** Half of what makes `SpaceGate` refuse writes. */
+const waitingFlushesMax = 8;
+
+type LeaseRushParts = Pick<ReplicaParts, "clock" | "store" | "metrics">;
+
+export class LeaseRush {
+  readonly #parts: LeaseRushParts;
+  readonly #overlayBytesMax: number;
+  readonly #quotaBytes: number;
+  /** Ends are counted from this number and time on. */
+  #countedFrom = 0;
+  #countedFromMs = Number.NEGATIVE_INFINITY;
+  #untilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: Pick<ReplicaOptions, "flushBytes" | "quotaBytes">, parts: LeaseRushParts) {
+    this.#parts = parts;
+    this.#overlayBytesMax = options.flushBytes * waitingFlushesMax;
+    this.#quotaBytes = new Quota(options.quotaBytes, parts.store).bytesMax;
+  }
+
+  get holdsFlush(): boolean {
+    const { clock, store } = this.#parts;
+    if (clock.now() >= this.#untilMs) return false;
+    // What waits counts against the quota.
+    const roomBytes = (this.#quotaBytes - store.size().inUseBytes) / 2;
+    return store.overlayBytes < Math.min(this.#overlayBytesMax, roomBytes);
+  }
+
+  afterApply(): void {
+    const { clock, metrics, store } = this.#parts;
+    const ended = metrics.leasesRevoked.value;
+    if (ended === this.#countedFrom) return;
+    const nowMs = clock.now();
+    if (ended - this.#countedFrom >= rushLeases) {
+      this.#untilMs = nowMs + rushMs;
+      store.sortPending();
+    } else if (nowMs - this.#countedFromMs < rushMs) return;
+    this.#countedFrom = ended;
+    this.#countedFromMs = nowMs;
+  }
+}
