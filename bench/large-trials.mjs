@@ -77,6 +77,17 @@ async function transactions(load, times, row) {
   await row("ten transactions, compares and reads each", perTxn, () =>
     each(1, 10, () => load.bytesOf("txn", { compare, success })),
   );
+  const nest = (success) => [operation("requestTxn", { success })];
+  const hundred = (_, outer) =>
+    nest(
+      Array.from({ length: 100 }, (_, at) =>
+        operation("requestPut", { key: keyOf(outer * 100 + at) }),
+      ),
+    );
+  const nested = nest(Array.from({ length: 50 * times }, hundred).flat());
+  await row("one transaction, puts in nested ones", 5000 * times, () =>
+    load.bytesOf("txn", { success: nested }),
+  );
 }
 
 async function leases(load, times, row) {
@@ -100,6 +111,7 @@ async function leases(load, times, row) {
   await row("from then until all are gone", count, async () => {
     while ((await load.count()) > 0) await sleep(50);
   });
+  await row("the two seconds after it", count, () => sleep(2000));
 }
 
 async function watches(load, times, row) {

@@ -9,6 +9,7 @@ import {
 } from "../wire/generated/rpc.ts";
 import {
   checkTxn,
+  checkTxnInSteps,
   hasFarTooManyOperations,
   isReadOnlyTxn,
   isSerializableTxn,
@@ -98,4 +99,15 @@ test("read-only and serializable transactions are recognised", () => {
   expect(isReadOnlyTxn(reads)).toBe(true);
   expect(isSerializableTxn(reads)).toBe(false);
   expect(isReadOnlyTxn(TxnRequest.fromPartial({ success: [put("a")] }))).toBe(false);
+});
+
+test("thousands of nested puts are checked in steps", () => {
+  const success = Array.from({ length: 60 }, (_, outer) =>
+    nested(Array.from({ length: 60 }, (_, inner) => put(`${outer}/${inner}`))),
+  );
+  expect([...checkTxnInSteps({ compare: [], success, failure: [] }, 128)].length).toBeGreaterThan(
+    2,
+  );
+  expect(check(success)).toBeUndefined();
+  expect(check([nested([...success, put("59/59")])])).toBe(EtcdErrors.duplicateKey);
 });

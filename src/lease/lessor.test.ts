@@ -380,3 +380,15 @@ test("keys that are too long for a row's name are kept all the same", async () =
   });
   expect(rows).toBe(0);
 });
+
+test("leases that were revoked long before their time are not kept until then", () => {
+  const { lessor } = open();
+  lead(lessor, 0);
+  lessor.grant(1n, 601, 0);
+  for (let id = 2n; id < 20_000n; id++) {
+    lessor.grant(id, 600, 0);
+    lessor.revoke(id);
+  }
+  // One call looks at some thousands only.
+  expect(lessor.expired(601_000, 10)).toEqual([1n]);
+});

@@ -80,3 +80,16 @@ test.each([
     expect(rows).toBeLessThan(2100);
   }
 });
+
+test("counting a queue does not cost the keys that were taken from its front", () => {
+  const queue = Store.open({ stepKeys: 16 }, { backend: new MemoryBackend() });
+  const txn = queue.begin();
+  const names = Array.from({ length: 2000 }, (_, i) => `k/${1000 + i}`);
+  for (const name of ["before", ...names, "later"])
+    txn.put(Buffer.from(name), Buffer.from("v"), 0n, false);
+  txn.deleteRange(prefix.key, Buffer.from("k/2990"), false);
+  txn.end();
+  const scan = queue.scan({ ...prefix, countOnly: true }) as RangeScan;
+  expect([...scan.read(() => {})].length).toBeLessThan(10);
+  expect(scan.count).toBe(10);
+});

@@ -332,3 +332,17 @@ test("closing is quick and leaves nothing that fails", async () => {
   one.transport.send([heartbeat(1n, 2n)]);
   expect(one.transport.health()).toEqual([]);
 });
+
+test("members tell each other that they answer polls, as long as they are connected", async () => {
+  const [one, two] = (await start(2)) as [TestMember, TestMember];
+  await until(() => one.transport.answersPolls(2n));
+  const context = Buffer.from("question");
+  const polls = [MessageType.appliedPoll, MessageType.appliedPollResp].map((type) =>
+    aMessage({ type, from: 1n, to: 2n, index: 7, context }),
+  );
+  one.transport.send(polls);
+  await until(() => two.received.length === 2);
+  expect(two.received.map(plain)).toEqual(polls.map(plain));
+  await two.close();
+  await until(() => !one.transport.answersPolls(2n));
+});

@@ -16,6 +16,8 @@ import {
   putCommand,
   revokeCommand,
 } from "../testing/member-world.ts";
+import { checkLease } from "./auth-gate.ts";
+import { isUnfinished } from "./outcome.ts";
 
 const { READ, WRITE, READWRITE } = Permission_Type;
 const hashedPassword = Buffer.from("$2a$04$hash").toString("base64");
@@ -219,6 +221,29 @@ describe("leases", () => {
     expect(await outcome(revokeCommand(7n), as("ada"))).toBe(denied);
     expect(await outcome(revokeCommand(7n), as("root"))).toBe("ok");
     expect(await outcome(revokeCommand(7n), as("ada"))).toBe("leaseNotFound");
+    expect(world.all()).toEqual([]);
+  });
+
+  test("its many keys are checked in steps, unless one permission covers them all", async () => {
+    await world.grant(7n, 60);
+    const putAll = (keys: string[]) =>
+      commands.txn({
+        success: keys.map((key) => ({
+          request: { $case: "requestPut", value: { key: bytes(key), lease: 7n } },
+        })),
+      });
+    const check = () => checkLease(world.replica.auth, world.replica.lessor, as("ada"), 7n);
+    await run(putAll(Array.from({ length: 3000 }, (_, i) => `x${i}`)), as("root"));
+    expect(check()).toBeUndefined();
+    for (const asked of [putCommand("y", "1", { lease: 7n }), putAll(["z"]), revokeCommand(7n)]) {
+      await run(putAll(["w", "a"]), as("root"));
+      expect(await outcome(asked, as("ada"))).toBe(denied);
+      await run(commands.delete("a"), as("root"));
+      expect(isUnfinished(check())).toBe(true);
+      const revision = world.replica.store.currentRevision;
+      await run(asked, as("ada"));
+      expect(world.replica.store.currentRevision).toBe(revision + 1);
+    }
     expect(world.all()).toEqual([]);
   });
 
