@@ -52,6 +52,7 @@ export class Store {
   readonly #hashWalks = new Map<number, HashWalk>();
   #flushes: Promise<unknown> = Promise.resolve();
   #flushesUnderWay = 0;
+  #isAnnounced = false;
   readonly #writeWaiters: (() => void)[] = [];
   readonly #held = new Set<{ readonly revision: number }>();
   /** Gets the events of a large command beforehand, so that `onEvents` has little left to do. */
@@ -190,7 +191,18 @@ export class Store {
   announce(): Steps | undefined {
     const { changes, revision } = this.#txn;
     if (changes.length <= Math.min(fewChangesMax, this.stepKeys)) return undefined;
-    return this.onManyEvents?.({ revision, events: changes }, this.stepKeys);
+    return this.#announce({ revision, events: changes });
+  }
+
+  /** Nothing is left of the open transaction but its end. */
+  get isAnnounced(): boolean {
+    return this.#isAnnounced;
+  }
+
+  *#announce(batch: EventBatch): Steps {
+    if (this.onManyEvents) yield* this.onManyEvents(batch, this.stepKeys);
+    this.#isAnnounced = true;
+    yield;
   }
 
   get stepKeys(): number {
@@ -420,6 +432,7 @@ export class Store {
   }
 
   #finish(changes: readonly Change[]): void {
+    this.#isAnnounced = false;
     while (this.#writeWaiters.length > 0) this.#writeWaiters.pop()?.();
     if (changes.length === 0) return;
     const state = this.#state;

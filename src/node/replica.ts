@@ -115,6 +115,7 @@ export class MemberReplica implements Replica {
       ...parts,
       proposals: this.#proposals,
       onApplied: () => this.#onApplied(),
+      isReadBefore: (index) => this.#poll.isReadBefore(index),
       guard: (slice) => this.#loop.tell(slice),
     });
     const loopParts = { ...parts, ids, applier: this.#applier, reads: this.#reads };

@@ -27,7 +27,7 @@ function openCluster({ learnersLogAtStart = 5, etcd = 0n } = {}) {
     const ids = new RequestIds(id, 0);
     const reads = new ReadRounds(10, ids, new MemberMetrics());
     const raw = { id, lastIndex, confState };
-    const applier = { index: 5, isIdle: false };
+    const applier = { index: 5, isIdle: false, unfinishedIndex: 11 };
     const poll = new AppliedPoll({ clock, raw, transport, applier, reads, ids });
     poll.mayAsk = true;
     applier.index = 10;
@@ -118,3 +118,17 @@ test("nobody is asked in a cluster with an etcd, or by a member that applies not
     expect([sent, served]).toEqual([[], []]);
   }
 });
+
+test.each(["is ready", "falls silent"])(
+  "the others wait with an entry's end until the asker %s",
+  (how) => {
+    const { clock, asker, learner, read, roundTrip } = openCluster();
+    read();
+    roundTrip();
+    expect([learner.poll.isReadBefore(11), learner.poll.isReadBefore(12)]).toEqual([true, false]);
+    if (how === "is ready") asker.applier.unfinishedIndex = 0;
+    else clock.advance(250);
+    roundTrip();
+    expect(learner.poll.isReadBefore(11)).toBe(false);
+  },
+);

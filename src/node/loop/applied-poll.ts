@@ -1,10 +1,12 @@
 // Lets linearizable reads pass entries that are committed and still being applied. Clients learn of an entry only from a
 // member that has applied it. So when every member has said how far it is, asked after a read began, the furthest of
 // them is all that the read must see. Without everybody's answer it waits for the leader's index, as in etcd.
+// A question also names, as its `commit`, the long entry that the asker works on, so that all can end it together. That
+// only shortens waits: no result depends on it.
 
 import type { Clock } from "../../io/clock.ts";
 import type { Transport } from "../../peer/types.ts";
-import { makeMessage } from "../../raft/make-message.ts";
+import { makeMessage, noBytes } from "../../raft/make-message.ts";
 import { type Message, MessageType } from "../../raft/message.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Applier } from "./applier.ts";
@@ -15,7 +17,7 @@ export interface AppliedPollParts {
   readonly clock: Pick<Clock, "now">;
   readonly raw: Pick<RawNode, "id" | "lastIndex" | "confState">;
   readonly transport: Pick<Transport, "send" | "answersPolls">;
-  readonly applier: Pick<Applier, "index" | "isIdle">;
+  readonly applier: Pick<Applier, "index" | "isIdle" | "unfinishedIndex">;
   readonly reads: ReadRounds;
   readonly ids: RequestIds;
 }
@@ -31,6 +33,8 @@ interface Poll {
 }
 
 const retryMs = 500;
+/** A member that has not asked for so long has no readers, or is gone. */
+const askerSilenceMs = 250;
 
 export class AppliedPoll {
   /** Not before an entry of this member's own is applied: until then it may know only some of the founders. */
@@ -41,6 +45,9 @@ export class AppliedPoll {
   #unsureIndex = 0;
   /** The members have been the same since this entry. */
   #membersIndex = 0;
+  /** The entries that the last questions have named: this member's, and the others'. */
+  #namedIndex = 0;
+  readonly #askers = new Map<bigint, { readonly index: number; readonly askedMs: number }>();
 
   constructor(parts: AppliedPollParts) {
     this.#parts = parts;
@@ -50,6 +57,7 @@ export class AppliedPoll {
   /** From the entry at `index` on the members may be others. A new one was not asked, and may be the furthest. */
   onMembers(index: number): void {
     this.#poll = undefined;
+    this.#askers.clear();
     this.#membersIndex = index;
     this.#unsureIndex = this.#parts.raw.lastIndex;
   }
@@ -57,6 +65,8 @@ export class AppliedPoll {
   /** Serves the reads that the answers allow, and asks for those that have come since. */
   run(): void {
     const { applier, reads, clock } = this.#parts;
+    // The others wait to hear of this, and their answers mean nothing.
+    if (this.#namedIndex !== 0 && this.#namedIndex !== applier.unfinishedIndex) this.#send(noBytes);
     const poll = this.#poll;
     if (poll) {
       if (poll.silent.size === 0 && poll.index <= applier.index) reads.releaseUpTo(poll.round);
@@ -67,13 +77,23 @@ export class AppliedPoll {
     if (round !== undefined && this.mayAsk && !applier.isIdle) this.#ask(round);
   }
 
+  /** Whether another member has readers, and is not ready to end the entry at `index`. */
+  isReadBefore(index: number): boolean {
+    const sinceMs = this.#parts.clock.now() - askerSilenceMs;
+    return [...this.#askers.values()].some((one) => one.index === index && one.askedMs > sinceMs);
+  }
+
   /** False for a message that is the core's. */
-  take({ type, from, index, context }: Message): boolean {
+  take({ type, from, index, commit, context }: Message): boolean {
     if (type === MessageType.appliedPoll) {
-      const { applier, raw, transport } = this.#parts;
+      const { applier, raw, transport, clock } = this.#parts;
+      if (this.#others().includes(from))
+        this.#askers.set(from, { index: commit, askedMs: clock.now() });
       // Behind a change of members, this one may still share its log with somebody whom the asker has removed.
       const known = applier.index < index ? raw.lastIndex : this.#knownIndex();
-      transport.send([this.#message(MessageType.appliedPollResp, from, known, context)]);
+      transport.send([
+        { ...makeMessage(MessageType.appliedPollResp, from, raw.id), index: known, context },
+      ]);
       return true;
     }
     if (type !== MessageType.appliedPollResp) return false;
@@ -85,24 +105,33 @@ export class AppliedPoll {
   }
 
   #ask(round: number): void {
-    const { raw, transport, ids, clock } = this.#parts;
-    const { voters, learners, votersOutgoing } = raw.confState;
-    const others = [...voters, ...learners, ...votersOutgoing].filter((id) => id !== raw.id);
+    const { transport, ids, clock } = this.#parts;
+    const others = this.#others();
     if (!others.every((id) => transport.answersPolls?.(id))) return;
     const context = ids.nextContext();
     const silent = new Set(others);
     this.#poll = { context, askedMs: clock.now(), round, silent, index: this.#knownIndex() };
+    this.#send(context, this.#parts.applier.unfinishedIndex);
+  }
+
+  #send(context: Uint8Array, namedIndex = 0): void {
+    const { raw, transport } = this.#parts;
+    this.#namedIndex = namedIndex;
+    const fields = { index: this.#membersIndex, commit: namedIndex, context };
+    const asked = this.#others().filter((id) => transport.answersPolls?.(id));
     transport.send(
-      others.map((id) => this.#message(MessageType.appliedPoll, id, this.#membersIndex, context)),
+      asked.map((id) => ({ ...makeMessage(MessageType.appliedPoll, id, raw.id), ...fields })),
     );
+  }
+
+  #others(): bigint[] {
+    const { id, confState } = this.#parts.raw;
+    const { voters, learners, votersOutgoing } = confState;
+    return [...voters, ...learners, ...votersOutgoing].filter((other) => other !== id);
   }
 
   /** The last entry that a client may know of through this member. */
   #knownIndex(): number {
     return Math.max(this.#parts.applier.index, this.#unsureIndex);
-  }
-
-  #message(type: MessageType, to: bigint, index: number, context: Uint8Array): Message {
-    return Object.assign(makeMessage(type, to, this.#parts.raw.id), { index, context });
   }
 }

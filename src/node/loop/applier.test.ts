@@ -1,7 +1,8 @@
 // A member in the middle of a long command: what others see, and what a crash, a stop or a full disk does to it.
 
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { bytes, MemberWorld, turns } from "../testing/member-world.ts";
+import { AppliedPoll } from "./applied-poll.ts";
 
 const keys = 40;
 let world: MemberWorld;
@@ -57,6 +58,18 @@ describe.each(commands)("%s of many keys", (_, command) => {
     await done;
     expect((await later).header?.revision).toBe(revision + 2);
     expect(world.all()).toMatchObject([{ key: "k/39", value: "later" }]);
+  });
+
+  test("waits with its end for a slower member that has readers, but not for long", async () => {
+    const slower = vi.spyOn(AppliedPoll.prototype, "isReadBefore").mockReturnValue(true);
+    onTestFinished(() => slower.mockRestore());
+    const { done } = await begin();
+    while (!world.replica.store.isAnnounced) await world.pass(50);
+    await world.pass(500, 50);
+    expect(world.all()).toHaveLength(keys);
+    await world.pass(600, 50);
+    expect(world.all()).toEqual([]);
+    await done;
   });
 
   test("is done once after a crash in its middle", async () => {

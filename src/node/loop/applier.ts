@@ -27,6 +27,8 @@ export interface ApplierParts {
   readonly raw: { readonly term: number };
   /** After a slice that has ended between two entries. */
   onApplied(): void;
+  /** Whether another member serves reads from before the entry at `index` while it works on that. */
+  isReadBefore(index: number): boolean;
   /** Runs a later slice, unless the member has stopped; what it throws ends the member. */
   guard(slice: () => void): void;
 }
@@ -40,6 +42,10 @@ interface Batch {
 const sliceMsMax = 4;
 /** Of short entries; a put takes hardly longer than reading the clock. */
 const entriesPerLook = 64;
+/** The end of an entry that has taken so long waits for slower members: twice its own time and `holdMsMax` at most. */
+const heldFromMs = 20;
+const holdMsMax = 1000;
+const holdLookMs = 1;
 
 export class Applier {
   /** Of the last entry that is applied. */
@@ -53,6 +59,9 @@ export class Applier {
   #at = 0;
   #steps: Steps<Outcome> | undefined;
   #sliceEndMs = 0;
+  /** Of that entry: its first pause, and once only its end is left, how long that may wait. */
+  #firstPauseMs = 0;
+  #holdEndMs: number | undefined;
   readonly #idleWaiters: (() => void)[] = [];
 
   constructor(options: ApplierOptions, parts: ApplierParts) {
@@ -63,6 +72,11 @@ export class Applier {
 
   get isIdle(): boolean {
     return this.#batches.length === 0;
+  }
+
+  /** Of the entry that has paused with more than its end left; else 0. */
+  get unfinishedIndex(): number {
+    return this.#steps && !this.#parts.store.isAnnounced ? this.index + 1 : 0;
   }
 
   /** Calls `onDone` when they are applied: mostly before it returns. */
@@ -118,20 +132,34 @@ export class Applier {
 
   #runSteps(steps: Steps<Outcome>): void {
     const pausesAlways = this.takesTurns && this.#pauseMs !== undefined;
-    do {
+    while (!this.#isHeld()) {
       const step = steps.next();
       if (step.done) return this.#conclude(step.value);
-    } while (!pausesAlways && !this.#isTimeUp());
+      if (pausesAlways || this.#isTimeUp()) break;
+    }
     const txn = this.#parts.store.openTxn;
     assert(txn !== undefined, "an entry pauses outside of a transaction");
     txn.pause();
+    if (!this.#steps) this.#firstPauseMs = this.#parts.clock.now();
     this.#steps = steps;
+  }
+
+  /** Once one member shows an entry, the readers of all others must wait for it; and who has readers is the slowest. */
+  #isHeld(): boolean {
+    const { store, clock } = this.#parts;
+    if (!this.#steps || !store.isAnnounced) return false;
+    const nowMs = clock.now();
+    const tookMs = nowMs - this.#firstPauseMs;
+    if (tookMs < (this.#pauseMs ?? heldFromMs)) return false;
+    this.#holdEndMs ??= nowMs + Math.min(2 * tookMs, holdMsMax);
+    return nowMs < this.#holdEndMs && this.#parts.isReadBefore(this.index + 1);
   }
 
   #conclude(refusal: Outcome): void {
     const { stateMachine, proposals, metrics } = this.#parts;
     const { idPrefix, idCounter, writer } = stateMachine;
     this.#steps = undefined;
+    this.#holdEndMs = undefined;
     this.#at++;
     this.index++;
     metrics.applyTimes.count(refusal === undefined);
@@ -152,7 +180,8 @@ export class Applier {
       const ms = this.#steps ? sliceMsAfter(clock.now() - pausedMs) : sliceMsMax;
       this.#runSlice(Math.min(sliceMsMax, ms));
     };
-    if (this.#pauseMs === undefined) setImmediate(guard, slice);
-    else clock.setTimer(this.#pauseMs, () => guard(slice));
+    const pauseMs = this.#pauseMs ?? (this.#isHeld() ? holdLookMs : undefined);
+    if (pauseMs === undefined) setImmediate(guard, slice);
+    else clock.setTimer(pauseMs, () => guard(slice));
   }
 }
