@@ -7,6 +7,7 @@ import { Portal } from "../src/portal.ts";
 import { GrpcProxy, type GrpcProxyOptions } from "../src/proxy/grpc-proxy.ts";
 import { GrpcServer } from "../src/rpc/grpc/server/server.ts";
 import { EtcdErrors } from "../src/wire/errors.ts";
+import { connect } from "./support/etcd-client.mjs";
 import { freePorts } from "./support/free-ports.mjs";
 
 const closing: (() => unknown)[] = [];
@@ -210,4 +211,23 @@ test("metrics come packed, and from the next member when the first is down", asy
     expect(page.headers.get("content-encoding")).toBe("gzip");
     expect(await page.text()).toContain(series);
   }
+});
+
+test("a watch stream whose client has finished sending lasts as long as its watches", async () => {
+  const { portal, url } = await start();
+  const client = connect(new URL(url).host);
+  closing.push(() => client.close());
+  const [watching, done] = [client.open("watch"), client.open("watch")];
+  for (const stream of [watching, done]) {
+    stream.send({ requestUnion: { $case: "createRequest", value: { key: Buffer.from("w") } } });
+    await stream.next();
+  }
+  watching.end();
+  done.send({ requestUnion: { $case: "cancelRequest", value: {} } });
+  done.end();
+  expect(await done.next()).toMatchObject({ canceled: true });
+  await expect(done.next()).rejects.toThrow("the stream has ended");
+  await portal.client.put("w", "v");
+  expect(await watching.next()).toMatchObject({ events: [{ kv: { version: 1 } }] });
+  watching.cancel();
 });

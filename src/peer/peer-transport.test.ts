@@ -341,8 +341,8 @@ test("members tell each other that they answer polls, as long as they are connec
     aMessage({ type, from: 1n, to: 2n, index: 7, context }),
   );
   one.transport.send(polls);
-  await until(() => two.received.length === 2);
-  expect(two.received.map(plain)).toEqual(polls.map(plain));
+  await until(() => two.handler.messages.length === 2);
+  expect(two.handler.messages.map(plain)).toEqual(polls.map(plain));
   await two.close();
   await until(() => !one.transport.answersPolls(2n));
 });
