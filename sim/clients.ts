@@ -279,6 +279,32 @@ function write(success: Extract<Action, { kind: "write" }>["success"]): Action {
   return { kind: "write", compares: [], success, failure: [] };
 }
 
+/** Only reads, and stays with its member whatever happens to that: no write or timeout keeps it from seeing stale data. */
+export class ReadClient {
+  readonly #caller: Caller;
+  #isStopped = false;
+
+  constructor(machine: Machine, world: ClientWorld, random: Random) {
+    this.#caller = new Caller(
+      `reader of ${machine.name}`,
+      { ...world, machines: [machine] },
+      random,
+    );
+    this.#next();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #next(): void {
+    const { random, world } = this.#caller;
+    world.queue.schedule(random.float() * 40, () => {
+      if (!this.#isStopped) this.#caller.call(read("t", "u", false), () => this.#next());
+    });
+  }
+}
+
 function read(key: string, rangeEnd: string | undefined, isSerializable: boolean): Action {
   return { kind: "read", key, rangeEnd, revision: 0, isSerializable };
 }

@@ -33,3 +33,12 @@ it("clusters keep what they promise, whatever happens to them", async () => {
   expect(total.permissionRounds).toBeGreaterThan(seedsMax / 2);
   expect(total.membershipChanges).toBeGreaterThan(seedsMax / 6);
 });
+
+it("reads beside long commands are linearizable", async () => {
+  for (let seed = 1; seed <= byLength({ short: 1, full: 8 }); seed++) {
+    expect(
+      (await runClusterSeed(seed, { hasReaders: true })).violation,
+      `seed ${seed}`,
+    ).toBeUndefined();
+  }
+});

@@ -11,7 +11,7 @@ import { LeaseRules } from "./checkers/lease-rules.ts";
 import { checkRegisters } from "./checkers/registers.ts";
 import { checkRevisionOrder } from "./checkers/revision-order.ts";
 import { checkWatch } from "./checkers/watch-order.ts";
-import { Caller, History, KvClient, LeaseClient } from "./clients.ts";
+import { Caller, History, KvClient, LeaseClient, ReadClient } from "./clients.ts";
 import { type FaultKind, Faults } from "./faults.ts";
 import { Machine, type MachineOptions, type MachineParts } from "./machine.ts";
 import { MembershipChanges } from "./membership-changes.ts";
@@ -27,6 +27,8 @@ export interface ClusterSeedOptions {
   readonly isTold?: boolean;
   /** Only these go wrong. */
   readonly faults?: readonly FaultKind[] | undefined;
+  /** Commands take long, and every founder is read all the time. */
+  readonly hasReaders?: boolean | undefined;
   /** Makes every member of something else, for planted bugs. */
   readonly plant?: MachineParts["plant"];
   readonly filter?: (message: Message) => Message | undefined;
@@ -75,7 +77,7 @@ class Cluster {
   readonly #observer: Observer;
   readonly #changes: MembershipChanges;
   readonly #faults: Faults;
-  readonly #clients: (KvClient | LeaseClient | Administrator)[] = [];
+  readonly #clients: (KvClient | ReadClient | LeaseClient | Administrator)[] = [];
   #administrator: Administrator | undefined;
   readonly #watchers: WatchClient[] = [];
   readonly #report = (violation: Violation): void => {
@@ -85,7 +87,7 @@ class Cluster {
 
   constructor(
     seed: number,
-    { isTold = false, plant, filter, onOpened, faults }: ClusterSeedOptions,
+    { isTold = false, plant, filter, onOpened, faults, hasReaders }: ClusterSeedOptions,
   ) {
     this.#random = new Random(seed);
     const random = this.#random;
@@ -98,7 +100,7 @@ class Cluster {
       this.#observer.noteMessage(message);
       this.story.note("network", () => describeMessage(message, fate));
     };
-    const options = drawOptions(random);
+    const options = { ...drawOptions(random), ...(hasReaders && { stepKeys: 1, applyPauseMs: 8 }) };
     const founders = random.pick([1, 3, 3, 3, 3, 5]);
     const named = Array.from({ length: founders }, (_, i) => ({
       name: `m${i + 1}`,
@@ -118,6 +120,9 @@ class Cluster {
     }
     this.#changes = new MembershipChanges(this, random.fork());
     this.#addClients(random, founders);
+    for (const machine of this.machines.slice(0, hasReaders ? founders : 0)) {
+      this.#clients.push(new ReadClient(machine, this, random.fork()));
+    }
     if (Administrator.isIn(seed)) this.#addAdministrator(seed, founders);
     this.#faults = new Faults({ ...this, changes: this.#changes }, random.fork(), faults);
   }

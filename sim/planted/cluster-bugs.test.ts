@@ -29,8 +29,9 @@ describe("bugs planted in a cluster are found", () => {
     it.skipIf(isShort)(bug.name, async () => {
       const needed = await seedsNeeded(bug);
       expect(needed, `not found within ${bug.seedsMax} seeds`).toBeDefined();
+      const { faults, hasReaders } = bug.options ?? {};
       expect(
-        (await runClusterSeed(needed as number, { faults: bug.options?.faults })).violation,
+        (await runClusterSeed(needed as number, { faults, hasReaders })).violation,
       ).toBeUndefined();
     });
   }

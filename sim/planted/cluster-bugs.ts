@@ -107,7 +107,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   {
     name: "a leader answers reads without asking a quorum",
     seedsMax: 200,
-    likelySeed: 34,
+    options: { hasReaders: true, faults: ["cutOff", "pause", "openNetwork"] },
     plant: () =>
       replaceMethod(
         MemberReplica,
@@ -134,7 +134,8 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "reads pass a long command that another member has applied",
-    seedsMax: 200,
+    seedsMax: 50,
+    options: { hasReaders: true },
     plant: () =>
       replaceMethod(
         AppliedPoll,
