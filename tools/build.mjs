@@ -21,6 +21,7 @@ import {
   fail,
   formatDuration,
   isInstalled,
+  lockHash,
   packageCommand,
   root,
   say,
@@ -51,15 +52,10 @@ export function buildIfStale({ force = false } = {}) {
 }
 
 function isBuilt() {
-  if (!existsSync(stamp)) return false;
+  // The lockfile by its content: `npm install` and `npm prune` write it even when nothing changes.
+  if (!existsSync(stamp) || readFileSync(stamp, "utf8") !== lockHash()) return false;
   const builtAt = statSync(stamp).mtimeMs;
-  const settings = [
-    "package-lock.json",
-    "tsconfig.json",
-    "tsconfig.build.json",
-    "tools/codegen.mjs",
-    "package.json",
-  ];
+  const settings = ["tsconfig.json", "tsconfig.build.json", "tools/codegen.mjs", "package.json"];
   return (
     settings.every((name) => statSync(join(root, name)).mtimeMs <= builtAt) &&
     ["proto", "src", "sim", "tools/build", "tools/codegen"].every(
@@ -121,7 +117,7 @@ function removeOrphans(folder) {
 }
 
 function writeStamp(at) {
-  writeFileSync(stamp, `${at.toISOString()}\n`);
+  writeFileSync(stamp, lockHash());
   // The file's own time says when the build began, not when it ended.
   utimesSync(stamp, at, at);
 }

@@ -1,7 +1,15 @@
 // The scripts of a clone, when the environment or the arguments are not what they expect.
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -9,7 +17,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { patience } from "../src/base/testing/patience.ts";
 import { freePorts } from "../test/support/free-ports.mjs";
 import { LocalCluster } from "./cluster/local-cluster.mjs";
-import { root } from "./support.mjs";
+import { lockHash, root } from "./support.mjs";
 
 test("the build tools are installed under NODE_ENV=production, also after an install without them", () => {
   const clone = bareClone();
@@ -32,6 +40,30 @@ test("the build tools are installed under NODE_ENV=production, also after an ins
     console.log("after: " + hasBuildTools());
   })`;
   expect(run(clone, ["node", "-e", script], env).output).toMatch(/before: false.*after: true/s);
+});
+
+test("a clone that was built and then pruned runs without an install", () => {
+  const clone = bareClone();
+  const sources = [
+    "package.json",
+    "tsconfig.json",
+    "tsconfig.build.json",
+    "proto/a",
+    "src/a",
+    "sim/a",
+  ];
+  for (const name of [...sources, "dist/.stamp"]) write(clone, name, {});
+  cpSync(join(root, "package-lock.json"), join(clone, "package-lock.json"));
+  writeFileSync(join(clone, "dist/.stamp"), lockHash());
+  write(clone, "node_modules/.package-lock.json", {});
+  const later = new Date(Date.now() + 60_000);
+  for (const name of ["package-lock.json", "node_modules/.package-lock.json"])
+    utimesSync(join(clone, name), later, later);
+  const script = 'import("./tools/build.mjs").then((build) => build.ensureRunnable())';
+  expect(run(clone, ["node", "-e", script], { npm_config_offline: "true" })).toEqual({
+    status: 0,
+    output: "",
+  });
 });
 
 test("a global install from git, which npm cannot build, fails and says what works", () => {

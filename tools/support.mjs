@@ -90,7 +90,7 @@ export function ensureInstalled() {
   say(`packages installed in ${formatDuration(performance.now() - started)}`);
 }
 
-function lockHash() {
+export function lockHash() {
   return createHash("sha256").update(readFileSync(lockFile)).digest("hex");
 }
 
