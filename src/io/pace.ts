@@ -45,8 +45,8 @@ export class Pace {
 }
 
 /** The length of a slice after others have taken `othersMs`: a little less, or two that take turns would drive each other's up. */
-export function sliceMsAfter(othersMs: number): number {
-  return Math.min(sliceMsMax, Math.max(sliceMsMin, 0.75 * othersMs));
+export function sliceMsAfter(othersMs: number, minMs = sliceMsMin): number {
+  return Math.min(sliceMsMax, Math.max(minMs, 0.75 * othersMs));
 }
 
 function cancelled({ reason }: AbortSignal): StatusError {

@@ -40,6 +40,7 @@ interface Batch {
 
 /** Usual batches fit into the first slice, and cost no further turn. */
 const sliceMsMax = 4;
+const sliceMsMin = 0.25;
 /** Of short entries; a put takes hardly longer than reading the clock. */
 const entriesPerLook = 64;
 /** The end of an entry that has taken so long waits for slower members: twice its own time and `holdMsMax` at most. */
@@ -177,7 +178,7 @@ export class Applier {
     const { clock, guard } = this.#parts;
     const pausedMs = clock.now();
     const slice = () => {
-      const ms = this.#steps ? sliceMsAfter(clock.now() - pausedMs) : sliceMsMax;
+      const ms = this.#steps ? sliceMsAfter(clock.now() - pausedMs, sliceMsMin) : sliceMsMax;
       this.#runSlice(Math.min(sliceMsMax, ms));
     };
     const pauseMs = this.#pauseMs ?? (this.#isHeld() ? holdLookMs : undefined);
