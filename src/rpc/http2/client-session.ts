@@ -83,7 +83,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
     this.#nextStreamId += 2;
     // The window may have changed while the request waited.
     stream.sendWindow = this.peerWindowBytes;
-    this.streams.set(stream.id, stream);
+    this.streams.add(stream);
     this.streamsStarted++;
     if (endStream) stream.state &= ~StreamState.END_QUEUED;
     this.sender.headers(stream, headers, endStream);
@@ -184,7 +184,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
     this.farewell = { errorCode, isRenewal: isOrderly && lastStreamId > 0 };
     // First, so that what is refused below finds the way to another connection.
     this.#handler.onGoAway?.(this, errorCode, debug);
-    for (const stream of [...this.streams.values()]) {
+    for (const stream of this.streams.list()) {
       if (stream.id > lastStreamId) refuse(stream, reason);
     }
     this.#refusePending(reason);

@@ -87,7 +87,7 @@ export class ServerSession extends Session {
       this.newStreamWindowBytes,
       block.contentLength,
     );
-    this.streams.set(streamId, stream);
+    this.streams.add(stream);
     this.streamsStarted++;
     this.lastStreamMs = this.lastReceivedMs;
     if (endStream) stream.state = StreamState.REMOTE_ENDED;

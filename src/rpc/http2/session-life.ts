@@ -10,6 +10,7 @@ import { Output } from "../../io/output.ts";
 import type { FrameReader } from "./frame-reader.ts";
 import { FrameType, MAX_STREAM_ID, writeUint32 } from "./frames.ts";
 import { NotHttp2Error } from "./not-http2-error.ts";
+import { OpenStreams } from "./open-streams.ts";
 import { completeOptions } from "./options.ts";
 import { PingBook } from "./ping-book.ts";
 import { Sender, type SenderOwner } from "./sender.ts";
@@ -33,7 +34,7 @@ export abstract class SessionLife
   readonly host: SessionHost;
   readonly output: Output;
   readonly sender: Sender;
-  readonly streams = new Map<number, Stream>();
+  readonly streams = new OpenStreams<Stream>();
   readonly whenClosed: Promise<void>;
   lastReceivedMs: number;
   streamsStarted = 0;
@@ -281,7 +282,7 @@ export abstract class SessionLife
   }
 
   #loseStreams(errorCode: number, reason: string): void {
-    const lost = [...this.streams.values()];
+    const lost = this.streams.list();
     this.streams.clear();
     for (const stream of lost) {
       // By what somebody did who was told of another one.
@@ -317,7 +318,7 @@ export abstract class SessionLife
   /** Slow readers are cut off, but only while they hold more than their share. */
   #sweepStalledStreams(nowMs: number): void {
     if (this.sender.queuedBytes === 0 || !this.overLimit) return;
-    for (const stream of [...this.streams.values()]) {
+    for (const stream of this.streams.list()) {
       const queue = stream.queue;
       if (queue === undefined || stream.bufferedBytes === 0) continue;
       if (queue.markedBytes !== queue.sentBytes) {

@@ -286,7 +286,7 @@ export abstract class Session extends SessionLife implements FrameSink {
   #changePeerWindow(bytes: number): void {
     const change = bytes - this.peerWindowBytes;
     this.peerWindowBytes = bytes;
-    for (const stream of this.streams.values()) {
+    for (const stream of this.streams.list()) {
       stream.sendWindow += change;
       if (stream.sendWindow > MAX_WINDOW_BYTES) {
         return this.connectionError(ErrorCode.FLOW_CONTROL_ERROR, "stream window over 2^31-1");
