@@ -62,6 +62,17 @@ test("a read passes what nobody has applied, by answers to a question that came 
   expect(roundTrip()).toEqual(["first", "second"]);
 });
 
+test("the others are asked at the same time as the leader, whose word is still needed", () => {
+  const { asker, served, roundTrip } = openCluster();
+  asker.reads.add({ onReadable: () => served.push("read"), fail() {} }, 0);
+  const question = asker.reads.nextQuestion(0) as Uint8Array;
+  asker.poll.run();
+  expect(roundTrip()).toEqual([]);
+  asker.reads.confirm(question, 11);
+  asker.poll.run();
+  expect(served).toEqual(["read"]);
+});
+
 test("it waits for as much as the furthest has applied, be that a learner", () => {
   const { asker, read, roundTrip, learner } = openCluster();
   learner.applier.index = 11;

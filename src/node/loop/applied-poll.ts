@@ -69,11 +69,12 @@ export class AppliedPoll {
     if (this.#namedIndex !== 0 && this.#namedIndex !== applier.unfinishedIndex) this.#send(noBytes);
     const poll = this.#poll;
     if (poll) {
-      if (poll.silent.size === 0 && poll.index <= applier.index) reads.releaseUpTo(poll.round);
-      else if (clock.now() - poll.askedMs < retryMs) return;
+      const isReached = poll.silent.size === 0 && poll.index <= applier.index;
+      const isOver = isReached && reads.releaseUpTo(poll.round);
+      if (!isOver && clock.now() - poll.askedMs < retryMs) return;
       this.#poll = undefined;
     }
-    const round = reads.lastConfirmed;
+    const round = reads.lastRound;
     if (round !== undefined && this.mayAsk && !applier.isIdle) this.#ask(round);
   }
 

@@ -24,6 +24,7 @@ interface Round {
   readonly waiters: readonly Waiter[];
   readonly context: Uint8Array;
   readonly askedMs: number;
+  readonly number: number;
 }
 
 interface ConfirmedRound {
@@ -45,7 +46,7 @@ export class ReadRounds {
   #asked: Round | undefined;
   #confirmed: ConfirmedRound[] = [];
   #confirmedWaiters = 0;
-  #confirmedRounds = 0;
+  #rounds = 0;
 
   constructor(waitersMax: number, ids: RequestIds, counters: RoundCounters) {
     this.#waitersMax = waitersMax;
@@ -57,9 +58,9 @@ export class ReadRounds {
     return this.#gathering.length + (this.#asked?.waiters.length ?? 0) + this.#confirmedWaiters;
   }
 
-  /** The number of the newest round that waits for its index to be applied. */
-  get lastConfirmed(): number | undefined {
-    return this.#confirmed.at(-1)?.number;
+  /** The number of the newest round that is not served yet. No read joins a round later. */
+  get lastRound(): number | undefined {
+    return (this.#asked ?? this.#confirmed.at(-1))?.number;
   }
 
   /** False when too many wait already. */
@@ -96,7 +97,7 @@ export class ReadRounds {
     const asked = this.#asked;
     if (asked === undefined || Buffer.compare(asked.context, context) !== 0) return;
     this.#asked = undefined;
-    this.#confirmed.push({ waiters: asked.waiters, index, number: ++this.#confirmedRounds });
+    this.#confirmed.push({ waiters: asked.waiters, index, number: asked.number });
     this.#confirmedWaiters += asked.waiters.length;
   }
 
@@ -105,9 +106,10 @@ export class ReadRounds {
     while (this.#confirmed[0] && this.#confirmed[0].index <= appliedIndex) this.#releaseFirst();
   }
 
-  /** Serves the rounds up to this number, whatever their index. */
-  releaseUpTo(round: number): void {
+  /** Serves the rounds up to this number, whatever their index. False while one still lacks the leader's word. */
+  releaseUpTo(round: number): boolean {
     while (this.#confirmed[0] && this.#confirmed[0].number <= round) this.#releaseFirst();
+    return this.#asked === undefined || this.#asked.number > round;
   }
 
   /** Refuses all that began at `startedMs` or before. */
@@ -140,7 +142,7 @@ export class ReadRounds {
   #ask(waiters: readonly Waiter[], nowMs: number): Uint8Array {
     this.#counters.readRounds.value += 1;
     const context = this.#ids.nextContext();
-    this.#asked = { waiters, context, askedMs: nowMs };
+    this.#asked = { waiters, context, askedMs: nowMs, number: ++this.#rounds };
     return context;
   }
 }
