@@ -18,14 +18,25 @@ interface ChangeKeeper {
   replacedBy(change: Change): Location | undefined;
 }
 
-/** The chunk of history that changes are packed into; they share what they have in common. */
-export interface OpenChunk {
+/**
+ * The chunk of history that changes are laid into; they share what they have in common. A class and no literal: V8 soon
+ * makes those in the old heap, and from there each would keep its whole generation from dying young.
+ */
+export class OpenChunk {
   /** The revision of its first change. */
   readonly main: number;
   readonly sub: number;
   readonly slab: Buffer;
   readonly start: number;
   readonly generation: ChangeKeeper;
+
+  constructor(main: number, sub: number, slab: Buffer, start: number, generation: ChangeKeeper) {
+    this.main = main;
+    this.sub = sub;
+    this.slab = slab;
+    this.start = start;
+    this.generation = generation;
+  }
 }
 
 /** A change as watchers see it. */

@@ -7,7 +7,7 @@ import { copyRange } from "../base/bytes.ts";
 import { SortedKeys } from "../base/sorted-keys.ts";
 import type { TableName } from "../storage/backend.ts";
 import { keyValueSize, writeKeyValueEnd, writeKeyValueStart } from "../wire/key-value.ts";
-import { Change, type OpenChunk, type ValueSource } from "./change.ts";
+import { Change, OpenChunk, type ValueSource } from "./change.ts";
 import {
   ChunkReader,
   changeHeadBytesMax,
@@ -60,7 +60,7 @@ export class Generation {
 
   constructor(values: ValueSource) {
     this.values = values;
-    this.#chunk = { main: 0, sub: 0, slab: noSlab, start: 0, generation: this };
+    this.#chunk = new OpenChunk(0, 0, noSlab, 0, this);
   }
 
   get isEmpty(): boolean {
@@ -216,7 +216,7 @@ export class Generation {
       this.#slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, bytesMax));
       this.#at = 0;
     }
-    this.#chunk = { main, sub, slab: this.#slab, start: this.#at, generation: this };
+    this.#chunk = new OpenChunk(main, sub, this.#slab, this.#at, this);
   }
 
   #closeChunk(): void {
@@ -225,6 +225,6 @@ export class Generation {
     const changes = this.changes.length - this.#closedChanges;
     this.#closedChanges += changes;
     this.#closed.push({ main, sub, slab, start, end: this.#at, changes });
-    this.#chunk = { main, sub, slab, start: this.#at, generation: this };
+    this.#chunk = new OpenChunk(main, sub, slab, this.#at, this);
   }
 }
