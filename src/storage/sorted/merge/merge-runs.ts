@@ -33,7 +33,7 @@ export interface MergeDependencies {
   freeBytes(folder: string): number | Promise<number>;
 }
 
-const segmentsWanted = 48;
+const segmentsWanted = 128;
 /** A file stays for one of its segments when the others take no more of it than this. */
 const deadShareMax = 1 / 32;
 /** Enough for the log's next segment and some flushes. */
