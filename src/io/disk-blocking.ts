@@ -7,6 +7,9 @@ import { copyRange } from "../base/bytes.ts";
 import { type Disk, type DiskFile, readNow } from "./disk.ts";
 
 const aheadBytes = 64 * 1024;
+/** The log's writes wait behind each piece. On a disk where even that takes long, more syncs would only add to it. */
+const pieceBytes = 256 * 1024;
+const pieceMsMax = 2;
 
 export const blockingDisk: Pick<Disk, "open"> = {
   async open(path, mode) {
@@ -19,9 +22,18 @@ export const blockingDisk: Pick<Disk, "open"> = {
       read: async (buffer, position) => readNow(descriptor, buffer, buffer.length, position),
       readNow: readingAhead(descriptor),
       async write(source, start, end, position) {
-        for (let at = start; at < end; )
-          at += fs.writeSync(descriptor, source, at, end - at, position + at - start);
-        fs.fdatasyncSync(descriptor);
+        for (let at = start, most = pieceBytes; at < end; ) {
+          const startedMs = performance.now();
+          at += fs.writeSync(
+            descriptor,
+            source,
+            at,
+            Math.min(most, end - at),
+            position + at - start,
+          );
+          fs.fdatasyncSync(descriptor);
+          if (performance.now() - startedMs > pieceMsMax) most = end - at;
+        }
       },
       datasync: async () => fs.fdatasyncSync(descriptor),
       truncate: async (sizeBytes) => fs.ftruncateSync(descriptor, sizeBytes),

@@ -4,6 +4,8 @@
 
 import * as fs from "node:fs";
 import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
+import { dirname } from "node:path";
+import { GentleRemoval } from "./gentle-removal.ts";
 
 /**
  * `durable`: every write has reached the disk, as after a datasync, when it resolves. On Linux that is O_DSYNC:
@@ -49,11 +51,15 @@ export interface Disk {
   rename(from: string, to: string): Promise<void>;
   /** Removes a file, or a folder with all that is in it; nothing happens when it is missing. */
   remove(path: string): Promise<void>;
+  /** As `remove`, for a large file that nobody reads any more: its space comes back a little later, and disturbs no other write. */
+  removeGently?(path: string): Promise<void>;
   /** fsync of a folder, so that created, renamed and removed names are durable. */
   syncFolder(folder: string): Promise<void>;
 }
 
 const durableFlag = process.platform === "linux" ? fs.constants.O_DSYNC : 0;
+
+const removal = new GentleRemoval();
 
 /** The machine's file system. */
 export const systemDisk: Disk = {
@@ -87,6 +93,13 @@ export const systemDisk: Disk = {
   },
   rename: (from, to) => rename(from, to),
   remove: (path) => rm(path, { recursive: true, force: true }),
+  removeGently(path) {
+    return removal.remove(
+      path,
+      () => this.remove(path),
+      () => this.syncFolder(dirname(path)),
+    );
+  },
   async syncFolder(folder) {
     if (process.platform === "win32") return; // folders can not be opened there
     // Only the sync waits for the disk; each trip to a thread costs a busy member a turn of its event loop.

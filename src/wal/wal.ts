@@ -223,7 +223,8 @@ export class Wal {
     ) {
       const { sequence, firstIndex } = this.#segments.shift() as SegmentName;
       await this.#finishing; // the file may still be being cut
-      await this.#disk.remove(join(this.#folder, segmentFileName(sequence, firstIndex)));
+      const path = join(this.#folder, segmentFileName(sequence, firstIndex));
+      await (this.#disk.removeGently?.(path) ?? this.#disk.remove(path));
       removed++;
     }
     if (removed > 0) await this.#disk.syncFolder(this.#folder);

@@ -174,7 +174,8 @@ export class VersionSet {
     const isPending = (number: number) => this.#numbers.has(number) || this.#doubtful.has(number);
     for (const name of names.filter((one) => !used.has(one) && !isPending(numberOf(one)))) {
       await this.files.close([name]);
-      await this.#disk.remove(join(this.folder, name));
+      const path = join(this.folder, name);
+      await (this.#disk.removeGently?.(path) ?? this.#disk.remove(path));
     }
   }
 }
