@@ -102,10 +102,10 @@ export class WriteTxn {
     onPrevious?: BytesVisitor,
   ): Steps<number> {
     if (!rangeEnd?.length) return this.deleteKey(key.latin1Slice(0, key.length), onPrevious);
-    const { reader, stepKeys } = this.#state;
+    const { reader } = this.#state;
     const before = this.#changes.length;
     for (let span: KeySpan | undefined = spanOf(key, rangeEnd); span; ) {
-      const page: Page = reader.page(span, stepKeys);
+      const page: Page = reader.page(span, this.#deletesPerStep);
       if (onPrevious) yield* this.#loadAll(page, onPrevious);
       this.#deleteAll(page);
       span = page.rest;
@@ -164,6 +164,11 @@ export class WriteTxn {
     return revision;
   }
 
+  /** A delete costs several times a look at its key, and far more before its code is compiled. */
+  get #deletesPerStep(): number {
+    return Math.ceil(this.#state.stepKeys / 4);
+  }
+
   /** Most commands make one change; an array that grows would begin with room for many. */
   #note(change: Change): void {
     this.#state.visibleRevision = this.#main;
@@ -197,9 +202,9 @@ export class WriteTxn {
   }
 
   #deleteAll({ keys, found }: Page): void {
-    const { active, stepKeys } = this.#state;
+    const { active } = this.#state;
     const metas = found as KeyMeta[];
-    if (keys.length < stepKeys / 2) {
+    if (keys.length < this.#deletesPerStep / 2) {
       for (let i = 0; i < keys.length; i++) this.#delete(keys[i] as string, metas[i] as KeyMeta);
       return;
     }
