@@ -183,7 +183,7 @@ function report() {
     );
   const [cores, , node] = describeMachine();
   const tables = [
-    `Measured on ${new Date().toISOString().slice(0, 10)}: ${rounds} round${rounds === 1 ? "" : "s"}, medians; requests a ` +
+    `${rounds} round${rounds === 1 ? "" : "s"}, medians; requests a ` +
       "second, and CPU time of the measured process for each.",
     `- ${cores}\n- ${node}\n- load of the machine at the beginning and at the end: ${loadBefore}, ${loadNow()}`,
     tableOf("a second", rows, "rate"),

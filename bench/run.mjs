@@ -198,7 +198,7 @@ function writeReport() {
 
 function tablesText() {
   const parts = [
-    `Measured on ${new Date().toISOString().slice(0, 10)}: ${rounds} round${rounds === 1 ? "" : "s"}, medians, ` +
+    `${rounds} round${rounds === 1 ? "" : "s"}, medians, ` +
       "etcd 3.7.3 and Portal in turn, fsync on, values of 256 bytes, " +
       "load generator on the same machine.",
     describeMachine()
