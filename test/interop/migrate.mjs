@@ -283,7 +283,7 @@ function withUsers() {
     }
     const nobody = migrate(pair);
     assert.equal(await nobody.ended, 1);
-    assert.match(nobody.err(), /user name is empty\nHint: .*--user/);
+    assert.match(nobody.err(), /user name is empty\nHint: .*--from-user/);
     const less = migrate(pair, "--from-user=ann:ap", "--user=root:rp");
     assert.equal(await less.ended, 1);
     assert.match(less.err(), /permission denied/);
