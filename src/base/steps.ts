@@ -20,9 +20,12 @@ export class StepCounter {
     this.#perStep = perStep;
   }
 
-  /** Counts one item; true when it is time to yield. */
-  endsStep(): boolean {
-    return ++this.#count % this.#perStep === 0;
+  /** Counts items; true when it is time to yield. */
+  endsStep(items = 1): boolean {
+    this.#count += items;
+    if (this.#count < this.#perStep) return false;
+    this.#count = 0;
+    return true;
   }
 }
 

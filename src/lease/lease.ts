@@ -1,7 +1,7 @@
 // One lease as the lessor holds it, and its rows in the database: table `lease` maps the id (8 bytes,
 // big-endian) to an encoded leasepb.Lease with one more field, its end; table `leaseKeys` see lease-key-rows.ts.
 
-import { writeUint32 } from "../base/bytes.ts";
+import { writeUint64Big } from "../base/bytes.ts";
 import { FieldReader, writeVarint, writeVarintBig } from "../base/varint.ts";
 import { Lease as LeaseMessage } from "../wire/generated/lease.ts";
 import type { LeaseTimeline } from "./lease-timeline.ts";
@@ -64,21 +64,15 @@ export class Lease {
 
 export function encodeLeaseId(id: bigint): Buffer {
   const row = Buffer.allocUnsafe(8);
-  writeId(row, id);
+  writeUint64Big(row, 0, id);
   return row;
 }
 
 export function encodeLeaseKey(id: bigint, key: string): Buffer {
   const row = Buffer.allocUnsafe(8 + key.length);
-  writeId(row, id);
+  writeUint64Big(row, 0, id);
   row.latin1Write(key, 8, key.length);
   return row;
-}
-
-/** `writeBigInt64BE` makes several bigints on its way. */
-function writeId(row: Buffer, id: bigint): void {
-  writeUint32(row, 0, Number(BigInt.asUintN(32, id >> 32n)));
-  writeUint32(row, 4, Number(BigInt.asUintN(32, id)));
 }
 
 export function decodeLeaseKey(row: Buffer): { readonly id: bigint; readonly key: string } {

@@ -4,7 +4,7 @@
 // Invariant: the backend's visible state is that before the generation when this runs.
 
 import { latin1Bytes, writeUint64 } from "../base/bytes.ts";
-import type { Steps } from "../base/steps.ts";
+import { StepCounter, type Steps } from "../base/steps.ts";
 import { WriteBatch } from "../storage/backend.ts";
 import type { Change } from "./change.ts";
 import { encodeFolded, encodeMeta } from "./current-table.ts";
@@ -27,20 +27,16 @@ export function* flushBatch(state: StoreState, closed: ClosedGeneration): Steps<
   const { generation, counts, index, revision } = closed;
   const batch = new WriteBatch();
   const arena = new RowArena();
-  let done = 0;
-  const isStepOver = (rows = 1) => {
-    done = done + rows < rowsPerStep ? done + rows : 0;
-    return done === 0;
-  };
+  const work = new StepCounter(rowsPerStep);
   for (const { main, sub, slab, start, end, changes } of generation.chunks()) {
     const plain = slab.subarray(start, end);
     const packs = isWorthPacking(plain.length, changes);
     batch.put("history", revisionKey(main, sub), packs ? packChunk(plain, main) : plain);
-    if (isStepOver(packs ? changes : 1)) yield;
+    if (work.endsStep(packs ? changes : 1)) yield;
   }
   const folded = new Map<string, Change[]>();
   for (const newest of generation.newest.values()) {
-    if (isStepOver()) yield;
+    if (work.endsStep()) yield;
     if (newest.keyText.length < foldedKeyBytes) {
       addKey(state, batch, arena, newest);
       continue;
@@ -52,13 +48,13 @@ export function* flushBatch(state: StoreState, closed: ClosedGeneration): Steps<
   }
   for (const [name, changes] of folded) {
     addFoldedRow(state, batch, arena, name, changes);
-    if (isStepOver()) yield;
+    if (work.endsStep()) yield;
   }
   for (const rows of [counts, generation.staged.values(), generation.leaseRows]) {
     for (const { table, key, value } of rows) {
       if (value) batch.put(table, key, value);
       else batch.delete(table, key);
-      if (isStepOver()) yield;
+      if (work.endsStep()) yield;
     }
   }
   batch.put("meta", metaKeys.consistentIndex, uint64(index));

@@ -3,13 +3,14 @@
 
 import { randomBytes } from "node:crypto";
 import { hash, verify } from "@node-rs/bcrypt";
+import { OneAtATime } from "../../base/one-at-a-time.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
 const cost = 10;
 const waitingMax = 100;
 
 export class Secrets {
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #turns = new OneAtATime();
   #waiting = 0;
   /** What a secret is compared with where there is no account, so that the time does not tell. */
   #nobody: string | undefined;
@@ -37,11 +38,8 @@ export class Secrets {
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     this.#waiting++;
-    const done = this.#last.then(work).finally(() => {
+    return this.#turns.run(work).finally(() => {
       this.#waiting--;
     });
-    // Its caller gets the failure; the next one only waits for its turn.
-    this.#last = done.catch(() => undefined);
-    return done;
   }
 }

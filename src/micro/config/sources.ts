@@ -62,7 +62,7 @@ export function fromFile(
   const read = async () => {
     const bytes = await readSmallFile(disk, path);
     if (bytes !== undefined) return bytes;
-    if (options.isOptional && !(await isThere(disk, path))) return Buffer.alloc(0);
+    if (options.isOptional && !(await disk.exists(path))) return Buffer.alloc(0);
     const what = `Cannot read the configuration file ${path}: it is not there, or has more than 1 MiB`;
     throw new StatusError(Status.NOT_FOUND, what);
   };
@@ -203,13 +203,6 @@ export function fromObject(tree: ConfigTree): ConfigSource {
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
   return { name: "the defaults", open: async () => tree };
-}
-
-async function isThere(disk: Disk, path: string): Promise<boolean> {
-  // Reading it has told of every other failure.
-  const file = await disk.open(path, "read").catch(() => undefined);
-  await file?.close();
-  return file !== undefined;
 }
 
 function parseFile(path: string, bytes: Buffer): ConfigTree {
