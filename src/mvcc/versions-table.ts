@@ -26,7 +26,7 @@ export interface Version extends Location {
   readonly isTombstone: boolean;
 }
 
-/** Field by field: a spread takes ten times as long. */
+/** Field by field: a spread is much slower. */
 export function versionAt(
   { main, sub, chunkMain, chunkSub }: Location,
   isTombstone: boolean,

@@ -1,6 +1,6 @@
 // The open streams of a session, by id. Not a Map: one whose keys come and go makes a new table every few hundred
 // changes, and V8 leaves in each old one its entries and a link to the next. Once one of them is in the old heap, every
-// stream since outlives the young one, which trebles the collector's pauses.
+// stream since outlives the young one, which nearly doubles the collector's pauses.
 
 export class OpenStreams<Stream extends { readonly id: number }> {
   size = 0;
