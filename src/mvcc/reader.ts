@@ -3,6 +3,7 @@
 // Nothing may be written while a walk is under way; between two pages, anything.
 
 import { assert } from "../base/assert.ts";
+import { emptyBytes } from "../base/bytes.ts";
 import type { Backend } from "../storage/backend.ts";
 import { KeyValueView } from "../wire/key-value.ts";
 import type { ValueSource } from "./change.ts";
@@ -158,9 +159,14 @@ export class Reader implements ValueSource {
     return keyValueEnd - keyValueStart;
   }
 
+  /** History has lost changes: the chunk that is kept may still have them. */
+  forgetChunk(): void {
+    this.#chunk.reset(emptyBytes, 0, 0, 0, 0);
+  }
+
   /**
    * Goes to a change in the backend's history. Keys that were written together are often read together: a chunk that is
-   * asked for twice in a row is kept, and read on from where it was left. Chunks only ever lose changes, so it stays true.
+   * asked for twice in a row is kept, and read on from where it was left.
    */
   #seek(location: Location): boolean {
     const { main, sub, chunkMain, chunkSub } = location;

@@ -88,3 +88,19 @@ test("after a crash behind any commit, reads are right and the same is left in t
     expect(rowsOf(copy, "versions")).toEqual(rowsOf(backend, "versions"));
   }
 });
+
+test("a compacted version is gone, whatever was read before", async () => {
+  const store = Store.open({}, { backend: new MemoryBackend() });
+  write(store, "a", "old");
+  write(store, "a", "new");
+  await flush(store);
+  const previous = () => {
+    const result = store.eventsSince(3, 1000);
+    return "error" in result ? result : result.events[0]?.prevKv;
+  };
+  for (let reads = 0; reads < 3; reads++) expect(previous()).toBeDefined();
+  store.compact(3);
+  await flush(store);
+  await drain(store);
+  expect(previous()).toBeUndefined();
+});

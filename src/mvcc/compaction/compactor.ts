@@ -104,8 +104,9 @@ export class Compactor {
   }
 
   #commit(batch: WriteBatch, isLast: boolean): void {
-    const { backend } = this.#state;
+    const { backend, reader } = this.#state;
     const onVisible = () => {
+      reader.forgetChunk();
       this.#batch = undefined;
       if (!isLast) return;
       this.finishedRevision = (this.#queue.shift() as Job).revision;
