@@ -4,10 +4,15 @@ export class OneAtATime {
   #last: Promise<unknown> = Promise.resolve();
 
   /** Begins `work` when all that was asked for before has ended, well or not. */
-  run<Result>(work: () => Promise<Result>): Promise<Result> {
+  run<Result>(work: () => Result | Promise<Result>): Promise<Result> {
     const done = this.#last.then(work);
     // A failure is told to who asked for that work, not to the next in line.
     this.#last = done.catch(() => undefined);
     return done;
+  }
+
+  /** Resolves when all that was asked for so far has ended, well or not. */
+  async whenDone(): Promise<void> {
+    await this.#last;
   }
 }

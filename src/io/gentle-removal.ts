@@ -3,6 +3,7 @@
 
 import { type FileHandle, open } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
+import { OneAtATime } from "../base/one-at-a-time.ts";
 
 const pieceBytes = 2 * 1024 * 1024;
 const pauseMs = 2;
@@ -11,7 +12,7 @@ const waitingMax = 16;
 
 export class GentleRemoval {
   #waiting = 0;
-  #last: Promise<void> = Promise.resolve();
+  readonly #removals = new OneAtATime();
 
   /** `unlink` takes the name away; `sync` makes that durable, so that no crash brings back half a file. */
   async remove(
@@ -30,18 +31,16 @@ export class GentleRemoval {
   }
 
   whenIdle(): Promise<void> {
-    return this.#last;
+    return this.#removals.whenDone();
   }
 
   #queue(file: FileHandle, sync: () => Promise<void>): void {
     this.#waiting++;
-    this.#last = this.#last
-      .then(() => shrink(file, sync))
-      .finally(() => {
-        this.#waiting--;
-        return file.close();
-      })
-      .catch(() => {}); // closing has freed the rest
+    const close = () => {
+      this.#waiting--;
+      return file.close();
+    };
+    this.#removals.run(() => shrink(file, sync).finally(close)).catch(() => {}); // closing has freed the rest
   }
 }
 

@@ -6,6 +6,7 @@
 import { assert } from "../base/assert.ts";
 import { asBuffer, latin1Bytes } from "../base/bytes.ts";
 import { failpoints } from "../base/failpoint.ts";
+import { OneAtATime } from "../base/one-at-a-time.ts";
 import { finish, type Steps } from "../base/steps.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
 import type { Change, EventBatch } from "./change.ts";
@@ -50,7 +51,7 @@ export class Store {
   #cache: ReadCache;
   #consistentIndex: number;
   readonly #hashWalks = new Map<number, HashWalk>();
-  #flushes: Promise<unknown> = Promise.resolve();
+  readonly #flushes = new OneAtATime();
   #flushesUnderWay = 0;
   #isAnnounced = false;
   readonly #writeWaiters: (() => void)[] = [];
@@ -379,13 +380,7 @@ export class Store {
     assert(index >= covered, "a flush went back in the log");
     if (!active.isEmpty || index > covered) this.#state.turn(index);
     this.#flushesUnderWay++;
-    const flushed = this.#flushes
-      .then(() => this.#drain())
-      .finally(() => {
-        this.#flushesUnderWay--;
-      });
-    this.#flushes = flushed.catch(() => {});
-    return flushed;
+    return this.#flushes.run(() => this.#drain().finally(() => this.#flushesUnderWay--));
   }
 
   get isFlushing(): boolean {
@@ -393,8 +388,8 @@ export class Store {
   }
 
   /** Resolves when the flushes asked for so far have ended, however they did. */
-  async whenFlushed(): Promise<void> {
-    await this.#flushes;
+  whenFlushed(): Promise<void> {
+    return this.#flushes.whenDone();
   }
 
   /** The state as of the last flush: what it did not cover is not in it. */
@@ -427,7 +422,7 @@ export class Store {
 
   /** Finishes flushes under way. What was not flushed is in the log. */
   async close(): Promise<void> {
-    await this.#flushes;
+    await this.whenFlushed();
     await this.#state.backend.close();
   }
 

@@ -2,6 +2,7 @@
 // a batch becomes visible, one turn of the event loop after its commit, as on disk. Never durable.
 
 import { latin1Bytes } from "../base/bytes.ts";
+import { OneAtATime } from "../base/one-at-a-time.ts";
 import { SortedKeys } from "../base/sorted-keys.ts";
 import type {
   Backend,
@@ -82,7 +83,7 @@ class MemorySnapshot extends MemoryReader implements BackendSnapshot {
 
 export class MemoryBackend extends MemoryReader implements Backend {
   #bytes = 0;
-  #last: Promise<void> = Promise.resolve();
+  readonly #commits = new OneAtATime();
 
   view(table: TableName, key: Uint8Array): Buffer | undefined {
     return this.tables.get(table)?.values.get(toKey(key));
@@ -93,13 +94,11 @@ export class MemoryBackend extends MemoryReader implements Backend {
   }
 
   commit(batch: WriteBatch, onVisible?: () => void): Promise<void> {
-    const visible = this.#last.then(async () => {
+    return this.#commits.run(async () => {
       await new Promise<void>((resolve) => setImmediate(resolve));
       this.#apply(batch);
       onVisible?.();
     });
-    this.#last = visible.catch(() => {});
-    return visible;
   }
 
   snapshot(): BackendSnapshot {
@@ -114,7 +113,7 @@ export class MemoryBackend extends MemoryReader implements Backend {
   async defragment(): Promise<void> {}
 
   async close(): Promise<void> {
-    await this.#last;
+    await this.#commits.whenDone();
   }
 
   #apply(batch: WriteBatch): void {

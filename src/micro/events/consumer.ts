@@ -5,6 +5,7 @@
 import { backoffDelayMs } from "../../base/backoff.ts";
 import type { Logger } from "../../base/log.ts";
 import { mayBeIgnored } from "../../base/may-be-ignored.ts";
+import { OneAtATime } from "../../base/one-at-a-time.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { warningLog } from "../../base/text-log.ts";
 import { Wakeup } from "../../base/wakeup.ts";
@@ -69,7 +70,7 @@ export class Consumer implements AsyncDisposable {
   readonly #pending = new Map<TakenMessage, Timer>();
   readonly #processHold = new ProcessHold();
   readonly #room = new Wakeup();
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #turns = new OneAtATime();
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -95,10 +96,7 @@ export class Consumer implements AsyncDisposable {
 
   /** Waits for a message; undefined when the consumer was stopped. */
   next(): Promise<Delivery | undefined> {
-    const next = this.#last.then(() => this.#next());
-    // Its caller gets the failure; the next one only waits for its turn.
-    this.#last = next.catch(() => undefined);
-    return next;
+    return this.#turns.run(() => this.#next());
   }
 
   /** What is given out from now on does not come again because it takes long. */
@@ -124,7 +122,7 @@ export class Consumer implements AsyncDisposable {
 
   async #close(): Promise<void> {
     this.stop();
-    await this.#last;
+    await this.#turns.whenDone();
     for (const timer of this.#pending.values()) timer.cancel();
     this.#pending.clear();
     await this.#reader.close();

@@ -1,6 +1,7 @@
 // Changes of members on request: checks what can be checked before, proposes the change and waits until
 // it is applied here. Promotions need the leader's knowledge and are handed on to it.
 
+import { OneAtATime } from "../../base/one-at-a-time.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/clock.ts";
 import { delay } from "../../io/delay.ts";
@@ -74,7 +75,7 @@ export class Reconfigurer {
   readonly #options: ReconfigureOptions;
   readonly #parts: ReconfigureParts;
   /** The core takes one change at a time; others of this member wait for their turn. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #changes = new OneAtATime();
   #waiting = 0;
 
   constructor(options: ReconfigureOptions, parts: ReconfigureParts) {
@@ -183,14 +184,12 @@ export class Reconfigurer {
     if (this.#waiting === waitingMax)
       return Promise.reject(toStatusError(EtcdErrors.tooManyRequests));
     this.#waiting += 1;
-    const result = this.#last.then(() => {
+    return this.#changes.run(() => {
       this.#waiting -= 1;
       const against = refusal();
       if (against) throw toStatusError(against);
       return this.#parts.propose(change);
     });
-    this.#last = result.catch(() => undefined);
-    return result;
   }
 
   #view(): ClusterView {

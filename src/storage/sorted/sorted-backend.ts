@@ -4,6 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { failpoints } from "../../base/failpoint.ts";
+import { OneAtATime } from "../../base/one-at-a-time.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import {
   type Backend,
@@ -39,7 +40,7 @@ export class SortedBackend implements Backend {
   readonly #reader: TableReader;
   readonly #writer: BatchWriter;
   readonly #merger: Merger;
-  #commits: Promise<void> = Promise.resolve();
+  readonly #commits = new OneAtATime();
   /** Measured once for each version: the quota asks on every put. */
   #measured: { readonly version: Version; readonly size: ReturnType<Backend["size"]> } | undefined;
   #defragmenting: Promise<void> | undefined;
@@ -74,9 +75,7 @@ export class SortedBackend implements Backend {
   }
 
   commit(batch: WriteBatch, onVisible?: () => void): Promise<void> {
-    const committed = this.#writing(this.#commits.then(() => this.#commit(batch, onVisible)));
-    this.#commits = committed.catch(() => {});
-    return committed;
+    return this.#writing(this.#commits.run(() => this.#commit(batch, onVisible)));
   }
 
   snapshot(): BackendSnapshot {
@@ -143,7 +142,7 @@ export class SortedBackend implements Backend {
 
   /** Another database is to take its name: it writes nothing more once this resolves, and may still be read. */
   async retire(): Promise<void> {
-    await this.#commits;
+    await this.#commits.whenDone();
     await this.#merger.close();
     await this.versions.freeze();
   }

@@ -4,6 +4,7 @@
 // Invariant: whichever manifest a crash leaves, all its files are there.
 
 import { dirname, join } from "node:path";
+import { OneAtATime } from "../../base/one-at-a-time.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk.ts";
 import { withFile } from "../../io/with-file.ts";
@@ -43,8 +44,8 @@ export class VersionSet {
   readonly #doubtful = new Set<number>();
   #nextNumber = 1;
   #prepared: Promise<void> | undefined;
-  #turn: Promise<unknown> = Promise.resolve();
-  #removal: Promise<void> = Promise.resolve();
+  readonly #turns = new OneAtATime();
+  readonly #removals = new OneAtATime();
   #refusal: StatusError | undefined;
 
   constructor({ path, id, version, tuning }: VersionSetOptions, disk: Disk) {
@@ -97,8 +98,7 @@ export class VersionSet {
 
   /** Never rejects: what stays is found the next time. */
   removeUnused(): Promise<void> {
-    this.#removal = this.#removal.then(() => this.#removeUnused()).catch(() => {});
-    return this.#removal;
+    return this.#removals.run(() => this.#removeUnused()).catch(() => {});
   }
 
   /** Gives the manifest another name in its folder, between two changes. */
@@ -114,14 +114,12 @@ export class VersionSet {
     reason = new StatusError(Status.UNAVAILABLE, "the database is closed"),
   ): Promise<void> {
     this.#refusal ??= reason;
-    await this.#turn;
-    await this.#removal;
+    await this.#turns.whenDone();
+    await this.#removals.whenDone();
   }
 
   #inTurn(work: () => Promise<void>): Promise<void> {
-    const done = this.#turn.then(() => (this.#refusal ? Promise.reject(this.#refusal) : work()));
-    this.#turn = done.catch(() => {});
-    return done;
+    return this.#turns.run(() => (this.#refusal ? Promise.reject(this.#refusal) : work()));
   }
 
   #prepare(): Promise<void> {
