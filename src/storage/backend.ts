@@ -5,6 +5,7 @@
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { BatchRows, type RowSlot } from "./batch-rows.ts";
+import type { Row } from "./row.ts";
 
 /** The tables of a member's database. */
 export const tableNames = [
@@ -45,17 +46,7 @@ export interface ScanRange {
 /** What a scan calls for each entry; returning false ends the scan. The buffers are valid only during the call. */
 export type ScanVisitor = (key: Buffer, value: Buffer) => boolean | undefined;
 
-/** key[0, keyLength) and source[valueStart, valueEnd), valid only during the visit. */
-export interface ScannedRow {
-  readonly key: Buffer;
-  readonly keyLength: number;
-  readonly isTombstone: boolean;
-  readonly source: Buffer;
-  readonly valueStart: number;
-  readonly valueEnd: number;
-}
-
-export type RowVisitor = (row: ScannedRow) => boolean | undefined;
+export type RowVisitor = (row: Readonly<Row<Buffer>>) => boolean | undefined;
 
 /** The longest key a table takes; what is longer must be folded by the caller. */
 export const backendKeyBytesMax = 1978;
@@ -81,7 +72,7 @@ export interface Backend {
   scan(table: TableName, range: ScanRange, visit: ScanVisitor): void;
 
   /**
-   * As `scan`, without making two Buffers a row, which for short rows is a third of the time.
+   * As `scan`, without making two Buffers a row.
    * Deleted rows that are not merged away yet are visited too, so that `limit` bounds the work.
    */
   scanRows?(table: TableName, range: ScanRange, visit: RowVisitor): void;

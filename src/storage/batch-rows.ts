@@ -3,15 +3,9 @@
 
 import { compareRanges, copyRange, emptyBytes, sharedBytes } from "../base/bytes.ts";
 import { type Steps, sortInSteps } from "../base/steps.ts";
+import type { Row } from "./row.ts";
 
-/** The key is key[0, keyLength), the value source[valueStart, valueEnd). */
-export interface RowSlot {
-  readonly key: Uint8Array;
-  keyLength: number;
-  source: Uint8Array;
-  valueStart: number;
-  valueEnd: number;
-  isTombstone: boolean;
+export interface RowSlot extends Row {
   /** About the length of the value that the key had; -1 where the writer does not know. */
   replacedBytes: number;
 }

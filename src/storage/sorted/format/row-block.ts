@@ -5,17 +5,8 @@
 
 import { compareRanges, copyRange, emptyBytes, sharedBytes } from "../../../base/bytes.ts";
 import { writeVarint } from "../../../base/varint.ts";
+import type { Row } from "../../row.ts";
 import { blockHeadBytes, blockSumBytes } from "./block.ts";
-
-/** The key is key[0, keyLength), the value source[valueStart, valueEnd). */
-export interface Row {
-  readonly key: Uint8Array;
-  readonly keyLength: number;
-  readonly source: Uint8Array;
-  readonly valueStart: number;
-  readonly valueEnd: number;
-  readonly isTombstone: boolean;
-}
 
 /** Its three numbers and its place in the list, and the end of the block. */
 const rowOverheadBytesMax = 2 + 2 + 5 + 2 + 2 + blockSumBytes;

@@ -4,10 +4,11 @@
 import { assert } from "../../../base/assert.ts";
 import { emptyBytes, writeUint32 } from "../../../base/bytes.ts";
 import { backendKeyBytesMax } from "../../backend.ts";
+import type { Row } from "../../row.ts";
 import { blockFrameBytes, blockHeadBytes } from "./block.ts";
 import type { FileWriter } from "./file-writer.ts";
 import { buildFilter, hashKey, lineBytes, linesPerBlock } from "./filter.ts";
-import { type Row, RowBlock, RowBlockBuilder } from "./row-block.ts";
+import { RowBlock, RowBlockBuilder } from "./row-block.ts";
 import type { Segment } from "./version.ts";
 
 interface Level {

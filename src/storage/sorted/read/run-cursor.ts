@@ -3,8 +3,9 @@
 
 import { compareRanges, copyRange, emptyBytes, readUint32 } from "../../../base/bytes.ts";
 import { backendKeyBytesMax } from "../../backend.ts";
+import type { Row } from "../../row.ts";
 import { usualBlockBytesMax } from "../format/block.ts";
-import { type Row, RowBlock } from "../format/row-block.ts";
+import { RowBlock } from "../format/row-block.ts";
 import type { Segment } from "../format/version.ts";
 import type { OpenFiles } from "./open-files.ts";
 
