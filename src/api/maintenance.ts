@@ -6,6 +6,7 @@ import { Status, StatusError } from "../base/status.ts";
 import { shownAlarms } from "../node/member-status.ts";
 import { clusterVersionOf, downgradeTargetOf } from "../node/members/cluster-version.ts";
 import { CommandField, type Replica } from "../node/replica-types.ts";
+import type { SnapshotFormat } from "../node/snapshot/snapshot-reader.ts";
 import { hashKvInTurns } from "../node/upkeep/hash-in-turns.ts";
 import type { ServiceHandlers } from "../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../wire/errors.ts";
@@ -19,6 +20,7 @@ import {
   type MaintenanceDefinition,
   type SnapshotResponse,
 } from "../wire/generated/rpc.ts";
+import { archiveMetadata } from "../wire/snapshot-format.ts";
 import { snapshotPieces } from "./snapshot-stream.ts";
 
 type Handlers = ServiceHandlers<typeof MaintenanceDefinition>;
@@ -81,8 +83,10 @@ export class MaintenanceService implements Handlers {
     return { header: this.#replica.header(), alarms };
   };
 
-  readonly snapshot: NonNullable<Handlers["snapshot"]> = (_request, { signal }) =>
-    this.#snapshot(signal);
+  readonly snapshot: NonNullable<Handlers["snapshot"]> = (_request, { signal, metadata }) => {
+    const wantsArchive = metadata.get(archiveMetadata.name) === archiveMetadata.value;
+    return this.#snapshot(signal, wantsArchive ? "archive" : "etcd");
+  };
 
   /** Nobody waits for it but who asked. */
   readonly defragment: NonNullable<Handlers["defragment"]> = async () => {
@@ -142,8 +146,8 @@ export class MaintenanceService implements Handlers {
     await this.#replica.proposeAsync(CommandField.downgradeInfoSet, message);
   }
 
-  async *#snapshot(signal: AbortSignal): AsyncGenerator<SnapshotResponse> {
-    const reader = await this.#replica.openSnapshot(signal);
+  async *#snapshot(signal: AbortSignal, format: SnapshotFormat): AsyncGenerator<SnapshotResponse> {
+    const reader = await this.#replica.openSnapshot(signal, format);
     this.#log.info("sending database snapshot to client", { "total-bytes": reader.sizeBytes });
     const { storageVersion } = this.#replica.status();
     yield* snapshotPieces(reader, this.#replica.header(), storageVersion);

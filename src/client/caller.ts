@@ -113,10 +113,11 @@ export class Caller {
   async *stream<Response>(
     call: (options: RpcCallOptions) => AsyncIterable<Response>,
     options: CallOptions,
+    metadata?: Readonly<Record<string, string>>,
   ): AsyncGenerator<Response, void> {
     if (this.#closed) throw new ClosedError("Client");
     try {
-      yield* call(await this.streamOptions(options));
+      yield* call(await this.streamOptions(options, metadata));
     } catch (error) {
       this.noteStreamFailure(error);
       throw toPortalError(error);
@@ -124,12 +125,15 @@ export class Caller {
   }
 
   /** Options for a long-lived stream, which should fail rather than hang on a member without a leader. */
-  async streamOptions(options: CallOptions): Promise<RpcCallOptions> {
+  async streamOptions(
+    options: CallOptions,
+    metadata?: Readonly<Record<string, string>>,
+  ): Promise<RpcCallOptions> {
     const { signal, token } = options;
     const deadlineMs = this.#deadlineOf(options, Number.POSITIVE_INFINITY);
     const tokens = this.#tokens;
     const who = token ?? (tokens && (await this.#logIn(tokens, signal, deadlineMs)));
-    return this.#rpcOptions(signal, deadlineMs, who, { hasleader: "true" });
+    return this.#rpcOptions(signal, deadlineMs, who, { ...metadata, hasleader: "true" });
   }
 
   /** Tells that a stream failed, so that a token which went stale is asked for anew. */

@@ -50,6 +50,7 @@ export type {
   KvHash,
   Maintenance,
   MemberStatus,
+  SnapshotOptions,
   SnapshotPart,
 } from "./maintenance.ts";
 export { channelResolvers, registerEndpoint, type ServiceEndpoint } from "./naming/index.ts";

@@ -1,6 +1,7 @@
 // How one member fares. These calls are answered by the member that gets them; a client with several
 // endpoints asks whichever it is connected to, so ask with `new Client({ endpoints: [one] })`.
 
+import { Kind } from "../base/option-rules.ts";
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   type AlarmResponse,
@@ -8,11 +9,25 @@ import {
   DowngradeRequest_DowngradeAction as DowngradeAction,
   type StatusResponse,
 } from "../wire/generated/rpc.ts";
+import { archiveMetadata } from "../wire/snapshot-format.ts";
 import type { CallOptions } from "./call-options.ts";
-import { callRules } from "./call-options.ts";
+import { ClientRules, callKinds } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
 import { chosen } from "./choices.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
+
+export interface SnapshotOptions extends CallOptions {
+  /**
+   * Asks for the database's own files, which are saved and restored many times as fast, but by Portal alone. An etcd
+   * sends its own format all the same.
+   */
+  readonly archive?: boolean;
+}
+
+const snapshotRules = new ClientRules<SnapshotOptions>("this call", {
+  ...callKinds,
+  archive: Kind.boolean,
+});
 
 export type AlarmName = "none" | "nospace" | "corrupt" | "unknown";
 
@@ -128,11 +143,13 @@ export class Maintenance {
    * One member's whole database as of now, part by part. Waits for the reader. Without `timeoutMs` it may take as
    * long as it does.
    */
-  async *snapshot(options: CallOptions = {}): AsyncGenerator<SnapshotPart, void> {
+  async *snapshot(options: SnapshotOptions = {}): AsyncGenerator<SnapshotPart, void> {
+    const checked = snapshotRules.read(options);
     const { maintenance } = this.#caller.transport;
     const parts = this.#caller.stream(
       (rpc) => maintenance.snapshot({}, rpc),
-      callRules.read(options),
+      checked,
+      checked.archive ? { [archiveMetadata.name]: archiveMetadata.value } : undefined,
     );
     for await (const { blob, remainingBytes, version } of parts) {
       yield { bytes: blob, remainingBytes, version };

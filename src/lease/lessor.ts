@@ -27,6 +27,8 @@ const leasesPerStep = 256;
 const looksMax = 8192;
 const anchorRow = latin1Bytes("leaseAnchor");
 const pledgeRow = latin1Bytes("leasePledge");
+/** Of the table `meta`: what the ends of leases are reckoned by. */
+export const leaseClockRows = [anchorRow, pledgeRow] as const;
 
 export interface LessorOptions {
   /** A shorter TTL is raised to this many seconds. etcd: one and a half election timeouts, rounded up. */

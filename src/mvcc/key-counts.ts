@@ -6,7 +6,7 @@
 
 import { latin1Bytes, readUint32, writeUint32 } from "../base/bytes.ts";
 import { lowerBound } from "../base/sorted-keys.ts";
-import type { Backend } from "../storage/backend.ts";
+import type { Tables } from "../storage/backend.ts";
 import { foldedKeyBytes } from "./folded-keys.ts";
 import type { StagedRow } from "./generation.ts";
 import type { KeySpan } from "./key-span.ts";
@@ -37,7 +37,7 @@ export class KeyCounts {
   #last = 0;
 
   /** Reads those of a database, or copies others. */
-  constructor(source: Backend | KeyCounts) {
+  constructor(source: Tables | KeyCounts) {
     if (source instanceof KeyCounts) {
       this.#bounds = [...source.#bounds];
       this.#counts = [...source.#counts];

@@ -14,7 +14,7 @@ import type { Reader } from "./loop/read-rounds.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import type { DowngradeInfo } from "./members/membership.ts";
 import type { Reconfigurer } from "./members/reconfigure.ts";
-import type { SnapshotReader } from "./snapshot/snapshot-reader.ts";
+import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-reader.ts";
 
 /** Field numbers of InternalRaftRequest: which command a proposal carries. */
 export const CommandField = {
@@ -143,7 +143,7 @@ export interface Replica {
   /** What the core says of itself and, at the leader, of the others. */
   raftStatus(): RaftStatus;
   /** This member's state as a database file, for someone to read; rejects with a StatusError. */
-  openSnapshot(signal: AbortSignal): Promise<SnapshotReader>;
+  openSnapshot(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader>;
   /** Gives free space of the database back to the disk and serves on; rejects with a StatusError. */
   defragment(): Promise<void>;
   /** How well messages reach the other members. */

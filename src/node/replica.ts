@@ -43,7 +43,7 @@ import type {
   ReplicaStatus,
 } from "./replica-types.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
-import type { SnapshotReader } from "./snapshot/snapshot-reader.ts";
+import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-reader.ts";
 import { SpaceGate } from "./space-gate.ts";
 
 const retryMs = 200;
@@ -295,8 +295,8 @@ export class MemberReplica implements Replica {
     return this.#transport.health();
   }
 
-  openSnapshot(signal: AbortSignal): Promise<SnapshotReader> {
-    return this.#snapshots.open(signal);
+  openSnapshot(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader> {
+    return this.#snapshots.open(signal, format);
   }
 
   defragment(): Promise<void> {

@@ -19,6 +19,7 @@ import type {
 } from "../rpc/grpc/types.ts";
 import { Retries, type RetryRule } from "../rpc/retry/retries.ts";
 import { MemberListRequest, MemberListResponse } from "../wire/generated/rpc.ts";
+import { archiveMetadata } from "../wire/snapshot-format.ts";
 
 export interface UpstreamOptions {
   readonly endpoints: readonly string[];
@@ -159,7 +160,7 @@ function borrowed(channel: Channel): Transport {
   return { ...transportOver(channel), close: async () => {} };
 }
 
-const passedNames = ["token", "authorization", "hasleader"] as const;
+const passedNames = ["token", "authorization", "hasleader", archiveMetadata.name] as const;
 
 /** What of a call's metadata goes on to the cluster. */
 export function passportOf(call: Pick<ServerCall, "metadata">): Passport {

@@ -132,9 +132,10 @@ export function scanRows(
   );
 }
 
-export interface BackendSnapshot {
-  get(table: TableName, key: Uint8Array): Buffer | undefined;
-  scan(table: TableName, range: ScanRange, visit: ScanVisitor): void;
+/** What is only read: a database, a snapshot of one, an archive. */
+export type Tables = Pick<Backend, "get" | "scan">;
+
+export interface BackendSnapshot extends Tables {
   /** Copies its files into one new file. Resolves to the size; leaves nothing when it rejects. */
   writeArchive?(path: string, signal?: AbortSignal): Promise<number>;
   close(): void;

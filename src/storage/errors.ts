@@ -8,16 +8,20 @@ export class DatabaseDamagedError extends StatusError {
   readonly file: string;
   readonly offsetBytes: number;
   readonly what: string;
+  /** The three as a sentence, without the advice, which is for a member's own files. */
+  readonly finding: string;
 
   constructor(file: string, offsetBytes: number, what: string) {
+    const finding = `${file} is damaged at byte ${offsetBytes}: ${what}`;
     super(
       Status.DATA_LOSS,
-      `Cannot read the database: ${file} is damaged at byte ${offsetBytes}: ${what}. Restore this member's data ` +
+      `Cannot read the database: ${finding}. Restore this member's data ` +
         "directory from a backup, or remove the member from its cluster and add it again with an empty data directory.",
     );
     this.file = file;
     this.offsetBytes = offsetBytes;
     this.what = what;
+    this.finding = finding;
   }
 }
 

@@ -10,3 +10,11 @@ export interface Row<Bytes extends Uint8Array = Uint8Array> {
   valueEnd: number;
   isTombstone: boolean;
 }
+
+export function keyOf({ key, keyLength }: Row<Buffer>): Buffer {
+  return key.subarray(0, keyLength);
+}
+
+export function valueIn({ source, valueStart, valueEnd }: Row<Buffer>): Buffer {
+  return source.subarray(valueStart, valueEnd);
+}

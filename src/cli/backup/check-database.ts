@@ -12,18 +12,22 @@ import { onDatabase } from "./full-backup.ts";
 import { decodeRowKey } from "./increment-format.ts";
 import { BackupError } from "./increment-reader.ts";
 
-export interface DatabaseReport {
+/** Whatever its format. */
+export interface SnapshotContents {
   readonly sizeBytes: number;
-  readonly pages: number;
-  readonly freePages: number;
-  readonly records: number;
   readonly revision: number;
   readonly compactRevision: number;
-  readonly changes: number;
   readonly liveKeys: number;
   readonly leases: number;
   readonly users: number;
   readonly roles: number;
+}
+
+export interface DatabaseReport extends SnapshotContents {
+  readonly pages: number;
+  readonly freePages: number;
+  readonly records: number;
+  readonly changes: number;
   /** Keys whose lease is not there: etcd and Portal keep them for ever. */
   readonly keysWithoutTheirLease: number;
 }

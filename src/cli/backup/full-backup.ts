@@ -8,6 +8,7 @@ import type { Disk } from "../../io/disk.ts";
 import { endsWithHash, verifyFileHash } from "../../node/snapshot/file-hash.ts";
 import { Bucket, decodeRevision, encodeRevision, MetaRow } from "../../node/snapshot/schema.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
+import { isArchive } from "../../storage/sorted/archive.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { decodeRowKey, encodeRowKey, type RowKey, SHA256_BYTES } from "./increment-format.ts";
 import { BackupError, openBackup } from "./increment-reader.ts";
@@ -42,6 +43,12 @@ export async function readFullBackup(
   path: string,
   options: { readonly verify: boolean },
 ): Promise<FullBackup> {
+  if (await isArchive(disk, path)) {
+    throw new BackupError(
+      `${path} is an archive, which no increment can follow`,
+      "`portal snapshot restore` and `portal snapshot verify` take it; `portal backup full` begins a chain",
+    );
+  }
   const sha256 = await storedHash(disk, path);
   return onDatabase(disk, path, async (file) => {
     if (options.verify) await verifyFileHash(disk, path, false);
@@ -132,7 +139,7 @@ async function mark(file: BboltFile, name: string): Promise<number> {
   return row === undefined ? -1 : decodeRevision(row, name);
 }
 
-async function storedHash(disk: Disk, path: string): Promise<string> {
+export async function storedHash(disk: Disk, path: string): Promise<string> {
   const file = await openBackup(disk, path);
   try {
     const sizeBytes = await file.size();

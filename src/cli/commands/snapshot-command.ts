@@ -4,6 +4,7 @@ import { type Command, Option } from "commander";
 import { integerOption } from "../parse-number.ts";
 import { type Cli, clientCommand, commandGroup } from "./command-run.ts";
 import type { RestoreFlags } from "./snapshot-restore.ts";
+import type { SaveFlags } from "./snapshot-save.ts";
 
 export function snapshotCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -11,7 +12,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
     summary: "Backups of the whole database, as etcd's tools make and take them",
     examples: ["portal snapshot save backup.db", "portal snapshot status backup.db -w table"],
   });
-  clientCommand(
+  clientCommand<SaveFlags>(
     cli,
     group,
     {
@@ -22,9 +23,14 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
       examples: [
         "portal snapshot save backup.db",
         "portal snapshot save backup.db --endpoints=10.0.0.1:2379",
+        "portal snapshot save backup.portal --archive",
       ],
     },
-    async (run, words) => (await import("./snapshot-save.ts")).saveSnapshot(run, words),
+    async (run, words, flags) =>
+      (await import("./snapshot-save.ts")).saveSnapshot(run, words, flags),
+  ).option(
+    "--archive",
+    "the database's own files: much faster for a large store, but etcd can not read them",
   );
   clientCommand(
     cli,
@@ -32,7 +38,8 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
     {
       usage: "status <file>",
       summary: "Check a file and show what it holds",
-      details: "The hash is over all records; etcdutl prints the same.",
+      details:
+        "The hash is over all records; etcdutl prints the same. Of an archive it is the start of its SHA-256.",
       examples: ["portal snapshot status backup.db -w table"],
     },
     async (run, words) => (await import("./snapshot-status.ts")).showStatus(run, words),

@@ -13,6 +13,7 @@ import {
   type RestoreOptions,
   restoreMember,
 } from "../../node/snapshot/restore-member.ts";
+import { DatabaseDamagedError } from "../../storage/errors.ts";
 import { SortedDatabases } from "../../storage/sorted/sorted-databases.ts";
 import { parseMemberUrls } from "../../wire/peer-urls.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
@@ -102,6 +103,9 @@ async function restore(options: RestoreOptions) {
     if (walDir !== undefined) await symlink(resolve(walDir), join(dataDir, "member", "wal"));
     return restored;
   } catch (error) {
+    if (error instanceof DatabaseDamagedError) {
+      throw new CommandError(ExitCode.error, error.finding, "take another copy, or another backup");
+    }
     if (error instanceof StatusError) throw new CommandError(ExitCode.error, error.message);
     const isSystems = error instanceof Error && "code" in error;
     if (isSystems) throw new CommandError(ExitCode.error, `can not restore: ${error.message}`);

@@ -7,6 +7,7 @@ import { errorText } from "../../base/error-text.ts";
 import type { Client } from "../../client/client.ts";
 import type { SnapshotPart } from "../../client/maintenance.ts";
 import { type DiskFile, systemDisk } from "../../io/disk.ts";
+import { isArchive } from "../../storage/sorted/archive.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { humanBytes } from "../human-bytes.ts";
 import { ProgressBar } from "../progress-bar.ts";
@@ -16,7 +17,15 @@ const hashBytes = 32;
 /** The file is a multiple of it, so the rest tells whether a hash follows. */
 const sectorBytes = 512;
 
-export async function saveSnapshot(run: CommandRun, words: readonly string[]): Promise<void> {
+export interface SaveFlags {
+  readonly archive?: boolean;
+}
+
+export async function saveSnapshot(
+  run: CommandRun,
+  words: readonly string[],
+  { archive = false }: SaveFlags,
+): Promise<void> {
   const [path] = words;
   if (path === undefined || words.length > 1) {
     throw badArguments("snapshot save expects one argument <filename>");
@@ -29,9 +38,12 @@ export async function saveSnapshot(run: CommandRun, words: readonly string[]): P
       "members may differ by their last changes: choose one with --endpoints",
     );
   }
-  const version = await run.withClient((client) => fetchSnapshot(run, client, path));
+  const version = await run.withClient((client) => fetchSnapshot(run, client, path, { archive }));
   await run.cli.print(`Snapshot saved at ${path}\n`);
   if (version !== "") await run.cli.print(`Server version ${version}\n`);
+  if (archive && !(await isArchive(systemDisk, path))) {
+    await run.cli.print("This server has no archive to give: the file is in etcd's format\n");
+  }
 }
 
 /** Saves one member's database to `path`. Returns the storage version that the server says. */
@@ -39,6 +51,7 @@ export async function fetchSnapshot(
   run: CommandRun,
   client: Client,
   path: string,
+  flags: SaveFlags = {},
 ): Promise<string> {
   const partPath = `${path}.part`;
   await onDisk(path, () => systemDisk.remove(partPath));
@@ -50,7 +63,7 @@ export async function fetchSnapshot(
         sharesTerminal: false,
         format: humanBytes,
       });
-      for await (const part of client.maintenance.snapshot(run.longCallOptions)) {
+      for await (const part of client.maintenance.snapshot({ ...run.longCallOptions, ...flags })) {
         await onDisk(path, () => download.add(part));
         bar.update(download.receivedBytes, download.receivedBytes + part.remainingBytes);
       }

@@ -5,7 +5,10 @@ import { updateCrc32c } from "../../base/crc32c.ts";
 import { StatusError } from "../../base/status.ts";
 import { systemDisk } from "../../io/disk.ts";
 import { BboltFile, type Entries } from "../../storage/bbolt/bbolt-file.ts";
+import { isArchive } from "../../storage/sorted/archive.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
+import { tellBackupErrors } from "../backup/backup-run.ts";
+import { checkArchive } from "../backup/check-archive.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import type { SnapshotStatus } from "../output/printer.ts";
 import { withSpinner } from "../progress-bar.ts";
@@ -21,11 +24,23 @@ export async function showStatus(run: CommandRun, words: readonly string[]): Pro
     throw badArguments("snapshot status requires exactly one argument");
   }
   const printer = await run.printer();
-  const status = await withSpinner(run.cli, "reading", readStatus(path)).catch((error) => {
+  const read = (await isArchive(systemDisk, path)) ? readArchiveStatus : readStatus;
+  const status = await withSpinner(run.cli, "reading", read(path)).catch((error) => {
     if (error instanceof StatusError) throw new CommandError(ExitCode.error, error.message);
     throw error;
   });
   await run.cli.print(printer.snapshotStatus(status));
+}
+
+async function readArchiveStatus(path: string): Promise<SnapshotStatus> {
+  const report = await tellBackupErrors(() => checkArchive(systemDisk, path));
+  return {
+    hash: Number.parseInt(report.sha256.slice(0, 8), 16),
+    revision: report.revision,
+    totalKeys: report.liveKeys,
+    totalSizeBytes: report.sizeBytes,
+    version: report.storageVersion,
+  };
 }
 
 /** Rejects with a StatusError when the file is damaged or is not there. */

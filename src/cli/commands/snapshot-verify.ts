@@ -1,7 +1,9 @@
-// portal snapshot verify: a database file checked from end to end, and what was checked.
+// portal snapshot verify: a database file or an archive checked from end to end, and what was checked.
 
 import { systemDisk } from "../../io/disk.ts";
+import { isArchive } from "../../storage/sorted/archive.ts";
 import { tellBackupErrors } from "../backup/backup-run.ts";
+import { type ArchiveReport, checkArchive } from "../backup/check-archive.ts";
 import { checkDatabase, type DatabaseReport } from "../backup/check-database.ts";
 import { readFullBackup } from "../backup/full-backup.ts";
 import { isIncrement } from "../backup/increment-reader.ts";
@@ -10,6 +12,8 @@ import { humanBytes } from "../human-bytes.ts";
 import { goJson } from "../output/go-json.ts";
 import { withSpinner } from "../progress-bar.ts";
 import type { CommandRun } from "./command-run.ts";
+
+type Report = ArchiveReport | (DatabaseReport & { readonly sha256: string });
 
 export async function verifySnapshot(run: CommandRun, words: readonly string[]): Promise<void> {
   const [path] = words;
@@ -23,40 +27,47 @@ export async function verifySnapshot(run: CommandRun, words: readonly string[]):
         `\`portal backup verify ${path}\` checks it`,
       );
     }
-    const checked = (async () => {
-      const { sha256 } = await readFullBackup(systemDisk, path, { verify: true });
-      return { sha256, report: await checkDatabase(systemDisk, path) };
-    })();
-    const { sha256, report } = await withSpinner(run.cli, "checking", checked);
-    await say(run, path, sha256, report);
+    await say(run, path, await withSpinner(run.cli, "checking", check(path)));
   });
 }
 
-async function say(
-  run: CommandRun,
-  path: string,
-  sha256: string,
-  report: DatabaseReport,
-): Promise<void> {
+async function check(path: string): Promise<Report> {
+  if (await isArchive(systemDisk, path)) return checkArchive(systemDisk, path);
+  const { sha256 } = await readFullBackup(systemDisk, path, { verify: true });
+  return { sha256, ...(await checkDatabase(systemDisk, path)) };
+}
+
+async function say(run: CommandRun, path: string, report: Report): Promise<void> {
   if (run.globals.writeOut === "json") {
-    return run.cli.print(`${goJson({ file: path, sound: true, sha256, ...report })}\n`);
+    return run.cli.print(`${goJson({ file: path, sound: true, ...report })}\n`);
   }
   const { green, yellow } = run.cli.colors(run.cli.io.stdout);
-  const { pages, freePages, changes, revision, compactRevision, liveKeys } = report;
-  const compacted = compactRevision > 0 ? `, compacted up to ${compactRevision}` : "";
-  const lines = [
-    `${green("ok")}  hash       SHA-256 ${sha256}`,
-    `${green("ok")}  pages      ${pages}, of which ${freePages} are free, ${humanBytes(report.sizeBytes)}`,
-    `${green("ok")}  rows       ${report.records}`,
-    `${green("ok")}  revisions  ${changes} changes up to ${revision}${compacted}`,
-    `${green("ok")}  keys       ${liveKeys}`,
-    `${green("ok")}  others     ${report.leases} leases, ${report.users} users, ${report.roles} roles`,
-  ];
-  if (report.keysWithoutTheirLease > 0) {
+  const lines = findingsOf(report).map((finding) => `${green("ok")}  ${finding}`);
+  if ("pages" in report && report.keysWithoutTheirLease > 0) {
     lines.push(
       `${yellow("note")} ${report.keysWithoutTheirLease} keys hang on leases that have ended: they stay until they are deleted`,
     );
   }
   lines.push(`${path} is sound`);
   await run.cli.print(lines.map((line) => `${line}\n`).join(""));
+}
+
+function findingsOf(report: Report): string[] {
+  const { revision, compactRevision } = report;
+  const size = humanBytes(report.sizeBytes);
+  const span = `up to ${revision}${compactRevision > 0 ? `, compacted up to ${compactRevision}` : ""}`;
+  const ofFormat =
+    "pages" in report
+      ? [
+          `pages      ${report.pages}, of which ${report.freePages} are free, ${size}`,
+          `rows       ${report.records}`,
+          `revisions  ${report.changes} changes ${span}`,
+        ]
+      : [`blocks     ${size}`, `revisions  ${span}`];
+  return [
+    `hash       SHA-256 ${report.sha256}`,
+    ...ofFormat,
+    `keys       ${report.liveKeys}`,
+    `others     ${report.leases} leases, ${report.users} users, ${report.roles} roles`,
+  ];
 }

@@ -15,7 +15,7 @@ import type { DatabaseFiles } from "../../storage/database-files.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import { DatabaseInstaller } from "./database-installer.ts";
 import type { SnapshotFiles, SnapshotPoint } from "./snapshot-files.ts";
-import { FileSnapshotReader, type SnapshotReader } from "./snapshot-reader.ts";
+import { FileSnapshotReader, type SnapshotFormat, type SnapshotReader } from "./snapshot-reader.ts";
 import {
   type DatabaseFileFacts,
   writeArchiveFile,
@@ -93,7 +93,7 @@ export class MemberSnapshots implements SnapshotFiles {
   }
 
   /** As `write`, to a temporary file that is the reader's. */
-  async open(signal: AbortSignal): Promise<SnapshotReader> {
+  async open(signal: AbortSignal, format: SnapshotFormat = "etcd"): Promise<SnapshotReader> {
     if (this.#readers >= readersMax) throw toStatusError(EtcdErrors.tooManyRequests);
     this.#readers++;
     const { disk, tempFolder } = this.#parts;
@@ -101,7 +101,8 @@ export class MemberSnapshots implements SnapshotFiles {
     try {
       await disk.makeFolder(tempFolder);
       await disk.remove(path);
-      const facts = await this.write(path, signal);
+      const writeFile = format === "archive" ? writeArchiveFile : writeDatabaseFile;
+      const facts = await this.write(path, signal, writeFile);
       const reader = await FileSnapshotReader.open(facts, disk, path);
       const close = async () => {
         this.#readers--;

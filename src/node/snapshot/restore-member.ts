@@ -8,6 +8,7 @@ import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
 import { EntryType } from "../../raft/types.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
+import { isArchive } from "../../storage/sorted/archive.ts";
 import { Wal, type WalEntry } from "../../wal/wal.ts";
 import { ConfChange, ConfChangeType } from "../../wire/generated/raft.ts";
 import { type Beginning, type FoundingOptions, foundingMembers } from "../members/bootstrap.ts";
@@ -15,9 +16,10 @@ import { confStateOf, encodeConfState } from "../members/conf-state.ts";
 import { buildDatabase, type DatabaseEdit } from "./build-database.ts";
 import { verifyFileHash } from "./file-hash.ts";
 import { buildNextDatabase, installNextDatabase } from "./install-database.ts";
+import { restoreArchive } from "./restore-archive.ts";
 
 export interface RestoreOptions extends FoundingOptions {
-  /** The database file, with or without a SHA-256 behind it. */
+  /** The database file or archive, with or without a SHA-256 behind it. */
   readonly path: string;
   /** Missing or empty. */
   readonly dataDir: string;
@@ -87,9 +89,10 @@ async function restoreDatabase(
     members,
     bumpRevision,
   };
-  await buildNextDatabase(databases, memberFolder, (backend) =>
-    buildDatabase({ disk, path, backend, clock, edit }),
-  );
+  await buildNextDatabase(databases, memberFolder, async (backend) => {
+    if (await isArchive(disk, path)) await restoreArchive(backend, path, edit);
+    else await buildDatabase({ disk, path, backend, clock, edit });
+  });
   await installNextDatabase(databases, memberFolder);
 }
 

@@ -13,7 +13,7 @@ import type { Log } from "../loop/log.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 import { encodeConfState } from "../members/conf-state.ts";
 import type { SnapshotFacts, SnapshotFiles } from "./snapshot-files.ts";
-import type { SnapshotReader } from "./snapshot-reader.ts";
+import type { SnapshotFormat, SnapshotReader } from "./snapshot-reader.ts";
 
 export interface SnapshotExchangeParts {
   readonly disk: Disk;
@@ -157,8 +157,8 @@ export class SnapshotExchange {
   }
 
   /** The state of now, for someone to read; rejects with a StatusError. */
-  open(signal: AbortSignal): Promise<SnapshotReader> {
-    return this.#parts.files.open(signal);
+  open(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader> {
+    return this.#parts.files.open(signal, format);
   }
 
   defragment(): Promise<void> {

@@ -2,7 +2,7 @@
 // src/node/snapshot/, which does it.
 
 import type { ConfState } from "../../raft/message.ts";
-import type { SnapshotReader } from "./snapshot-reader.ts";
+import type { SnapshotFormat, SnapshotReader } from "./snapshot-reader.ts";
 
 /** The last entry that a state contains, and who votes after it. */
 export interface SnapshotPoint {
@@ -33,7 +33,7 @@ export interface SnapshotFiles {
    */
   install(path: string, point: SnapshotPoint, note: () => Promise<void>): Promise<void>;
   /** Writes the state of now to a temporary file, for someone to read. */
-  open(signal: AbortSignal): Promise<SnapshotReader>;
+  open(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader>;
   /** Gives free space of the database back to the disk; the member serves on meanwhile. Rejects with a StatusError. */
   defragment(): Promise<void>;
   /** Gives up what is being written. */

@@ -4,6 +4,9 @@
 import { join } from "node:path";
 import type { Disk, DiskFile } from "../../io/disk.ts";
 
+/** etcd's database file, or an archive of this database's own files where it has any. */
+export type SnapshotFormat = "etcd" | "archive";
+
 /** Closed once by whoever was given it. */
 export interface SnapshotReader {
   readonly sizeBytes: number;

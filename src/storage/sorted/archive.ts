@@ -1,15 +1,19 @@
-// A version of a database as one file, for a member that lags: a first line, the length of a manifest (4 bytes), that
-// manifest, then its files as they are. No row is looked at; every block's sum is, on both sides, so damage does not spread.
+// A version of a database as one file, for a member that lags and for a backup; docs/storage.md has the format. No row
+// is looked at; every block's sum is, on both sides, so damage does not spread.
 
 import { join } from "node:path";
 import { readUint32, writeUint32 } from "../../base/bytes.ts";
 import type { Disk, DiskFile } from "../../io/disk.ts";
 import { readAt, withFile } from "../../io/with-file.ts";
+import type { Tables } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
+import { keyOf, valueIn } from "../row.ts";
 import { blockHeadBytes, isSoundBlock, seedOf } from "./format/block.ts";
 import { decodeManifest, ManifestEncoder, manifestBytesMax } from "./format/manifest.ts";
 import { allRuns, filesOf, type Version } from "./format/version.ts";
-import type { OpenFiles } from "./read/open-files.ts";
+import { OpenFiles } from "./read/open-files.ts";
+import { TableReader } from "./read/table-reader.ts";
+import { defaultTuning } from "./tuning.ts";
 
 export interface ArchivePlace {
   readonly disk: Disk;
@@ -17,8 +21,11 @@ export interface ArchivePlace {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Where the bytes of a file begin within another, or within itself. */
+/** A file of the database, from `start` on in the file at `path`: an archive, or itself. */
 interface Span {
+  readonly name: string;
+  readonly bytes: number;
+  readonly path: string;
   readonly handle: DiskFile;
   readonly start: number;
 }
@@ -26,13 +33,14 @@ interface Span {
 const title = "Portal archive\n";
 const headBytes = title.length + 4;
 const pieceBytes = 2 * 1024 * 1024;
+/** As of etcd's snapshots: what is left over tells a client that a SHA-256 follows. */
+const sectorBytes = 512;
 
+/** False also for a file that can not be read: whoever goes on to open it says why. */
 export function isArchive(disk: Disk, path: string): Promise<boolean> {
-  return withFile(
-    disk,
-    path,
-    "read",
-    async (file) => String(await readAt(file, 0, title.length)) === title,
+  return withFile(disk, path, "read", (file) => readAt(file, 0, title.length)).then(
+    (head) => String(head) === title,
+    () => false,
   );
 }
 
@@ -40,24 +48,23 @@ export function isArchive(disk: Disk, path: string): Promise<boolean> {
 export function writeArchive(
   version: Version,
   files: OpenFiles,
-  place: ArchivePlace,
+  { disk, path, signal }: ArchivePlace,
 ): Promise<number> {
-  return withFile(place.disk, place.path, "create-exclusive", async (archive) => {
+  return withFile(disk, path, "create-exclusive", async (archive) => {
     const manifest = new ManifestEncoder().encode({ id: 0, version });
     const head = Buffer.concat([Buffer.from(title), Buffer.alloc(4), manifest]);
     writeUint32(head, title.length, manifest.length);
     await archive.write(head, 0, head.length, 0);
-    let start = head.length;
+    let end = head.length;
     for (const [name, bytes] of filesOf(allRuns(version))) {
-      const { handle, path } = files.get(name);
-      await copyChecked(
-        { name, bytes, path, handle, start: 0 },
-        { handle: archive, start },
-        place.signal,
-      );
-      start += bytes;
+      const file = files.get(name);
+      const span = { name, bytes, path: file.path, handle: file.handle, start: 0 };
+      await checkBlocks(span, signal, { handle: archive, start: end });
+      end += bytes;
     }
-    return start;
+    const sizeBytes = Math.ceil(end / sectorBytes) * sectorBytes;
+    await archive.truncate(sizeBytes);
+    return sizeBytes;
   });
 }
 
@@ -67,33 +74,61 @@ export function readArchive(
   { disk, path, signal }: ArchivePlace,
 ): Promise<Version> {
   return withFile(disk, path, "read", async (archive) => {
-    const size = await archive.size();
-    const length = readUint32(await readAt(archive, title.length, 4), 0);
-    const { version } = decodeManifest(
-      await readAt(archive, headBytes, Math.min(length, size, manifestBytesMax)),
-      path,
-    );
-    let start = headBytes + length;
-    for (const [name, bytes] of filesOf(allRuns(version))) {
-      if (start + bytes > size) throw new DatabaseDamagedError(path, size, "it was cut short");
-      await withFile(disk, join(folder, name), "create-exclusive", async (handle) => {
-        await copyChecked(
-          { name, bytes, path, handle: archive, start },
-          { handle, start: 0 },
-          signal,
-        );
+    const { version, spans } = await contentsOf(archive, path);
+    for (const span of spans) {
+      await withFile(disk, join(folder, span.name), "create-exclusive", async (handle) => {
+        await checkBlocks(span, signal, { handle, start: 0 });
         await handle.datasync();
       });
-      start += bytes;
     }
     return version;
   });
 }
 
-async function copyChecked(
-  from: Span & { readonly name: string; readonly bytes: number; readonly path: string },
-  to: Span,
+/** Checks every block, then lets `look` read the tables where they lie. Rejects as `readArchive`. */
+export function inspectArchive<Result>(
+  { disk, path, signal }: ArchivePlace,
+  look: (tables: Tables) => Result,
+): Promise<Result> {
+  return withFile(disk, path, "read", async (archive) => {
+    const { version, spans } = await contentsOf(archive, path);
+    const files = new OpenFiles({ ...defaultTuning, folder: path }, disk);
+    for (const span of spans) {
+      await checkBlocks(span, signal);
+      files.add(span.name, span.bytes, archive, span.start);
+    }
+    const reader = new TableReader(files);
+    return look({
+      get(table, key) {
+        const view = reader.view(version[table], key);
+        return view && Buffer.from(view);
+      },
+      scan: (table, range, visit) =>
+        reader.scan(version[table], range, (row) => visit(keyOf(row), valueIn(row))),
+    });
+  });
+}
+
+async function contentsOf(handle: DiskFile, path: string) {
+  const size = await handle.size();
+  const length = readUint32(await readAt(handle, title.length, 4), 0);
+  const manifest = await readAt(handle, headBytes, Math.min(length, size, manifestBytesMax));
+  const { version } = decodeManifest(manifest, path);
+  const spans: Span[] = [];
+  let start = headBytes + length;
+  for (const [name, bytes] of filesOf(allRuns(version))) {
+    spans.push({ name, bytes, path, handle, start });
+    start += bytes;
+  }
+  if (start > size) throw new DatabaseDamagedError(path, size, "it was cut short");
+  return { version, spans };
+}
+
+/** Those that are sound go on to `copy`. */
+async function checkBlocks(
+  from: Span,
   signal: AbortSignal | undefined,
+  copy?: Pick<Span, "handle" | "start">,
 ): Promise<void> {
   const seed = seedOf(from.name);
   const damaged = (offset: number) =>
@@ -112,7 +147,7 @@ async function copyChecked(
       if (at + length > count) break;
       if (!isSoundBlock(buffer, at, at + length, seed, offset + at)) throw damaged(offset + at);
     }
-    if (at > 0) await to.handle.write(buffer, 0, at, to.start + offset);
+    if (at > 0) await copy?.handle.write(buffer, 0, at, copy.start + offset);
     else if (length > buffer.length && offset + length <= from.bytes)
       buffer = Buffer.allocUnsafe(length);
     else throw damaged(offset);

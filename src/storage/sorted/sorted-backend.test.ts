@@ -210,7 +210,7 @@ test("an archive makes the same database elsewhere; a damaged one is refused and
   snapshot.close();
   const sound = disk.bytesOf("/archive");
   const flipped = Buffer.from(sound).fill(0, 1_000_000, 1_000_001);
-  for (const bytes of [flipped, sound.subarray(0, -1), sound.subarray(0, 17)]) {
+  for (const bytes of [flipped, sound.subarray(0, -512), sound.subarray(0, 17)]) {
     disk.replace("/bad", bytes);
     const copy = await databases.open("/other/db");
     await expect(copy.readArchive("/bad")).rejects.toThrow("/bad is damaged at byte");

@@ -17,6 +17,7 @@ import {
   type WriteBatch,
 } from "../backend.ts";
 import { DatabaseDamagedError, writeError } from "../errors.ts";
+import { keyOf, valueIn } from "../row.ts";
 import { readArchive, writeArchive } from "./archive.ts";
 import { BatchWriter } from "./batch-writer.ts";
 import { allRuns, garbageOf, type Run, sumOf, type Version } from "./format/version.ts";
@@ -219,14 +220,6 @@ export class SortedBackend implements Backend {
     }
     return error;
   }
-}
-
-function keyOf({ key, keyLength }: RunCursor): Buffer {
-  return key.subarray(0, keyLength);
-}
-
-function valueIn({ source, valueStart, valueEnd }: RunCursor): Buffer {
-  return source.subarray(valueStart, valueEnd);
 }
 
 function copyOf(view: Buffer | undefined): Buffer | undefined {

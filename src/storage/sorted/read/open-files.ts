@@ -57,9 +57,9 @@ export class OpenFiles {
     }
   }
 
-  /** Takes over one that has just been written. */
-  add(name: string, bytes: number, handle: DiskFile): void {
-    this.#files.set(name, new SortedFile(join(this.#folder, name), bytes, handle));
+  /** Takes over one that has just been written, or one that lies in an archive from `start` on. */
+  add(name: string, bytes: number, handle: DiskFile, start = 0): void {
+    this.#files.set(name, new SortedFile(join(this.#folder, name), bytes, handle, start));
   }
 
   async close(names: readonly string[] = this.names): Promise<void> {

@@ -10,12 +10,14 @@ export class SortedFile {
   readonly path: string;
   readonly handle: DiskFile;
   readonly #bytes: number;
+  readonly #start: number;
   readonly #seed: number;
 
-  constructor(path: string, bytes: number, handle: DiskFile) {
+  constructor(path: string, bytes: number, handle: DiskFile, start = 0) {
     this.path = path;
     this.handle = handle;
     this.#bytes = bytes;
+    this.#start = start;
     this.#seed = seedOf(basename(path));
   }
 
@@ -46,7 +48,7 @@ export class SortedFile {
     const bytes = length <= target.length ? target : Buffer.allocUnsafeSlow(length);
     let count: number;
     try {
-      count = this.handle.readNow(bytes, length, offset);
+      count = this.handle.readNow(bytes, length, this.#start + offset);
     } catch (error) {
       throw this.#damaged(offset, `the disk does not give it back (${(error as Error).message})`);
     }

@@ -1,0 +1,66 @@
+// Checks an archive, by the sum of every block and by its SHA-256, and says what it holds. Memory does not grow with
+// its keys. Damage is a BackupError that names the file and the place.
+
+import { stat } from "node:fs/promises";
+import { latin1Bytes } from "../../base/bytes.ts";
+import { StatusError } from "../../base/status.ts";
+import { storageVersionIn } from "../../base/versions.ts";
+import type { Disk } from "../../io/disk.ts";
+import { readMarks } from "../../mvcc/export.ts";
+import { KeyCounts } from "../../mvcc/key-counts.ts";
+import { MetaKey } from "../../node/apply/state-machine.ts";
+import { Membership } from "../../node/members/membership.ts";
+import { verifyFileHash } from "../../node/snapshot/file-hash.ts";
+import type { TableName, Tables } from "../../storage/backend.ts";
+import { DatabaseDamagedError } from "../../storage/errors.ts";
+import { inspectArchive } from "../../storage/sorted/archive.ts";
+import type { SnapshotContents } from "./check-database.ts";
+import { storedHash } from "./full-backup.ts";
+import { SHA256_BYTES } from "./increment-format.ts";
+import { BackupError } from "./increment-reader.ts";
+
+export interface ArchiveReport extends SnapshotContents {
+  readonly sha256: string;
+  readonly storageVersion: string;
+}
+
+export async function checkArchive(disk: Disk, path: string): Promise<ArchiveReport> {
+  try {
+    // Blocks first: they tell where the damage is.
+    const contents = await inspectArchive({ disk, path }, contentsOf);
+    const sha256 = await storedHash(disk, path);
+    await verifyFileHash(disk, path, false);
+    return { sha256, sizeBytes: (await stat(path)).size - SHA256_BYTES, ...contents };
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+    throw new BackupError(
+      error instanceof DatabaseDamagedError
+        ? error.finding
+        : `${path} can not be used: ${error.message}`,
+      "take another copy, or another backup",
+    );
+  }
+}
+
+function contentsOf(tables: Tables) {
+  const { revision, scheduledCompaction } = readMarks(tables);
+  const { clusterVersion } = new Membership(tables.get("meta", latin1Bytes(MetaKey.members)));
+  return {
+    revision,
+    compactRevision: Math.max(0, scheduledCompaction),
+    liveKeys: new KeyCounts(tables).total,
+    leases: countRows(tables, "lease"),
+    users: countRows(tables, "authUsers"),
+    roles: countRows(tables, "authRoles"),
+    storageVersion: storageVersionIn(clusterVersion),
+  };
+}
+
+function countRows(tables: Tables, table: TableName): number {
+  let rows = 0;
+  tables.scan(table, {}, () => {
+    rows++;
+    return undefined;
+  });
+  return rows;
+}
