@@ -11,6 +11,7 @@ import { type MergeJob, mergeRuns } from "./merge-runs.ts";
 import type { Order, Outcome } from "./merge-worker.ts";
 
 const throttle = new Throttle(systemClock);
+const neverNotified = new Int32Array(new SharedArrayBuffer(4));
 const running = new Map<number, AbortController>();
 
 // On Linux this is the calling thread's alone. Not the lowest: on a busy machine merges must still keep up.
@@ -31,7 +32,10 @@ async function run(job: MergeJob): Promise<Outcome> {
   const abort = new AbortController();
   running.set(job.number, abort);
   try {
-    const rest = (bytes: number) => throttle.rest(bytes, abort.signal);
+    const rest = (bytes: number) => {
+      giveWay();
+      return throttle.rest(bytes, abort.signal);
+    };
     return { outputs: await mergeRuns(job, { disk: blockingDisk, rest, freeBytes: freeBytesIn }) };
   } catch (error) {
     if (error instanceof DatabaseDamagedError)
@@ -41,4 +45,12 @@ async function run(job: MergeJob): Promise<Outcome> {
   } finally {
     running.delete(job.number);
   }
+}
+
+/**
+ * A write of the log wakes several threads in a row. One that lands on this thread's core may wait for the scheduler's next
+ * tick, 4 ms on many kernels, whatever the priorities. Node has no sched_yield, so this is the shortest sleep.
+ */
+function giveWay(): void {
+  Atomics.wait(neverNotified, 0, 0, 0.02);
 }
