@@ -91,6 +91,7 @@ export class StorageWorld {
       await this.#commit();
       if (random.chance(0.04)) this.#backend.defragment().catch(requireStatus);
       else if (random.chance(0.1)) this.#backend.reclaim?.();
+      else if (random.chance(0.05)) this.#backend.deferReclaim?.();
       // Merges go on meanwhile, or fall behind.
       for (let turn = random.pick([0, 2, 12]); turn > 0; turn--) await new Promise(setImmediate);
       if (disk.crashed) return;

@@ -34,15 +34,15 @@ export function chunkKeyOf(backend: Backend, main: number, sub = 0): Buffer | un
   return found;
 }
 
-/** Visits the chunks from `start` on whose first change is at or before revision `lastMain`. */
+/** Visits the chunks from `start` on whose first change is at or before revision `lastMain`, unpacked in `plain`. */
 export function walkChunks(
   backend: Pick<Backend, "scan">,
   start: Buffer | undefined,
   lastMain: number,
   visit: (chunk: ChunkReader, key: Buffer) => boolean | undefined,
+  plain: Buffer = Buffer.allocUnsafe(chunkBytesMax),
 ): void {
   const reader = new ChunkReader();
-  const plain = Buffer.allocUnsafe(chunkBytesMax);
   const range = {
     ...(start && { start }),
     end: revisionKey(lastMain + 1, 0),

@@ -100,6 +100,9 @@ export interface Backend {
    */
   defragment(signal?: AbortSignal): Promise<void>;
 
+  /** A series of deletes is under way: until `reclaim`, merges for space would soon be outdated, and are put off. */
+  deferReclaim?(): void;
+
   /** A series of deletes has ended: the time to give their space back, in the background, if it is much. */
   reclaim?(): void;
 

@@ -104,3 +104,13 @@ test("a compacted version is gone, whatever was read before", async () => {
   await drain(store);
   expect(previous()).toBeUndefined();
 });
+
+test("the hash is of the history before, also when versions go while it is taken", async () => {
+  const store = Store.open({ stepKeys: 1 }, { backend: new MemoryBackend() });
+  for (let at = 0; at < 10_000; at++) write(store, `${at % 401}`, `${at}`);
+  const before = store.hashKv(0);
+  store.compact(store.currentRevision);
+  await flush(store);
+  await drain(store);
+  expect(store.compactionHashes).toEqual([before]);
+});

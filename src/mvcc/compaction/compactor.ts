@@ -91,12 +91,11 @@ export class Compactor {
       yield* history.drop("old");
       yield removal.take();
     }
-    if (job.isWhole) {
-      const hash = yield* history.hash();
+    const keepHash = (hash: number) => {
       const taken = { hash, revision: job.revision, compactRevision: job.previous };
       this.hashes = [...this.hashes, taken].slice(-hashesKept);
-    }
-    yield* history.drop(dropsOldFirst ? "young" : "all");
+    };
+    yield* history.drop(dropsOldFirst ? "young" : "all", job.isWhole ? keepHash : undefined);
     yield* dropVersions(reader, job.revision, removal);
     removal.batch.put("meta", metaKeys.finishedCompaction, uint64(job.revision));
     this.#isLastBatch = true;
@@ -114,6 +113,7 @@ export class Compactor {
       this.#isLastBatch = false;
     };
     this.#isCommitting = true;
+    backend.deferReclaim?.();
     failpoints.compactBeforeCommitBatch?.reachNow();
     if (isLast) failpoints.compactBeforeSetFinishedCompact?.reachNow();
     backend.commit(batch, onVisible).then(
@@ -128,6 +128,8 @@ export class Compactor {
         // Nothing was changed: the next step tries the same batch again.
         this.#failure = error;
         this.#isCommitting = false;
+        // It may be space that it lacks.
+        backend.reclaim?.();
       },
     );
   }

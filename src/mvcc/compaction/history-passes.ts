@@ -38,38 +38,34 @@ export class HistoryPasses {
     this.#marksMax = marksMax;
   }
 
-  /** Of what is committed. */
-  *hash(): Steps<number> {
-    const hasher = new HistoryHasher();
-    yield* this.#walk(
-      undefined,
-      ({ main, sub, isTombstone, source, keyValueStart, keyValueEnd }) => {
-        if (isTombstone && main === this.#span.previous) return;
-        hasher.add(main, sub, isTombstone, source as Buffer, keyValueStart, keyValueEnd);
-      },
-    );
-    return hasher.finish();
-  }
-
-  /** The last of it stays in the batch, which must be committed before history is read again. */
-  *drop(age: Age): Work {
+  /**
+   * The last of it stays in the batch, which must be committed before history is read again. `onHash` gets the hash of
+   * all history as it was before: one walk does for both, since only what the walk has passed is swept.
+   */
+  *drop(age: Age, onHash?: (hash: number) => void): Work {
     const { revision, previous } = this.#span;
     if (age === "old" && previous < 0) return;
     let garbage = new Garbage();
+    const hasher = onHash && new HistoryHasher();
     const mark = (change: ChunkReader) => {
-      const { main, sub, chunkMain, chunkSub } = change;
+      const { main, sub, chunkMain, chunkSub, isTombstone } = change;
+      if (hasher && !(isTombstone && main === previous)) {
+        const { source, keyValueStart, keyValueEnd } = change;
+        hasher.add(main, sub, isTombstone, source as Buffer, keyValueStart, keyValueEnd);
+      }
       const replaced = main > previous ? change.replaced() : undefined;
       if (replaced && age !== (replaced.main <= previous ? "young" : "old")) garbage.add(replaced);
-      const isDead = change.isTombstone && main >= previous && main < revision;
+      const isDead = isTombstone && main >= previous && main < revision;
       if (isDead && age !== "old") garbage.add({ main, sub, chunkMain, chunkSub });
     };
-    for (const _ of this.#walk(chunkKeyOf(this.#backend, previous), mark)) {
+    for (const _ of this.#walk(hasher ? undefined : chunkKeyOf(this.#backend, previous), mark)) {
       yield;
       if (garbage.count < this.#marksMax) continue;
       yield* this.#sweep(garbage);
       yield this.#removal.take();
       garbage = new Garbage();
     }
+    if (hasher) onHash(hasher.finish());
     yield* this.#sweep(garbage);
   }
 
@@ -78,13 +74,14 @@ export class HistoryPasses {
     const { revision } = this.#span;
     for (;;) {
       let bytes = 0;
-      walkChunks(this.#backend, start, revision, (chunk) => {
+      const visitChunk = (chunk: ChunkReader) => {
         while (chunk.next() && chunk.main <= revision) visit(chunk);
         bytes += weightOf(chunk.source.length);
         if (bytes < bytesPerStep) return true;
         start = revisionKey(chunk.chunkMain, chunk.chunkSub + 1);
         return false;
-      });
+      };
+      walkChunks(this.#backend, start, revision, visitChunk, this.#plain);
       if (bytes < bytesPerStep) return;
       yield;
     }

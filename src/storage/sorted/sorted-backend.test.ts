@@ -87,6 +87,18 @@ test("when a series of deletes has ended, its last ones are given back too", asy
   expect(countRows(backend)).toBe(950);
 });
 
+test("during a series of deletes a table is merged once, at the end", async () => {
+  const { backend } = await inMemory({ smallBytes: 1024 });
+  await write(backend, 0, 2000, 1000);
+  await backend.defragment();
+  const [whole] = backend.versions.current.history;
+  backend.deferReclaim();
+  for (let at = 0; at < 800; at += 20) await write(backend, at, at + 20);
+  expect(backend.versions.current.history).toContain(whole);
+  backend.reclaim();
+  await expect.poll(() => backend.size().totalBytes).toBeLessThan(1_260_000);
+});
+
 test("no thread is started for a sweep that keeps its files", async () => {
   const run = vi.spyOn(MergeWorker.prototype, "run");
   const backend = await onDisk();

@@ -113,6 +113,10 @@ export class SortedBackend implements Backend {
     );
   }
 
+  deferReclaim(): void {
+    this.#merger.deferReclaim();
+  }
+
   reclaim(): void {
     void this.#merger.reclaim();
   }

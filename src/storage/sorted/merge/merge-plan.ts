@@ -28,6 +28,8 @@ export interface Situation {
   readonly wasted: ReadonlyMap<TableName, number>;
   /** Tables whose next whole merge needs no more than leftovers. */
   readonly due: ReadonlySet<TableName>;
+  /** A series of deletes is under way. */
+  readonly isDeleting: boolean;
   readonly tuning: Tuning;
 }
 
@@ -36,6 +38,8 @@ const tierRuns = 4;
 const tierRatio = 1.5;
 /** Of all bytes. */
 const garbageShareMax = 0.08;
+/** During a series of deletes: each merge halves the whole, so all of them together copy it once. */
+const deferredShareMax = 0.5;
 /** Once a series of deletes has ended, and a merge is not soon outdated. */
 const leftoverShareMax = 0.005;
 const tombstoneBytesMin = 8;
@@ -124,8 +128,9 @@ function planTier(table: TableName, { version, busy }: Situation): TableMerge | 
   return tier.length >= tierRuns ? mergeOf(version, table, tier) : undefined;
 }
 
-export function isMuchGarbage(bytes: number, { version, tuning }: Situation): boolean {
-  return bytes > Math.max(tuning.smallBytes, garbageShareMax * sumOf(allRuns(version), "bytes"));
+export function isMuchGarbage(bytes: number, { version, tuning, isDeleting }: Situation): boolean {
+  const share = isDeleting ? deferredShareMax : garbageShareMax;
+  return bytes > Math.max(tuning.smallBytes, share * sumOf(allRuns(version), "bytes"));
 }
 
 /** Scans have lost as much time as merging all of it takes: so neither costs more than twice what it had to. */

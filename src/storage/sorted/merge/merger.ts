@@ -56,6 +56,7 @@ export class Merger {
   readonly #merges = new Set<Promise<void>>();
   #sweep: Promise<void> | undefined;
   #isMergingAll = false;
+  #isDeleting = false;
   #wastedSinceLook = 0;
   #pause: Timer | undefined;
   #pauseMs = pauseMsMin;
@@ -96,8 +97,13 @@ export class Merger {
     }
   }
 
+  deferReclaim(): void {
+    this.#isDeleting = true;
+  }
+
   /** Merges away the last of much garbage. Only of much: so it costs no more than the merges that this has caused anyway. */
   async reclaim(): Promise<void> {
+    this.#isDeleting = false;
     const leftBytes = garbageOf(allRuns(this.#dependencies.versions.current));
     if (!isMuchGarbage(this.#mergedGarbageBytes + leftBytes, this.#situation())) return;
     // The sweep under way has not the last commit. Failures are logged where they happen.
@@ -147,6 +153,7 @@ export class Merger {
       busy: this.#busy,
       wasted: this.#wasted,
       due: this.#due,
+      isDeleting: this.#isDeleting,
       tuning: this.#tuning,
     };
   }
