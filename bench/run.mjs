@@ -15,7 +15,7 @@ import { parseArgs } from "node:util";
 import { binary } from "../test/interop/binaries.mjs";
 import { startEtcd, startPortal } from "../test/support/servers.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
-import { formatDuration, root } from "../tools/support.mjs";
+import { formatDuration, root, servingFlags } from "../tools/support.mjs";
 import { clusterRateRows, clusterValueRows } from "./cluster-rows.mjs";
 import { requireH2load } from "./h2load.mjs";
 import { describeMachine } from "./machine.mjs";
@@ -39,8 +39,6 @@ const { values: options } = parseArgs({
   },
 });
 
-/** As bin/portal, bin/etcd and `npm start` start it. */
-const launcherFlags = ["--max-semi-space-size=32"];
 const securedRows = [...tlsRows, ...userRows];
 const allRows = [
   ...rateRows,
@@ -96,7 +94,7 @@ writeReport();
 
 function start(server, settings) {
   if (server === "etcd") return startEtcd({ binary: tools.etcd, ...settings });
-  return startPortal({ nodeFlags: launcherFlags, ...settings });
+  return startPortal({ nodeFlags: servingFlags, ...settings });
 }
 
 /** `startIt` starts a member with the function that it is given. */
@@ -133,7 +131,7 @@ async function measureNatives() {
     for (const kind of ["redis", "portal"]) {
       say(`native protocol, round ${round} of ${rounds}: ${kind}`);
       await measureNative({
-        ...{ kind, seconds, rows: wantedNatives, nodeFlags: launcherFlags },
+        ...{ kind, seconds, rows: wantedNatives, nodeFlags: servingFlags },
         found: (row, value) => {
           measurements.push({ row, server: kind, value });
           const { title } = nativeRows.find(({ id }) => id === row);

@@ -9,11 +9,9 @@ import { constants } from "node:os";
 import { delimiter, join } from "node:path";
 import { ensureRunnable } from "./build.mjs";
 import { onEnding } from "./ending.mjs";
-import { fail, requireNode, root, say } from "./support.mjs";
+import { fail, requireNode, root, say, servingFlags } from "./support.mjs";
 
 const main = join(root, "dist/src/main.js");
-/** As in bin/etcd, which says why. */
-const nodeOptions = ["--max-semi-space-size=32"];
 /** A scheduler that ends sooner would end again. */
 const worthAgainMs = 10_000;
 const usage = `Usage: npm start [-- FLAGS]
@@ -39,7 +37,10 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
   const dashboard = address ? { PORTAL_DASHBOARD_URL: `http://${address}` } : {};
   let scheduler;
   let isEnding = false;
-  const member = run([...nodeOptions, main, "server", ...withDefaults(memberArguments)], dashboard);
+  const member = run(
+    [...servingFlags, main, "server", ...withDefaults(memberArguments)],
+    dashboard,
+  );
   member.on("message", (facts) => {
     if (hasTransfer || hasAgent) startScheduler(schedulerArguments(facts));
   });

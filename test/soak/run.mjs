@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { ensureBuilt } from "../../tools/build.mjs";
-import { fail } from "../../tools/support.mjs";
+import { fail, servingFlags } from "../../tools/support.mjs";
 import { startScheduler } from "../support/scheduler.mjs";
 import { Seeded } from "../support/seeded.mjs";
 import { mainScript } from "../support/servers.mjs";
@@ -33,7 +33,7 @@ async function soak() {
   process.env.PORTAL_SOAK_FOLDER = folder;
   process.env.PORTAL_SOAK_HEAP_MS = String(sampleMs);
   const heapReport = fileURLToPath(new URL("report-heap.mjs", import.meta.url));
-  const flags = ["--max-semi-space-size=32", "--expose-gc", "--import", heapReport];
+  const flags = [...servingFlags, "--expose-gc", "--import", heapReport];
   const kind = options.etcd ? "etcd" : "portal";
   const scheduler = await startScheduler({
     kinds: [kind, kind, kind],

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { fail, root } from "../support.mjs";
+import { fail, root, servingFlags } from "../support.mjs";
 import { gatherAssets } from "./assets.mjs";
 
 const fuse = "NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2";
@@ -19,7 +19,7 @@ export async function writeExecutable(path) {
     assets: Object.fromEntries([...assets.keys()].map((name) => [name, name])),
     disableExperimentalSEAWarning: true,
     // As in bin/etcd, which says why. Node 20 passes over it.
-    execArgv: ["--max-semi-space-size=32"],
+    execArgv: servingFlags,
   };
   const folder = mkdtempSync(join(tmpdir(), "portal-executable-"));
   const run = (command, ...args) =>
