@@ -37,6 +37,14 @@ test("it may end with a slash", () => keepsKeys("slash", "slash-log/"));
 
 test("it may be the data directory", () => keepsKeys("both", "both"));
 
+test("what an interrupted restore has left is not taken for a new member", async () => {
+  const tables = join(folder, "half/member/tables/1");
+  mkdirSync(tables, { recursive: true });
+  writeFileSync(join(tables, "1-0"), "rows");
+  await expect(start("half", "half-log")).rejects.toThrow("restore or a copy that was interrupted");
+  expect(readdirSync(tables)).toEqual(["1-0"]);
+});
+
 test("two members do not share one", async () => {
   await start("one", "shared");
   await expect(start("two", "shared")).rejects.toThrow("--wal-dir of its own");

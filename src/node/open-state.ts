@@ -12,6 +12,7 @@ import type { Backend } from "../storage/backend.ts";
 import type { DatabaseFiles } from "../storage/database-files.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { SortedDatabases } from "../storage/sorted/sorted-databases.ts";
+import { tablesFolderOf } from "../storage/sorted/version-set.ts";
 import { Wal } from "../wal/wal.ts";
 import type { Member } from "../wire/generated/rpc.ts";
 import { appliedTermOf, confStateOfStore, MetaKey } from "./apply/state-machine.ts";
@@ -106,6 +107,7 @@ async function openFiles(
   options: MemberOptions,
   dependencies: MemberDependencies,
 ): Promise<OpenedState> {
+  if (!hasLog) await refuseHalfRestored(memberFolder, dependencies);
   let backend = await databases.open(databasePath(memberFolder));
   try {
     await defragmentWhenWorthIt(backend, options, dependencies);
@@ -261,6 +263,19 @@ function begin(
 function appliedOf(backend: Backend): { readonly index: number; readonly term: number } {
   const getMeta = (key: string) => backend.get("meta", latin1Bytes(key));
   return { index: readMarks(backend).consistentIndex, term: appliedTermOf({ getMeta }) };
+}
+
+/** A new member makes its log before any file of its database. */
+async function refuseHalfRestored(
+  memberFolder: string,
+  { disk }: MemberDependencies,
+): Promise<void> {
+  const path = databasePath(memberFolder);
+  if ((await disk.exists(path)) || (await disk.list(tablesFolderOf(path))).length === 0) return;
+  throw new StatusError(
+    Status.DATA_LOSS,
+    `Cannot open ${memberFolder}: it has files of a database, but neither their list nor a log, as after a restore or a copy that was interrupted. Remove this folder, then restore or copy again, or begin empty.`,
+  );
 }
 
 function refuseWithoutLog(folder: string, appliedIndex: number): void {
