@@ -5,10 +5,13 @@
 //     --only million|many     what is measured with one million keys, or with all
 //     --limit-mb N            Portal gets no more memory, the kernel's cache of its files included; takes root
 //     VALUE_BYTES=N           in the environment: values of another length
-import { execFileSync } from "node:child_process";
+
+import { execFile, execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs } from "node:util";
+import { parseArgs, promisify } from "node:util";
 import { binary } from "../test/interop/binaries.mjs";
 import { portalScript, startEtcd, startPortal } from "../test/support/servers.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
@@ -29,6 +32,7 @@ const { values: options } = parseArgs({
 ensureBuilt();
 const { StoreLoad, liveBytesPerKey } = await import("./store-load.mjs");
 
+const runProgram = promisify(execFile);
 const million = 1_000_000;
 const command = [
   ...(options["limit-mb"] ? withinMemory(Number(options["limit-mb"])) : []),
@@ -92,15 +96,7 @@ async function measureMillion(load, found) {
   found("full scan", "", await load.scanSeconds(million), "s");
   found("resident memory after the scan", "1/2", memoryMegabytes(pid).total, "MiB");
 
-  const { revision } = await load.put(0, million);
-  await sleep(3000);
-  const calmMs = await load.p99During(() => sleep(5000));
-  const startedMs = performance.now();
-  const busyMs = await load.p99During(() => load.compact(revision));
-  found("compaction of a million versions", "", (performance.now() - startedMs) / 1000, "s");
-  found("p99 of 1,000 puts a second before it", "", calmMs, "ms");
-  found("p99 meanwhile", "twice that", busyMs, "ms");
-  await sleep(3000);
+  await measureCompaction(load, found);
   const bytes = Number.parseInt(execFileSync("du", ["-sb", "--exclude=wal", dataDir]), 10);
   found(
     "disk then, without the log, to keys and values",
@@ -108,6 +104,62 @@ async function measureMillion(load, found) {
     bytes / (million * liveBytesPerKey),
     "x",
   );
+  await measureBackups(load.server, found);
+}
+
+/** The calm stretch is about as long as the busy one, so that both get their share of the disk's own stalls. */
+async function measureCompaction(load, found) {
+  const { revision } = await load.put(0, million);
+  // Not counted: the compiler and the merges that the load has left would raise what is compared with.
+  await load.p99During(() => sleep(4000));
+  const calmMs = await load.p99During(() => sleep(30_000));
+  const busyMs = await load.p99During(async () => {
+    found(
+      "compaction of a million versions",
+      "",
+      await secondsOf(() => load.compact(revision)),
+      "s",
+    );
+    await sleep(3000); // its space goes back to the disk
+  });
+  found("p99 of 1,000 puts a second before it", "", calmMs, "ms");
+  found("p99 meanwhile", "", busyMs, "ms");
+  found("the second to the first, round by round", "2 x", busyMs / calmMs, "x");
+}
+
+async function measureBackups({ name, endpoint }, found) {
+  const isEtcd = name === "etcd";
+  const snapshot = (tool, ...words) =>
+    runProgram(isEtcd ? binary(tool) : portalScript, ["snapshot", ...words]);
+  for (const flags of isEtcd ? [[]] : [[], ["--archive"]]) {
+    const folder = mkdtempSync(join(tmpdir(), "portal-bench-"));
+    const [file, dataDir] = [join(folder, "saved"), join(folder, "restored")];
+    const what = flags.length > 0 ? "an archive" : "a snapshot";
+    try {
+      const saving = () => snapshot("etcdctl", "save", file, `--endpoints=${endpoint}`, ...flags);
+      found(`saving ${what}`, "", await secondsOf(saving), "s");
+      const seconds = await secondsOf(() =>
+        snapshot("etcdutl", "restore", file, `--data-dir=${dataDir}`),
+      );
+      await withMember(name, { dataDir }, async (restored) => {
+        found(
+          `restoring ${what}, until it is served`,
+          "",
+          seconds + restored.server.readyAfterMs / 1000,
+          "s",
+        );
+        await restored.countMs(million + 1); // with the probe's key
+      });
+    } finally {
+      rmSync(folder, { recursive: true, force: true });
+    }
+  }
+}
+
+async function secondsOf(work) {
+  const startedMs = performance.now();
+  await work();
+  return (performance.now() - startedMs) / 1000;
 }
 
 async function measureMany(load, found) {
