@@ -5,10 +5,10 @@ import { type FileHandle, open } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { OneAtATime } from "../base/one-at-a-time.ts";
 
-const pieceBytes = 2 * 1024 * 1024;
-const pauseMs = 2;
+const pieceBytes = 1024 * 1024;
+const pauseMs = 3;
 /** Each holds a descriptor and its space. */
-const waitingMax = 16;
+const waitingMax = 64;
 
 export class GentleRemoval {
   #waiting = 0;
@@ -47,7 +47,7 @@ export class GentleRemoval {
 async function shrink(file: FileHandle, sync: () => Promise<void>): Promise<void> {
   const { size, nlink } = await file.stat();
   // Under another name it is somebody's copy.
-  if (nlink > 0 || size <= 2 * pieceBytes) return;
+  if (nlink > 0 || size <= pieceBytes) return;
   await sync();
   for (let left = size - pieceBytes; left > 0; left -= pieceBytes) {
     await file.truncate(left);
