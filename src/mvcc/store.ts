@@ -330,6 +330,11 @@ export class Store {
     return this.#compactor.finishedRevision;
   }
 
+  /** The one under way included. */
+  get pendingCompactions(): number {
+    return this.#compactor.pending;
+  }
+
   /** Versions that compactions have taken out since the database was opened. */
   get compactedVersions(): number {
     return this.#compactor.dropped;

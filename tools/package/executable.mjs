@@ -18,7 +18,7 @@ export async function writeExecutable(path) {
     output: "portal.blob",
     assets: Object.fromEntries([...assets.keys()].map((name) => [name, name])),
     disableExperimentalSEAWarning: true,
-    // As in bin/etcd, which says why. Node 20 passes over it.
+    // Node 20 passes over it.
     execArgv: servingFlags,
   };
   const folder = mkdtempSync(join(tmpdir(), "portal-executable-"));

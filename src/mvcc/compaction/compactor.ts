@@ -48,6 +48,10 @@ export class Compactor {
     this.#queue.push({ revision, previous, isWhole });
   }
 
+  get pending(): number {
+    return this.#queue.length;
+  }
+
   /** Versions taken out so far. */
   get dropped(): number {
     return this.#removal.dropped;

@@ -5,11 +5,11 @@ import { WriteBatch } from "../../storage/backend.ts";
 /** As Steps. A batch that it yields is committed before it goes on. */
 export type Work = Generator<WriteBatch | undefined, void, undefined>;
 
-/** Bounds of one step, well under a millisecond each. */
-export const dropsPerStepMax = 64;
-export const bytesPerStep = 32 * 1024;
+/** Bounds of one step, a fraction of a millisecond each. */
+export const dropsPerStepMax = 32;
+export const bytesPerStep = 16 * 1024;
 /** Many steps share a commit, whose syncs the log's writes have to wait for. */
-const stepsPerCommit = 128;
+const stepsPerCommit = 256;
 const bytesPerCommit = 4 * 1024 * 1024;
 
 export class Removal {

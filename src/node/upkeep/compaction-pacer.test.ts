@@ -6,18 +6,20 @@ import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { MemberMetrics } from "../member-metrics.ts";
 import { CompactionPacer } from "./compaction-pacer.ts";
 
-async function compacting(versions: number) {
+function put(store: Store) {
+  const txn = store.begin();
+  txn.put(Buffer.from("key"), Buffer.alloc(100), 0n, false);
+  txn.end();
+}
+
+async function compacting(versions: number, compactionSleepMs = 1) {
   const store = Store.open({}, { backend: new MemoryBackend() });
-  for (let i = 0; i < versions; i++) {
-    const txn = store.begin();
-    txn.put(Buffer.from("key"), Buffer.alloc(100), 0n, false);
-    txn.end();
-  }
+  for (let i = 0; i < versions; i++) put(store);
   store.compact(store.currentRevision);
   await store.flush(1);
   const clock = new ManualClock();
   const parts = { store, clock, logger: silentLogger, metrics: new MemberMetrics() };
-  const pacer = new CompactionPacer({ compactionSleepMs: 1 }, parts);
+  const pacer = new CompactionPacer({ compactionSleepMs }, parts);
   pacer.begin();
   await settle();
   return { store, clock, pacer };
@@ -31,6 +33,23 @@ test("steps that a late timer has missed are made up for", async () => {
   clock.stall(10);
   clock.advance(0);
   expect(step).toHaveBeenCalledTimes(13);
+});
+
+test("beside writes it takes one step at a time, unless another compaction waits", async () => {
+  const { store, clock } = await compacting(3000, 0.25);
+  const step = vi.spyOn(store, "compactionStep");
+  const stepsInOneMs = () => {
+    step.mockClear();
+    clock.stall(1);
+    clock.advance(0);
+    return step.mock.calls.length;
+  };
+  expect(stepsInOneMs()).toBe(4);
+  put(store);
+  expect(stepsInOneMs()).toBe(1);
+  put(store);
+  store.compact(store.currentRevision);
+  expect(stepsInOneMs()).toBe(4);
 });
 
 test("a disk that fails is tried ever more rarely, until it works", async () => {

@@ -11,7 +11,9 @@ type PacerOptions = Pick<ReplicaOptions, "compactionSleepMs" | "compactionBatchL
 type PacerParts = Pick<ReplicaParts, "store" | "clock" | "logger" | "metrics">;
 
 const sliceMsMax = 5;
-const sliceStepsMax = 64;
+const sliceStepsMax = 128;
+/** Timers are no finer: a rest of this length does not say that the member is busy. */
+const timerMs = 1;
 
 export class CompactionPacer {
   isUnderWay = false;
@@ -20,6 +22,7 @@ export class CompactionPacer {
   readonly #backoff = new Backoff({ initialMs: 100, maxMs: 10_000 });
   readonly #waiters: (() => void)[] = [];
   #isStopped = false;
+  #seenRevision = 0;
 
   constructor(options: PacerOptions, parts: PacerParts) {
     const { compactionSleepMs, compactionBatchLimit = dropsPerStepMax } = options;
@@ -64,11 +67,19 @@ export class CompactionPacer {
     clock.setTimer(error ? this.#backoff.nextDelayMs() : this.#pauseMs, again, { unref: true });
   }
 
+  /** A write meets a slice twice, before the log and after it. So beside writes it is shorter, until compactions queue up. */
+  #sliceMsAfter(restedMs: number): number {
+    const { currentRevision, pendingCompactions } = this.#parts.store;
+    const givesWay = currentRevision !== this.#seenRevision && pendingCompactions <= 1;
+    this.#seenRevision = currentRevision;
+    return Math.min(sliceMsMax, (givesWay ? restedMs - timerMs : restedMs) / 2);
+  }
+
   /** False when nothing is left to do. */
   #slice(note: CompactionNote, restedMs: number): boolean {
     const { store, clock, metrics } = this.#parts;
     const startedMs = clock.now();
-    const endMs = startedMs + Math.min(sliceMsMax, restedMs / 2);
+    const endMs = startedMs + this.#sliceMsAfter(restedMs);
     let due = Math.min(sliceStepsMax, Math.round(restedMs / this.#pauseMs));
     let hasMore: boolean;
     do hasMore = store.compactionStep();
