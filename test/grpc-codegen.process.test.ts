@@ -17,6 +17,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 /** Wrong on purpose: the types of messages must be known, not just any. */
 const typeChecks = `
 import type { Client } from "portal-kv/grpc";
+import type { GreeterDefinition } from "./definition.js";
 declare const client: Client<typeof GreeterDefinition>;
 export async function check(): Promise<void> {
   const text: string = (await client.hello({ name: "x" })).text;
@@ -31,51 +32,47 @@ export async function check(): Promise<void> {
 }
 `;
 
-test.each([
-  ["With ts-proto", 'import { GreeterDefinition } from "./generated/greeter.js";'],
-  [
-    "With protoc-gen-es",
-    `import * as protobuf from "@bufbuild/protobuf";
-     import { serviceOf } from "portal-kv/grpc";
-     import { Greeter } from "./generated/greeter_pb.js";
-     const GreeterDefinition = serviceOf(Greeter, protobuf);`,
-  ],
-])("%s: generated, compiled and run", async (heading, imports) => {
-  const page = readFileSync(join(root, "docs/grpc.md"), "utf8");
-  const project = join(folder, heading.replaceAll(" ", "-"));
-  const write = (name: string, text: string) => {
-    mkdirSync(dirname(join(project, name)), { recursive: true });
-    writeFileSync(join(project, name), text);
-  };
-  const section = page.slice(page.indexOf(`### ${heading}`)).split(/^##/m)[1] as string;
-  const [, proto] = /^```proto\n(.*?)^```$/ms.exec(page) ?? [];
-  write("proto/greeter.proto", proto as string);
-  for (const [, text, name] of section.matchAll(/^```\w+\n((?:#|\/\/) (\S+)\n.*?)^```$/gms)) {
-    write(name as string, text as string);
-  }
-  write("src/types.ts", imports + typeChecks);
-  write("package.json", '{ "type": "module" }');
-  write("tsconfig.json", JSON.stringify({ compilerOptions, include: ["src"] }));
-  mkdirSync(join(project, "node_modules"));
-  symlinkSync(root, join(project, "node_modules/portal-kv"));
-  for (const name of ["@bufbuild", "@types"]) {
-    symlinkSync(join(root, "node_modules", name), join(project, "node_modules", name));
-  }
-  const run = async (command: string, ...args: string[]) => {
-    const env = {
-      ...process.env,
-      PATH: `${commands}${delimiter}${process.env.PATH}`,
-      BUF_CACHE_DIR: join(folder, "cache"),
+test.each(["With ts-proto", "With protoc-gen-es"])(
+  "%s: generated, compiled and run",
+  async (heading) => {
+    const page = readFileSync(join(root, "docs/grpc.md"), "utf8");
+    const project = join(folder, heading.replaceAll(" ", "-"));
+    const write = (name: string, text: string) => {
+      mkdirSync(dirname(join(project, name)), { recursive: true });
+      writeFileSync(join(project, name), text);
     };
-    return promisify(execFile)(command, args, { cwd: project, env }).catch((error) => {
-      throw new Error(`${command}: ${error.stdout}${error.stderr}`);
-    });
-  };
-  await run("buf", "generate");
-  await run("tsc", "-p", ".");
-  const { stdout } = await run(process.execPath, "dist/greet.js");
-  expect(stdout).toBe("Hello, Ann!\n1: hello, Bob\n2: hello, Bob\n");
-});
+    const section = [heading, "With either"]
+      .map((title) => page.slice(page.indexOf(`### ${title}`)).split(/^##/m)[1])
+      .join("");
+    const [, proto] = /^```proto\n(.*?)^```$/ms.exec(page) ?? [];
+    write("proto/greeter.proto", proto as string);
+    for (const [, text, name] of section.matchAll(/^```\w+\n((?:#|\/\/) (\S+)\n.*?)^```$/gms)) {
+      write(name as string, text as string);
+    }
+    write("src/types.ts", typeChecks);
+    write("package.json", '{ "type": "module" }');
+    write("tsconfig.json", JSON.stringify({ compilerOptions, include: ["src"] }));
+    mkdirSync(join(project, "node_modules"));
+    symlinkSync(root, join(project, "node_modules/portal-kv"));
+    for (const name of ["@bufbuild", "@types"]) {
+      symlinkSync(join(root, "node_modules", name), join(project, "node_modules", name));
+    }
+    const run = async (command: string, ...args: string[]) => {
+      const env = {
+        ...process.env,
+        PATH: `${commands}${delimiter}${process.env.PATH}`,
+        BUF_CACHE_DIR: join(folder, "cache"),
+      };
+      return promisify(execFile)(command, args, { cwd: project, env }).catch((error) => {
+        throw new Error(`${command}: ${error.stdout}${error.stderr}`);
+      });
+    };
+    await run("buf", "generate");
+    await run("tsc", "-p", ".");
+    const { stdout } = await run(process.execPath, "dist/greet.js");
+    expect(stdout).toBe("Hello, Ann!\n1: hello, Bob\n2: hello, Bob\n");
+  },
+);
 
 const compilerOptions = {
   ...{ strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true },
