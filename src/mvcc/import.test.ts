@@ -219,7 +219,7 @@ test("a database made of exported rows answers as the one they came from", async
         expect(describeStore(copied)).toEqual(describeStore(original));
       },
     ),
-    { numRuns: byLength({ short: 10, full: 40 }) },
+    { numRuns: byLength({ short: 10, full: 40, long: 300 }) },
   );
 });
 
