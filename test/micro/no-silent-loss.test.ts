@@ -8,6 +8,7 @@ import { z } from "zod";
 import { patience } from "../../src/base/testing/patience.ts";
 import { GroupCache } from "../../src/groupcache/group-cache.ts";
 import { systemDisk } from "../../src/io/disk.ts";
+import { MemoryDisk } from "../../src/io/disk-memory.ts";
 import { ManualClock } from "../../src/io/testing/manual-clock.ts";
 import { HttpBroker } from "../../src/micro/broker/http-broker.ts";
 import { MemoryBroker } from "../../src/micro/broker/memory-broker.ts";
@@ -18,6 +19,7 @@ import { defineService } from "../../src/micro/contract/contract.ts";
 import { Events } from "../../src/micro/events/events.ts";
 import { MemoryTopics } from "../../src/micro/events/memory-topics.ts";
 import { Gateway } from "../../src/micro/gateway/gateway.ts";
+import { defineTopic, NetworkClient } from "../../src/micro/index.ts";
 import { createTestClient } from "../../src/micro/local/local-client.ts";
 import { rateLimit } from "../../src/micro/middleware/rate-limit.ts";
 import { CachedRegistry } from "../../src/micro/registry/cached-registry.ts";
@@ -25,6 +27,7 @@ import { MemoryRegistry } from "../../src/micro/registry/memory-registry.ts";
 import { Service } from "../../src/micro/service/service.ts";
 import { FileStore } from "../../src/micro/store/file-store.ts";
 import { MemoryStore } from "../../src/micro/store/memory-store.ts";
+import { KeyValue } from "../../src/wire/generated/kv.ts";
 
 const untyped = (value: unknown) => value as never;
 const menu = defineService("menu", { today: { response: z.string() } });
@@ -215,4 +218,82 @@ test("records of the table null stay where they are", async () => {
 
 test("a gateway takes no false for exposing everything", () => {
   expect(() => new Gateway({ registry, expose: untyped(false) })).toThrow("a function");
+});
+
+test("a configuration file that is empty while it is saved changes nothing", async () => {
+  const [disk, clock] = [new MemoryDisk(1), new ManualClock()];
+  const listener = { changed: vi.fn(), failed: vi.fn() };
+  const save = (text: string) => disk.replace("/app.yaml", Buffer.from(text));
+  save("port: 1");
+  await fromFile("/app.yaml", { checkMs: 10 }, { disk, clock }).open(
+    listener,
+    new AbortController().signal,
+  );
+  for (const text of ["", "port: 2"]) {
+    save(text);
+    await clock.pass(11);
+  }
+  expect(listener.changed.mock.calls).toEqual([[{ port: 2 }]]);
+});
+
+test("a retry delay with one of its bounds keeps the other", async () => {
+  const clock = new ManualClock();
+  const events = new Events({ topics: new MemoryTopics({ clock }), clock });
+  await using stream = events.consume("t", { group: "g", retryDelay: untyped({ minMs: 1000 }) });
+  await stream.ready;
+  await events.publish("t", 1);
+  await (await stream.next())?.retry();
+  const again = vi.fn();
+  void stream.next().then(again);
+  await clock.pass(400);
+  expect(again).not.toHaveBeenCalled();
+  await clock.pass(2000);
+  expect(again).toHaveBeenCalledWith(expect.objectContaining({ attempt: 2 }));
+});
+
+test("a service's subscriber works on handlersMax messages at a time", async () => {
+  await using broker = new MemoryBroker();
+  await using service = new Service(menu, soup, { broker, propagateMs: 0 });
+  await using publisher = new NetworkClient({ broker });
+  const topic = defineTopic("t", z.number());
+  const waiting: (() => void)[] = [];
+  service.subscribe(topic, () => new Promise<void>((done) => waiting.push(done)), {
+    handlersMax: 3,
+  });
+  await service.start();
+  for (let i = 0; i < 3; i++) await publisher.publish(topic, i);
+  await expect.poll(() => waiting, patience).toHaveLength(3);
+  for (const done of waiting) done();
+});
+
+test("a publisher tells of a subscriber that is listed and gone", async () => {
+  vi.spyOn(registry, "deregister").mockResolvedValue(undefined);
+  const gone = new HttpBroker(registry);
+  await gone.subscribe("t", () => {});
+  await gone.close();
+  await using broker = new HttpBroker(registry);
+  await broker.publish("t", { headers: {}, body: Uint8Array.of(1) });
+  await expect.poll(() => warnings, patience).toContain("a subscriber misses a message");
+});
+
+test("a cached file is JSON with its byte-order mark too", async () => {
+  await using cache = await GroupCache.start();
+  expect(await cache.group("g", { load: () => "\uFEFF[1]" }).getJson("a")).toEqual([1]);
+});
+
+test("bytes of a cached reply may be changed by who gets them", async () => {
+  const method = { name: "Get", requestType: KeyValue, responseType: KeyValue };
+  const methods = {
+    get: { ...method, requestStream: false, responseStream: false, options: {} },
+  } as const;
+  const files = defineService({ name: "Files", fullName: "Files", methods });
+  const get = vi.fn(() => KeyValue.fromPartial({ value: Buffer.from("kept") }));
+  await using service = new Service(files, { get }, { registry, propagateMs: 0 });
+  await service.start();
+  await using client = createClient(files, { registry });
+  const read = async () =>
+    (await client.get(KeyValue.fromPartial({}), { cacheMs: 3_600_000 })).value;
+  (await read()).fill(0);
+  expect(Buffer.from(await read()).toString()).toBe("kept");
+  expect(get).toHaveBeenCalledOnce();
 });

@@ -30,6 +30,16 @@ describe("layers", () => {
     await expect(Config.open([fromFile(path)])).rejects.toThrow("UTF-8");
   });
 
+  it("tells when keys can not be followed any more, and keeps what they said", async () => {
+    await using portal = await Portal.start({ memory: true });
+    await portal.client.put("/app/name", "shop");
+    const { lines, log } = gatherLog();
+    await using config = await Config.open([fromKeys(portal.client, { prefix: "/app/" })], { log });
+    await portal.client.put("/app/large", "x".repeat(1_100_000));
+    await expect.poll(() => lines.join(""), patience).toContain("the keys under /app/");
+    expect(config.get("name")).toBe("shop");
+  });
+
   it("puts later sources over earlier ones, name by name", async () => {
     const path = join(folder, "layers.yaml");
     writeFileSync(path, "http:\n  port: 81\n  hosts: [a, b]\nname: from the file\n");
