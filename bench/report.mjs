@@ -89,6 +89,7 @@ export function valueTable(rows, measurements) {
     const read = (server) => {
       const pick = (name) => (value) => (row.split ? value[name] : value);
       const total = medianOf(measurements, row.id, server, pick("total"));
+      if (!Number.isFinite(total)) return [total, "-"];
       if (!row.split) return [total, `${formatNumber(total)} ${row.unit}`];
       const own = formatNumber(medianOf(measurements, row.id, server, pick("anonymous")));
       const file = formatNumber(medianOf(measurements, row.id, server, pick("file")));
