@@ -322,7 +322,9 @@ export class LocalGroup implements Group {
     const { value, failure, ttlMs } = response;
     if (failure !== undefined) {
       this.#counters.peerErrors++;
-      throw new StatusError(failure.code as StatusCode, failure.message);
+      // So a service takes what `load` has thrown for its own fault, in whichever process that was.
+      const notExecuted = failure.code === Status.UNKNOWN;
+      throw new StatusError(failure.code as StatusCode, failure.message, { notExecuted });
     }
     this.#counters.peerLoads++;
     const expiresAtMs = this.#dependencies.clock.now() + fromWireTtl(ttlMs);
@@ -339,15 +341,17 @@ export class LocalGroup implements Group {
     }
     const cannot = `Cannot use ${nameOf(this.name, key)}`;
     if (this.#isClosed) {
-      throw new StatusError(Status.CANCELLED, `${cannot}: the cache is closed`);
+      throw new StatusError(Status.CANCELLED, `${cannot}: the cache is closed`, {
+        notExecuted: true,
+      });
     }
     if (key.length > keyLengthMax) {
       const text = `${cannot}: the key has ${key.length} characters, and ${keyLengthMax} are allowed`;
-      throw new StatusError(Status.INVALID_ARGUMENT, text);
+      throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
     }
     if (/\p{Surrogate}/u.test(key)) {
       const text = `${cannot}: half a character is in the key; use toWellFormed()`;
-      throw new StatusError(Status.INVALID_ARGUMENT, text);
+      throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
     }
   }
 

@@ -4,6 +4,7 @@ import { outsideOfCalls } from "../../base/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
+import { asMistake } from "../mistakes.ts";
 import type { Auth, Token } from "./auth.ts";
 
 export interface AsAccountOptions {
@@ -19,12 +20,13 @@ export function asAccount(options: AsAccountOptions): Middleware {
   const tokens = new OwnTokens(options);
   return async (call, next) => {
     if (call.headers.authorization !== undefined) return next();
-    const token = await tokens.get();
+    const token = await tokens.get().catch((error: unknown) => {
+      throw isRefusal(error) ? asMistake(error) : error;
+    });
     call.headers.authorization = `Bearer ${token}`;
     return untilEnded(call, next, (error) => {
       // The key of the services may be another one by now: the next call begins anew.
-      const isRefused = error instanceof StatusError && error.code === Status.UNAUTHENTICATED;
-      if (isRefused) tokens.forget(token);
+      if (isRefusal(error)) tokens.forget(token);
     });
   };
 }
@@ -71,7 +73,7 @@ class OwnTokens {
     let token: Token | undefined;
     if (refreshToken !== undefined) {
       token = await auth.token({ refreshToken }).catch((error: unknown) => {
-        if (error instanceof StatusError && error.code === Status.UNAUTHENTICATED) return undefined;
+        if (isRefusal(error)) return undefined;
         throw error;
       });
     }
@@ -79,4 +81,8 @@ class OwnTokens {
     this.#gotMs = askedMs;
     return this.#token;
   }
+}
+
+function isRefusal(error: unknown): boolean {
+  return error instanceof StatusError && error.code === Status.UNAUTHENTICATED;
 }

@@ -1,6 +1,8 @@
 // Async iterables of messages, on their way through a call.
 
 import { AsyncResource } from "node:async_hooks";
+import { typeName } from "../../base/given-bytes.ts";
+import { mistake } from "../mistakes.ts";
 import { type Call, runWithin } from "./call.ts";
 import { abortReason } from "./call-time.ts";
 
@@ -21,6 +23,10 @@ export function iterateWithin<Message>(
 
 /** `messages`, with each step of producing them in the context of who calls this, whoever reads them. */
 export function iterateHere<Message>(messages: AsyncIterable<Message>): AsyncIterable<Message> {
+  if (!(Symbol.asyncIterator in Object(messages) || Symbol.iterator in Object(messages))) {
+    const advice = "give an array or an async iterable, such as what an async function* returns";
+    throw mistake(`Cannot stream ${typeName(messages)}: ${advice}`);
+  }
   const context = new AsyncResource("PortalMessages", { requireManualDestroy: true });
   return {
     [Symbol.asyncIterator]() {

@@ -233,7 +233,8 @@ export class NetworkClient implements Client {
   }
 
   #checkOpen(): void {
-    if (this.#isClosed) throw new StatusError(Status.CANCELLED, "The client is closed");
+    if (!this.#isClosed) return;
+    throw new StatusError(Status.CANCELLED, "The client is closed", { notExecuted: true });
   }
 }
 

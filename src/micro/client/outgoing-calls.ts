@@ -75,8 +75,12 @@ export class OutgoingCalls {
     const call = this.#callOf(endpoint, request, options, time);
     const last = async () => mapEach(open(call, time), (message) => this.#check(endpoint, message));
     const running = inOwnContext(runThrough, undefined, this.#middleware, call, last);
-    const replies = await time.limit(running);
-    yield* untilAborted(replies as AsyncIterable<unknown>, time.signal);
+    try {
+      const replies = await time.limit(running);
+      yield* untilAborted(replies as AsyncIterable<unknown>, time.signal);
+    } catch (error) {
+      throw currentCall() === undefined ? error : await markRefused(endpoint, call, error);
+    }
   }
 
   /** What a published message takes over from the call that is being handled. */
@@ -130,7 +134,7 @@ export class OutgoingCalls {
 /** A request that breaks the contract has reached no handler. The wire does not say so, but the contract here does. */
 async function markRefused(endpoint: Endpoint, call: Call, error: unknown): Promise<unknown> {
   const isRefusal = error instanceof StatusError && error.code === Status.INVALID_ARGUMENT;
-  if (!isRefusal || error.notExecuted || endpoint.kind !== "unary" || !endpoint.request)
+  if (!isRefusal || error.notExecuted || requestsAreStreamed(endpoint.kind) || !endpoint.request)
     return error;
   const { code, message } = error;
   const check = async () => {

@@ -9,6 +9,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import { warningLog } from "../../base/text-log.ts";
 import { systemClock } from "../../io/clock.ts";
 import { checkMessage, checkSchema, validValue } from "../contract/check-message.ts";
+import { asMistake } from "../mistakes.ts";
 import { PartRules } from "../part-rules.ts";
 import { type ConfigLayer, type ConfigTree, isTree, mergeAll, valueAt } from "./config-tree.ts";
 import { type ConfigSource, fromObject } from "./sources.ts";
@@ -90,7 +91,7 @@ export class Config implements AsyncDisposable {
       this.#note(path, value);
       return valid;
     } catch (error) {
-      if (!this.#good.has(path) || !(error instanceof StatusError)) throw error;
+      if (!this.#good.has(path) || !(error instanceof StatusError)) throw asMistake(error);
       this.#log.error("not valid, the last good value stays", { path, error });
       return validate(path, schema, this.#good.get(path));
     }

@@ -3,8 +3,8 @@
 
 import { inspect } from "node:util";
 import { bytesOf, typeName } from "../../base/given-bytes.ts";
-import { checkText } from "../../base/given-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { checkGivenText, mistake } from "../mistakes.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 
@@ -83,13 +83,13 @@ const deadInfix = "/dead/";
 
 /** Throws INVALID_ARGUMENT for a topic or group that no store takes. */
 export function checkName(what: "topic" | "group", name: string): void {
-  checkText(`The name of a ${what}`, name, nameCharactersMax);
+  checkGivenText(`The name of a ${what}`, name, nameCharactersMax);
 }
 
 /** As `checkName`. The dead letters of a group are named after both their topic and the group. */
 export function checkTopic(name: string): void {
   const isDead = typeof name === "string" && isDeadLetterTopic(name);
-  checkText("The name of a topic", name, (isDead ? 3 : 1) * nameCharactersMax);
+  checkGivenText("The name of a topic", name, (isDead ? 3 : 1) * nameCharactersMax);
 }
 
 /** The message with its body as bytes. Throws RESOURCE_EXHAUSTED for what is larger than every store takes. */
@@ -97,14 +97,14 @@ export function checkMessage(topic: string, message: TopicMessage): TopicMessage
   const { headers = {} } = message ?? {};
   if (message?.body === undefined) {
     const text = `Cannot publish to ${topic}: give { headers, body }, or publish values with Events or a client`;
-    throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+    throw mistake(text);
   }
   const body = bytesOf(message.body, `Cannot publish to ${topic}`);
   let headerBytes = 0;
   for (const [name, value] of headerEntries(headers)) {
     if (typeof value !== "string") {
       const text = `Cannot publish to ${topic}: its header ${name} is ${typeName(value)}; give text`;
-      throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+      throw mistake(text);
     }
     headerBytes += name.length + value.length;
   }
@@ -121,7 +121,7 @@ export function checkStart(from: StartAt): void {
   if (from === "new" || from === "beginning") return;
   if (from instanceof Date ? !Number.isNaN(from.getTime()) : /^\d/.test(from?.after)) return;
   const text = `Cannot read from ${inspect(from)}: give "new", "beginning", a Date, or { after } with the id of an event`;
-  throw new StatusError(Status.INVALID_ARGUMENT, text);
+  throw mistake(text);
 }
 
 /** Where the dead letters of a group are. */

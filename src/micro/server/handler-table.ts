@@ -1,8 +1,9 @@
 // The handlers of a server by service and endpoint, and everything between a message that has been read and the reply:
 // the bound on calls under way, the check against the contract, middleware, the handler, and what its exceptions mean.
 
+import { Stream } from "node:stream";
 import type { Logger } from "../../base/log.ts";
-import { Status, type StatusCode, StatusError, statusName } from "../../base/status.ts";
+import { Status, StatusError, statusName } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { HandlerErrors } from "../../rpc/grpc/server/handler-errors.ts";
 import { type Call, repliesAreStreamed, requestsAreStreamed, runWithin } from "../call/call.ts";
@@ -14,6 +15,7 @@ import { checkReceived } from "../contract/check-received.ts";
 import type { Contract, Endpoint, EndpointTypes, TypesByEndpoint } from "../contract/contract.ts";
 import { asBegun } from "../transport/calls/call-error.ts";
 import type { Headers } from "../transport/transport.ts";
+import { meaningOf } from "./own-faults.ts";
 
 export interface ServerOptions {
   /** Around every handler and subscriber; the first is the outermost. */
@@ -81,16 +83,6 @@ export function checkHandlers<Types extends TypesByEndpoint>(
     throw new TypeError(`The endpoint ${name}/${key} ${what}: give { ${key}: (request) => reply }`);
   }
 }
-
-/** Of calls that nobody began: what the service needs is not there, or the service has asked in a wrong way. */
-const missingCodes: ReadonlySet<StatusCode> = new Set([Status.NOT_FOUND, Status.UNAVAILABLE]);
-const mistakeCodes: ReadonlySet<StatusCode> = new Set([
-  Status.INVALID_ARGUMENT,
-  Status.FAILED_PRECONDITION,
-]);
-
-/** No answers to a request: a cache's `load` has thrown in another process, or what is stored can not be read. */
-const faultCodes: ReadonlySet<StatusCode> = new Set([Status.UNKNOWN, Status.DATA_LOSS]);
 
 export class HandlerTable {
   readonly #services = new Map<string, Map<string, Served>>();
@@ -203,8 +195,16 @@ export class HandlerTable {
       return checkReceived(endpoint.request, message, Status.INVALID_ARGUMENT, what);
     };
     const write = (message: unknown) => {
+      if (message instanceof StatusError) {
+        throw new TypeError(`The handler gave an error as its reply; throw it: ${message.message}`);
+      }
       // What a short function happens to return is not meant for callers.
       if (endpoint.response === undefined && endpoint.responseType === undefined) return undefined;
+      if (message instanceof Stream) {
+        throw new TypeError(
+          'The handler gave a stream as one reply: read it, or say stream: "response"',
+        );
+      }
       if (!this.#checksReplies) return message;
       const what = `The reply of ${name} breaks the contract`;
       return checkMessage(endpoint.response, message, Status.INTERNAL, what).catch(
@@ -245,14 +245,13 @@ export class HandlerTable {
   /** What is not meant for callers is logged and stays here. */
   #toStatusError(call: Call, error: unknown): StatusError {
     if (error instanceof StatusError && error.code !== Status.OK && statusName(error.code)) {
-      if (faultCodes.has(error.code)) this.#tell(call.service, call.endpoint, error, error.message);
-      if (!error.notExecuted) return error;
-      // A step of the handler's own was refused. With its code, the caller would look for the fault in the request.
-      if (missingCodes.has(error.code)) {
+      const meaning = meaningOf(error, call.signal.aborted);
+      if (meaning === "missing") {
         this.#tell(call.service, call.endpoint, error, "unavailable");
         return new StatusError(Status.UNAVAILABLE, error.message, { cause: error });
       }
-      if (!mistakeCodes.has(error.code)) return asBegun(error);
+      if (meaning === "fault") this.#tell(call.service, call.endpoint, error, error.message);
+      if (meaning !== "mistake") return asBegun(error);
     }
     // What a handler waited for with the call's signal ends so when the caller gives up.
     const isAbort = error instanceof Error && error.name === "AbortError";

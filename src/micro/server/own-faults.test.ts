@@ -1,23 +1,37 @@
 // Whose fault a failed call is: what the service got wrong is in its log, and never looks like the caller's mistake.
 
+import { Readable } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { createLogger } from "../../base/log.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { PortalError } from "../../client/errors.ts";
+import { GroupCache } from "../../groupcache/group-cache.ts";
+import { asAccount } from "../auth/as-account.ts";
+import { MemoryAuth } from "../auth/memory-auth.ts";
 import type { Call } from "../call/call.ts";
 import { createClient } from "../client/create-client.ts";
+import { Config } from "../config/config.ts";
 import { defineService } from "../contract/contract.ts";
+import { Events } from "../events/events.ts";
+import { MemoryTopics } from "../events/memory-topics.ts";
 import { createTestClient } from "../local/local-client.ts";
 import { MemoryRegistry } from "../registry/memory-registry.ts";
 import { Service } from "../service/service.ts";
 import { MemoryStore } from "../store/memory-store.ts";
 
 const front = defineService("front", { ask: { response: z.string() } });
-const back = defineService("back", { take: { request: z.number() } });
+const back = defineService("back", {
+  take: { request: z.number() },
+  count: { request: z.number(), response: z.number(), stream: "response" },
+  add: { request: z.number(), stream: "request" },
+});
 const behind = createTestClient(back, {
   take: () => {
     throw new StatusError(Status.INVALID_ARGUMENT, "not so many");
   },
+  async *count() {},
+  add() {},
 });
 
 async function outcomeOf(work: (call: Call) => unknown) {
@@ -49,6 +63,37 @@ test.each<[string, (call: Call) => unknown]>([
   ["await it first", () => behind.take(Promise.resolve(1) as never)],
   ["back/take is not valid", () => behind.take("one" as never)],
   ["its value is a number", () => new MemoryStore().write("views", 5 as never)],
+  ["A key is Unicode text", () => new MemoryStore().read(["a"] as never)],
+  ["524288 are allowed", () => new MemoryStore().write("a", "x".repeat(600_000))],
+  ["The name of a topic", () => new Events({ topics: new MemoryTopics() }).publish("", 1)],
+  [
+    "configuration of a is not valid",
+    async () => (await Config.open([{ a: 1 }])).get("a", z.string()),
+  ],
+  [
+    "back/count is not valid",
+    () =>
+      behind
+        .count("one" as never)
+        [Symbol.asyncIterator]()
+        .next(),
+  ],
+  ["Cannot stream a Promise", () => behind.add(Promise.resolve([1]) as never)],
+  [
+    "permission denied",
+    () => Promise.reject(new PortalError(Status.PERMISSION_DENIED, "permission denied")),
+  ],
+  ["lease not found", () => Promise.reject(new PortalError(Status.NOT_FOUND, "lease not found"))],
+  ["throw it: No such order", () => new StatusError(Status.NOT_FOUND, "No such order")],
+  ["a stream as one reply", () => Readable.from(["a"])],
+  [
+    "id or secret is wrong",
+    () => {
+      const auth = new MemoryAuth({ key: "k".repeat(32) });
+      const middleware = [asAccount({ auth, id: "front", secret: "s".repeat(32) })];
+      return createClient(back, { middleware }).take(1);
+    },
+  ],
   ["no code of gRPC", () => Promise.reject(new StatusError(404 as never, "no code of gRPC"))],
 ])("the caller gets INTERNAL, and the log says: %s", async (text, work) => {
   expect(await outcomeOf(work)).toEqual({
@@ -70,4 +115,38 @@ test("what the handler of another service has said is handed on", async () => {
     code: Status.INVALID_ARGUMENT,
     lines: [],
   });
+});
+
+test("a store that is full is logged, and told as it is", async () => {
+  const full = new PortalError(Status.RESOURCE_EXHAUSTED, "database space exceeded");
+  expect(await outcomeOf(() => Promise.reject(full))).toEqual({
+    code: Status.RESOURCE_EXHAUSTED,
+    lines: [expect.stringContaining("database space exceeded")],
+  });
+});
+
+test("a service that has closed its own client is unavailable", async () => {
+  const closed = createClient(back);
+  await closed.close();
+  expect(await outcomeOf(() => closed.take(1))).toEqual({
+    code: Status.UNAVAILABLE,
+    lines: [expect.stringContaining("The client is closed")],
+  });
+});
+
+test.each<[string, () => unknown]>([
+  ["the database is down", () => Promise.reject(new Error("the database is down"))],
+  ["its value is a number", () => 5],
+])("a cache's load fails alike, whichever process runs it: %s", async (text, load) => {
+  await using one = await GroupCache.start({});
+  await using other = await GroupCache.start({});
+  const group = one.group("prices", { load: load as never });
+  other.group("prices", { load: load as never });
+  for (const cache of [one, other]) cache.setPeers([one.address, other.address]);
+  for (let key = 0; group.stats.peerErrors === 0 || group.stats.localLoadErrs === 0; key++) {
+    expect(await outcomeOf(() => group.get(String(key)))).toEqual({
+      code: Status.INTERNAL,
+      lines: [expect.stringContaining(text)],
+    });
+  }
 });

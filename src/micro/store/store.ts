@@ -2,12 +2,11 @@
 // only if nobody else has changed it, use the client's transactions.
 
 import { bytesOf } from "../../base/given-bytes.ts";
-import { checkText } from "../../base/given-text.ts";
 import { insteadOf } from "../../base/lenient-rules.ts";
 import { Kind } from "../../base/option-rules.ts";
-import { Status, StatusError } from "../../base/status.ts";
 import { ttlOptions } from "../../base/ttl.ts";
 import { type Bytes, toText } from "../../client/bytes.ts";
+import { checkGivenText, mistake } from "../mistakes.ts";
 import { PartRules } from "../part-rules.ts";
 
 export interface StoreOptions {
@@ -113,18 +112,18 @@ export function checkRecord(
   const bytes = bytesOf(value, `Cannot write ${key}`);
   if (bytes.length > valueBytesMax) {
     const text = `Cannot write ${key}: it has ${bytes.length} bytes, ${valueBytesMax} are allowed. Divide it`;
-    throw new StatusError(Status.INVALID_ARGUMENT, text);
+    throw mistake(text);
   }
 
   const { ttlMs = Number.POSITIVE_INFINITY } = writeRules.read(ttlOptions(options));
   if (ttlMs > 0)
     return { bytes: new Uint8Array(bytes), ttlMs: Number.isFinite(ttlMs) ? ttlMs : undefined };
   const text = `Cannot write ${key} for ${ttlMs} ms: give a time above 0, or none`;
-  throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+  throw mistake(text);
 }
 
 export function checkKey(key: string): void {
-  checkText("A key", key, keyCharactersMax);
+  checkGivenText("A key", key, keyCharactersMax);
 }
 
 /** Of sorted keys those that `options` asks for. */
