@@ -23,6 +23,8 @@ export interface CachedServiceDependencies {
 export class CachedService {
   readonly name: string;
   usedAtMs = 0;
+  /** When it was last read because it had no node. */
+  doubtedAtMs = Number.NEGATIVE_INFINITY;
   readonly #registry: Registry;
   readonly #clock: Clock;
   readonly #log: Logger;
