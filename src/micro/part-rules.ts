@@ -20,6 +20,12 @@ export const aboveZero: OptionKind = {
   accepts: (value) => typeof value === "number" && value > 0,
 };
 
+/** The client is easily given in its place. */
+export const aRegistry: OptionKind = {
+  wanted: "a registry, such as new PortalRegistry(client)",
+  accepts: (value) => "getService" in Object(value) || "register" in Object(value),
+};
+
 export class PartRules<Options extends object> extends LenientRules<Options> {
   readonly #limits: readonly string[];
 

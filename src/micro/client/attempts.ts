@@ -7,6 +7,7 @@ import { type Clock, systemClock } from "../../io/clock.ts";
 import { Retries, type RetryRule } from "../../rpc/retry/retries.ts";
 import type { Call } from "../call/call.ts";
 import type { CallTime } from "../call/call-time.ts";
+import { asMistake } from "../mistakes.ts";
 import type { ServiceNode } from "../registry/registry.ts";
 import type { Selector } from "../selector/selector.ts";
 import { asBegun } from "../transport/calls/call-error.ts";
@@ -106,6 +107,8 @@ export class Attempts {
       if ("result" in outcome) return outcome.result;
       time.check();
       const { error, notExecuted } = outcome;
+      if (options.address !== undefined && notExecuted && isMalformed(error.cause))
+        throw asMistake(error.cause);
       failure = isBegun ? asBegun(error) : error;
       isBegun ||= !notExecuted;
       const foundNobody = notExecuted || error.code === Status.UNIMPLEMENTED;
@@ -180,6 +183,11 @@ export class Attempts {
       return { error: toStatusError(error), notExecuted: route.transport.wasNotExecuted(error) };
     }
   }
+}
+
+/** Why a transport could not connect: no further attempt mends the address. */
+function isMalformed(cause: unknown): boolean {
+  return cause instanceof StatusError && cause.code === Status.INVALID_ARGUMENT;
 }
 
 function circuitOf(call: Call, node: ServiceNode): string {

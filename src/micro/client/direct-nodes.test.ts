@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { Status } from "../../base/status.ts";
 import { defineService } from "../contract/contract.ts";
 import { Debug } from "../debug/debug.ts";
 import { debugContract } from "../debug/debug-contract.ts";
@@ -53,3 +54,14 @@ test("an address is reached while the registry does not answer", async () => {
   await using caller = createClient(greeter, { registry });
   expect(await caller.hello(undefined, { address })).toBe("hi");
 });
+
+test.each(["", "127.0.0.1:99999", "127.0.0.1 80"])(
+  "%j is refused as an address",
+  async (address) => {
+    await using caller = createClient(greeter);
+    await expect(caller.hello(undefined, { address })).rejects.toMatchObject({
+      code: Status.INVALID_ARGUMENT,
+      message: expect.stringContaining(JSON.stringify(address)),
+    });
+  },
+);

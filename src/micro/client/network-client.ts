@@ -12,7 +12,7 @@ import { mapEach } from "../call/message-streams.ts";
 import { type Codecs, standardCodecs } from "../codec/codecs.ts";
 import type { Endpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
-import { PartRules } from "../part-rules.ts";
+import { aRegistry, PartRules } from "../part-rules.ts";
 import { nameOf } from "../registry/not-found.ts";
 import type { Registry } from "../registry/registry.ts";
 import { NodeSelector } from "../selector/node-selector.ts";
@@ -55,7 +55,7 @@ const unlikeHeaders: ReadonlySet<string> = new Set(["traceparent", "tracestate"]
 const clientRules = new PartRules<NetworkClientOptions>(
   "a client",
   {
-    registry: Kind.object,
+    registry: aRegistry,
     selector: Kind.either(Kind.oneOf(...Object.keys(strategies)), Kind.object),
     transports: Kind.listOf(Kind.object),
     codecs: Kind.object,

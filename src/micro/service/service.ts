@@ -10,7 +10,7 @@ import { atMost } from "../../io/delay.ts";
 import type { Call } from "../call/call.ts";
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
-import { PartRules } from "../part-rules.ts";
+import { aRegistry, PartRules } from "../part-rules.ts";
 import { waitForServices } from "../registry/wait-for-services.ts";
 import { checkHandlers, type Handlers } from "../server/handler-table.ts";
 import { NetworkServer, type NetworkServerOptions } from "../server/network-server.ts";
@@ -41,7 +41,7 @@ export interface ServiceOptions extends NetworkServerOptions {
 const rules = new PartRules<ServiceOptions>(
   "a service",
   {
-    registry: Kind.object,
+    registry: aRegistry,
     transport: Kind.object,
     codecs: Kind.object,
     broker: Kind.object,
