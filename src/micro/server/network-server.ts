@@ -209,8 +209,14 @@ export class NetworkServer implements Server {
 
 /** Registries on a network keep nothing but texts. */
 function asTexts(metadata: Readonly<Record<string, unknown>>): Record<string, string> {
-  const given = Object.entries(metadata).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(
-    given.map(([name, value]) => [name, typeof value === "object" ? toJson(value) : String(value)]),
-  );
+  const entries = metadata instanceof Map ? [...metadata] : Object.entries(metadata);
+  const given = entries.filter(([, value]) => value !== undefined);
+  return Object.fromEntries(given.map(([name, value]) => [name, asText(value)]));
+}
+
+function asText(value: unknown): string {
+  if (typeof value !== "object") return String(value);
+  const json = toJson(value);
+  // A date or a URL.
+  return json.startsWith('"') ? (JSON.parse(json) as string) : json;
 }
