@@ -102,7 +102,11 @@ export class AccountAuth implements Auth {
     const account = await this.#tokens.accountOf(accessToken);
     if (account !== undefined) return account;
     const text = "The access token is not valid, or has expired: get a new one";
-    throw new StatusError(Status.UNAUTHENTICATED, text);
+    const expiry = await this.#tokens.expiryOf(accessToken);
+    throw new StatusError(
+      Status.UNAUTHENTICATED,
+      expiry === undefined ? text : `${text}. ${expiry}`,
+    );
   }
 
   async verify(account: Account | undefined, resource: Resource): Promise<void> {

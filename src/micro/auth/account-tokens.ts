@@ -72,6 +72,15 @@ export class AccountTokens {
     return account;
   }
 
+  /** For an access token that would hold but for its age: its end and the time here, by which a wrong clock shows. */
+  async expiryOf(token: string): Promise<string | undefined> {
+    const read = await this.#read(token, "access", 0);
+    const nowMs = this.#clock.wallNow();
+    if (read === undefined || nowMs < read.expiresWallMs) return undefined;
+    const [end, now] = [read.expiresWallMs, nowMs].map((ms) => new Date(ms).toJSON());
+    return `It ended at ${end}, and the clock here says ${now}`;
+  }
+
   /** Which account may have a new token; undefined when the refresh token does not hold. */
   async refreshOf(
     token: string,
@@ -80,8 +89,8 @@ export class AccountTokens {
     return typeof id === "string" && typeof serial === "string" ? { id, serial } : undefined;
   }
 
-  async #read(token: string, use: "access" | "refresh") {
-    const read = this.#jwt.read(token, this.#clock.wallNow());
+  async #read(token: string, use: "access" | "refresh", nowMs = this.#clock.wallNow()) {
+    const read = typeof token === "string" ? this.#jwt.read(token, nowMs) : undefined;
     // The key may sign other things as well.
     if (read === undefined || read.claims.use !== use) return undefined;
     return (await this.#jwt.isSigned(read)) ? read : undefined;
