@@ -1,6 +1,8 @@
 // Configuration as a tree of plain objects, and how layers are put on top of each other. Names in variables and flags
 // have no capitals and no certain separators: they are found among the names that the layers below have.
 
+import { isThenable } from "../../base/given-json.ts";
+
 export interface ConfigTree {
   readonly [name: string]: unknown;
 }
@@ -23,6 +25,22 @@ export function isTree(value: unknown): value is ConfigTree {
   if (ArrayBuffer.isView(value)) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === null || prototype === Object.prototype || Object.keys(value).length > 0;
+}
+
+/** Why `value` can not be merged, if so. A circle would be followed to the greatest depth, on each of its ways. */
+export function flawIn(
+  value: unknown,
+  path = "",
+  above: readonly unknown[] = [],
+): string | undefined {
+  if (isThenable(value)) return `${path} is a promise; await it first`;
+  if (above.includes(value)) return `${path} contains itself`;
+  if (!isTree(value) || above.length >= depthMax) return undefined;
+  for (const [name, inner] of Object.entries(value)) {
+    const flaw = flawIn(inner, path === "" ? name : `${path}.${name}`, [...above, value]);
+    if (flaw !== undefined) return flaw;
+  }
+  return undefined;
 }
 
 /** Objects are merged name by name; everything else is replaced, lists too. */

@@ -3,13 +3,14 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { typeName } from "../../base/given-bytes.ts";
 import type { Logger } from "../../base/log.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { warningLog } from "../../base/text-log.ts";
 import { systemClock } from "../../io/clock.ts";
 import { checkMessage, checkSchema, validValue } from "../contract/check-message.ts";
-import { asMistake } from "../mistakes.ts";
+import { asMistake, mistake } from "../mistakes.ts";
 import { PartRules } from "../part-rules.ts";
 import { type ConfigLayer, type ConfigTree, isTree, mergeAll, valueAt } from "./config-tree.ts";
 import { type ConfigSource, fromObject } from "./sources.ts";
@@ -60,12 +61,19 @@ export class Config implements AsyncDisposable {
     given: ConfigOptions = {},
     dependencies: { readonly log?: Logger } = {},
   ): Promise<Config> {
+    if (!Array.isArray(sources)) {
+      throw mistake(
+        `Cannot use ${typeName(sources)} as the sources of a configuration: give an array`,
+      );
+    }
     const options = rules.read(given);
     checkSchema("The schema of the configuration", options.schema);
     const log = (options.log ?? dependencies.log ?? warningLog(systemClock)).named("config");
     const config = new Config(options, log);
     try {
-      await config.#read(sources.map((source) => (isSource(source) ? source : fromObject(source))));
+      // `isLive ? fromKeys(...) : undefined` says that there is none.
+      const there = sources.filter(Boolean);
+      await config.#read(there.map((source) => (isSource(source) ? source : fromObject(source))));
       return config;
     } catch (error) {
       await config.close();

@@ -1,13 +1,15 @@
 // Where configuration comes from: files, environment variables, flags, and keys of Portal or etcd. A plain object is a
 // source too, for defaults.
 
+import { isUtf8 } from "node:buffer";
+import { fileURLToPath } from "node:url";
 import { parse as parseYaml } from "yaml";
 import { errorText } from "../../base/error-text.ts";
 import { typeName } from "../../base/given-bytes.ts";
 import { isThenable } from "../../base/given-json.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { repeat } from "../../base/repeat.ts";
-import { EncodingError, parseSavedText } from "../../base/saved-text.ts";
+import { decodeSavedText, EncodingError, parseSavedText } from "../../base/saved-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { logTo } from "../../base/text-log.ts";
 import { ClientKeySource, type KeyspaceClient, LiveView } from "../../client/index.ts";
@@ -15,11 +17,13 @@ import { type Clock, systemClock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
 import { type Disk, systemDisk } from "../../io/disk.ts";
 import { readSmallFile } from "../../io/text-file.ts";
+import { mistake } from "../mistakes.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import {
   type ConfigLayer,
   type ConfigTree,
+  flawIn,
   isTree,
   layerOf,
   type NamedText,
@@ -53,14 +57,21 @@ const fileRules = new PartRules<FileSourceOptions>("fromFile", {
 
 /** A file in JSON or YAML, as its name says. Read again when it changes. */
 export function fromFile(
-  path: string,
+  file: string | URL,
   given: FileSourceOptions = {},
   dependencies: { readonly disk?: Disk; readonly clock?: Clock } = {},
 ): ConfigSource {
+  const path = file instanceof URL ? fileURLToPath(file) : file;
+  if (typeof path !== "string")
+    throw mistake(`Cannot use ${typeName(path)} as a configuration file: give its path`);
   const options = fileRules.read(given);
   const { disk = systemDisk, clock = systemClock } = dependencies;
   const read = async () => {
-    const bytes = await readSmallFile(disk, path);
+    const bytes = await readSmallFile(disk, path).catch((error: unknown) => {
+      // The system does not name a file that it has opened, such as a folder.
+      if (error instanceof Error && !("path" in error)) error.message += ` '${path}'`;
+      throw error;
+    });
     if (bytes !== undefined) return bytes;
     if (options.isOptional && !(await disk.exists(path))) return Buffer.alloc(0);
     const what = `Cannot read the configuration file ${path}: it is not there, or has more than 1 MiB`;
@@ -104,9 +115,15 @@ export function fromEnvironment(
   prefix: string,
   variables: Readonly<Record<string, string | undefined>> = process.env,
 ): ConfigSource {
+  if (typeof prefix !== "string")
+    throw mistake(
+      `Cannot use ${typeName(prefix)} as the prefix of variables: give one such as "APP_"`,
+    );
   const texts: NamedText[] = [];
-  for (const [name, text] of Object.entries(variables)) {
-    if (!name.startsWith(prefix) || text === undefined) continue;
+  for (const [name, value] of Object.entries(variables)) {
+    if (!name.startsWith(prefix) || value === undefined || value === null) continue;
+    // A shell leaves that of a file with the line ends of Windows.
+    const text = String(value).replace(/\r$/, "");
     const words = name.slice(prefix.length).toLowerCase().split("_").filter(Boolean);
     if (words.length > 0) texts.push({ words, text });
   }
@@ -169,8 +186,13 @@ export function fromKeys(first: object, second: object): ConfigSource {
     const read = () => {
       const texts: NamedText[] = [];
       for (const { key, value } of view.under(prefix).values()) {
-        const words = key.slice(prefix.length).split("/").filter(Boolean);
-        if (words.length > 0) texts.push({ words, text: Buffer.from(value).toString() });
+        const words = wordsOf(key, prefix);
+        if (words.length === 0) continue;
+        try {
+          texts.push({ words, text: textOf(key, value) });
+        } catch (error) {
+          listener.failed(error);
+        }
       }
       return layerOf(texts);
     };
@@ -197,30 +219,49 @@ export function fromKeys(first: object, second: object): ConfigSource {
   return { name, open };
 }
 
+/** None for "/config/shopping/a" under "/config/shop": that is another program's. */
+function wordsOf(key: string, prefix: string): readonly string[] {
+  const rest = key.slice(prefix.length);
+  const isWithinWord = /[\p{L}\p{N}]$/u.test(prefix) && /^[\p{L}\p{N}]/u.test(rest);
+  return isWithinWord ? [] : rest.split("/").filter(Boolean);
+}
+
+/** Values are often put from files. Throws EncodingError. */
+function textOf(key: string, value: Uint8Array): string {
+  const text = Buffer.from(value).toString();
+  const isPlain = isUtf8(value) && !text.startsWith("\uFEFF");
+  return isPlain ? text : decodeSavedText(value, `the key ${key}`);
+}
+
 export function fromObject(tree: ConfigTree): ConfigSource {
-  if (isThenable(tree) || typeof tree === "string") {
+  const isList = Symbol.iterator in Object(tree);
+  if (isThenable(tree) || isList || Object(tree) !== tree) {
     const text = `Cannot use ${typeName(tree)} as configuration: give an object, or a source such as fromFile(path)`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
+  const flaw = flawIn(tree);
+  if (flaw !== undefined) throw mistake(`Cannot use the object as configuration: ${flaw}`);
   return { name: "the defaults", open: async () => tree };
 }
 
 function parseFile(path: string, bytes: Buffer): ConfigTree {
+  const formatAdvice = /\.(json|ya?ml)$/i.test(path) ? "" : " (only JSON and YAML are read)";
   let tree: unknown;
   try {
     // JSON is YAML as well, but its errors are told better by its own parser.
     const isJson = path.endsWith(".json");
     tree = parseSavedText(bytes, path, (text): unknown =>
-      isJson && text !== "" ? JSON.parse(text) : parseYaml(text),
+      isJson && text.trim() !== "" ? JSON.parse(text) : parseYaml(text, { merge: true }),
     );
   } catch (error) {
     if (error instanceof EncodingError) throw error;
     const why = error instanceof Error ? error.message.split("\n")[0] : String(error);
-    const what = `Cannot read the configuration file ${path}: ${why}`;
+    const what = `Cannot read the configuration file ${path}: ${why}${formatAdvice}`;
     throw new StatusError(Status.INVALID_ARGUMENT, what, { cause: error });
   }
-  if (isTree(tree)) return tree;
   if (tree === null || tree === undefined) return {};
-  const what = `Cannot use the configuration file ${path}: it has no names with values, but a ${typeof tree}`;
+  const flaw = isTree(tree) ? flawIn(tree) : `it has no names with values, but ${typeName(tree)}`;
+  if (flaw === undefined) return tree as ConfigTree;
+  const what = `Cannot use the configuration file ${path}: ${flaw}${formatAdvice}`;
   throw new StatusError(Status.INVALID_ARGUMENT, what);
 }

@@ -1,0 +1,45 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { expect, onTestFinished, test } from "vitest";
+import { Config } from "./config.ts";
+import { fromEnvironment, fromFile } from "./sources.ts";
+
+function saved(name: string, text: string): string {
+  const folder = mkdtempSync(join(tmpdir(), "portal-config-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  writeFileSync(join(folder, name), text);
+  return join(folder, name);
+}
+
+async function read(...sources: unknown[]): Promise<unknown> {
+  await using config = await Config.open(sources as never);
+  return config.get("");
+}
+
+test("a file may be named by its URL, be blank, or merge YAML's anchors", async () => {
+  expect(await read(fromFile(pathToFileURL(saved("a.json", '{"a":1}'))))).toEqual({ a: 1 });
+  expect(await read(fromFile(saved("a.json", "\r\n")))).toEqual({});
+  const merging = saved("a.yaml", "base: &base { a: 1 }\nlive: { <<: *base, b: 2 }");
+  expect(await read(fromFile(merging))).toEqual({ base: { a: 1 }, live: { a: 1, b: 2 } });
+});
+
+test.each([
+  ["a.yaml", "a: &a { b: *a }", "a.b contains itself"],
+  ["a.yaml", "- a", "but an Array"],
+  [".env", "A=1\nB=2", "only JSON and YAML"],
+  ["a.toml", "[http]\nport = 1", "only JSON and YAML"],
+])("%s with %j is refused: %s", async (name, text, why) => {
+  await expect(read(fromFile(saved(name, text)))).rejects.toThrow(why);
+});
+
+test("a folder in the place of a file is named", async () => {
+  const folder = dirname(saved("a.json", ""));
+  await expect(read(fromFile(folder))).rejects.toThrow(folder);
+});
+
+test("variables may be numbers or end as lines do on Windows, and a source may be left out", async () => {
+  const variables = fromEnvironment("A_", { A_PORT: 80 as never, A_HOST: "db\r" });
+  expect(await read({ port: 1 }, undefined, variables)).toEqual({ port: 80, host: "db" });
+});
