@@ -1,8 +1,10 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { patience } from "../../base/testing/patience.ts";
+import { systemDisk } from "../../io/disk.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { FileStore } from "./file-store.ts";
 
 test("files that are not its own are passed over", async () => {
@@ -37,4 +39,38 @@ test("a clock that is set by days neither takes records away nor keeps them", as
   expect((await store.read("long"))?.text).toBe("1");
   wall.mockReturnValue(now + dayMs);
   expect(await store.read("long")).toBeUndefined();
+});
+
+test("a record that is written while the expired one is cleared away is never hidden", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "portal-store-"));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const clock = new ManualClock();
+  const other = new FileStore({ folder }, { clock });
+  const seen: unknown[] = [];
+  const rename = async (from: string, to: string) => {
+    await other.write("a", "new", { ttlMs: 10 });
+    await systemDisk.rename(from, to);
+    seen.push((await other.read("a"))?.text, await other.list());
+  };
+  const cleaner = new FileStore({ folder }, { clock, disk: { ...systemDisk, rename } });
+  for (const end of [() => other.delete("a"), () => clock.advance(11)]) {
+    await other.write("a", "old", { ttlMs: 1 });
+    await clock.advance(2);
+    await cleaner.read("a");
+    expect(seen.splice(0)).toEqual(["new", ["a"]]);
+    await other.write("a", "newer", { ttlMs: 10 });
+    expect((await other.records()).map(({ text }) => text)).toEqual(["newer"]);
+    await end();
+    expect(await other.read("a")).toBeUndefined();
+    expect(readdirSync(join(folder, "default", "default"))).toEqual([]);
+  }
+});
+
+test("a file that holds no record is told as damaged", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "portal-store-"));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const store = new FileStore({ folder });
+  await store.write("a", "1");
+  writeFileSync(join(folder, "default", "default", "a.record"), "{}");
+  await expect(store.read("a")).rejects.toThrow("a.record: it is damaged");
 });

@@ -10,6 +10,7 @@ import type { Bytes } from "../../client/bytes.ts";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { type Disk, systemDisk } from "../../io/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/text-file.ts";
+import { mistake } from "../mistakes.ts";
 import { PartRules } from "../part-rules.ts";
 import { type Expiry, FileExpiry } from "./file-expiry.ts";
 import {
@@ -44,6 +45,9 @@ interface FileRecord extends Expiry {
 }
 
 const ending = ".record";
+/** Of a record that was taken for expired, and of the file that says who looks at it. As long as `ending`. */
+const asideEnding = ".parked";
+const lockEnding = ".locked";
 /** File systems take names of 255 bytes. */
 const nameBytesMax = 255 - ending.length;
 
@@ -60,6 +64,7 @@ export class FileStore implements Store {
   constructor(given: FileStoreOptions, dependencies: FileStoreDependencies = {}) {
     const options = rules.read(withNullNames(given));
     const { folder, service = "default", table = "default" } = options;
+    if (folder === undefined) throw mistake("Cannot make a FileStore: give { folder }");
     this.#options = options;
     this.#disk = dependencies.disk ?? systemDisk;
     this.#clock = dependencies.clock ?? systemClock;
@@ -68,14 +73,15 @@ export class FileStore implements Store {
   }
 
   async read(key: string): Promise<StoreRecord | undefined> {
-    const path = this.#pathOf(key);
-    const text = await readTextFile(this.#disk, path);
-    if (text === undefined) return undefined;
-    const record = parse(text, path);
+    // In this order: files move that way only.
+    const record =
+      (await this.#readFile(this.#pathOf(key))) ??
+      (await this.#readFile(this.#pathOf(key, asideEnding)));
+    if (record === undefined) return undefined;
     if (!(await this.#expiry.isOver(record))) {
       return new StoreRecord(key, new Uint8Array(Buffer.from(record.value, "base64")));
     }
-    await this.#removeExpired(path, text);
+    await this.#removeExpired(key);
     return undefined;
   }
 
@@ -95,10 +101,13 @@ export class FileStore implements Store {
       await this.#disk.remove(draft).catch(() => undefined);
       throw error;
     }
+    await this.#disk.syncFolder(this.#folder);
   }
 
   async delete(key: string): Promise<void> {
-    await this.#disk.remove(this.#pathOf(key));
+    // What lies aside is older, and must not show meanwhile; and the record may be moved there at any moment.
+    for (const one of [asideEnding, ending, asideEnding])
+      await this.#disk.remove(this.#pathOf(key, one));
   }
 
   async list(options: ListOptions = {}): Promise<readonly string[]> {
@@ -108,7 +117,7 @@ export class FileStore implements Store {
   async records(given: ListOptions = {}): Promise<readonly StoreRecord[]> {
     const options = listRules.read(given);
     const files = await this.#disk.list(this.#folder);
-    const keys = files.flatMap((file) => this.#keyOf(file) ?? []);
+    const keys = [...new Set(files.flatMap((file) => this.#keyOf(file) ?? []))];
     const { limit = listLimit } = options;
     const found: StoreRecord[] = [];
     const unlimited = { ...options, limit: Number.POSITIVE_INFINITY };
@@ -131,19 +140,28 @@ export class FileStore implements Store {
     return this.close();
   }
 
-  /** Somebody may have written the key since it was read: the file is set aside, and put back unless it is the old one. */
-  async #removeExpired(path: string, expired: string): Promise<void> {
-    const aside = this.#draftPath();
+  async #readFile(path: string): Promise<FileRecord | undefined> {
+    const text = await readTextFile(this.#disk, path);
+    return text === undefined ? undefined : parse(text, path);
+  }
+
+  /**
+   * Somebody may have written the key since it was read: the file is set aside, where readers still find it, and is deleted
+   * there only if it has expired. A fresh one stays there, since putting it back could replace a later one.
+   */
+  async #removeExpired(key: string): Promise<void> {
+    const [aside, lock] = [this.#pathOf(key, asideEnding), this.#pathOf(key, lockEnding)];
+    const held = await this.#disk.open(lock, "create-exclusive").catch(ignoring("EEXIST"));
+    // Another reader is at it, or died at it: then an expired file stays until the key is written or deleted.
+    if (held === undefined) return;
     try {
-      await this.#disk.rename(path, aside);
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === "ENOENT") return;
-      throw error;
+      await held.close();
+      await this.#disk.rename(this.#pathOf(key), aside).catch(ignoring("ENOENT"));
+      const record = await this.#readFile(aside);
+      if (record && (await this.#expiry.isOver(record))) await this.#disk.remove(aside);
+    } finally {
+      await this.#disk.remove(lock);
     }
-    const isLatest =
-      (await readTextFile(this.#disk, aside)) !== expired &&
-      (await readTextFile(this.#disk, path)) === undefined;
-    await (isLatest ? this.#disk.rename(aside, path) : this.#disk.remove(aside));
   }
 
   #draftPath(): string {
@@ -152,18 +170,19 @@ export class FileStore implements Store {
 
   /** Undefined for a file that no write has made: somebody put it there. */
   #keyOf(file: string): string | undefined {
-    if (!file.endsWith(ending)) return undefined;
+    const its = [ending, asideEnding].find((one) => file.endsWith(one));
+    if (its === undefined) return undefined;
     try {
       const key = decodeURIComponent(file.slice(0, -ending.length));
-      return this.#pathOf(key) === join(this.#folder, file) ? key : undefined;
+      return this.#pathOf(key, its) === join(this.#folder, file) ? key : undefined;
     } catch {
       return undefined;
     }
   }
 
-  #pathOf(key: string): string {
+  #pathOf(key: string, its = ending): string {
     checkKey(key);
-    return join(this.#folder, `${nameOf(key)}${ending}`);
+    return join(this.#folder, `${nameOf(key)}${its}`);
   }
 }
 
@@ -172,14 +191,22 @@ function nameOf(text: string): string {
   const name = encodeURIComponent(text).replaceAll("*", "%2A").replace(/^\./, "%2E");
   if (name.length <= nameBytesMax) return name;
   const size = `${name.length} characters as a file name, ${nameBytesMax} are allowed`;
-  throw new StatusError(Status.INVALID_ARGUMENT, `The key ${text.slice(0, 50)}... has ${size}`);
+  throw mistake(`The key ${text.slice(0, 50)}... has ${size}`);
 }
 
 function parse(text: string, path: string): FileRecord {
   try {
-    return JSON.parse(text) as FileRecord;
+    const record = JSON.parse(text) as FileRecord;
+    if (typeof record?.value !== "string") throw new TypeError("it has no value");
+    return record;
   } catch (error) {
     const what = `Cannot read ${path}: it is damaged. Delete it, or restore it from a backup`;
     throw new StatusError(Status.DATA_LOSS, what, { cause: error });
   }
+}
+
+function ignoring(code: string): (error: NodeJS.ErrnoException) => undefined {
+  return (error) => {
+    if (error.code !== code) throw error;
+  };
 }

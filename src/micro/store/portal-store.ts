@@ -112,7 +112,8 @@ export class PortalStore implements Store {
   }
 
   async #find(options: ListOptions, keysOnly: boolean): Promise<readonly StoreRecord[]> {
-    const { prefix = "", suffix = "", after, limit = listLimit } = listRules.read(options);
+    const { prefix: given = "", suffix = "", after, limit = listLimit } = listRules.read(options);
+    const prefix = String(given);
     const found: StoreRecord[] = [];
     if (limit <= 0) return found;
     const isWithin = after !== undefined && compareKeys(after, prefix) >= 0;

@@ -70,6 +70,8 @@ export interface Store {
 
 const keyCharactersMax = 1_024;
 const valueBytesMax = 512 * 1024;
+/** A hundred years: more means for ever, and no lease lasts much longer. */
+const ttlMsMax = 100 * 365 * 24 * 60 * 60 * 1_000;
 /** How many `list` gives when it is not told. */
 export const listLimit = 1_000;
 
@@ -109,6 +111,8 @@ export function checkRecord(
   options: WriteOptions,
 ): { readonly bytes: Uint8Array; readonly ttlMs: number | undefined } {
   checkKey(key);
+  if (typeof value === "string" && /\p{Surrogate}/u.test(value))
+    throw mistake(`Cannot write ${key}: half a character is in its value; use toWellFormed()`);
   const bytes = bytesOf(value, `Cannot write ${key}`);
   if (bytes.length > valueBytesMax) {
     const text = `Cannot write ${key}: it has ${bytes.length} bytes, ${valueBytesMax} are allowed. Divide it`;
@@ -117,7 +121,7 @@ export function checkRecord(
 
   const { ttlMs = Number.POSITIVE_INFINITY } = writeRules.read(ttlOptions(options));
   if (ttlMs > 0)
-    return { bytes: new Uint8Array(bytes), ttlMs: Number.isFinite(ttlMs) ? ttlMs : undefined };
+    return { bytes: new Uint8Array(bytes), ttlMs: ttlMs <= ttlMsMax ? ttlMs : undefined };
   const text = `Cannot write ${key} for ${ttlMs} ms: give a time above 0, or none`;
   throw mistake(text);
 }
