@@ -1,8 +1,12 @@
 // Messages of a broker as values: JSON, checked by the topic's schema where they arrive.
 
-import { typeName } from "../../base/given-bytes.ts";
+import { isBytes, typeName } from "../../base/given-bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { bytesCodec } from "../codec/bytes-codec.ts";
+import type { Codec } from "../codec/codec.ts";
 import { standardCodecs } from "../codec/codecs.ts";
+import { jsonCodec } from "../codec/json-codec.ts";
+import { textCodec } from "../codec/text-codec.ts";
 import { checkReceived } from "../contract/check-received.ts";
 import type { Topic } from "../contract/topic.ts";
 import type { Headers } from "../transport/transport.ts";
@@ -25,11 +29,24 @@ export async function publishTo<Value>(
   headers: Headers,
 ): Promise<void> {
   const { name } = topicOf(topic);
-  const body = standardCodecs.of(defaultType).encode(value);
-  await needBroker(broker, name).publish(name, {
-    headers: { "content-type": defaultType, ...headers },
-    body,
-  });
+  const message = writeMessage(value, { "content-type": defaultType, ...headers });
+  await needBroker(broker, name).publish(name, message);
+}
+
+/** In the form that the header "content-type" names. Throws INVALID_ARGUMENT for a value that has no such form. */
+export function writeMessage(value: unknown, headers: Headers): BrokerMessage {
+  const codec = codecOf(headers);
+  if (codec === jsonCodec) return { headers, body: codec.encode(value) };
+  return { headers, body: (isBytes(value) ? bytesCodec : textCodec).encode(value) };
+}
+
+/** What is of a type that no codec knows is given out as text or as bytes, not thrown away. */
+function codecOf({ "content-type": given = defaultType }: Headers): Codec {
+  const type = String(given);
+  const known = standardCodecs.find(type);
+  if (known !== undefined) return known;
+  if (/[/+]json\s*(;|$)/i.test(type)) return jsonCodec;
+  return /^text\//i.test(type) ? textCodec : bytesCodec;
 }
 
 export function needBroker(broker: Broker | undefined, topic: string): Broker {
@@ -44,8 +61,7 @@ export async function readMessage<Value>(
   message: BrokerMessage,
 ): Promise<Value> {
   const { name, schema } = topicOf(topic);
-  const codec = standardCodecs.of(message.headers["content-type"] ?? defaultType);
-  const value = codec.decode(message.body);
+  const value = codecOf(message.headers).decode(message.body);
   const what = `A message of ${name} is not valid`;
   return (await checkReceived(schema, value, Status.INVALID_ARGUMENT, what)) as Value;
 }

@@ -50,6 +50,9 @@ export interface RunOptions {
   readonly onError?: (error: unknown, event: Delivery) => void;
 }
 
+/** At a stop, for a consumer that is still being opened. */
+const openingMs = 1_000;
+
 const runRules = new OptionRules<RunOptions>("run", {
   signal: Kind.signal,
   handlersMax: Kind.count,
@@ -136,11 +139,17 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
   /** What is not acknowledged comes again to others of the group at once. After `run` it waits for the handlers. */
   close(): Promise<void> {
     this.#signal?.removeEventListener("abort", this.#onAbort);
-    return mayBeIgnored(this.#stopRun?.() ?? this.#opening.then((consumer) => consumer.close()));
+    return mayBeIgnored(this.#stopRun?.() ?? this.#closeConsumer());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Of one that could not be opened, `ready`, `next` and `run` tell. */
+  async #closeConsumer(): Promise<void> {
+    const consumer = await this.#opening.catch(() => undefined);
+    await consumer?.close();
   }
 
   async #runUntil(
@@ -150,7 +159,12 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
   ): Promise<void> {
     const { handlersMax = 1, drainMs = 5_000 } = givenOptions(options);
     const { clock = systemClock, log } = this.#dependencies;
-    await using consumer = await this.#opening;
+    await using consumer = await Promise.race([this.#opening, ending.then(() => undefined)]);
+    if (consumer === undefined) {
+      // A store that does not answer holds up no stop.
+      await atMost(clock, openingMs, this.#closeConsumer());
+      return;
+    }
     // A handler that runs is at work, however long it takes.
     if (!this.#hasAckWait) consumer.waitWithoutLimit();
     const late = callAbortController();

@@ -5,8 +5,8 @@ import { isBytes } from "../../base/given-bytes.ts";
 import { insteadOf } from "../../base/lenient-rules.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { topicOf } from "../broker/typed-messages.ts";
-import { standardCodecs } from "../codec/codecs.ts";
+import { topicOf, writeMessage } from "../broker/typed-messages.ts";
+import { bytesCodec } from "../codec/bytes-codec.ts";
 import type { Topic } from "../contract/topic.ts";
 import { PartRules, surroundings } from "../part-rules.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
@@ -15,7 +15,7 @@ import { consumerKinds } from "./consumer.ts";
 import { replayDeadLetters } from "./dead-letters.ts";
 import { type ConsumeOptions, EventStream, type EventsDependencies } from "./event-stream.ts";
 import type { StartAt, StoredMessage } from "./topics.ts";
-import { deadLetterTopic } from "./topics.ts";
+import { checkName, deadLetterTopic } from "./topics.ts";
 
 const consumeRules = new PartRules<ConsumeOptions>(
   "consume",
@@ -55,18 +55,20 @@ export class Events {
     this.#dependencies = rules.read(dependencies);
   }
 
-  /** Bytes are sent as they are, all else as JSON. Resolves to the event's id when it is kept. */
+  /** Bytes are sent as they are, all else as JSON unless a header "content-type" says otherwise. Resolves to the event's id when it is kept. */
   async publish<Value>(
     topic: string | Topic<Value>,
     value: Value,
     headers: Headers = {},
   ): Promise<string> {
     const contentType = isBytes(value) ? "application/octet-stream" : "application/json";
-    const body = standardCodecs.of(contentType).encode(value);
-    const message = {
-      headers: { "content-type": contentType, ...Object.fromEntries(headerEntries(headers ?? {})) },
-      body,
+    const all = {
+      "content-type": contentType,
+      ...Object.fromEntries(headerEntries(headers ?? {})),
     };
+    const message = isBytes(value)
+      ? { headers: all, body: bytesCodec.encode(value) }
+      : writeMessage(value, all);
     return this.#dependencies.topics.publish(topicOf(topic).name, message);
   }
 
@@ -97,7 +99,8 @@ export class Events {
   }
 
   /** For a group that will not come again. */
-  forgetGroup(topic: string | Topic, group: string): Promise<void> {
+  async forgetGroup(topic: string | Topic, group: string): Promise<void> {
+    checkName("group", group);
     return this.#dependencies.topics.forgetGroup(topicOf(topic).name, group);
   }
 

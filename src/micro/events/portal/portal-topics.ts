@@ -87,7 +87,7 @@ export class PortalTopics implements Topics {
     const client = options.client.namespace(options.prefix ?? "/micro/topics/");
     this.#world = { client, clock, log };
     const { messagesMax = 10_000, ageMsMax = 24 * 60 * 60 * 1_000 } = options;
-    this.#retention = new Retention({ messagesMax, ageMsMax }, this.#world);
+    this.#retention = new Retention({ messagesMax: Math.ceil(messagesMax), ageMsMax }, this.#world);
     this.#kept = new KeptKeys(client, { ttlMs: 1_000 * leaseSecondsOf(options, 10), clock, log });
   }
 
