@@ -3,8 +3,10 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { ManualClock } from "../../src/io/testing/manual-clock.ts";
+import { MemoryAuth } from "../../src/micro/auth/memory-auth.ts";
 import { createClient } from "../../src/micro/client/create-client.ts";
 import { Config } from "../../src/micro/config/config.ts";
+import { fromEnvironment, fromFile } from "../../src/micro/config/sources.ts";
 import { defineService } from "../../src/micro/contract/contract.ts";
 import { defineTopic } from "../../src/micro/contract/topic.ts";
 import { Events } from "../../src/micro/events/events.ts";
@@ -13,6 +15,7 @@ import { rateLimit } from "../../src/micro/middleware/rate-limit.ts";
 import { MemoryRegistry } from "../../src/micro/registry/memory-registry.ts";
 import { PortalRegistry } from "../../src/micro/registry/portal-registry.ts";
 import { Service } from "../../src/micro/service/service.ts";
+import { FileStore } from "../../src/micro/store/file-store.ts";
 import { MemoryStore } from "../../src/micro/store/memory-store.ts";
 import { MemorySync } from "../../src/micro/sync/memory-sync.ts";
 
@@ -50,6 +53,19 @@ test.each<[string, () => unknown]>([
         untyped(() => {}),
       ),
   ],
+  [
+    "new PortalRegistry(client)",
+    () => createClient(menu, { registry: untyped(new MemoryStore()) }),
+  ],
+  ["give an array", () => Config.open(untyped({ port: 1 }))],
+  ["a Map as configuration", () => Config.open([untyped(new Map([["port", 1]]))])],
+  ["db.password is a promise", () => Config.open([{ db: { password: later } }])],
+  ["undefined as a configuration file", () => fromFile(untyped(undefined))],
+  ["undefined as the prefix", () => fromEnvironment(untyped(undefined))],
+  ["half a character", () => new MemoryStore().write("a", "😀".slice(0, 1))],
+  ["give { folder }", () => new FileStore(untyped({}))],
+  ["this is undefined", () => events.forgetGroup("a", untyped(undefined))],
+  ["as text/plain", () => events.publish("a", { id: 1 }, { "content-type": "text/plain" })],
   ["needs perSecond", () => rateLimit(untyped({ perMinute: 5 }))],
 ])("is refused: %s", async (text, act) => {
   await expect(async () => act()).rejects.toThrow(text);
@@ -103,4 +119,37 @@ test("one object of options serves a service and its client, and headers may be 
   await service.start();
   await using client = createClient(menu, shared);
   await expect(client.today(undefined, untyped({ headers: false }))).resolves.toBeUndefined();
+});
+
+test("metadata may be a Map, and a date in it is its text", async () => {
+  const registry = new MemoryRegistry();
+  const metadata = untyped(new Map([["built", new Date(0)]]));
+  await using service = new Service(menu, { today() {} }, { registry, metadata, propagateMs: 1 });
+  await service.start();
+  const [record] = await registry.getService("menu");
+  expect(record?.nodes[0]?.metadata.built).toBe("1970-01-01T00:00:00.000Z");
+});
+
+test.each<[string, unknown]>([
+  ["text/plain", "tea"],
+  ["text/csv", "tea,3"],
+  ["application/cloudevents+json", { id: 1 }],
+  ["image/png", new Uint8Array([1, 2])],
+])("an event of the type %s arrives as it was given", async (type, value) => {
+  await events.publish(type, value, { "content-type": type });
+  await using consumer = events.consume(type, { from: "beginning" });
+  expect((await consumer.next())?.value).toEqual(value);
+});
+
+test("a token that is refused for its age shows a wrong clock", async () => {
+  const wall = vi.spyOn(Date, "now").mockReturnValue(Date.parse("2030-05-01"));
+  onTestFinished(() => wall.mockRestore());
+  const auth = new MemoryAuth({ key: "k".repeat(32) });
+  const { id, secret } = await auth.generate("ann");
+  const { accessToken } = await auth.token({ id, secret });
+  wall.mockReturnValue(Date.parse("2030-05-03"));
+  await expect(auth.inspect(accessToken)).rejects.toThrow(
+    "It ended at 2030-05-01T00:10:00.000Z, and the clock here says 2030-05-03T00:00:00.000Z",
+  );
+  await expect(auth.inspect(untyped(undefined))).rejects.toThrow(/get a new one$/);
 });

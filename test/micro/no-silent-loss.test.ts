@@ -297,3 +297,48 @@ test("bytes of a cached reply may be changed by who gets them", async () => {
   expect(Buffer.from(await read()).toString()).toBe("kept");
   expect(get).toHaveBeenCalledOnce();
 });
+
+test("a subscription that is closed with messages waiting says how many are lost", async () => {
+  await using broker = new HttpBroker(registry);
+  let finish = () => {};
+  const handler = vi.fn(() => new Promise<void>((resolve) => (finish = resolve)));
+  const subscription = await broker.subscribe("news", handler);
+  for (let i = 0; i < 3; i++) await broker.publish("news", { headers: {}, body: Buffer.from("a") });
+  await expect.poll(() => handler, patience).toHaveBeenCalled();
+  const deregister = vi.spyOn(registry, "deregister");
+  const closing = subscription.close();
+  await deregister.mock.results[0]?.value;
+  await new Promise(setImmediate);
+  finish();
+  await closing;
+  expect(warnings).toContain("Messages are lost, 2 of news: the subscription was closed");
+});
+
+test("a consumer stops while the store does not answer, and closes after it has failed", async () => {
+  const [topics, clock] = [new MemoryTopics(), new ManualClock()];
+  const events = new Events({ topics, clock });
+  vi.spyOn(topics, "open")
+    .mockReturnValueOnce(new Promise(() => {}))
+    .mockRejectedValueOnce(new Error("no way to the store"));
+  const ended = vi.fn();
+  void events
+    .consume("a")
+    .run(() => {}, { signal: AbortSignal.abort() })
+    .then(ended);
+  await new Promise(setImmediate);
+  await clock.advance(1_000);
+  await expect.poll(() => ended, patience).toHaveBeenCalled();
+  const failed = events.consume("a");
+  await expect(failed.ready).rejects.toThrow("no way to the store");
+  await failed.close();
+});
+
+test("a service is found as soon as it has started, before the watch tells of it", async () => {
+  vi.spyOn(registry, "watch").mockImplementation(() => new MemoryRegistry().watch());
+  await using cached = new CachedRegistry(registry);
+  await using caller = createClient(menu, { registry: cached });
+  await expect(caller.today()).rejects.toThrow("Cannot find the service");
+  await using service = new Service(menu, soup, { registry, propagateMs: 1 });
+  await service.start();
+  expect(await caller.today()).toBe("soup");
+});

@@ -1,0 +1,42 @@
+// What the parts in memory take, those in Portal take as well.
+
+import { expect, onTestFinished, test, vi } from "vitest";
+import { logTo } from "../../src/base/text-log.ts";
+import { Config } from "../../src/micro/config/config.ts";
+import { fromKeys } from "../../src/micro/config/sources.ts";
+import { Events } from "../../src/micro/events/events.ts";
+import { PortalTopics } from "../../src/micro/events/portal/portal-topics.ts";
+import { PortalStore } from "../../src/micro/store/portal-store.ts";
+import { Portal } from "../../src/portal.ts";
+
+async function startClient() {
+  const portal = await Portal.start({ memory: true });
+  onTestFinished(() => portal.close());
+  return portal.client;
+}
+
+test("a record may live for ever by a large number, and be listed by a number", async () => {
+  const store = new PortalStore(await startClient());
+  await store.write("12/cart", "tea", { ttlMs: Number.MAX_SAFE_INTEGER });
+  expect(await store.list({ prefix: 12 as never })).toEqual(["12/cart"]);
+});
+
+test("the most events of a topic need not be a whole number", async () => {
+  await using topics = new PortalTopics(await startClient(), { messagesMax: 2.5 });
+  const events = new Events({ topics });
+  for (let i = 0; i < 8; i++) await events.publish("a", i);
+  expect(await events.read("a")).toHaveLength(4);
+});
+
+test("keys are read as editors save text, and those of a longer name are left alone", async () => {
+  const client = await startClient();
+  await client.put("/shop/marked", '\uFEFF{"a":1}');
+  await client.put("/shop/wide", Buffer.from("\uFEFFcafé", "utf16le"));
+  await client.put("/shop/old", Buffer.from("café", "latin1"));
+  await client.put("/shopping/port", "1");
+  const error = vi.fn();
+  const log = logTo({ warn: error, error });
+  await using config = await Config.open([fromKeys(client, { prefix: "/shop" })], { log });
+  expect(config.get("")).toEqual({ marked: { a: 1 }, wide: "café" });
+  expect(error.mock.calls).toEqual([[expect.stringContaining("/shop/old: line 1 is not UTF-8")]]);
+});
