@@ -89,7 +89,15 @@ export const systemDisk: Disk = {
     }
   },
   async makeFolder(folder) {
-    await mkdir(folder, { recursive: true, mode: 0o700 });
+    try {
+      await mkdir(folder, { recursive: true, mode: 0o700 });
+    } catch (error) {
+      if (!isMissing(error)) throw error;
+      // Node's recursive form says ENOENT for a disk that is read-only or full; only the plain one tells why.
+      const parent = dirname(folder);
+      if (parent !== folder) await systemDisk.makeFolder(parent);
+      await mkdir(folder, { mode: 0o700 });
+    }
   },
   rename: (from, to) => rename(from, to),
   remove: (path) => rm(path, { recursive: true, force: true }),
