@@ -5,6 +5,7 @@ import { expect, test, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Program } from "../../config/server-config.ts";
 import { MemberRemovedError } from "../../server/member-removed.ts";
+import { writeError } from "../../storage/errors.ts";
 import { runServer, type ServerIo, type StartServer } from "./server-command.ts";
 import { explainServerFailure } from "./server-failure.ts";
 
@@ -175,6 +176,10 @@ test("what the system refuses is put into words", () => {
   expect(
     system("EADDRNOTAVAIL", { syscall: "listen", address: "10.9.9.9", port: 1 }).message,
   ).toContain("not an address of this machine");
+  expect(system("EMFILE", { syscall: "listen" }).hint).toContain("ulimit");
+  expect(system("EISDIR").message).toContain("/data is a folder");
+  const full = writeError(Object.assign(new Error("write"), { code: "ENOSPC" }), "/data/member/db");
+  expect(explainServerFailure(full, "/data").hint).toContain("Free some space");
   const bug = explainServerFailure(new TypeError("x is not a function"), "/data");
   expect(bug.hint).toContain("bug in Portal");
   expect(bug.stack).toContain("TypeError");

@@ -25,7 +25,10 @@ interface SystemError extends Error {
 export function explainServerFailure(error: unknown, dataDir: string): Explanation {
   if (error instanceof ConfigError) return { message: error.message, hint: error.hint };
   if (error instanceof StatusError) {
-    return { message: error.message, hint: clusterHint(error.message) };
+    return {
+      message: error.message,
+      hint: clusterHint(error.message) || diskHint(error, dataDir),
+    };
   }
   if (!(error instanceof Error)) return { message: String(error), hint: "" };
   const known = explainSystemError(error, dataDir);
@@ -36,6 +39,12 @@ export function explainServerFailure(error: unknown, dataDir: string): Explanati
     hint: isBug ? "This is a bug in Portal; please report it with the lines above." : "",
     ...(isBug && error.stack !== undefined ? { stack: error.stack } : {}),
   };
+}
+
+/** For a failure that the system's error is the cause of. */
+function diskHint({ cause }: StatusError, dataDir: string): string {
+  const isOfFile = cause instanceof Error && (cause as SystemError).syscall !== "listen";
+  return (isOfFile && explainSystemError(cause, dataDir)?.hint) || "";
 }
 
 /** What to do about a cluster that can not be founded or joined. */
@@ -72,6 +81,10 @@ const clusterHints: readonly (readonly [RegExp, string])[] = [
 ];
 
 function explainSystemError(error: SystemError, dataDir: string): Explanation | undefined {
+  const lacksDescriptors = error.code === "EMFILE" || error.code === "ENFILE";
+  if (lacksDescriptors) {
+    return { message: "too many open files", hint: "Raise the limit: ulimit -n 65536." };
+  }
   if (error.syscall === "listen" || error.syscall === "bind") {
     // The port of a unix socket is -1.
     const isTcp = error.port !== undefined && error.port >= 0;
@@ -101,9 +114,11 @@ function explainSystemError(error: SystemError, dataDir: string): Explanation | 
         message: `${error.path ?? dataDir} is not a folder`,
         hint: "Choose another --data-dir, or move that file away.",
       };
-    case "EMFILE":
-    case "ENFILE":
-      return { message: "too many open files", hint: "Raise the limit: ulimit -n 65536." };
+    case "EISDIR":
+      return {
+        message: `${error.path ?? `something in ${dataDir}`} is a folder, where a file belongs`,
+        hint: "Put the file back, or restore a backup into an empty data directory.",
+      };
     default:
       return undefined;
   }
