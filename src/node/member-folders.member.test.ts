@@ -42,6 +42,8 @@ test("what an interrupted restore has left is not taken for a new member", async
   mkdirSync(tables, { recursive: true });
   writeFileSync(join(tables, "1-0"), "rows");
   await expect(start("half", "half-log")).rejects.toThrow("restore or a copy that was interrupted");
+  writeFileSync(join(folder, "half/member/db"), "");
+  await expect(start("half", "half-log")).rejects.toThrow("restore or a copy that was interrupted");
   expect(readdirSync(tables)).toEqual(["1-0"]);
 });
 

@@ -5,6 +5,7 @@
 import { join } from "node:path";
 import { latin1Bytes } from "../base/bytes.ts";
 import { Status, StatusError } from "../base/status.ts";
+import { withFile } from "../io/with-file.ts";
 import { readMarks } from "../mvcc/export.ts";
 import { Store } from "../mvcc/store.ts";
 import type { Entry, HardState } from "../raft/types.ts";
@@ -271,7 +272,11 @@ async function refuseHalfRestored(
   { disk }: MemberDependencies,
 ): Promise<void> {
   const path = databasePath(memberFolder);
-  if ((await disk.exists(path)) || (await disk.list(tablesFolderOf(path))).length === 0) return;
+  if ((await disk.list(tablesFolderOf(path))).length === 0) return;
+  // A copy that was interrupted may have made the list's file, and not filled it.
+  const hasList =
+    (await disk.exists(path)) && (await withFile(disk, path, "read", (file) => file.size())) > 0;
+  if (hasList) return;
   throw new StatusError(
     Status.DATA_LOSS,
     `Cannot open ${memberFolder}: it has files of a database, but neither their list nor a log, as after a restore or a copy that was interrupted. Remove this folder, then restore or copy again, or begin empty.`,
