@@ -28,8 +28,10 @@ const waitingMax = 16;
 /** Files that are being read: each takes as much of the disk as the database. */
 const readersMax = 4;
 
-/** Left on the disk for the log and the database: four files of the log. */
-const reservedBytes = 256 * 1024 * 1024;
+const mebibyte = 1024 * 1024;
+/** Left on the disk for the log and the database: as much as the snapshot takes, up to four files of the log. */
+const reservedBytesMax = 256 * mebibyte;
+const reservedBytesMin = 4 * mebibyte;
 
 export interface MemberSnapshotsParts {
   readonly clock: Clock;
@@ -172,12 +174,13 @@ export class MemberSnapshots implements SnapshotFiles {
   /** A snapshot must not take the space that the log needs to go on. */
   async #requireSpace(): Promise<void> {
     const { store, databases, memberFolder } = this.#parts;
-    const needed = store.size().inUseBytes + reservedBytes;
+    const { inUseBytes } = store.size();
+    const needed = inUseBytes + Math.min(Math.max(inUseBytes, reservedBytesMin), reservedBytesMax);
     const free = await databases.freeBytes(memberFolder);
     if (free >= needed) return;
     throw new StatusError(
       Status.RESOURCE_EXHAUSTED,
-      `Cannot write a snapshot to ${memberFolder}: it takes about ${mebibytes(needed)} MiB, and the disk has ${mebibytes(free)} MiB left`,
+      `Cannot write a snapshot to ${memberFolder}: the member's disk is too full. It has ${Math.floor(free / mebibyte)} MiB left, and needs ${Math.ceil(needed / mebibyte)} MiB. Make room there, or ask another member.`,
     );
   }
 
@@ -218,8 +221,4 @@ export class MemberSnapshots implements SnapshotFiles {
       signal?.addEventListener("abort", leave);
     });
   }
-}
-
-function mebibytes(bytes: number): number {
-  return Math.round(bytes / (1024 * 1024));
 }
