@@ -1,6 +1,11 @@
-// Who else of this machine's users gets through a folder.
+// What is a folder, and who else of this machine's users gets through one.
 
 import { chmod, stat } from "node:fs/promises";
+
+/** False also for what is missing. */
+export async function isFolder(path: string): Promise<boolean> {
+  return (await stat(path).catch(() => undefined))?.isDirectory() ?? false;
+}
 
 /**
  * Others may reach what they know the name of and may open; what they see is as before. Nothing happens without root,

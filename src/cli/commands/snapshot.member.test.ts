@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { appendFile, mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { MemoryDisk } from "../../io/disk-memory.ts";
 import { Portal } from "../../portal.ts";
@@ -133,6 +134,16 @@ describe("restore", () => {
     await appendFile(damaged, "x");
     const odd = await run("restore", damaged, `--data-dir=${dataDir}`);
     expect(odd.err).toContain("snapshot missing hash");
+    for (const [content, why] of [
+      [bytes.subarray(0, 5000), "was cut short, or is no snapshot"],
+      [bytes.subarray(0, 8192), "copied from etcd's data directory"],
+      [gzipSync(bytes), "compressed with gzip"],
+      ["", "is empty"],
+    ] as const) {
+      await writeFile(damaged, content);
+      expect((await run("restore", damaged, `--data-dir=${dataDir}`)).err).toContain(why);
+    }
+    expect((await run("restore", folder, `--data-dir=${dataDir}`)).err).toContain("is a folder");
     expect(await readdir(dataDir).catch(() => [])).toEqual([]);
     const inUse = await run("restore", saved, `--data-dir=${folder}`);
     expect(inUse.err).toContain("not empty or could not be read");

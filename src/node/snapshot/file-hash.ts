@@ -4,11 +4,21 @@ import { createHash } from "node:crypto";
 import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk, DiskFile } from "../../io/disk.ts";
+import { isFolder } from "../../io/folder-access.ts";
+import { readAt } from "../../io/with-file.ts";
 
 const hashBytes = 32;
 /** A database is a multiple of it, so what is left over tells whether a hash follows. */
 const sectorBytes = 512;
 const readBytes = 1024 * 1024;
+/** How compressed files begin. */
+const packers = [
+  ["1f8b", "gzip"],
+  ["28b52ffd", "zstd"],
+  ["fd377a585a00", "xz"],
+  ["425a68", "bzip2"],
+  ["504b0304", "zip"],
+] as const;
 
 /** Whether a file of this size ends with a hash. */
 export function endsWithHash(sizeBytes: number): boolean {
@@ -27,7 +37,7 @@ export async function verifyFileHash(disk: Disk, path: string, isSkipped: boolea
     if (!endsWithHash(sizeBytes)) {
       throw new StatusError(
         Status.FAILED_PRECONDITION,
-        "snapshot missing hash but --skip-hash-check=false",
+        `snapshot missing hash but --skip-hash-check=false: ${await whyNoHash(file, path, sizeBytes)}`,
       );
     }
     const end = sizeBytes - hashBytes;
@@ -44,6 +54,17 @@ export async function verifyFileHash(disk: Disk, path: string, isSkipped: boolea
   }
 }
 
+/** etcd's words alone would send the owner of a file that is cut short to a flag that makes it worse. */
+async function whyNoHash(file: DiskFile, path: string, sizeBytes: number): Promise<string> {
+  if (sizeBytes === 0) return `${path} is empty`;
+  const head = (await readAt(file, 0, 6)).toString("hex");
+  const packer = packers.find(([magic]) => head.startsWith(magic))?.[1];
+  if (packer !== undefined) return `${path} is compressed with ${packer}; unpack it first`;
+  return sizeBytes % sectorBytes === 0
+    ? `give that flag if ${path} was copied from etcd's data directory; a saved snapshot of this size was cut short`
+    : `${path} was cut short, or is no snapshot`;
+}
+
 export async function hashOf(file: DiskFile, end: number): Promise<Buffer> {
   const hash = createHash("sha256");
   const buffer = Buffer.alloc(readBytes);
@@ -58,6 +79,10 @@ export async function hashOf(file: DiskFile, end: number): Promise<Buffer> {
 }
 
 async function openFile(disk: Disk, path: string): Promise<DiskFile> {
+  if (await isFolder(path)) {
+    const text = `${path} is a folder, not a snapshot; a folder of backups is restored by \`restore\``;
+    throw new StatusError(Status.INVALID_ARGUMENT, text);
+  }
   try {
     return await disk.open(path, "read");
   } catch (error) {
