@@ -53,6 +53,8 @@ export interface MemberDependencies {
   readonly databases?: DatabaseFiles;
   /** Keeps other members out of a data directory; a lock among the machine's processes when absent. */
   readonly lockFolder?: (dataDir: string, memberFolder: string) => Promise<FolderLock>;
+  /** Called when the folders are locked and nothing in them is read yet; the member does not open when it rejects. */
+  readonly beforeOpening?: () => Promise<void>;
   /** How it reaches other members; absent for a member that has none. */
   readonly createTransport?: (facts: TransportFacts) => Transport;
   readonly peerClient?: PeerClient;

@@ -51,6 +51,7 @@ export async function openMember(
   if (dataDir === undefined) return openLocked(options, dependencies, undefined);
   const lock = await lockMemberFolders(dataDir, options.walDir, dependencies);
   try {
+    await dependencies.beforeOpening?.();
     return await openLocked(options, dependencies, lock);
   } catch (error) {
     await lock.release();

@@ -24,10 +24,12 @@ import { CommandField } from "../node/replica-types.ts";
 import { Upkeep } from "../node/upkeep/upkeep.ts";
 import type { ServerInterceptor } from "../rpc/grpc/types.ts";
 import { ClientListeners } from "./client-listeners.ts";
+import { lowerEtcdBarrier, raiseEtcdBarrier } from "./etcd-barrier.ts";
 import { readTokenKeys } from "./member-auth.ts";
 import { MemberRemovedError } from "./member-removed.ts";
 import { memberServices } from "./member-services.ts";
 import { PeerNetwork } from "./peer-network.ts";
+import { tryClientAddresses } from "./try-addresses.ts";
 
 export interface RunningServer {
   /** Where it listens for clients, with the real ports. */
@@ -103,6 +105,7 @@ export async function startServer(
       uptimeMs: () => uptime() * 1000,
       disk,
       logger: log,
+      beforeOpening: () => tryClientAddresses(config),
       ...(config.discovery && { discover: discoverBy(config.discovery, log, options) }),
       trace: (line) => log.named("raft/raw-node").info(line),
       ...(config.upkeep.initialCorruptCheck && {
@@ -110,6 +113,7 @@ export async function startServer(
       }),
       ...parts.network?.dependencies,
     });
+    if (!options.memory) parts.barredDataDir = config.dataDir;
     const { replica } = parts.member;
     warnOfSlowApplies(replica, config, log);
     const failure = failureOf(parts.member);
@@ -136,6 +140,7 @@ export async function startServer(
       registerNetworkMetrics(services.registry, { memberId, metrics, peers });
     }
     parts.listeners = new ClientListeners(config, services, tls, log);
+    if (!options.memory) await raiseEtcdBarrier(config.dataDir);
     const clientUrls = await parts.listeners.open();
     const nativeUrls = await parts.listeners.openNative();
     const advertised = config.advertiseClientUrls.map((url) =>
@@ -147,6 +152,7 @@ export async function startServer(
     parts.upkeep = upkeepOf(replica, config, log, parts);
     parts.upkeep.start();
     if (!options.memory) {
+      await raiseEtcdBarrier(config.dataDir); // where etcd's database lay until now
       parts.logWatch = watchLogFolder(config.dataDir, config.walDir, { disk, clock }, (error) =>
         replica.fail(error),
       );
@@ -163,15 +169,19 @@ interface Parts {
   logWatch?: Timer;
   upkeep?: Upkeep;
   listeners?: ClientListeners;
+  barredDataDir?: string;
   member?: OpenedMember;
   readonly network: PeerNetwork | undefined;
   readonly clock: Clock;
 }
 
-async function closeAll({ logWatch, upkeep, listeners, member, network }: Parts): Promise<void> {
+async function closeAll(parts: Parts): Promise<void> {
+  const { logWatch, upkeep, listeners, barredDataDir, member, network } = parts;
   logWatch?.cancel();
   upkeep?.stop();
   await listeners?.close(drainMs);
+  // While the folder is still locked: afterwards the barrier could be the next member's.
+  if (barredDataDir !== undefined) await lowerEtcdBarrier(barredDataDir);
   try {
     await member?.close();
   } finally {

@@ -198,8 +198,19 @@ test("a member begins where an etcd's first start has failed", async () => {
   for (let start = 0; start < 2; start++) {
     await using portal = await Portal.start({ dataDir });
     await portal.client.put("a", "b");
+    await portal.close();
     expect(await readdir(join(memberFolder, "snap"))).toEqual(["db.adopted"]);
   }
+});
+
+test("an etcd can not open its database while a member runs, from the first start on", async () => {
+  const path = join(memberFolder, "snap/db");
+  for (let start = 0; start < 2; start++) {
+    await using _ = await Portal.start({ dataDir });
+    await expect(open(path, "a+")).rejects.toMatchObject({ code: "EISDIR" });
+  }
+  await mkdir(path); // as after kill -9
+  await expectServing();
 });
 
 test("a damaged database is named", async () => {

@@ -8,6 +8,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
 import { isLocked } from "../../io/file-locks.ts";
+import { isFolder } from "../../io/folder-access.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 import type { Log, LogSnapshot } from "../loop/log.ts";
@@ -50,7 +51,8 @@ export async function adoptEtcdData(
 ): Promise<Takeover | undefined> {
   const folder = join(memberFolder, "snap");
   const path = join(folder, etcdName);
-  if (!(await disk.exists(path))) return undefined;
+  // A folder is what a member that was killed has left to keep etcd away.
+  if (!(await disk.exists(path)) || (await isFolder(path))) return undefined;
   // In another container only the lock on the log is seen.
   if ((await isLocked(path)) || (lastSegment !== undefined && (await isLocked(lastSegment)))) {
     throw new StatusError(
