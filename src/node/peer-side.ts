@@ -8,6 +8,7 @@ import { Succession } from "./leadership/succession.ts";
 import type { RaftLoop } from "./loop/raft-loop.ts";
 import type { Membership, MembershipEffect } from "./members/membership.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
+import { SnapshotRetries } from "./snapshot/snapshot-retries.ts";
 
 export interface PeerSideParts {
   readonly memberId: bigint;
@@ -32,10 +33,14 @@ const removalDelayMs = 1000;
 export class PeerSide {
   readonly #parts: PeerSideParts;
   readonly #succession: Succession;
+  readonly #retries: SnapshotRetries;
 
   constructor(parts: PeerSideParts) {
     this.#parts = parts;
     this.#succession = new Succession({ ...parts, onWork: () => parts.loop.queueRun() });
+    this.#retries = new SnapshotRetries(parts.clock, (id, ok) =>
+      parts.loop.tell((raw) => raw.reportSnapshot(id, ok)),
+    );
   }
 
   /** Begins to reach the members, and `peers`, who are known before the log names them. */
@@ -46,7 +51,7 @@ export class PeerSide {
     for (const { ID, peerURLs } of this.#others()) transport.addPeer(ID, peerURLs);
     snapshots.start({
       appliedIndex: () => raw.applied,
-      onFailed: (id) => loop.tell((core) => core.reportSnapshot(id, false)),
+      onFailed: (id) => this.#retries.onEnded(id, false),
     });
     loop.isAlone = this.isAlone();
   }
@@ -71,7 +76,10 @@ export class PeerSide {
     }
     if (effect.kind === "added") transport.addPeer(effect.id, effect.peerUrls);
     else if (effect.kind === "updated") transport.updatePeer(effect.id, effect.peerUrls);
-    else if (effect.kind === "removed") transport.removePeer(effect.id);
+    else if (effect.kind === "removed") {
+      transport.removePeer(effect.id);
+      this.#retries.forget(effect.id);
+    }
   }
 
   /** The members are others than before, as after a snapshot. */
@@ -100,7 +108,7 @@ export class PeerSide {
       onGone: (id) => this.#succession.onGone(id),
       onSnapshotSent: (id, ok) => {
         snapshots.onSent(id);
-        loop.tell((raw) => raw.reportSnapshot(id, ok));
+        this.#retries.onEnded(id, ok);
       },
       isRemoved: (id) => membership.isRemoved(id),
       onRemovedFromCluster: () => this.#parts.onRemoved(),
