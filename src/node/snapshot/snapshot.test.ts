@@ -488,9 +488,7 @@ test("a reader has its file for itself, and leaves nothing", async () => {
   await expect(snapshots.open(signal)).rejects.toMatchObject({ code: 8 });
   databases.free = 16 * 1024 * 1024; // A small store needs no large disk.
   await (await snapshots.open(signal)).close();
-  const cancelled = new AbortController();
-  cancelled.abort();
-  await expect(snapshots.open(cancelled.signal)).rejects.toThrow(/cancelled/);
+  await expect(snapshots.open(AbortSignal.abort())).rejects.toThrow(/cancelled/);
   expect(await disk.list("/m/snap")).toHaveLength(3);
   // The other readers' process dies; a received file was not taken over either.
   for (const name of ["0000000000000010.snap.db", "0000000000000011.snap.db.1e1c.part", "kept"]) {
