@@ -3,7 +3,12 @@
 import type { Command } from "commander";
 import type { Client } from "../../client/client.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
-import { type AskEndpoint, checkHealth, gatherReport } from "./cluster-report.ts";
+import {
+  type AskEndpoint,
+  type ClusterReport,
+  checkHealth,
+  gatherReport,
+} from "./cluster-report.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "./command-run.ts";
 
 export function clusterCommand(cli: Cli, program: Command): Command {
@@ -59,11 +64,23 @@ async function health(run: CommandRun): Promise<void> {
     report: await gatherReport(client, askVia(run)),
     canCommit: await tryRead(client, run),
   }));
-  const checks = checkHealth(report, canCommit);
+  const stuck = canCommit === true ? await findStuck(report, run) : [];
+  const checks = checkHealth(report, canCommit, stuck);
   await run.cli.print(printer.clusterHealth(checks));
   if (checks.some(({ verdict }) => verdict === "failed")) {
     throw new CommandError(ExitCode.error, "unhealthy cluster");
   }
+}
+
+/** The names of voters that answer no linearizable read. One that lags for good may lag by a few entries only. */
+async function findStuck({ members }: ClusterReport, run: CommandRun): Promise<string[]> {
+  const voters = members.filter(({ role }) => role === "leader" || role === "follower");
+  const reads = await Promise.all(
+    voters.map(({ endpoint }) =>
+      askVia(run)(endpoint, (client) => tryRead(client, run)).catch(() => false),
+    ),
+  );
+  return voters.filter((_, at) => reads[at] !== true).map(({ member }) => member.name);
 }
 
 function askVia(run: CommandRun): AskEndpoint {

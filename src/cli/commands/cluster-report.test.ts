@@ -59,6 +59,13 @@ test("one of three gone is a warning, two are a failure", () => {
   expect(found).toEqual({ ...well, quorum: "failed", leader: "failed", reads: "failed" });
 });
 
+test("a member that answers no read is a warning, however little it lags", () => {
+  const checks = checkHealth(report(member(1, {}), member(2, {}), member(3, {})), true, ["m3"]);
+  expect(checks.filter(({ verdict }) => verdict !== "ok")).toMatchObject([
+    { name: "reads", verdict: "warning", text: "a linearizable read was answered, but not by m3" },
+  ]);
+});
+
 test("a full disk is seen at any member", () => {
   const full = member(2, { errors: ["the disk is full: no space left for the log"] });
   const check = { name: "alarms", verdict: "failed", text: "the disk of m2 is full" };

@@ -113,17 +113,19 @@ export interface HealthCheck {
 const lagWarning = 10_000;
 const quotaWarning = 0.8;
 
-/** `canCommit`: a linearizable read was answered; else why not. */
-export function checkHealth(report: ClusterReport, canCommit: true | string): HealthCheck[] {
+/**
+ * `canCommit`: a linearizable read was answered; else why not. `stuck`: the names of members that tell their status but
+ * answer no such read, as one that has no room for a snapshot.
+ */
+export function checkHealth(
+  report: ClusterReport,
+  canCommit: true | string,
+  stuck: readonly string[] = [],
+): HealthCheck[] {
   return [
     checkQuorum(report),
     checkLeader(report),
-    {
-      name: "reads",
-      verdict: canCommit === true ? "ok" : "failed",
-      text: `a linearizable read was ${canCommit === true ? "" : "not "}answered`,
-      ...(canCommit !== true && { details: [canCommit] }),
-    },
+    checkReads(canCommit, stuck),
     checkAlarms(report),
     checkLag(report),
     checkSpace(report),
@@ -159,6 +161,18 @@ function checkLeader(report: ClusterReport): HealthCheck {
   if (astray.length === 0) return { name: "leader", verdict: "ok", text };
   const names = astray.map(({ member }) => member.name).join(", ");
   return { name: "leader", verdict: "warning", text: `${text}, but not to ${names}` };
+}
+
+function checkReads(canCommit: true | string, stuck: readonly string[]): HealthCheck {
+  const name = "reads";
+  if (canCommit !== true) {
+    const text = "a linearizable read was not answered";
+    return { name, verdict: "failed", text, details: [canCommit] };
+  }
+  const text = "a linearizable read was answered";
+  if (stuck.length === 0) return { name, verdict: "ok", text };
+  const details = stuck.map((member) => `${member}: not caught up, or cut off; see its log`);
+  return { name, verdict: "warning", text: `${text}, but not by ${stuck.join(", ")}`, details };
 }
 
 function checkAlarms({ members, alarms }: ClusterReport): HealthCheck {
