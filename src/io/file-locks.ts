@@ -1,5 +1,6 @@
 // Whether another program has locked a file. Node can not lock files itself, but Linux lists all locks.
 
+import { execFile } from "node:child_process";
 import { readFile, stat } from "node:fs/promises";
 
 /**
@@ -16,6 +17,24 @@ export async function isLocked(path: string): Promise<boolean> {
   } catch {
     return false;
   }
+}
+
+/** F_GETLK (5) for a write lock (1) on the whole file, with the struct flock of 64-bit Linux; 2 is F_UNLCK. */
+const askForRecordLock = `
+  open(F, "<", $ARGV[0]) or exit; $lock = pack("s x30", 1);
+  fcntl(F, 5, $lock) and unpack("s", $lock) != 2 and print "locked"`;
+
+/**
+ * As `isLocked`, and also for a record lock (fcntl) of a process in another container, which Linux does not list: where
+ * there is a Perl, that asks the kernel.
+ */
+export async function hasRecordLock(path: string): Promise<boolean> {
+  if (process.platform !== "linux" || !(await stat(path).catch(() => undefined))) return false;
+  if (await isLocked(path)) return true;
+  return new Promise((resolve) => {
+    const words = ["-e", askForRecordLock, "--", path];
+    execFile("perl", words, { timeout: 5000 }, (_, stdout) => resolve(stdout === "locked"));
+  });
 }
 
 /** As the kernel prints it; the number has the bits of both parts mixed, see makedev(3). */

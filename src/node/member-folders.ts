@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { repeat } from "../base/repeat.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { Timer } from "../io/clock.ts";
+import { hasRecordLock } from "../io/file-locks.ts";
 import { type FolderLock, lockFolder } from "../io/folder-lock.ts";
 import type { MemberDependencies } from "./member-options.ts";
 
@@ -34,6 +35,15 @@ export async function lockMemberFolders(
     const text = `Cannot open the log in ${walDir}: another process is using it. Stop that process, or give each member a --wal-dir of its own.`;
     throw new StatusError(error.code, text, { cause: error });
   }
+}
+
+/** A member of format 1 has no lock of ours that another container sees, but LMDB has one on this file. */
+export async function refuseOlderMember(dataDir: string): Promise<void> {
+  if (!(await hasRecordLock(join(dataDir, "member", "db-lock")))) return;
+  throw new StatusError(
+    Status.FAILED_PRECONDITION,
+    `Cannot open data directory ${dataDir}: an older Portal is using it, perhaps in another container. Stop that process, or choose another --data-dir.`,
+  );
 }
 
 /** Writes to a log that was removed still succeed, and nobody will ever read them. */
