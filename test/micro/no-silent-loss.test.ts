@@ -340,5 +340,10 @@ test("a service is found as soon as it has started, before the watch tells of it
   await expect(caller.today()).rejects.toThrow("Cannot find the service");
   await using service = new Service(menu, soup, { registry, propagateMs: 1 });
   await service.start();
+  expect(await Promise.all([caller.today(), caller.today()])).toEqual(["soup", "soup"]);
+  for (const record of await registry.getService("menu")) {
+    await cached.deregister(record);
+    await registry.register(record);
+  }
   expect(await caller.today()).toBe("soup");
 });

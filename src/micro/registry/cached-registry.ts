@@ -35,8 +35,6 @@ export interface CachedRegistryDependencies {
 /** A registry that is away is not asked more often, whatever the number of calls. */
 const retryMs = 5_000;
 const namesMs = 1_000;
-/** Between two reads for a service that seems to have no node. */
-const doubtMs = 1_000;
 
 const rules = new PartRules<CachedRegistryOptions & Surroundings>("a CachedRegistry", {
   staleMs: Kind.timeout,
@@ -104,14 +102,11 @@ export class CachedRegistry implements Registry {
       await service.read();
       return service.versions;
     }
-    if (service.versions.length === 0 && now - service.doubtedAtMs >= doubtMs) {
-      // The watch may be a moment behind a service that has just started.
-      service.doubtedAtMs = now;
-      await service.read().catch((error: unknown) => this.#warn(name, error));
-      if (service.versions.length > 0) return service.versions;
-    }
+    if (service.versions.length === 0)
+      await service.confirmAbsence().catch((error: unknown) => this.#warn(name, error));
     const { refreshMs = 60_000, staleMs = 600_000 } = this.#options;
-    const ageMs = now - (service.isWatched ? Math.max(readAtMs, this.#answeredAtMs) : readAtMs);
+    const heardAtMs = service.readAtMs ?? readAtMs;
+    const ageMs = now - (service.isWatched ? Math.max(heardAtMs, this.#answeredAtMs) : heardAtMs);
     if (ageMs < refreshMs) return service.versions;
     const isDue = now - service.askedAtMs >= retryMs;
     if (ageMs < staleMs) {

@@ -20,11 +20,12 @@ export interface CachedServiceDependencies {
   readonly onAnswer: () => void;
 }
 
+/** Names that do not exist may come from outside, with every call. */
+const confirmMs = 1_000;
+
 export class CachedService {
   readonly name: string;
   usedAtMs = 0;
-  /** When it was last read because it had no node. */
-  doubtedAtMs = Number.NEGATIVE_INFINITY;
   readonly #registry: Registry;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -36,6 +37,7 @@ export class CachedService {
   #reading: Promise<void> | undefined;
   #readAtMs: number | undefined;
   #askedAtMs = Number.NEGATIVE_INFINITY;
+  #confirmedAtMs = Number.NEGATIVE_INFINITY;
   #isWatched = false;
 
   constructor(name: string, dependencies: CachedServiceDependencies) {
@@ -75,6 +77,14 @@ export class CachedService {
     return this.#reading;
   }
 
+  /** For a service without a node: the watch may be a moment behind one that has just started. */
+  async confirmAbsence(): Promise<void> {
+    const nowMs = this.#clock.now();
+    if (nowMs - this.#confirmedAtMs < confirmMs) return this.#reading;
+    this.#confirmedAtMs = nowMs;
+    return this.read();
+  }
+
   /** Ahead of the watch, for nodes that this process has deregistered. */
   remove(service: ServiceRecord): void {
     const nodes = service.nodes.filter((node) => {
@@ -112,6 +122,7 @@ export class CachedService {
   }
 
   #change({ type, service }: RegistryEvent): void {
+    this.#confirmedAtMs = Number.NEGATIVE_INFINITY;
     for (const node of service.nodes) {
       if (type === "delete") this.#table.delete(this.name, node.id);
       else this.#table.put({ ...service, nodes: [node] });
