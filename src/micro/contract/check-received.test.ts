@@ -31,3 +31,11 @@ test.each(["soon", "5", "2030-02-30", "2030-13-01", "2030-02-28T10:00"])(
 test("the schema's own rules hold for what is restored", async () => {
   await expect(echo(z.date().max(new Date(0), "too late"), at)).rejects.toThrow("valid: too late");
 });
+
+test.each([8.64e15, -8.64e15])(
+  "the date at %d, which programs use for never, arrives",
+  async (ms) => {
+    const date = new Date(ms);
+    expect(await echo(z.date(), date)).toEqual(date);
+  },
+);

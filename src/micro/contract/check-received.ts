@@ -13,7 +13,7 @@ interface Issue extends StandardSchemaV1.Issue {
 
 /** A schema may come to further parts once the first ones pass. */
 const roundsMax = 3;
-const isoDate = /^(\d{4}-\d\d-\d\d)(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/;
+const isoDate = /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/;
 const wantedType = /(?:^|[(|] ?|an? |of |or )(date|bigint|uint8array|buffer)\b(?! string)/i;
 
 /** As `checkMessage`; changes `message` in place. */
