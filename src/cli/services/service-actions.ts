@@ -1,6 +1,7 @@
 // What `portal services ...` does.
 
 import { StatusError, statusName } from "../../base/status.ts";
+import { PortalError } from "../../client/errors.ts";
 import { repliesAreStreamed, requestsAreStreamed } from "../../micro/call/call.ts";
 import { findEndpoint } from "../../micro/client/found-endpoint.ts";
 import { NetworkClient } from "../../micro/client/network-client.ts";
@@ -47,6 +48,8 @@ export async function call(run: CommandRun, words: string[], flags: CallFlags): 
 export async function watch(run: CommandRun, words: string[]): Promise<void> {
   const [service] = words;
   await withRegistry(run, async (registry) => {
+    // A watch waits for a store that is not there, without a word.
+    await (service === undefined ? registry.listServices() : registry.getService(service));
     using interruption = onInterrupt();
     const { signal } = interruption;
     const options = service === undefined ? { signal } : { signal, service };
@@ -129,11 +132,20 @@ export async function withRegistry(
     const client = new NetworkClient({ registry });
     try {
       await use(registry, client);
+    } catch (error) {
+      throw forPeople(error);
     } finally {
       await client.close();
       await registry.close();
     }
   });
+}
+
+/** The store's own failure is explained as for every other command; anything else would be printed with its stack. */
+function forPeople(error: unknown): unknown {
+  if (!(error instanceof StatusError) || error instanceof PortalError) return error;
+  if (error.cause instanceof PortalError) return error.cause;
+  return new CommandError(ExitCode.error, error.message);
 }
 
 export function screenOf(run: CommandRun) {

@@ -15,6 +15,7 @@ const greeter = defineService("greeter", {
 });
 
 let portal: Portal;
+let guarded: Portal;
 let registry: PortalRegistry;
 let service: Awaited<ReturnType<typeof startGreeter>>;
 const startGreeter = async (id: string) => {
@@ -41,11 +42,17 @@ beforeAll(async () => {
   portal = await Portal.start({ memory: true });
   registry = new PortalRegistry(portal.client);
   service = await startGreeter("greeter-1");
+  guarded = await Portal.start({ memory: true });
+  await guarded.client.auth.userAdd("root", { noPassword: true });
+  await guarded.client.auth.roleAdd("root");
+  await guarded.client.auth.userGrantRole("root", "root");
+  await guarded.client.auth.enable();
 });
 afterAll(async () => {
   await service.stop();
   await registry.close();
   await portal.close();
+  await guarded.close();
 });
 
 async function run(argv: readonly string[], stdin = "") {
@@ -85,6 +92,26 @@ test("what goes wrong is said", async () => {
   expect(await run(["call", "greeter", "hello", "{name"])).toMatchObject({ exitCode: 128 });
   expect(await run(["call", "greeter"])).toMatchObject({ exitCode: 128 });
 });
+
+test.each(["call shop buy", "call greeter bye", "stats shop", "logs shop", "trace shop"])(
+  "%s names what there is instead, in one line",
+  async (line) => {
+    expect(await run(line.split(" "))).toMatchObject({
+      exitCode: 1,
+      err: expect.stringMatching(/^Error: (Cannot find|The service) .*greeter.*\n$/),
+    });
+  },
+);
+
+test.each(["list", "watch", "call greeter hello", "stats greeter"])(
+  "%s says when the store does not let it in",
+  async (line) => {
+    const { io, err } = testIo();
+    const argv = ["services", ...line.split(" "), `--endpoints=${guarded.endpoints.join(",")}`];
+    expect(await runCommandLine(argv, io)).toBe(1);
+    expect(err()).toMatch(/^Error: .*\nHint: authentication is on.*\n$/);
+  },
+);
 
 test("lines are calls, and a wrong one does not end it", async () => {
   const lines = ['greeter hello {"name": "Ann"}', "greeter hello", "list", "exit", "never read"];
