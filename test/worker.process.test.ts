@@ -102,6 +102,14 @@ test("threads are ready together, fail alone, and end in order", async () => {
   expect(instance.facts).toMatchObject({ exitCode: 0 });
 });
 
+test.each([1, 3])("a module that none of its %i threads can load fails", async (threadCount) => {
+  const run = { module: "test/support/not-there.mjs", threadCount };
+  const { instance, log } = await start({ run, restart: { minDelayMs: 60_000 } });
+  await vi.waitFor(() => expect(instance.facts).toMatchObject({ exitCode: 1 }), patience);
+  expect(instance.facts.ready).toBe(false);
+  expect(log()).toContain("Cannot find module");
+});
+
 test("a thread that follows nothing but its configuration ends at once", async () => {
   const run = { module: "test/support/worker-listener.mjs" };
   const { instance, log } = await start({ run, checks: readyByMessage });

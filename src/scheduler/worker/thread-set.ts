@@ -1,5 +1,5 @@
 // A module as several threads of one process: each is started again by itself when it ends or hangs, and all of them speak
-// to the agent as one.
+// to the agent as one. When the last one that runs fails, the process ends, and the agent's rules apply.
 
 import { MessageChannel, Worker as NodeThread } from "node:worker_threads";
 import type { Clock, Timer } from "../../io/clock.ts";
@@ -123,8 +123,13 @@ export class ThreadSet {
       place.outcome = succeeded ? "succeeded" : "failed";
       return this.#exitWhenDone();
     }
-    const delayMs = place.policy.next(clock.now(), clock.now() - place.startedMs);
     const how = `thread ${place.index} ended with exit code ${code}`;
+    // The agent would take a process without threads for healthy. Where one has done its part of a job, that is kept.
+    if (!succeeded && this.#places.every(({ thread, outcome }) => !thread && !outcome)) {
+      report(`${how}, and no other runs: the process ends`);
+      return this.#dependencies.exit(1);
+    }
+    const delayMs = place.policy.next(clock.now(), clock.now() - place.startedMs);
     if (delayMs === undefined) {
       report(`${how}, too often: the process ends`);
       return this.#dependencies.exit(1);
