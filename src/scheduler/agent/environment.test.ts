@@ -26,3 +26,8 @@ test("a key in another encoding is named, not passed on as something else", asyn
   await expect(saved("latin1")).rejects.toThrow(/key word .* is not UTF-8/);
   await expect(saved("utf16le")).rejects.toThrow(/UTF-16/);
 });
+
+test("a missing key is named with a command in backticks, which the command line spells as it was run", async () => {
+  const waiting = resolve({ secrets: { WORD: "other" } });
+  await expect(waiting).rejects.toThrow("`portal put other VALUE`");
+});

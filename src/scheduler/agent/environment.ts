@@ -68,7 +68,7 @@ export function refuseValue(value: Uint8Array): string | undefined {
 
 function toText(variable: string, key: string, value: Uint8Array | undefined): string {
   if (value === undefined) {
-    const hint = `Write it (portal put ${key} ...), and the worker starts`;
+    const hint = `Write it (\`portal put ${key} VALUE\`), and the worker starts`;
     throw new EnvironmentError(`Waits for the key ${key}, whose value is for ${variable}. ${hint}`);
   }
   const refusal = refuseValue(value);
