@@ -33,7 +33,8 @@ test.each([["docs/client.md", 6]])("%s prints what it says", async (name, blocks
   try {
     const blocks = [...page.matchAll(/^```js\n(.*?)^```$/gms)];
     expect(blocks.length).toBeGreaterThanOrEqual(blocksMin);
-    for (const [, code] of blocks) {
+    // A reader runs the program again and again, on the same store.
+    for (const [, code] of [...blocks, ...blocks]) {
       const promised = [...(code as string).matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]);
       expect(await runBlock(code as string, portal.client), code).toEqual(promised);
     }
