@@ -2,8 +2,10 @@
 
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
+import { z } from "zod";
 import { plannerElection, prefixes } from "./keys.ts";
 import { jsonSchemaOf, recordSchemas } from "./schemas.ts";
+import { workerSpecSchema } from "./worker-spec.ts";
 
 const page = readFileSync(new URL("../../../docs/scheduler-keys.md", import.meta.url), "utf8");
 const rows = page.split("\n").filter((line) => line.startsWith("| `scheduler"));
@@ -24,6 +26,21 @@ test("the page about keys has a row for each kind, which names all its fields", 
   expect(rows).toHaveLength(Object.keys(recordSchemas).length + 2);
   expect(page).toContain(`| \`${plannerElection}/`);
   expect(page).toContain(`| \`${prefixes.logChunks}`);
+});
+
+test("the page about the worker file names every field", () => {
+  const text = readFileSync(
+    new URL("../../../docs/scheduler/worker-file.md", import.meta.url),
+    "utf8",
+  );
+  const { properties = {} } = z.toJSONSchema(workerSpecSchema, { io: "input" });
+  const fields = Object.entries(properties).flatMap(([name, schema]) => {
+    const { anyOf, ...own } = schema as z.core.JSONSchema.JSONSchema;
+    const inner = (anyOf ?? [own]).flatMap((form) => Object.keys(form.properties ?? {}));
+    return inner.length > 0 ? inner.map((field) => `${name}.${field}`) : [name];
+  });
+  expect(fields).toContain("run.threadCount");
+  expect(fields.filter((field) => !text.includes(`\`${field}\``))).toEqual([]);
 });
 
 test("each kind has a JSON schema", () => {
