@@ -23,6 +23,7 @@ import {
   isInstalled,
   lockHash,
   packageCommand,
+  requireNode,
   root,
   say,
 } from "./support.mjs";
@@ -161,5 +162,6 @@ function breakStaleLock() {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  requireNode();
   ensureBuilt({ force: process.argv.includes("--force") });
 }

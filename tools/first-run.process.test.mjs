@@ -82,6 +82,18 @@ test.each([
   expect(run(root, ["node", script, flag]).output).toMatch(/^Usage:\s+npm /m);
 });
 
+test.each(["start", "build", "test", "cluster", "package", "sim"])(
+  "npm run %s names the Node that it needs",
+  (script) => {
+    const old = 'Object.defineProperty(process, "versions", { value: { node: "18.20.8" } })';
+    const command = ["node", `--import=data:text/javascript,${old}`, `tools/${script}.mjs`];
+    expect(run(bareClone(), command)).toEqual({
+      status: 1,
+      output: expect.stringMatching(/^portal: Portal needs Node 20.19 or newer; this is 18.20.8/),
+    });
+  },
+);
+
 test("a cluster whose port is taken leaves its folder free for other ports", async () => {
   const other = createServer().listen(0, "127.0.0.1");
   onTestFinished(() => void other.close());
