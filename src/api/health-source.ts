@@ -18,7 +18,8 @@ export function healthSourceOf(replica: Replica, timeoutMs: number): HealthSourc
     hasLeader: () => replica.status().leader !== 0n,
     isLearner: () => replica.status().isLearner,
     async read(serializable) {
-      if (!replica.isReady) throw new Error(EtcdErrors.stopped.message);
+      if (replica.isStopped) throw new Error(EtcdErrors.stopped.message);
+      if (!replica.isReady) throw new Error("the member is still starting");
       if (!serializable) await within(timeoutMs, replica.readIndexAsync());
       replica.store.getCurrent(anyKey);
     },

@@ -5,7 +5,9 @@ import { expect, onTestFinished, test } from "vitest";
 import { createLogger } from "../base/log.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { systemError } from "../io/disk-memory.ts";
+import { ManualClock } from "../io/testing/manual-clock.ts";
 import { EtcdErrors } from "../wire/errors.ts";
+import { DiskTroubles } from "./disk-troubles.ts";
 import type { MemberOptions } from "./open-member.ts";
 import { MemberWorld } from "./testing/member-world.ts";
 
@@ -80,4 +82,22 @@ test("without a descriptor for the log writes wait, and nobody speaks of a full 
   ]);
   await world.reopen();
   expect(world.all()).toHaveLength(3);
+});
+
+test("no room for a snapshot is told until one is saved, or none comes any more", async () => {
+  const clock = new ManualClock();
+  const logger = createLogger({ level: "warn", format: "json", write() {}, now: () => 0 });
+  const troubles = new DiskTroubles({ clock, logger });
+  troubles.onSnapshotFailed(new Error("unexpected EOF"));
+  expect(troubles.fullDisk).toBeUndefined();
+  troubles.onSnapshotFailed(systemError("ENOSPC", "file"));
+  troubles.tick();
+  expect(troubles.fullDisk).toBe("the disk is full: no space left for a snapshot");
+  troubles.onSnapshotSaved();
+  expect(troubles.fullDisk).toBeUndefined();
+  troubles.onSnapshotFailed(new Error("cannot build", { cause: unnamedQuota }));
+  expect(troubles.fullDisk).toBeDefined();
+  await clock.advance(60_000);
+  troubles.tick();
+  expect(troubles.fullDisk).toBeUndefined();
 });

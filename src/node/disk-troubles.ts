@@ -11,11 +11,14 @@ import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
 /** Longer than the log's writer waits between tries: while it fails by itself, no probe is needed. */
 const probeMs = 1000;
 const reminderMs = 60_000;
+/** A leader offers a snapshot again within seconds. When none has failed for so long, none is needed any more. */
+const snapshotQuietMs = 60_000;
 
 const makeRoom = "make room on that disk; nothing is lost, and the member goes on by itself";
 const troubles = {
   logFull: { text: "the disk is full: no space left for the log", hint: makeRoom },
   databaseFull: { text: "the disk is full: no space left for the database", hint: makeRoom },
+  snapshotFull: { text: "the disk is full: no space left for a snapshot", hint: makeRoom },
   noDescriptors: {
     text: "too many open files: the log can not begin its next file",
     hint: "raise the limit (ulimit -n, LimitNOFILE); writes wait until a descriptor is free",
@@ -27,7 +30,7 @@ const troubles = {
 } as const;
 
 type Trouble = keyof typeof troubles;
-type Place = "log" | "database";
+type Place = "log" | "database" | "snapshot";
 
 export class DiskTroubles {
   readonly #clock: Clock;
@@ -38,6 +41,7 @@ export class DiskTroubles {
   #logRefusal: WalRefusedError | undefined;
   #probeAtMs = 0;
   #flushTrouble: Trouble | undefined;
+  #snapshotRefusedMs: number | undefined;
 
   constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
     this.#clock = clock;
@@ -47,7 +51,8 @@ export class DiskTroubles {
   /** In words for clients, so without paths; undefined while there is room. */
   get fullDisk(): string | undefined {
     if (this.#logRefusal instanceof WalFullError) return troubles.logFull.text;
-    return this.isDatabaseFull ? troubles.databaseFull.text : undefined;
+    if (this.isDatabaseFull) return troubles.databaseFull.text;
+    return this.#snapshotRefusedMs === undefined ? undefined : troubles.snapshotFull.text;
   }
 
   /** The last flush found no space. */
@@ -66,8 +71,7 @@ export class DiskTroubles {
   }
 
   onFlushFailed(error: unknown): void {
-    const isExhausted = error instanceof StatusError && error.code === Status.RESOURCE_EXHAUSTED;
-    this.#flushTrouble = isExhausted || isNoSpace(error) ? "databaseFull" : "flushFailed";
+    this.#flushTrouble = lacksSpace(error) ? "databaseFull" : "flushFailed";
     this.#tell("database", this.#flushTrouble, error);
   }
 
@@ -76,8 +80,28 @@ export class DiskTroubles {
     this.#tellEnd("database");
   }
 
-  /** Looks whether the log's trouble is over. A write that works is no sign: it may go where zeros were laid ahead. */
+  /** The leader's snapshot could not be saved, or no database be built from it. */
+  onSnapshotFailed(error: unknown): void {
+    if (!lacksSpace(error) && !lacksSpace((error as Error | undefined)?.cause)) return;
+    this.#snapshotRefusedMs = this.#clock.now();
+    this.#tell("snapshot", "snapshotFull", error);
+  }
+
+  onSnapshotSaved(): void {
+    this.#snapshotRefusedMs = undefined;
+    this.#tellEnd("snapshot");
+  }
+
   tick(): void {
+    const refusedMs = this.#snapshotRefusedMs;
+    if (refusedMs !== undefined && this.#clock.now() - refusedMs >= snapshotQuietMs) {
+      this.#snapshotRefusedMs = undefined;
+    }
+    this.#probeLog();
+  }
+
+  /** Looks whether the log's trouble is over. A write that works is no sign: it may go where zeros were laid ahead. */
+  #probeLog(): void {
     const refusal = this.#logRefusal;
     if (refusal === undefined || this.#clock.now() < this.#probeAtMs) return;
     this.#probeAtMs = this.#clock.now() + probeMs;
@@ -101,4 +125,9 @@ export class DiskTroubles {
   #tellEnd(place: Place): void {
     if (this.#told.delete(place)) this.#logger.warn(`the ${place} can be written again`);
   }
+}
+
+function lacksSpace(error: unknown): boolean {
+  const isExhausted = error instanceof StatusError && error.code === Status.RESOURCE_EXHAUSTED;
+  return isExhausted || isNoSpace(error);
 }

@@ -4,6 +4,7 @@
 import type { Clock } from "../io/clock.ts";
 import type { Transport, TransportHandler } from "../peer/types.ts";
 import type { RawNode } from "../raft/raw-node.ts";
+import type { DiskTroubles } from "./disk-troubles.ts";
 import { Succession } from "./leadership/succession.ts";
 import type { RaftLoop } from "./loop/raft-loop.ts";
 import type { Membership, MembershipEffect } from "./members/membership.ts";
@@ -18,6 +19,7 @@ export interface PeerSideParts {
   readonly transport: Transport;
   readonly membership: Membership;
   readonly snapshots: SnapshotExchange;
+  readonly diskTroubles: DiskTroubles;
   /** The cluster has removed this member. */
   onRemoved(): void;
 }
@@ -101,7 +103,7 @@ export class PeerSide {
   }
 
   #handler(): TransportHandler {
-    const { loop, snapshots, membership } = this.#parts;
+    const { loop, snapshots, membership, diskTroubles } = this.#parts;
     return {
       onMessages: (messages) => loop.receive(messages),
       onUnreachable: (id) => loop.tell((raw) => raw.reportUnreachable(id)),
@@ -115,8 +117,10 @@ export class PeerSide {
       snapshotPath: (index) => snapshots.pathFor(index),
       onSnapshot: async (message, path) => {
         await snapshots.received(message, path);
+        diskTroubles.onSnapshotSaved();
         loop.receive([message]);
       },
+      onSnapshotFailed: (error) => diskTroubles.onSnapshotFailed(error),
     };
   }
 }

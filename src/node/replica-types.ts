@@ -133,6 +133,8 @@ export interface Replica {
   readonly leaderlessSinceMs: number | undefined;
   /** True once the member has published itself and serves. */
   readonly isReady: boolean;
+  /** It is closing, or has failed. */
+  readonly isStopped: boolean;
   /** Leases by the leader's clock, whoever that is. */
   readonly leaseCalls: {
     renew(id: bigint): Promise<number>;

@@ -145,14 +145,15 @@ export class MemberReplica implements Replica {
         onFailed: (error) => this.fail(error),
       },
     });
+    this.#housekeeping = new Housekeeping(this, options, parts);
     this.#peerSide = new PeerSide({
       ...parts,
+      diskTroubles: this.#housekeeping.disk,
       memberId: options.memberId,
       loop: this.#loop,
       onRemoved: () => this.onRemoved?.(),
     });
     parts.store.onDamage = (error) => this.fail(error);
-    this.#housekeeping = new Housekeeping(this, options, parts);
     this.#space = new SpaceGate(options, parts, this.#housekeeping);
     this.#duties = clusterDuties(options, parts, {
       replica: this,
@@ -164,6 +165,10 @@ export class MemberReplica implements Replica {
 
   get isReady(): boolean {
     return this.#ready;
+  }
+
+  get isStopped(): boolean {
+    return this.#failure !== undefined || this.#closing !== undefined;
   }
 
   /** Of the last entry that is applied. */
@@ -249,7 +254,7 @@ export class MemberReplica implements Replica {
       reader.onReadable();
       return;
     }
-    const refusal = this.#failure || this.#closing ? EtcdErrors.stopped : undefined;
+    const refusal = this.isStopped ? EtcdErrors.stopped : undefined;
     if (refusal || !this.#reads.add(reader, this.#clock.now())) {
       const { code, message } = refusal ?? EtcdErrors.tooManyRequests;
       reader.fail(code, message);
@@ -363,7 +368,7 @@ export class MemberReplica implements Replica {
   /** False: it may work later, since a leader or a quorum may come back, or it was in a snapshot, unnoticed. */
   #proposeOnce(field: CommandField, message: Uint8Array): Promise<boolean> {
     const failed = (error: unknown) => {
-      if (this.#failure || this.#closing || this.#loop.isAlone) throw error;
+      if (this.isStopped || this.#loop.isAlone) throw error;
       return false;
     };
     const outcome = this.proposeAsync(field, message).then(() => true, failed);
@@ -404,13 +409,13 @@ export class MemberReplica implements Replica {
   }
 
   #refusal(): EtcdError | undefined {
-    if (this.#failure || this.#closing) return EtcdErrors.stopped;
+    if (this.isStopped) return EtcdErrors.stopped;
     if (!this.#proposals.hasRoom) return EtcdErrors.tooManyRequests;
     return this.#loop.isLogFull ? EtcdErrors.noSpace : undefined;
   }
 
   async #proposeConfChange(change: ConfChangeRequest): Promise<void> {
-    if (this.#failure || this.#closing) throw toStatusError(EtcdErrors.stopped);
+    if (this.isStopped) throw toStatusError(EtcdErrors.stopped);
     this.#loop.queueRun();
     await outcomeOf((proposer) => this.#proposals.addConfChange(change, proposer));
   }

@@ -89,6 +89,7 @@ export class SnapshotReceiver {
     } catch (error) {
       counters.snapshotReceiveFailures.value++;
       log.warn("failed to save incoming database snapshot", { ...from, error });
+      handler.onSnapshotFailed?.(error);
       return { status: 500, text: `failed to save KV snapshot (${(error as Error).message})` };
     } finally {
       counters.snapshotReceivesUnderWay--;

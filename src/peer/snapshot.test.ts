@@ -147,6 +147,7 @@ test("a disk that fails leaves nothing behind", async () => {
   one.transport.sendSnapshot(snapshotMessage(), file);
   await until(() => one.handler.snapshotsSent.length === 1);
   expect(await received(two)).toEqual([]);
+  expect(two.handler.snapshotFailures).toEqual([new Error("EIO")]);
   failing = false;
   one.transport.sendSnapshot(snapshotMessage(), file);
   await until(() => one.handler.snapshotsSent.length === 2);

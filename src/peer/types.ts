@@ -24,6 +24,8 @@ export interface TransportHandler {
   snapshotPath(index: number): string | undefined;
   /** Resolves when the snapshot has been taken over by the core; the sender is told then. */
   onSnapshot(message: Message, path: string, sizeBytes: number): Promise<void>;
+  /** A snapshot could not be saved, or `onSnapshot` has rejected. */
+  onSnapshotFailed?(error: unknown): void;
 }
 
 export interface PeerHealth {

@@ -24,6 +24,7 @@ export class RecordingHandler implements TransportHandler {
   removedNotices = 0;
   snapshotFolder: string | undefined = undefined;
   readonly gone: bigint[] = [];
+  readonly snapshotFailures: unknown[] = [];
   onBatch: ((messages: readonly Message[]) => void) | undefined = undefined;
   onSnapshotHook: (() => Promise<void>) | undefined = undefined;
 
@@ -53,6 +54,9 @@ export class RecordingHandler implements TransportHandler {
   async onSnapshot(message: Message, path: string, sizeBytes: number): Promise<void> {
     await this.onSnapshotHook?.();
     this.snapshots.push({ message, path, sizeBytes });
+  }
+  onSnapshotFailed(error: unknown): void {
+    this.snapshotFailures.push(error);
   }
 }
 
