@@ -28,3 +28,17 @@ test.each(["bin/portal", "bin/etcd"])("%s tells an old Node which one it needs",
   );
   expect(status).toBe(1);
 });
+
+const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+const entryFiles = Object.values<{ default?: string; require: { default: string } }>(
+  exports,
+).flatMap((entry) => (entry.default ? [entry.default, entry.require.default] : []));
+
+test.each(entryFiles)("%s tells an old Node which one it needs", (file) => {
+  const program = `
+    Object.defineProperty(process.versions, "node", { value: "18.20.8" });
+    delete Array.prototype.toReversed;
+    import("${file}").catch((error) => console.log(error.message));`;
+  const { stdout } = spawnSync(process.execPath, ["-e", program], { cwd: root, encoding: "utf8" });
+  expect(stdout).toBe("Portal needs Node 20.19 or newer; this is 18.20.8\n");
+});

@@ -29,6 +29,12 @@ export const agentPrograms = [
 
 export const nativePackages = ["@node-rs/bcrypt", "@node-rs/crc32"];
 
+/** An old Node would fail with the name of some function that it lacks. `globalThis`: a chunk may have a `process` of its own. */
+const nodeCheck = `{
+	const [major, minor] = (globalThis.process?.versions?.node ?? "99").split(".");
+	if (major < 20 || (major === "20" && minor < 19)) throw new Error("Portal needs Node 20.19 or newer; this is " + globalThis.process.versions.node);
+}`;
+
 /** The entries as ES modules, in the place of what tsc has made of them. They share chunks, and so their classes. */
 export function bundleLibrary() {
   const starts = {
@@ -43,6 +49,8 @@ export function bundleLibrary() {
       entryFileNames: "[name].js",
       chunkFileNames: "esm/[name].js",
       codeSplitting: groupedBy(starts),
+      // Imports run first, so it is in every chunk: one of its own would cost each start a file.
+      intro: nodeCheck,
     },
   );
 }
@@ -56,6 +64,7 @@ export function bundleLibraryAsCommonJs() {
       exports: "named",
       entryFileNames: "[name].cjs",
       chunkFileNames: "cjs/[name].cjs",
+      intro: (chunk) => (chunk.isEntry ? nodeCheck : ""),
     },
   );
 }
