@@ -39,6 +39,16 @@ test("a slip of the finger gets a suggestion", async () => {
 });
 
 test.each([
+  ["worker create x node a.js --port 3", "go after '--'"],
+  ["worker create x --count 2 node a.js --port=3", "go after '--'"],
+  ["worker exec x node --inspect", "go after '--'"],
+  ["worker create x --count 2 --modul", "Did you mean --module?"],
+  ["worker create x --cont 2 -- node a.js", "Did you mean --count?"],
+])("%s gets the hint: %s", async (line, hint) => {
+  expect((await run(line.split(" "))).err).toContain(hint);
+});
+
+test.each([
   [["get"], 128, "get command needs one argument as key"],
   [["put", "a", "b", "c"], 128, "quote a value with blanks"],
   [["get", "a", "-w", "yaml"], 4, "unsupported output format"],

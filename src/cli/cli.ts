@@ -90,9 +90,24 @@ function report(cli: Cli, error: unknown): number {
     const meant = message === `unknown command '${first}'` && commandsByHabit.get(first);
     const hint = meant ? `Did you mean ${meant}?` : suggestion.join(" ").replace(/^\(|\)$/g, "");
     const aboutDash = "a key or value that begins with '-' goes after '--'";
-    say(message, hint || (dashed ? aboutDash : "`portal --help` lists all commands"));
+    const aboutCommand = dashed && hintForCommand(cli.argv, dashed[1] as string);
+    say(
+      message,
+      aboutCommand || hint || (dashed ? aboutDash : "`portal --help` lists all commands"),
+    );
     return ExitCode.error;
   }
   say(error instanceof Error ? (error.stack ?? error.message) : String(error));
   return ExitCode.error;
+}
+
+/** An unknown flag behind a worker's name and a further word is most likely one of the worker's own command. */
+function hintForCommand(argv: readonly string[], flag: string): string | undefined {
+  const [group, action = ""] = argv.slice(Math.max(0, argv.indexOf("worker")));
+  if (group !== "worker" || !["create", "exec"].includes(action) || argv.includes("--")) return;
+  const words = argv.slice(argv.indexOf("worker") + 2, argv.indexOf(flag));
+  // A word right behind a flag may be its value.
+  const bare = words.filter((word, at) => !word.startsWith("-") && !words[at - 1]?.startsWith("-"));
+  if (bare.length < 2) return;
+  return `the command and its flags go after '--': \`portal worker ${action} NAME -- COMMAND ${flag}\``;
 }
