@@ -65,7 +65,7 @@ export function bannerText(facts: BannerFacts): string {
 
 function nativeLine({ nativeUrls }: BannerFacts, dim: (text: string) => string): Line[] {
   if (nativeUrls.length === 0) return [];
-  const note = dim("(frames with protobuf, see docs/native.md)");
+  const note = dim("(frames with protobuf)");
   const addresses = nativeUrls.map((url) => url.replace("tcp://", ""));
   return [["native", `${addresses.join("  ")}  ${note}`]];
 }

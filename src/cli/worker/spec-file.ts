@@ -75,7 +75,7 @@ function importText(file: string, text: string, { env }: CliIo, options: ImportO
   if (!/^job\s+"[^"\n]+"\s*\{/m.test(text)) return undefined;
   throw badArguments(
     `${file} is a Nomad job, which Portal does not read`,
-    "docs/coming-from.md shows one beside the same as a worker",
+    "make a worker of each task; `portal worker create --help` lists the flags",
   );
 }
 

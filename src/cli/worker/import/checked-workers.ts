@@ -78,7 +78,7 @@ function checked(
   const secrets = Object.keys(spec.environment).filter((name) => LIKE_A_SECRET.test(name));
   if (secrets.length > 0) {
     draft.notes.push(
-      `all who may see workers see ${secrets.join(", ")}: docs/coming-from.md says how to keep secrets`,
+      `all who may see workers see ${secrets.join(", ")}: to hide a value, put it under a key, and name that key in \`secrets\` instead of \`environment\``,
     );
   }
   return { spec, written, isStopped: draft.isStopped, notes: [...new Set(draft.notes)] };
