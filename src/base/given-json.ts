@@ -1,5 +1,6 @@
 // Values of programs as JSON. What JSON has no form for gets the usual one: bytes are base64, bigints are strings of
-// digits, dates are ISO 8601. What JSON.stringify would lose without a word is refused.
+// digits, dates are ISO 8601, other typed arrays are arrays, an error has its message beside its fields.
+// What JSON.stringify would lose without a word is refused.
 
 import { types } from "node:util";
 import { asBuffer } from "./bytes.ts";
@@ -47,6 +48,10 @@ function needsHelp(value: unknown, field: string, depth: number): boolean {
       if (!Number.isNaN(value.getTime())) return false;
       throw refusal("an invalid Date", field, "give a valid one, or null");
     }
+    if (types.isTypedArray(value)) {
+      for (const item of value) needsHelp(item, field, depth);
+      return true;
+    }
     if (wouldBeLost(value))
       throw refusal(typeName(value), field, "turn it into an object or an array");
   }
@@ -55,7 +60,7 @@ function needsHelp(value: unknown, field: string, depth: number): boolean {
   }
   // That form may hold anything.
   if (hasOwnForm(value)) return true;
-  let found = false;
+  let found = value instanceof Error;
   if (Array.isArray(value)) {
     for (const item of value) if (needsHelp(item, field, depth + 1)) found = true;
   } else {
@@ -90,6 +95,8 @@ function writeSpecial(this: unknown, key: string, value: unknown): unknown {
   if (isBytes(original)) return asBuffer(bytesIn(original) as Uint8Array).toString("base64");
   // What a toJSON gives has not been looked at yet.
   if (value !== original) needsHelp(value, key, 0);
+  if (types.isTypedArray(value)) return [...value];
+  if (value instanceof Error) return { ...value, message: value.message };
   return typeof value === "bigint" ? value.toString() : value;
 }
 

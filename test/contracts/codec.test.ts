@@ -102,7 +102,7 @@ describe("JSON", () => {
     expect(
       written([new Empty(), new URL("http://a.example"), Object(1), Object.create(null)]),
     ).toBe('[{},"http://a.example/",1,{}]');
-    expect(written(Object.assign(new Error("no"), { code: 5 }))).toBe('{"code":5}');
+    expect(written(Object.assign(new Error("no"), { code: 5 }))).toBe('{"code":5,"message":"no"}');
   });
 
   it("refuses what would arrive as null, or without its content, and names the field", () => {
