@@ -150,7 +150,8 @@ export class Config implements AsyncDisposable {
       };
       const failed = (error: unknown) =>
         this.#log.error("cannot be read, what it said stays", { source: source.name, error });
-      return source.open({ changed, failed }, signal);
+      const warned = (text: string) => this.#log.warn(text, { source: source.name });
+      return source.open({ changed, failed, warned }, signal);
     });
     this.#layers = await Promise.all(opened);
     const tree = mergeAll(this.#layers);

@@ -2,7 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { logTo } from "../../base/text-log.ts";
 import { Config } from "./config.ts";
 import { fromEnvironment, fromFile } from "./sources.ts";
 
@@ -42,4 +43,15 @@ test("a folder in the place of a file is named", async () => {
 test("variables may be numbers or end as lines do on Windows, and a source may be left out", async () => {
   const variables = fromEnvironment("A_", { A_PORT: 80 as never, A_HOST: "db\r" });
   expect(await read({ port: 1 }, undefined, variables)).toEqual({ port: 80, host: "db" });
+});
+
+test.each([
+  ["a.json", '{"text":"9007199254740995","safe":9007199254740991,"id":9007199254740993}'],
+  ["a.yaml", "# 9007199254740995\nid: 9007199254740993"],
+])("an integer that is rounded in %s is warned of", async (name, text) => {
+  const warn = vi.fn();
+  const log = logTo({ warn, error: warn });
+  await using config = await Config.open([fromFile(saved(name, text))], { log });
+  expect(config.get("id")).toBe(2 ** 53);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("9007199254740993 is too large")]]);
 });

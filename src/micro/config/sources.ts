@@ -3,7 +3,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { fileURLToPath } from "node:url";
-import { parse as parseYaml } from "yaml";
+import { parseDocument, parse as parseYaml, visit } from "yaml";
 import { errorText } from "../../base/error-text.ts";
 import { typeName } from "../../base/given-bytes.ts";
 import { isThenable } from "../../base/given-json.ts";
@@ -34,6 +34,8 @@ export interface SourceListener {
   changed(layer: ConfigLayer): void;
   /** It can not be used; what it said before stays. */
   failed(error: unknown): void;
+  /** It is used, but may not say what was meant. */
+  warned?(text: string): void;
 }
 
 export interface ConfigSource {
@@ -79,7 +81,7 @@ export function fromFile(
   };
   const open = async (listener: SourceListener, signal: AbortSignal) => {
     let last = await read();
-    const layer = parseFile(path, last);
+    const layer = parseFile(path, last, listener);
     let told: string | undefined;
     let isLooking = false;
     let wasEmpty = false;
@@ -94,7 +96,7 @@ export function fromFile(
         if (mayBeSaved) return;
         const isNews = !bytes.equals(last) && !signal.aborted;
         last = bytes; // Also when it is wrong: that is told once.
-        if (isNews) listener.changed(parseFile(path, bytes));
+        if (isNews) listener.changed(parseFile(path, bytes, listener));
         told = undefined;
       } catch (error) {
         if (told !== String(error)) listener.failed(error);
@@ -244,15 +246,23 @@ export function fromObject(tree: ConfigTree): ConfigSource {
   return { name: "the defaults", open: async () => tree };
 }
 
-function parseFile(path: string, bytes: Buffer): ConfigTree {
+function parseFile(path: string, bytes: Buffer, listener: SourceListener): ConfigTree {
   const formatAdvice = /\.(json|ya?ml)$/i.test(path) ? "" : " (only JSON and YAML are read)";
   let tree: unknown;
   try {
     // JSON is YAML as well, but its errors are told better by its own parser.
     const isJson = path.endsWith(".json");
-    tree = parseSavedText(bytes, path, (text): unknown =>
-      isJson && text.trim() !== "" ? JSON.parse(text) : parseYaml(text, { merge: true }),
-    );
+    tree = parseSavedText(bytes, path, (text): unknown => {
+      const parsed: unknown =
+        isJson && text.trim() !== "" ? JSON.parse(text) : parseYaml(text, { merge: true });
+      const rounded = roundedIntegerIn(text);
+      // No refusal: such a number often stands for "no limit".
+      if (rounded !== undefined)
+        listener.warned?.(
+          `${rounded} is too large for a number, and is rounded; in quotes it keeps its digits`,
+        );
+      return parsed;
+    });
   } catch (error) {
     if (error instanceof EncodingError) throw error;
     const why = error instanceof Error ? error.message.split("\n")[0] : String(error);
@@ -264,4 +274,16 @@ function parseFile(path: string, bytes: Buffer): ConfigTree {
   if (flaw === undefined) return tree as ConfigTree;
   const what = `Cannot use the configuration file ${path}: ${flaw}${formatAdvice}`;
   throw new StatusError(Status.INVALID_ARGUMENT, what);
+}
+
+/** The first integer in JSON or YAML that no number holds exactly. */
+function roundedIntegerIn(text: string): bigint | undefined {
+  if (!/\d{16}/.test(text)) return undefined;
+  let found: bigint | undefined;
+  visit(parseDocument(text, { intAsBigInt: true }), {
+    Scalar(_, { value }) {
+      if (typeof value === "bigint" && String(Number(value)) !== String(value)) found ??= value;
+    },
+  });
+  return found;
 }
