@@ -65,7 +65,6 @@ test.each<[string, () => unknown]>([
   ["half a character", () => new MemoryStore().write("a", "😀".slice(0, 1))],
   ["give { folder }", () => new FileStore(untyped({}))],
   ["this is undefined", () => events.forgetGroup("a", untyped(undefined))],
-  ["as text/plain", () => events.publish("a", { id: 1 }, { "content-type": "text/plain" })],
   ["needs perSecond", () => rateLimit(untyped({ perMinute: 5 }))],
 ])("is refused: %s", async (text, act) => {
   await expect(async () => act()).rejects.toThrow(text);
@@ -139,6 +138,15 @@ test.each<[string, unknown]>([
   await events.publish(type, value, { "content-type": type });
   await using consumer = events.consume(type, { from: "beginning" });
   expect((await consumer.next())?.value).toEqual(value);
+});
+
+test.each<[unknown, string]>([
+  [21.5, "21.5"],
+  [{ id: 1 }, '{"id":1}'],
+])("%j that is published as text arrives as its JSON", async (value, text) => {
+  await events.publish(text, value, { "content-type": "text/plain" });
+  await using consumer = events.consume(text, { from: "beginning" });
+  expect((await consumer.next())?.value).toBe(text);
 });
 
 test("a token that is refused for its age shows a wrong clock", async () => {

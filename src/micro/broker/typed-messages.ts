@@ -33,11 +33,11 @@ export async function publishTo<Value>(
   await needBroker(broker, name).publish(name, message);
 }
 
-/** In the form that the header "content-type" names. Throws INVALID_ARGUMENT for a value that has no such form. */
+/** Text and bytes go as they are unless the header "content-type" names JSON. All else is JSON under any type. */
 export function writeMessage(value: unknown, headers: Headers): BrokerMessage {
-  const codec = codecOf(headers);
-  if (codec === jsonCodec) return { headers, body: codec.encode(value) };
-  return { headers, body: (isBytes(value) ? bytesCodec : textCodec).encode(value) };
+  const own = isBytes(value) ? bytesCodec : typeof value === "string" ? textCodec : jsonCodec;
+  const codec = codecOf(headers) === jsonCodec ? jsonCodec : own;
+  return { headers, body: codec.encode(value) };
 }
 
 /** What is of a type that no codec knows is given out as text or as bytes, not thrown away. */

@@ -55,7 +55,7 @@ export class Events {
     this.#dependencies = rules.read(dependencies);
   }
 
-  /** Bytes are sent as they are, all else as JSON unless a header "content-type" says otherwise. Resolves to the event's id when it is kept. */
+  /** Bytes are sent as they are, and so is text under a "content-type" of its own; all else as JSON. Resolves to the event's id when it is kept. */
   async publish<Value>(
     topic: string | Topic<Value>,
     value: Value,
