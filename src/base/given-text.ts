@@ -10,5 +10,5 @@ export function checkText(what: string, text: unknown, charactersMax: number): v
   if (length >= 1 && length <= charactersMax && !/\p{Surrogate}/u.test(text as string)) return;
   const state = isText ? `this one has ${length}` : `this is ${typeName(text)}`;
   const why = `${what} is Unicode text of 1 to ${charactersMax} characters, ${state}`;
-  throw new StatusError(Status.INVALID_ARGUMENT, why);
+  throw new StatusError(Status.INVALID_ARGUMENT, why, { notExecuted: true });
 }

@@ -1,7 +1,6 @@
 // What a program has got wrong in using the toolkit. Such errors are marked as not executed: by that a service tells its
 // own mistakes from a handler's answers, logs them, and does not blame its caller.
 
-import { checkText } from "../base/given-text.ts";
 import { Status, StatusError } from "../base/status.ts";
 
 export function mistake(text: string): StatusError {
@@ -12,13 +11,4 @@ export function mistake(text: string): StatusError {
 export function asMistake(error: unknown): unknown {
   if (!(error instanceof StatusError) || error.notExecuted) return error;
   return new StatusError(error.code, error.message, { cause: error, notExecuted: true });
-}
-
-/** As `checkText`, for names and keys. */
-export function checkGivenText(what: string, text: unknown, charactersMax: number): void {
-  try {
-    checkText(what, text, charactersMax);
-  } catch (error) {
-    throw asMistake(error);
-  }
 }

@@ -3,8 +3,9 @@
 
 import { inspect } from "node:util";
 import { bytesOf, typeName } from "../../base/given-bytes.ts";
+import { checkText } from "../../base/given-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { checkGivenText, mistake } from "../mistakes.ts";
+import { mistake } from "../mistakes.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 
@@ -83,13 +84,13 @@ const deadInfix = "/dead/";
 
 /** Throws INVALID_ARGUMENT for a topic or group that no store takes. */
 export function checkName(what: "topic" | "group", name: string): void {
-  checkGivenText(`The name of a ${what}`, name, nameCharactersMax);
+  checkText(`The name of a ${what}`, name, nameCharactersMax);
 }
 
 /** As `checkName`. The dead letters of a group are named after both their topic and the group. */
 export function checkTopic(name: string): void {
   const isDead = typeof name === "string" && isDeadLetterTopic(name);
-  checkGivenText("The name of a topic", name, (isDead ? 3 : 1) * nameCharactersMax);
+  checkText("The name of a topic", name, (isDead ? 3 : 1) * nameCharactersMax);
 }
 
 /** The message with its body as bytes. Throws RESOURCE_EXHAUSTED for what is larger than every store takes. */

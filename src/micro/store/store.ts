@@ -2,11 +2,12 @@
 // only if nobody else has changed it, use the client's transactions.
 
 import { bytesOf } from "../../base/given-bytes.ts";
+import { checkText } from "../../base/given-text.ts";
 import { insteadOf } from "../../base/lenient-rules.ts";
 import { Kind } from "../../base/option-rules.ts";
 import { ttlOptions } from "../../base/ttl.ts";
 import { type Bytes, toText } from "../../client/bytes.ts";
-import { checkGivenText, mistake } from "../mistakes.ts";
+import { mistake } from "../mistakes.ts";
 import { PartRules } from "../part-rules.ts";
 
 export interface StoreOptions {
@@ -127,7 +128,7 @@ export function checkRecord(
 }
 
 export function checkKey(key: string): void {
-  checkGivenText("A key", key, keyCharactersMax);
+  checkText("A key", key, keyCharactersMax);
 }
 
 /** Of sorted keys those that `options` asks for. */
