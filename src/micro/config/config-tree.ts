@@ -27,7 +27,7 @@ export function isTree(value: unknown): value is ConfigTree {
   return prototype === null || prototype === Object.prototype || Object.keys(value).length > 0;
 }
 
-/** Why `value` can not be merged, if so. A circle would be followed to the greatest depth, on each of its ways. */
+/** Why `value` is no configuration, if so. What an instance within it holds, such as a logger or a pool, is its own affair. */
 export function flawIn(
   value: unknown,
   path = "",
@@ -36,6 +36,8 @@ export function flawIn(
   if (isThenable(value)) return `${path} is a promise; await it first`;
   if (above.includes(value)) return `${path} contains itself`;
   if (!isTree(value) || above.length >= depthMax) return undefined;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (above.length > 0 && prototype !== null && prototype !== Object.prototype) return undefined;
   for (const [name, inner] of Object.entries(value)) {
     const flaw = flawIn(inner, path === "" ? name : `${path}.${name}`, [...above, value]);
     if (flaw !== undefined) return flaw;
@@ -44,13 +46,20 @@ export function flawIn(
 }
 
 /** Objects are merged name by name; everything else is replaced, lists too. */
-export function merge(below: ConfigTree, above: ConfigTree, depth = 0): ConfigTree {
+export function merge(
+  below: ConfigTree,
+  above: ConfigTree,
+  outer: readonly unknown[] = [],
+): ConfigTree {
+  const within = [...outer, above];
   const merged: Record<string, unknown> = { ...below };
   for (const [name, value] of Object.entries(above)) {
     // It would change what every object of the process is.
-    if (name === "__proto__" || depth >= depthMax || value === undefined) continue;
+    if (name === "__proto__" || outer.length >= depthMax || value === undefined) continue;
     const known = childOf(below, name);
-    merged[name] = isTree(value) ? merge(isTree(known) ? known : {}, value, depth + 1) : value;
+    // A circle would be followed to the greatest depth, on each of its ways.
+    const isMerged = isTree(value) && !within.includes(value);
+    merged[name] = isMerged ? merge(isTree(known) ? known : {}, value, within) : value;
   }
   return merged;
 }

@@ -55,3 +55,11 @@ test.each([
   expect(config.get("id")).toBe(2 ** 53);
   expect(warn.mock.calls).toEqual([[expect.stringContaining("9007199254740993 is too large")]]);
 });
+
+test("defaults may hold an instance with circles and promises of its own", async () => {
+  class Pool {
+    readonly ready = Promise.resolve();
+    readonly owners = { first: this, second: this, third: this };
+  }
+  expect(await read({ port: 1, pool: new Pool() }, { port: 2 })).toMatchObject({ port: 2 });
+});
