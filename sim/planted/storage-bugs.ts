@@ -6,6 +6,7 @@ import { versionOf } from "../../src/storage/sorted/format/version.ts";
 import { Merge } from "../../src/storage/sorted/merge/merge-runs.ts";
 import { BlockCache } from "../../src/storage/sorted/read/block-cache.ts";
 import { MergedRows } from "../../src/storage/sorted/read/merged-rows.ts";
+import { SegmentFilter } from "../../src/storage/sorted/read/segment-filter.ts";
 import { VersionSet } from "../../src/storage/sorted/version-set.ts";
 import { replaceMethod } from "./patch.ts";
 
@@ -68,6 +69,8 @@ export const storageBugs: Readonly<Record<string, () => () => void>> = {
         },
     );
   },
+  "a filter goes on reading a slot that the cache has taken from it": () =>
+    replaceMethod(SegmentFilter, "delete", () => () => {}),
   "the cache takes a block of another file": () => {
     const known = new Map<string, Buffer>();
     return replaceMethod(

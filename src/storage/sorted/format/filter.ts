@@ -44,9 +44,12 @@ export function buildFilter(hashes: Int32Array): Buffer {
 
 /** False: the key is not there. `start`: of its line. */
 export function lineMayHold(bytes: Uint8Array, start: number, hash: number): boolean {
-  for (let i = 0; i < bitsSet; i++) {
+  let all = 1;
+  for (let i = 1; i <= bitsSet; i++) {
     hash = Math.imul(hash, spread);
-    if (((bytes[start + (hash >>> 26)] as number) & (1 << ((hash >>> 23) & 7))) === 0) return false;
+    all &= (bytes[start + (hash >>> 26)] as number) >> ((hash >>> 23) & 7);
+    // Not after each bit: this the processor can foresee, and goes on to the next run while it waits for the line.
+    if (i === bitsSet / 2 && all === 0) return false;
   }
-  return true;
+  return all === 1;
 }

@@ -7,6 +7,7 @@ import type { Disk, DiskFile } from "../../../io/disk.ts";
 import type { Segment } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
 import { BlockCache } from "./block-cache.ts";
+import { SegmentFilter } from "./segment-filter.ts";
 import { SortedFile } from "./sorted-file.ts";
 
 export type OpenFilesOptions = Pick<Tuning, "guideCacheBytes" | "rowCacheBytes"> & {
@@ -23,6 +24,8 @@ export class OpenFiles {
   readonly #folder: string;
   readonly #disk: Pick<Disk, "open">;
   readonly #files = new Map<string, SortedFile>();
+  /** By the root of their segment: a merge that keeps a segment describes it anew. */
+  readonly #filters = new Map<SortedFile, Map<number, SegmentFilter>>();
 
   constructor(
     { folder, guideCacheBytes, rowCacheBytes }: OpenFilesOptions,
@@ -37,6 +40,14 @@ export class OpenFiles {
 
   rowsOf({ bytes, rows }: Segment): BlockCache {
     return bytes > rows * largeRowBytes ? this.#largeRows : this.#smallRows;
+  }
+
+  filterOf(segment: Segment): SegmentFilter {
+    const file = this.get(segment.file);
+    const filters = this.#filters.get(file) ?? new Map<number, SegmentFilter>();
+    const filter = filters.get(segment.rootOffset) ?? new SegmentFilter(segment, file, this.guides);
+    this.#filters.set(file, filters.set(segment.rootOffset, filter));
+    return filter;
   }
 
   get names(): string[] {
@@ -67,6 +78,8 @@ export class OpenFiles {
       const file = this.#files.get(name);
       if (file === undefined) continue;
       this.#files.delete(name);
+      for (const filter of this.#filters.get(file)?.values() ?? []) filter.release();
+      this.#filters.delete(file);
       for (const cache of [this.guides, this.#smallRows, this.#largeRows]) cache.forget(file);
       await file.handle.close().catch(() => {}); // all of it was synced
     }

@@ -3,21 +3,13 @@
 
 import { compareRanges, readUint32 } from "../../../base/bytes.ts";
 import type { ScanRange } from "../../backend.ts";
-import { blockFrameBytes, blockHeadBytes } from "../format/block.ts";
-import {
-  hashKey,
-  lineBytes,
-  lineMayHold,
-  lineOf,
-  linesFor,
-  linesPerBlock,
-} from "../format/filter.ts";
+import { hashKey } from "../format/filter.ts";
 import { RowBlock } from "../format/row-block.ts";
 import type { Run, Segment } from "../format/version.ts";
 import { MergedRows } from "./merged-rows.ts";
 import type { OpenFiles } from "./open-files.ts";
 import { compareKeys, RunCursor, segmentIndexOf } from "./run-cursor.ts";
-import type { SortedFile } from "./sorted-file.ts";
+import type { SegmentFilter } from "./segment-filter.ts";
 
 /** Finding one's place in one more run costs about what passing so many rows does. */
 const rowsPerSeek = 8;
@@ -26,6 +18,9 @@ export class TableReader {
   readonly #files: OpenFiles;
   readonly #block = new RowBlock();
   readonly #idle: RunCursor[] = [];
+  /** By run and segment. */
+  readonly #filters = new WeakMap<readonly Run[], SegmentFilter[][]>();
+  readonly #candidates: SegmentFilter[] = [];
 
   constructor(files: OpenFiles) {
     this.#files = files;
@@ -34,13 +29,12 @@ export class TableReader {
   /** Valid until the next read. */
   view(runs: readonly Run[], key: Uint8Array): Buffer | undefined {
     const hash = hashKey(key, key.length);
-    for (const { segments } of runs) {
-      const index = segmentIndexOf(segments, key);
-      if (index === segments.length) continue;
-      const segment = segments[index] as Segment;
-      if (compareKeys(key, segment.firstKey) < 0) continue;
-      const file = this.#files.get(segment.file);
-      if (!this.#mayHold(file, segment, hash) || !this.#find(file, segment, key)) continue;
+    const candidates = this.#candidates;
+    const count = this.#findCandidates(runs, key);
+    for (let at = 0; at < count; at++) (candidates[at] as SegmentFilter).prefetch(hash);
+    for (let at = 0; at < count; at++) {
+      const filter = candidates[at] as SegmentFilter;
+      if (!filter.mayHold(hash) || !this.#find(filter.segment, key)) continue;
       const { bytes, valueStart, valueEnd, isTombstone } = this.#block;
       return isTombstone ? undefined : bytes.subarray(valueStart, valueEnd);
     }
@@ -80,19 +74,32 @@ export class TableReader {
     return tombstones + rows.hidden + Math.max(0, cursors.length - 1) * rowsPerSeek;
   }
 
-  #mayHold(file: SortedFile, { rows, rootOffset, rootBytes }: Segment, hash: number): boolean {
-    const lines = linesFor(rows);
-    const line = lineOf(hash, lines);
-    const page = Math.floor(line / linesPerBlock);
-    const offset = rootOffset + rootBytes + page * (linesPerBlock * lineBytes + blockFrameBytes);
-    const length =
-      Math.min(linesPerBlock, lines - page * linesPerBlock) * lineBytes + blockFrameBytes;
-    const block = this.#files.guides.get(file, offset, length);
-    return lineMayHold(block, blockHeadBytes + (line % linesPerBlock) * lineBytes, hash);
+  /** Of each run the segment whose range has the key, newest first. Returns how many there are. */
+  #findCandidates(runs: readonly Run[], key: Uint8Array): number {
+    const filters = this.#filtersOf(runs);
+    let count = 0;
+    for (let age = 0; age < runs.length; age++) {
+      const { segments } = runs[age] as Run;
+      const index = segmentIndexOf(segments, key);
+      if (index === segments.length || compareKeys(key, (segments[index] as Segment).firstKey) < 0)
+        continue;
+      this.#candidates[count++] = filters[age]?.[index] as SegmentFilter;
+    }
+    return count;
+  }
+
+  #filtersOf(runs: readonly Run[]): SegmentFilter[][] {
+    let filters = this.#filters.get(runs);
+    if (filters === undefined) {
+      filters = runs.map(({ segments }) => segments.map((one) => this.#files.filterOf(one)));
+      this.#filters.set(runs, filters);
+    }
+    return filters;
   }
 
   /** `key` must not lie above the segment's last. */
-  #find(file: SortedFile, segment: Segment, key: Uint8Array): boolean {
+  #find(segment: Segment, key: Uint8Array): boolean {
+    const file = this.#files.get(segment.file);
     const block = this.#block;
     let { rootOffset: offset, rootBytes: length } = segment;
     for (let level = segment.height; level > 0; level--) {
