@@ -30,7 +30,8 @@ export class KeyCounts {
   /** Ascending; the first is "". Bucket i holds the keys from bounds[i] to below bounds[i + 1]. */
   readonly #bounds: string[] = [];
   readonly #counts: number[] = [];
-  readonly #dirty = new Set<string>();
+  /** Since `takeChanged`. */
+  readonly #isChanged: boolean[];
   readonly #removed = new Set<string>();
   #total = 0;
   /** The bucket used last; keys often come in runs. */
@@ -42,6 +43,7 @@ export class KeyCounts {
       this.#bounds = [...source.#bounds];
       this.#counts = [...source.#counts];
       this.#total = source.#total;
+      this.#isChanged = this.#bounds.map(() => false);
       return;
     }
     source.scan("counts", {}, (key, value) => {
@@ -55,6 +57,7 @@ export class KeyCounts {
       this.#bounds.push("");
       this.#counts.push(0);
     }
+    this.#isChanged = this.#bounds.map(() => false);
   }
 
   get total(): number {
@@ -66,7 +69,7 @@ export class KeyCounts {
     const bucket = this.#bucketOf(key);
     this.#counts[bucket] = (this.#counts[bucket] as number) + change;
     this.#total += change;
-    this.#dirty.add(this.#bounds[bucket] as string);
+    this.#isChanged[bucket] = true;
   }
 
   /** The whole buckets within `span`, and their keys; undefined when there is none. */
@@ -96,8 +99,9 @@ export class KeyCounts {
       Math.max(bucketKeysMax, this.#total / bucketsWanted),
     );
     let splitKeys = 0;
-    for (const bound of [...this.#dirty]) {
-      const bucket = lowerBound(this.#bounds, bound);
+    // Downwards, so that what is split or joined moves no bucket that is still to come.
+    for (let bucket = this.#bounds.length - 1; bucket >= 0; bucket--) {
+      if (!this.#isChanged[bucket]) continue;
       const count = this.#counts[bucket] as number;
       // Keys in no order fill all buckets at about the same time: most can wait for a later flush.
       if (count > (splitKeys < splitKeysPerFlush ? keysMax : 2 * keysMax)) {
@@ -113,11 +117,12 @@ export class KeyCounts {
     for (const bound of this.#removed) {
       rows.push({ table: "counts", key: rowKey(bound), value: undefined });
     }
-    for (const bound of this.#dirty) {
-      rows.push(countRow(bound, this.#counts[lowerBound(this.#bounds, bound)] as number));
+    for (let bucket = 0; bucket < this.#bounds.length; bucket++) {
+      if (this.#isChanged[bucket])
+        rows.push(countRow(this.#bounds[bucket] as string, this.#counts[bucket] as number));
     }
     this.#removed.clear();
-    this.#dirty.clear();
+    this.#isChanged.fill(false);
     return rows;
   }
 
@@ -147,10 +152,8 @@ export class KeyCounts {
     counts.push(left);
     this.#bounds.splice(bucket, 1, ...bounds);
     this.#counts.splice(bucket, 1, ...counts);
-    for (const changed of bounds) {
-      this.#dirty.add(changed);
-      this.#removed.delete(changed);
-    }
+    this.#isChanged.splice(bucket, 1, ...bounds.map(() => true));
+    for (const bound of bounds) this.#removed.delete(bound);
   }
 
   /** Joins a bucket with the one before it when both are small. */
@@ -161,9 +164,8 @@ export class KeyCounts {
     this.#counts[bucket - 1] = sum;
     this.#counts.splice(bucket, 1);
     this.#bounds.splice(bucket, 1);
-    this.#dirty.delete(bound);
+    this.#isChanged.splice(bucket - 1, 2, true);
     this.#removed.add(bound);
-    this.#dirty.add(this.#bounds[bucket - 1] as string);
   }
 
   /** The bucket that `key` belongs to: the last whose boundary is not above it. */
