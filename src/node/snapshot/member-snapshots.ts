@@ -9,6 +9,7 @@ import { orAborted } from "../../base/or-aborted.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
+import { diskWithoutSync } from "../../io/disk-without-sync.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Backend } from "../../storage/backend.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
@@ -69,7 +70,7 @@ export class MemberSnapshots implements SnapshotFiles {
   }
 
   /**
-   * Writes all that is applied now to a new file at `path`. The file is removed again when it can not be completed;
+   * Writes all that is applied now to a new file at `path`, which is not made durable. It is removed again when it can not be completed;
    * rejects with a StatusError also when `signal` is aborted, when too many are waiting, or when the member closes.
    */
   async write(
@@ -125,7 +126,9 @@ export class MemberSnapshots implements SnapshotFiles {
     writeFile: typeof writeDatabaseFile,
   ): Promise<DatabaseFileFacts> {
     if (this.#closed.signal.aborted) throw toStatusError(EtcdErrors.stopped);
-    const { store, disk, clock, writeSeconds } = this.#parts;
+    const { store, clock, writeSeconds } = this.#parts;
+    // It is sent and removed, and of no use after a crash. A sync of all of it would hold up the log's writes.
+    const disk = diskWithoutSync(this.#parts.disk);
     const startedMs = clock.now();
     const abort = new AbortController();
     const pass = () => abort.abort(signal?.reason);

@@ -456,7 +456,7 @@ test("writes are few at a time, can be cancelled, and end when the member closes
   expect(left).toHaveLength(16);
 });
 
-test("a reader has its file for itself, and leaves nothing", async () => {
+test("a reader has its file for itself, unsynced, and leaves nothing", async () => {
   const disk = new MemoryDisk(1);
   await disk.makeFolder("/m");
   const databases = new MemoryDatabaseFiles();
@@ -470,6 +470,8 @@ test("a reader has its file for itself, and leaves nothing", async () => {
     store,
     appliedIndex: () => 150,
   });
+  // The log's writes would wait behind a sync of a whole database.
+  disk.fault = (operation) => (operation === "datasync" ? new Error("it was synced") : undefined);
   const { signal } = new AbortController();
   const readers = await Promise.all([1, 2, 3, 4].map(() => snapshots.open(signal)));
   await expect(snapshots.open(signal)).rejects.toThrow(/too many requests/);
