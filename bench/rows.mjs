@@ -1,5 +1,5 @@
 // What is measured. Rate rows run on one member that stays up; the million-key rows fill it first. Every row
-// says its goal against etcd, as in "Speed to reach" of the blueprint.
+// says its goal against etcd.
 import { etcdBenchmark } from "./etcd-benchmark.mjs";
 import { h2load } from "./h2load.mjs";
 import { cpuSeconds } from "./process-stats.mjs";

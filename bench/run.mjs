@@ -7,7 +7,8 @@
 //
 // --quick: one round, two seconds a row, 100,000 keys; written to bench/.cache/quick.md.
 //
-// `npm run bench -- rpc` (the gRPC library), `-- start` and `-- store` are benchmarks of their own, in files of those names.
+// `npm run bench -- rpc` (the gRPC library), `-- commit`, `-- large`, `-- start` and `-- store` are benchmarks of their own, in
+// files of those names.
 import { mkdirSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -25,7 +26,7 @@ import { rateRows, tlsRows, userRows, valueRows } from "./rows.mjs";
 
 const say = (text) => console.log(`bench: ${text}`);
 const here = dirname(fileURLToPath(import.meta.url));
-if (["large", "rpc", "start", "store"].includes(process.argv[2])) {
+if (["commit", "large", "rpc", "start", "store"].includes(process.argv[2])) {
   await import(`./${process.argv[2]}.mjs`);
   process.exit();
 }
