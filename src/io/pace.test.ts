@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { Pace } from "./pace.ts";
 
 test.each([
-  [0, 2],
+  [0, 1],
   [4, 12],
   [1000, 32],
 ])("when others take %d ms a turn, a slice has %d steps of a quarter", async (othersMs, steps) => {
@@ -23,5 +23,5 @@ test.each([
   }
   setImmediate(others);
   expect(await new Pace({ now: () => nowMs }).run(work())).toBe("done");
-  expect(slices).toEqual([2, steps, steps]);
+  expect(slices).toEqual([1, steps, steps]);
 });

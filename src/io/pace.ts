@@ -6,7 +6,8 @@ import { Status, StatusError } from "../base/status.ts";
 import type { Steps } from "../base/steps.ts";
 import type { Clock } from "./clock.ts";
 
-const sliceMsMin = 0.5;
+/** A write meets three: before the loop takes it, before the log has it, and before its reply. */
+const sliceMsMin = 0.15;
 const sliceMsMax = 8;
 /** A clock that stands still, as in tests, must not keep everyone else waiting. */
 const piecesMax = 64;

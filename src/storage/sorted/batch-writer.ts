@@ -14,8 +14,8 @@ import type { Edit, VersionSet } from "./version-set.ts";
 /** A row's numbers, its place in the block's list, its bits in the filter. */
 const rowOverheadBytes = 7;
 /** A fraction of a millisecond each. */
-const rowsPerStep = 512;
-const bytesPerStep = 256 * 1024;
+const rowsPerStep = 128;
+const bytesPerStep = 128 * 1024;
 
 export class BatchWriter {
   readonly #blockBytes: number;
