@@ -1,5 +1,5 @@
 // This side of the thread that merges. It is started by the first job and ends when it has had none for a while, so a
-// member with little to write has none, and what a large merge took of the memory is given back.
+// member that is not written to has none, and what a large merge took of the memory is given back.
 
 import { Worker } from "node:worker_threads";
 import { installation } from "../../../io/installation.ts";
@@ -13,7 +13,11 @@ export type Outcome =
   | { damage: [file: string, offsetBytes: number, what: string] }
   | { failure: Pick<NodeJS.ErrnoException, "message" | "code" | "errno"> };
 
-const idleMs = 5000;
+/**
+ * Longer than a slowly written database takes from sweep to sweep, so that it keeps a thread once it has needed one: starting
+ * and compiling it again takes both cores of a small machine, and requests wait for milliseconds.
+ */
+const idleMs = 15_000;
 const againAfterMs = 60_000;
 
 export class MergeWorker {
