@@ -421,7 +421,7 @@ test("a log that relies on a database that is gone refuses to start", async () =
   await finishInstall(databases, "/m", 150);
 });
 
-test("writes are few at a time, can be cancelled, and end when the member closes", async () => {
+async function snapshotsInMemory() {
   const disk = new MemoryDisk(1);
   await disk.makeFolder("/m");
   const databases = new MemoryDatabaseFiles();
@@ -435,6 +435,11 @@ test("writes are few at a time, can be cancelled, and end when the member closes
     store,
     appliedIndex: () => 150,
   });
+  return { disk, databases, snapshots };
+}
+
+test("writes are few at a time, can be cancelled, and end when the member closes", async () => {
+  const { disk, snapshots } = await snapshotsInMemory();
   const cancel = new AbortController();
   const write = (name: string, signal?: AbortSignal) =>
     snapshots.write(`/m/${name}`, signal).then(
@@ -457,19 +462,7 @@ test("writes are few at a time, can be cancelled, and end when the member closes
 });
 
 test("a reader has its file for itself, unsynced, and leaves nothing", async () => {
-  const disk = new MemoryDisk(1);
-  await disk.makeFolder("/m");
-  const databases = new MemoryDatabaseFiles();
-  const store = await filledStore(await databases.open("/m/db"));
-  const snapshots = new MemberSnapshots({
-    clock,
-    disk,
-    databases,
-    memberFolder: "/m",
-    tempFolder: "/m/snap",
-    store,
-    appliedIndex: () => 150,
-  });
+  const { disk, databases, snapshots } = await snapshotsInMemory();
   // The log's writes would wait behind a sync of a whole database.
   disk.fault = (operation) => (operation === "datasync" ? new Error("it was synced") : undefined);
   const { signal } = new AbortController();
