@@ -14,6 +14,7 @@ import { tinyTuning } from "../testing/tiny-tuning.ts";
 import { sumOf } from "./format/version.ts";
 import { MergeBudget } from "./merge/merge-budget.ts";
 import { MergeWorker } from "./merge/merge-worker.ts";
+import { BlockCache } from "./read/block-cache.ts";
 import { SortedDatabases } from "./sorted-databases.ts";
 
 const key = (number: number) => Buffer.from(String(number).padStart(8, "0"));
@@ -198,6 +199,25 @@ test("commits wait for merges that fall behind, and what is only appended is not
   await backend.defragment();
   expect(runs()[0]?.segments[0]).toEqual(first);
   expect(countRows(backend)).toBe(1000);
+});
+
+test("a block is read once while it is in the cache, and gives up its slot with its file", async () => {
+  const { backend } = await inMemory();
+  const load = vi.spyOn(BlockCache.prototype, "load");
+  onTestFinished(() => load.mockRestore());
+  const slotsOfRound = async () => {
+    await write(backend, 0, 5000, 10);
+    await backend.defragment();
+    load.mockClear();
+    expect(countRows(backend)).toBe(5000);
+    const slots = load.mock.results.map(({ value }) => value);
+    expect(countRows(backend)).toBe(5000);
+    expect(load).toHaveBeenCalledTimes(slots.length);
+    return load.mock.contexts.map((cache, at) => [cache, slots[at]] as const);
+  };
+  const first = await slotsOfRound();
+  for (const [cache, slot] of await slotsOfRound())
+    expect(first.some((one) => one[0] === cache && one[1] === slot)).toBe(true);
 });
 
 test("tombstones that scans pass again and again are merged away", async () => {
