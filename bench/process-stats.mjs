@@ -1,4 +1,4 @@
-// What the kernel says of a running server: CPU time of all its threads, and memory. Linux only.
+// What the kernel says of a running server: CPU time of all its threads, and memory; and of the machine. Linux only.
 import { readFileSync } from "node:fs";
 
 const ticksPerSecond = 100;
@@ -9,6 +9,11 @@ export function cpuSeconds(pid) {
   // The command name is in parentheses and may hold blanks; fields count from after it.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) / ticksPerSecond;
+}
+
+/** Seconds so far in which the host of a virtual machine kept its cores from running ("steal"). */
+export function stolenSeconds() {
+  return Number(readFileSync("/proc/stat", "utf8").split(/\s+/)[8]) / ticksPerSecond;
 }
 
 /** Resident memory in MiB: all of it, what the process allocated, and mapped file pages. */

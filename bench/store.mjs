@@ -112,8 +112,8 @@ async function measureCompaction(load, found) {
   const { revision } = await load.put(0, million);
   // Not counted: the compiler and the merges that the load has left would raise what is compared with.
   await load.p99During(() => sleep(4000));
-  const calmMs = await load.p99During(() => sleep(30_000));
-  const busyMs = await load.p99During(async () => {
+  const calm = await load.p99During(() => sleep(30_000));
+  const busy = await load.p99During(async () => {
     found(
       "compaction of a million versions",
       "",
@@ -122,9 +122,11 @@ async function measureCompaction(load, found) {
     );
     await sleep(3000); // its space goes back to the disk
   });
-  found("p99 of 1,000 puts a second before it", "", calmMs, "ms");
-  found("p99 meanwhile", "", busyMs, "ms");
-  found("the second to the first, round by round", "2 x", busyMs / calmMs, "x");
+  found("p99 of 1,000 puts a second before it", "", calm.p99Ms, "ms");
+  found("p99 meanwhile", "", busy.p99Ms, "ms");
+  found("the second to the first, round by round", "2 x", busy.p99Ms / calm.p99Ms, "x");
+  found("of a core taken by the host, before it", "", calm.stolenPercent, "%");
+  found("the same meanwhile", "", busy.stolenPercent, "%");
 }
 
 async function measureBackups({ name, endpoint }, found) {
@@ -175,7 +177,8 @@ async function measureMany(load, found) {
   const [first, last] = [parts[0], parts.at(-1)];
   found("keys", "", millions, "million");
   found("the first million", "", first.rate, "/s");
-  found("the last million", "70 % of the first", last.rate, "/s");
+  found("the last million", "", last.rate, "/s");
+  found("the last to the first, round by round", "70 %", (100 * last.rate) / first.rate, "%");
   found("processor time a put, last million", "", last.cpuMicros, "µs");
   found("slowest call", "250 ms", Math.max(...parts.map((part) => part.slowestMs)), "ms");
   found(
