@@ -10,6 +10,7 @@ import type { SortedFile } from "./sorted-file.ts";
 const noSlot = -1;
 
 export class SegmentFilter implements SlotIndex {
+  /** Means nothing. JavaScript has no prefetch, and a read whose result goes nowhere is optimised away. */
   prefetched = 0;
   readonly segment: Segment;
   readonly #file: SortedFile;
@@ -46,7 +47,7 @@ export class SegmentFilter implements SlotIndex {
     if (slot === noSlot) return;
     const slab = this.#cache.slabOf(slot);
     const start = this.#startOf(line, slot);
-    // Both ends, since it may lie across two of the processor's lines. Stored, or the compiler would not read them.
+    // Both ends, since it may lie across two of the processor's lines.
     this.prefetched = (slab[start] as number) | (slab[start + lineBytes - 1] as number);
   }
 
@@ -66,13 +67,8 @@ export class SegmentFilter implements SlotIndex {
   #load(block: number): number {
     const offset = this.#offset + block * (linesPerBlock * lineBytes + blockFrameBytes);
     const lines = Math.min(linesPerBlock, this.#lines - block * linesPerBlock);
-    const slot = this.#cache.load(
-      this.#file,
-      offset,
-      lines * lineBytes + blockFrameBytes,
-      this,
-      block,
-    );
+    const length = lines * lineBytes + blockFrameBytes;
+    const slot = this.#cache.load(this.#file, offset, length, this, block);
     this.#slots[block] = slot;
     return slot;
   }
