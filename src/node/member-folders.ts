@@ -4,9 +4,13 @@ import { join, resolve } from "node:path";
 import { repeat } from "../base/repeat.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { Timer } from "../io/clock.ts";
+import type { Disk } from "../io/disk.ts";
 import { hasRecordLock } from "../io/file-locks.ts";
 import { type FolderLock, lockFolder } from "../io/folder-lock.ts";
+import { withFile } from "../io/with-file.ts";
+import { isLmdbFile } from "../storage/lmdb/lmdb-file.ts";
 import type { MemberDependencies } from "./member-options.ts";
+import { databasePath } from "./snapshot/install-database.ts";
 
 const lookMs = 2_000;
 
@@ -43,6 +47,13 @@ export async function refuseOlderMember(dataDir: string): Promise<void> {
   throw new StatusError(
     Status.FAILED_PRECONDITION,
     `Cannot open data directory ${dataDir}: an older Portal is using it, perhaps in another container. Stop that process, or choose another --data-dir.`,
+  );
+}
+
+/** Whether a start would convert the data. False also for a file that can not be read: opening it says why. */
+export function hasOlderData(dataDir: string, disk: Disk): Promise<boolean> {
+  return withFile(disk, databasePath(join(dataDir, "member")), "read", isLmdbFile).catch(
+    () => false,
   );
 }
 

@@ -16,7 +16,7 @@ import { type Disk, systemDisk } from "../io/disk.ts";
 import { diskWithoutSync } from "../io/disk-without-sync.ts";
 import { lowerEtcdBarrier, raiseEtcdBarrier } from "../io/etcd-barrier.ts";
 import { wakefulClock } from "../io/wakeful-clock.ts";
-import { refuseOlderMember, watchLogFolder } from "../node/member-folders.ts";
+import { hasOlderData, refuseOlderMember, watchLogFolder } from "../node/member-folders.ts";
 import type { Discover } from "../node/members/bootstrap.ts";
 import { discoverMembers, type Registry } from "../node/members/discovery.ts";
 import { type MemberOptions, type OpenedMember, openMember } from "../node/open-member.ts";
@@ -105,7 +105,7 @@ export async function startServer(
       uptimeMs: () => uptime() * 1000,
       disk,
       logger: log,
-      beforeOpening: () => refuseOlderMember(config.dataDir).then(() => tryClientAddresses(config)),
+      beforeOpening: () => prepareConversion(config, disk),
       ...(config.discovery && { discover: discoverBy(config.discovery, log, options) }),
       trace: (line) => log.named("raft/raw-node").info(line),
       ...(config.upkeep.initialCorruptCheck && {
@@ -165,6 +165,12 @@ export async function startServer(
 }
 
 /** What is open, and is closed in this order. */
+/** A conversion can not be undone: it is not begun by a start that is bound to fail. */
+async function prepareConversion(config: ServerConfig, disk: Disk): Promise<void> {
+  await refuseOlderMember(config.dataDir);
+  if (await hasOlderData(config.dataDir, disk)) await tryClientAddresses(config);
+}
+
 interface Parts {
   logWatch?: Timer;
   upkeep?: Upkeep;

@@ -5,7 +5,10 @@ import type { ServerConfig } from "../config/server-config.ts";
 import { systemNetwork } from "../io/network.ts";
 import { bindTarget } from "./bind-target.ts";
 
-/** Listens on each address for a moment. Rejects as listening there in earnest would. */
+/**
+ * Listens on each address for a moment, and rejects as listening there in earnest would. Not for every start: a script that
+ * waits for the port to open could take that moment for the member being there.
+ */
 export async function tryClientAddresses(config: ServerConfig): Promise<void> {
   const urls = [
     ...config.listenClientUrls,
