@@ -22,6 +22,7 @@ import { PutView, RangeView } from "../wire/kv-requests.ts";
 import { HeaderEncoder, ReplyWriter, rangeBodySize, writeRangeBody } from "../wire/reply-writer.ts";
 import { type CallerSource, refuseStale } from "./auth/caller.ts";
 import { failing, failWith, guarded } from "./failed-calls.ts";
+import { FlatTxnCheck } from "./flat-txn-check.ts";
 import { LongRanges } from "./limits/long-ranges.ts";
 import { CallRangeReceiver } from "./range-receiver.ts";
 import { sendRange } from "./range-reply.ts";
@@ -52,6 +53,7 @@ export class KvService {
   readonly #writer = new ReplyWriter();
   readonly #put = new PutView();
   readonly #range = new RangeView();
+  readonly #flatTxns: FlatTxnCheck;
   readonly #serveLater: RawUnaryHandler;
   readonly #callers: CallerSource;
   readonly #longRanges: LongRanges;
@@ -67,6 +69,7 @@ export class KvService {
     };
     this.#serveLater = failing(guarded(serve));
     this.#options = options;
+    this.#flatTxns = new FlatTxnCheck(options.maxTxnOps);
     this.#header = new HeaderEncoder(replica.clusterId, replica.memberId);
     this.#txnReads = new TxnReads(replica, this.#header, this.#longRanges);
   }
@@ -116,6 +119,10 @@ export class KvService {
 
   #onTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
     if (end - start <= promptTxnBytes) {
+      if (this.#flatTxns.isSoundWrite(message, start, end)) {
+        this.#replica.propose(CommandField.txn, call, message, start, end, this.#callers.of(call));
+        return;
+      }
       const request = decodeRequest(TxnRequest, message, start, end);
       const error = checkTxn(request, this.#options.maxTxnOps);
       if (error) refuse(call, error);

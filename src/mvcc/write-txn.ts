@@ -126,7 +126,12 @@ export class WriteTxn {
   }
 
   has(key: Buffer): boolean {
-    return this.#state.reader.meta(key.latin1Slice(0, key.length)) !== undefined;
+    return this.meta(key.latin1Slice(0, key.length)) !== undefined;
+  }
+
+  /** What is known of a live key, made by latin1Key, without reading its value. */
+  meta(keyText: string): KeyMeta | undefined {
+    return this.#state.reader.meta(keyText);
   }
 
   /** The encoded KeyValue of a live key, own changes included. */

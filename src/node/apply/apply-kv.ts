@@ -9,12 +9,14 @@ import type { Store } from "../../mvcc/store.ts";
 import type { WriteTxn } from "../../mvcc/write-txn.ts";
 import { decodeRequest, UnreadableRequest } from "../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
+import { FlatTxnView } from "../../wire/flat-txn.ts";
 import { CompactionRequest, DeleteRangeRequest, TxnRequest } from "../../wire/generated/rpc.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { PutView } from "../../wire/kv-requests.ts";
 import { bytesFieldSize, type HeaderEncoder, type ReplyWriter } from "../../wire/reply-writer.ts";
 import type { AuthGate } from "./auth-gate.ts";
 import { decodeTxn, promptTxnBytes } from "./decode-txn.ts";
+import { runFlatTxn } from "./flat-txn-run.ts";
 import { type Applying, afterCheck, isUnfinished, type Outcome } from "./outcome.ts";
 import { replyBytesMax } from "./packed-key-values.ts";
 import { TxnRun } from "./txn.ts";
@@ -32,6 +34,7 @@ export class KvApplier {
   readonly #header: HeaderEncoder;
   readonly #writer: ReplyWriter;
   readonly #put = new PutView();
+  readonly #flatTxn = new FlatTxnView();
   readonly #kv = new KeyValueView();
 
   constructor(
@@ -88,6 +91,17 @@ export class KvApplier {
 
   txn(source: Buffer, start: number, end: number, term: number): Applying {
     if (end - start > promptTxnBytes) return this.#largeTxn(decodeTxn(source, start, end), term);
+    if (this.#gate.isOpen && this.#flatTxn.read(source, start, end)) {
+      const store = this.#store;
+      const txn = store.begin();
+      const result = runFlatTxn(this.#flatTxn, source, txn, this.#lessor, store.stepKeys);
+      if (result) {
+        // Without KeyValues there is nothing to copy in steps.
+        writeResponse(this.#writer, this.#header, txn.revision, term, result);
+        return this.#end(txn);
+      }
+      txn.end();
+    }
     return this.#runIfPermitted(decodeRequest(TxnRequest, source, start, end), term);
   }
 
@@ -134,10 +148,17 @@ export class KvApplier {
     const fits = run.replyBytes <= replyBytesMax;
     const copying = fits && writeResponse(this.#writer, this.#header, txn.revision, term, result);
     if (copying) yield* copying;
-    const announcing = this.#store.announce();
-    if (announcing) yield* announcing;
-    endTxn(txn);
+    const ending = this.#end(txn);
+    if (ending) yield* ending;
     return fits ? undefined : appliedWithoutReply;
+  }
+
+  /** In steps where watchers have much to prepare. */
+  #end(txn: WriteTxn): Steps<undefined> | undefined {
+    const announcing = this.#store.announce();
+    if (announcing) return endAfter(announcing, txn);
+    endTxn(txn);
+    return undefined;
   }
 
   #writePutResponse(revision: number, term: number, previous: Uint8Array | undefined): void {
@@ -147,6 +168,12 @@ export class KvApplier {
     this.#header.write(writer, revision, term);
     if (previous) writer.bytesField(0x12, previous);
   }
+}
+
+function* endAfter(steps: Steps, txn: WriteTxn): Steps<undefined> {
+  yield* steps;
+  endTxn(txn);
+  return undefined;
 }
 
 /** The moment at which a command's changes become visible to readers. Returns the revision. */

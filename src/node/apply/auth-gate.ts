@@ -29,6 +29,11 @@ export class AuthGate {
     this.#lessor = lessor;
   }
 
+  /** Everything is permitted. */
+  get isOpen(): boolean {
+    return !this.#auth.enabled;
+  }
+
   /** `key` as latin1Key makes it. */
   put(key: string, lease: bigint, prevKv: boolean): Applying {
     if (!this.#auth.enabled) return undefined;

@@ -49,7 +49,8 @@ function compareNumbers(compare: Compare, actual: bigint): boolean {
   return outcomeHolds(compare.result, actual < wanted ? -1 : actual > wanted ? 1 : 0);
 }
 
-function outcomeHolds(wanted: number, order: number): boolean {
+/** `order`: below 0 when the actual is less than what it is compared with. */
+export function outcomeHolds(wanted: number, order: number): boolean {
   switch (wanted) {
     case 0:
       return order === 0;

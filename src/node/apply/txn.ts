@@ -34,7 +34,7 @@ interface Plan {
 }
 
 /** An operation costs about as much as passing so many keys of a range, and one more for so many bytes. */
-const keysPerOperation = 4;
+export const keysPerOperation = 4;
 const bytesPerKey = 512;
 
 export class TxnRun {
