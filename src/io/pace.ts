@@ -33,6 +33,10 @@ export class Pace {
     }
   }
 
+  get isSliceOver(): boolean {
+    return this.#clock.now() >= this.#endMs;
+  }
+
   async rest(): Promise<void> {
     if (this.#signal?.aborted) throw cancelled(this.#signal);
     const stoppedMs = this.#clock.now();

@@ -45,7 +45,7 @@ export class BatchWriter {
       { facts: Omit<Segment, "fileBytes">; garbageBytes: number }
     >();
     const pace = new Pace(this.#clock);
-    file.begin(`${number}-0`, batch.bytes);
+    file.begin(`${number}-0`);
     try {
       for (const [table, rows] of batch.tables) {
         const order = await pace.run(rows.inKeyOrder());
@@ -55,7 +55,8 @@ export class BatchWriter {
           averageBytes: sumOf(runs, "bytes") / Math.max(1, sumOf(runs, "rows")),
         };
         for (let at = 0; at < order.length; at = this.#addSome(rows, order, at, garbage)) {
-          if (file.isFull) await file.drain();
+          // A write takes a turn of the event loop. On a busy member turns and slices are long, so writes are too.
+          if (file.isOverfull || (file.isFull && pace.isSliceOver)) await file.drain();
           else if (at > 0) await pace.rest();
         }
         written.set(table, {

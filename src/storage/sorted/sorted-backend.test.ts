@@ -6,11 +6,13 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { failpoints } from "../../base/failpoint.ts";
 import { Status } from "../../base/status.ts";
+import { systemClock } from "../../io/clock.ts";
 import { MemoryDisk, systemError } from "../../io/disk-memory.ts";
 import { installation } from "../../io/installation.ts";
 import { Pace } from "../../io/pace.ts";
 import { type Backend, WriteBatch } from "../backend.ts";
 import { tinyTuning } from "../testing/tiny-tuning.ts";
+import { FileWriter } from "./format/file-writer.ts";
 import { sumOf } from "./format/version.ts";
 import { MergeBudget } from "./merge/merge-budget.ts";
 import { MergeWorker } from "./merge/merge-worker.ts";
@@ -321,3 +323,26 @@ test("others have turns while a large batch in no order is written", async () =>
   });
   expect(rest.mock.calls.length).toBeGreaterThan(300);
 });
+
+test.each([
+  ["calm", 0, 1, [6, 7]],
+  ["busy", 10, 0.001, [1, 2]],
+])(
+  "a %s member writes a commit of 6 MB in short or in few writes",
+  async (_, turnMs, stepMs, [least, most]) => {
+    let nowMs = 0;
+    let others = setImmediate(function turn() {
+      nowMs += turnMs;
+      others = setImmediate(turn);
+    });
+    onTestFinished(() => clearImmediate(others));
+    const clock = { ...systemClock, now: () => (nowMs += stepMs) };
+    const backend = await new SortedDatabases({}, { disk: new MemoryDisk(1), clock }).open("/m/db");
+    onTestFinished(() => backend.close());
+    const drain = vi.spyOn(FileWriter.prototype, "drain");
+    onTestFinished(() => drain.mockRestore());
+    await write(backend, 0, 1600, 4000);
+    expect(drain.mock.calls.length + 1).toBeGreaterThanOrEqual(least);
+    expect(drain.mock.calls.length + 1).toBeLessThanOrEqual(most);
+  },
+);

@@ -9,8 +9,6 @@ import { sealBlock, seedOf } from "./block.ts";
 /** Each write is durable by itself. The log's writes wait behind it at the disk, so it is short. */
 const writeBytesMin = 1024 * 1024;
 const writeBytesMax = 8 * writeBytesMin;
-/** Each costs a turn of the event loop, in which more than a short write may come in. */
-const writesWanted = 8;
 
 export class FileWriter {
   name = "";
@@ -21,7 +19,6 @@ export class FileWriter {
   #buffer: Buffer = emptyBytes;
   #buffered = 0;
   #written = 0;
-  #fullBytes = writeBytesMin;
 
   constructor(folder: string, disk: Pick<Disk, "open">) {
     this.#folder = folder;
@@ -29,15 +26,11 @@ export class FileWriter {
   }
 
   /** The file is made when its first bytes are written. */
-  begin(name: string, expectedBytes = 0): void {
+  begin(name: string): void {
     this.name = name;
     this.#seed = seedOf(name);
     this.#buffered = 0;
     this.#written = 0;
-    this.#fullBytes = Math.min(
-      writeBytesMax,
-      Math.max(writeBytesMin, expectedBytes / writesWanted),
-    );
   }
 
   /** Where the next block goes. */
@@ -46,7 +39,12 @@ export class FileWriter {
   }
 
   get isFull(): boolean {
-    return this.#buffered >= this.#fullBytes;
+    return this.#buffered >= writeBytesMin;
+  }
+
+  /** Who has a reason to go on when it `isFull` stops here. */
+  get isOverfull(): boolean {
+    return this.#buffered >= writeBytesMax;
   }
 
   /** Seals block[0, length), and takes a copy. */
