@@ -17,6 +17,7 @@ import { sumOf } from "./format/version.ts";
 import { MergeBudget } from "./merge/merge-budget.ts";
 import { MergeWorker } from "./merge/merge-worker.ts";
 import { BlockCache } from "./read/block-cache.ts";
+import { SortedFile } from "./read/sorted-file.ts";
 import { SortedDatabases } from "./sorted-databases.ts";
 
 const key = (number: number) => Buffer.from(String(number).padStart(8, "0"));
@@ -346,3 +347,20 @@ test.each([
     expect(drain.mock.calls.length + 1).toBeLessThanOrEqual(most);
   },
 );
+
+test("a filter that many keys ask is fetched in long pieces, once; one key fetches one block", async () => {
+  const { backend } = await inMemory();
+  await write(backend, 0, 200_000, 1);
+  const ahead = vi.spyOn(SortedFile.prototype, "readAhead");
+  onTestFinished(() => ahead.mockRestore());
+  expect(backend.get("history", key(7))).toEqual(Buffer.of(7));
+  expect(ahead).not.toHaveBeenCalled();
+  for (let at = 0; at < 5000; at++) backend.get("history", key(at));
+  const [segment] = backend.versions.current.history[0].segments;
+  const start = segment.rootOffset + segment.rootBytes;
+  const pieces = ahead.mock.calls.map(([offset, length]) => [offset - start, length]);
+  expect(pieces.sort(([a], [b]) => a - b)).toEqual([
+    [0, 64 * 4104],
+    [64 * 4104, 34 * 4104],
+  ]);
+});

@@ -30,6 +30,7 @@ export class BlockCache {
   #hand = 0;
   /** For a block that fits no slot; it is not kept. */
   #large: Buffer = emptyBytes;
+  #ahead: Buffer = emptyBytes;
 
   constructor(bytesMax: number) {
     this.#slotsMax = Math.max(1, Math.floor(bytesMax / usualBlockBytesMax));
@@ -66,6 +67,12 @@ export class BlockCache {
     this.#keys[slot] = key;
     this.#wasAskedFor[slot] = 0;
     return slot;
+  }
+
+  /** Has the kernel fetch these bytes in one piece, as Node has no posix_fadvise. They take no slot. */
+  readAhead(file: SortedFile, offset: number, length: number): void {
+    if (length > this.#ahead.length) this.#ahead = Buffer.allocUnsafeSlow(length);
+    file.readAhead(offset, length, this.#ahead);
   }
 
   touch(slot: number): void {

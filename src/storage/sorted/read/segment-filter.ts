@@ -8,6 +8,13 @@ import type { BlockCache, SlotIndex } from "./block-cache.ts";
 import type { SortedFile } from "./sorted-file.ts";
 
 const noSlot = -1;
+const blockBytes = linesPerBlock * lineBytes + blockFrameBytes;
+/**
+ * Keys fall on all blocks alike. So once a few of a stretch were wanted the rest will be, and a disk gives all of it in the
+ * time of a few: after a start with a cold cache, that is most of what replaying the log waits for.
+ */
+const stretchBlocks = 64;
+const missesBeforeReadAhead = 3;
 
 export class SegmentFilter implements SlotIndex {
   /** Means nothing. JavaScript has no prefetch, and a read whose result goes nowhere is optimised away. */
@@ -18,6 +25,8 @@ export class SegmentFilter implements SlotIndex {
   readonly #offset: number;
   readonly #lines: number;
   readonly #slots: Int32Array;
+  /** By stretch. */
+  readonly #misses: Int32Array;
 
   constructor(segment: Segment, file: SortedFile, cache: BlockCache) {
     const { rows, rootOffset, rootBytes } = segment;
@@ -27,6 +36,7 @@ export class SegmentFilter implements SlotIndex {
     this.#offset = rootOffset + rootBytes;
     this.#lines = linesFor(rows) | 0;
     this.#slots = new Int32Array(Math.ceil(this.#lines / linesPerBlock)).fill(noSlot);
+    this.#misses = new Int32Array(Math.ceil(this.#slots.length / stretchBlocks));
   }
 
   /** False: the key of this hash is not in the segment. Throws a DatabaseDamagedError. */
@@ -65,11 +75,21 @@ export class SegmentFilter implements SlotIndex {
   }
 
   #load(block: number): number {
-    const offset = this.#offset + block * (linesPerBlock * lineBytes + blockFrameBytes);
+    this.#noteMiss((block / stretchBlocks) | 0);
+    const offset = this.#offset + block * blockBytes;
     const lines = Math.min(linesPerBlock, this.#lines - block * linesPerBlock);
     const length = lines * lineBytes + blockFrameBytes;
     const slot = this.#cache.load(this.#file, offset, length, this, block);
     this.#slots[block] = slot;
     return slot;
+  }
+
+  #noteMiss(stretch: number): void {
+    this.#misses[stretch] = (this.#misses[stretch] as number) + 1;
+    if (this.#misses[stretch] !== missesBeforeReadAhead) return;
+    const first = stretch * stretchBlocks;
+    const blocks = Math.min(stretchBlocks, this.#slots.length - first);
+    if (blocks > 2 * missesBeforeReadAhead)
+      this.#cache.readAhead(this.#file, this.#offset + first * blockBytes, blocks * blockBytes);
   }
 }

@@ -58,6 +58,15 @@ export class SortedFile {
     return bytes;
   }
 
+  /** What it leaves in `scratch` is unchecked, and for nobody. */
+  readAhead(offset: number, length: number, scratch: Buffer): void {
+    try {
+      this.handle.readNow(scratch, length, this.#start + offset);
+    } catch {
+      // Whoever reads the block that is to blame names it.
+    }
+  }
+
   #damaged(offset: number, what: string): DatabaseDamagedError {
     return new DatabaseDamagedError(this.path, offset, what);
   }
