@@ -19,6 +19,7 @@ import { MergeWorker } from "./merge/merge-worker.ts";
 import { BlockCache } from "./read/block-cache.ts";
 import { SortedFile } from "./read/sorted-file.ts";
 import { SortedDatabases } from "./sorted-databases.ts";
+import { defaultTuning } from "./tuning.ts";
 
 const key = (number: number) => Buffer.from(String(number).padStart(8, "0"));
 
@@ -363,4 +364,24 @@ test("a filter that many keys ask is fetched in long pieces, once; one key fetch
     [0, 64 * 4104],
     [64 * 4104, 34 * 4104],
   ]);
+});
+
+test("the thread outlasts the pause between a slow writer's sweeps, and then ends", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "sorted-"));
+  const worker = new MergeWorker();
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  onTestFinished(async () => {
+    vi.useRealTimers();
+    await worker.close();
+    await rm(folder, { recursive: true });
+  });
+  const job = { folder, number: 1, inputs: [], tuning: defaultTuning };
+  for (let sweep = 0; sweep < 2; sweep++) {
+    await worker.run(job, new AbortController().signal);
+    // A flush each second.
+    vi.advanceTimersByTime(defaultTuning.freshFiles * 1000 + 2000);
+    expect(worker.isRunning).toBe(true);
+  }
+  vi.advanceTimersByTime(10_000);
+  expect(worker.isRunning).toBe(false);
 });
