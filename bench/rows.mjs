@@ -63,8 +63,10 @@ export function h2loadRow(id, title, goal, request, connections, streams) {
     title,
     goal,
     async measure({ server, seconds }) {
-      const warmUp = await load(server, Math.max(500, connections * streams));
-      const warm = await load(server, wholeCount(warmUp.rate * warmUpSeconds, connections));
+      let warm = await load(server, Math.max(500, connections * streams));
+      // Twice: a count that goes by the rate of a cold process would end the row long before its time.
+      for (let i = 0; i < 2; i += 1)
+        warm = await load(server, wholeCount(warm.rate * warmUpSeconds, connections));
       const count = wholeCount(warm.rate * seconds, connections);
       const cpuBefore = cpuOf(server);
       const { rate } = await load(server, count);
