@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { allKeys, Client, op } from "../dist/src/index.js";
-import { cpuSeconds, memoryMegabytes, stolenSeconds } from "./process-stats.mjs";
+import { cpuSeconds, memoryMegabytes } from "./process-stats.mjs";
 import { randomReads } from "./random-reads.mjs";
 import { median } from "./report.mjs";
 
@@ -60,21 +60,15 @@ export class StoreLoad {
     return this.#client.kv.compact(revision, { physical: true });
   }
 
-  /**
-   * Of puts that are sent each millisecond, whether those before have come back or not. With it, the share of a core that
-   * the machine's host took away meanwhile: from a few percent on, the p99 is the host's.
-   */
-  async p99During(work) {
+  /** Of puts that are sent each millisecond, whether those before have come back or not. */
+  async putTimesDuring(work) {
     const calls = [];
-    const [begunMs, stolenBefore] = [performance.now(), stolenSeconds()];
     const timer = setInterval(() => {
       const startedMs = performance.now();
       calls.push(this.#client.put("probe", "").then(() => performance.now() - startedMs));
     }, 1);
     await work().finally(() => clearInterval(timer));
-    const times = (await Promise.all(calls)).sort((a, b) => a - b);
-    const stolenShare = (1000 * (stolenSeconds() - stolenBefore)) / (performance.now() - begunMs);
-    return { p99Ms: times[Math.floor(times.length * 0.99)], stolenPercent: 100 * stolenShare };
+    return Promise.all(calls);
   }
 
   close() {

@@ -10,12 +10,12 @@ import { execFile, execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs, promisify } from "node:util";
 import { binary } from "../test/interop/binaries.mjs";
 import { portalScript, startEtcd, startPortal } from "../test/support/servers.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
 import { root } from "../tools/support.mjs";
+import { compactionBesideCalm } from "./compaction-beside-calm.mjs";
 import { describeMachine } from "./machine.mjs";
 import { withinMemory } from "./memory-limit.mjs";
 import { memoryMegabytes } from "./process-stats.mjs";
@@ -78,7 +78,7 @@ async function withMember(kind, place, use) {
     : startPortal({ ...settings, command }));
   const load = new StoreLoad(server);
   try {
-    await use(load);
+    return await use(load);
   } finally {
     await load.close();
     await server.stop();
@@ -107,25 +107,18 @@ async function measureMillion(load, found) {
   await measureBackups(load.server, found);
 }
 
-/** The calm stretch is about as long as the busy one, so that both get their share of the disk's own stalls. */
 async function measureCompaction(load, found) {
   const { revision } = await load.put(0, million);
-  // Not counted: the compiler and the merges that the load has left would raise what is compared with.
-  await load.p99During(() => sleep(4000));
-  const calm = await load.p99During(() => sleep(30_000));
-  const busy = await load.p99During(async () => {
-    found(
-      "compaction of a million versions",
-      "",
-      await secondsOf(() => load.compact(revision)),
-      "s",
-    );
-    await sleep(3000); // its space goes back to the disk
+  const { seconds, busy, calm } = await withMember(load.server.name, {}, async (twin) => {
+    await twin.put(0, million);
+    await twin.put(0, million);
+    return compactionBesideCalm(load, twin, revision);
   });
-  found("p99 of 1,000 puts a second before it", "", calm.p99Ms, "ms");
+  found("compaction of a million versions", "", seconds, "s");
+  found("p99 of 1,000 puts a second without it", "", calm.p99Ms, "ms");
   found("p99 meanwhile", "", busy.p99Ms, "ms");
   found("the second to the first, round by round", "2 x", busy.p99Ms / calm.p99Ms, "x");
-  found("of a core taken by the host, before it", "", calm.stolenPercent, "%");
+  found("of a core taken by the host, without it", "", calm.stolenPercent, "%");
   found("the same meanwhile", "", busy.stolenPercent, "%");
 }
 
