@@ -4,10 +4,13 @@ import { type FlatCompare, type FlatList, type FlatOperation, FlatTxnView } from
 import { TxnRequest } from "./generated/rpc.ts";
 import { anyTxn } from "./testing/any-txn.ts";
 
+type Operations = NonNullable<Parameters<typeof TxnRequest.fromPartial>[0]["success"]>;
+
 const cases = { get: "requestRange", put: "requestPut", delete: "requestDeleteRange" } as const;
 const numberCases = ["version", "createRevision", "modRevision"];
-const all = <Item>(list: FlatList<Item>) => Array.from(list, (_, at) => list.at(at));
-const hexOf = (success: unknown[], failure: unknown[]) =>
+const all = <Item>(list: FlatList<Item>) =>
+  Array.from({ length: list.length }, (_, at) => list.at(at));
+const hexOf = (success: Operations, failure: Operations) =>
   Buffer.from(TxnRequest.encode(TxnRequest.fromPartial({ success, failure })).finish()).toString(
     "hex",
   );

@@ -13,7 +13,7 @@ import { Pace } from "../../io/pace.ts";
 import { type Backend, WriteBatch } from "../backend.ts";
 import { tinyTuning } from "../testing/tiny-tuning.ts";
 import { FileWriter } from "./format/file-writer.ts";
-import { sumOf } from "./format/version.ts";
+import { type Segment, sumOf } from "./format/version.ts";
 import { MergeBudget } from "./merge/merge-budget.ts";
 import { MergeWorker } from "./merge/merge-worker.ts";
 import { BlockCache } from "./read/block-cache.ts";
@@ -327,11 +327,11 @@ test("others have turns while a large batch in no order is written", async () =>
 });
 
 test.each([
-  ["calm", 0, 1, [6, 7]],
-  ["busy", 10, 0.001, [1, 2]],
+  ["calm", 0, 1, 6, 7],
+  ["busy", 10, 0.001, 1, 2],
 ])(
   "a %s member writes a commit of 6 MB in short or in few writes",
-  async (_, turnMs, stepMs, [least, most]) => {
+  async (_, turnMs, stepMs, least, most) => {
     let nowMs = 0;
     let others = setImmediate(function turn() {
       nowMs += turnMs;
@@ -357,9 +357,9 @@ test("a filter that many keys ask is fetched in long pieces, once; one key fetch
   expect(backend.get("history", key(7))).toEqual(Buffer.of(7));
   expect(ahead).not.toHaveBeenCalled();
   for (let at = 0; at < 5000; at++) backend.get("history", key(at));
-  const [segment] = backend.versions.current.history[0].segments;
+  const segment = backend.versions.current.history[0]?.segments[0] as Segment;
   const start = segment.rootOffset + segment.rootBytes;
-  const pieces = ahead.mock.calls.map(([offset, length]) => [offset - start, length]);
+  const pieces = ahead.mock.calls.map(([offset, length]) => [offset - start, length] as const);
   expect(pieces.sort(([a], [b]) => a - b)).toEqual([
     [0, 64 * 4104],
     [64 * 4104, 34 * 4104],
