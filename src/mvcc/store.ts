@@ -225,7 +225,7 @@ export class Store {
     const meta = reader.current.get(keyText);
     if (!meta) return undefined;
     const bytes = reader.load(meta) as Uint8Array;
-    this.#cache.put(keyText, bytes);
+    this.#cache.offer(keyText, bytes);
     return bytes;
   }
 

@@ -1,0 +1,27 @@
+import { expect, test } from "vitest";
+import { ReadCache } from "./read-cache.ts";
+
+const value = new Uint8Array(100);
+
+/** Whether it was a hit. */
+function read(cache: ReadCache, key: string): boolean {
+  if (cache.get(key)) return true;
+  cache.offer(key, value);
+  return false;
+}
+
+test("a key is kept from its second read on", () => {
+  const cache = new ReadCache(1024 * 1024);
+  expect([1, 2, 3, 4].map(() => read(cache, "a"))).toEqual([false, false, true, true]);
+});
+
+test("keys that are read once do not drive out those that are read again", () => {
+  const cache = new ReadCache(1024 * 1024);
+  const hot = Array.from({ length: 500 }, (_, at) => `hot/${at}`);
+  for (const key of [...hot, ...hot]) read(cache, key);
+  // Each round has more than twice as many as there is room for.
+  for (let round = 0; round < 20; round++) {
+    for (let at = 0; at < 10_000; at++) read(cache, `cold/${round}/${at}`);
+    expect(hot.filter((key) => !read(cache, key))).toEqual([]);
+  }
+});
