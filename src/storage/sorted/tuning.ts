@@ -29,5 +29,5 @@ export const defaultTuning: Tuning = {
   smallBytes: 256 * 1024,
   wastedRows: 100_000,
   guideCacheBytes: 64 * mebibyte,
-  rowCacheBytes: 16 * mebibyte,
+  rowCacheBytes: 32 * mebibyte,
 };

@@ -32,8 +32,8 @@ export class OpenFiles {
     disk: Pick<Disk, "open">,
   ) {
     this.guides = new BlockCache(guideCacheBytes);
-    this.#smallRows = new BlockCache(rowCacheBytes * (7 / 8));
-    this.#largeRows = new BlockCache(rowCacheBytes / 8);
+    this.#smallRows = new BlockCache(rowCacheBytes * (15 / 16));
+    this.#largeRows = new BlockCache(rowCacheBytes / 16);
     this.#folder = folder;
     this.#disk = disk;
   }
