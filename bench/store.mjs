@@ -1,8 +1,8 @@
 // `npm run bench -- store`: one member with many keys in no order, beside etcd. Keys of 12 bytes, values of 100, 100
-// puts a transaction, 8 transactions in flight. Some ten minutes a round.
+// puts a transaction, 8 transactions in flight. Some twenty minutes a round.
 //
 //   npm run bench -- store [--millions N] [--etcd-millions N] [--server etcd|portal] [--rounds N] [--out FILE]
-//     --only million|many     what is measured with one million keys, or with all
+//     --only PART             million: reading a million keys; upkeep: their compaction and backups; many: filling with all
 //     --limit-mb N            Portal gets no more memory, the kernel's cache of its files included; takes root
 //     VALUE_BYTES=N           in the environment: values of another length
 
@@ -40,7 +40,8 @@ const command = [
   "server",
 ];
 
-for (const [part, measure] of Object.entries({ million: measureMillion, many: measureMany })) {
+const measures = { million: measureMillion, upkeep: measureUpkeep, many: measureMany };
+for (const [part, measure] of Object.entries(measures)) {
   if ((options.only ?? part) !== part) continue;
   const table = await tableOf(measure);
   const how = `${options.rounds === "1" ? "One round" : `Medians of ${options.rounds} rounds`}, in turn.`;
@@ -86,7 +87,7 @@ async function withMember(kind, place, use) {
 }
 
 async function measureMillion(load, found) {
-  const { pid, dataDir } = load.server;
+  const { pid } = load.server;
   await load.put(0, million);
   found("resident memory", "1/2", memoryMegabytes(pid).total, "MiB");
   found("count of all keys", "under 10 ms", await load.countMs(million), "ms");
@@ -95,7 +96,11 @@ async function measureMillion(load, found) {
   found("processor time a read", "", reads.cpuMicros, "µs");
   found("full scan", "", await load.scanSeconds(million), "s");
   found("resident memory after the scan", "1/2", memoryMegabytes(pid).total, "MiB");
+}
 
+async function measureUpkeep(load, found) {
+  const { dataDir } = load.server;
+  await load.put(0, million);
   await measureCompaction(load, found);
   const bytes = Number.parseInt(execFileSync("du", ["-sb", "--exclude=wal", dataDir]), 10);
   found(
