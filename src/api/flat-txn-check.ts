@@ -1,6 +1,7 @@
 // Lets the usual transaction into the log without decoding it. It only ever says yes or "not sure": the rules, their
 // order and their errors are those of txn-check.ts.
 
+import { updateCrc32c } from "../base/crc32c.ts";
 import {
   type FlatList,
   type FlatOperation,
@@ -35,16 +36,10 @@ export class FlatTxnCheck {
     for (let i = 0; i < operations.length; i++) {
       const { kind, keyStart, keyEnd } = operations.at(i);
       if (kind === "get") continue;
-      const hash = fnv1a(source, keyStart, keyEnd);
+      const hash = updateCrc32c(0, source, keyStart, keyEnd) | 0;
       for (let other = 0; other < count; other++) if (hashes[other] === hash) return -1;
       hashes[count++] = hash;
     }
     return count;
   }
-}
-
-function fnv1a(source: Uint8Array, start: number, end: number): number {
-  let hash = 0x811c9dc5 | 0;
-  for (let at = start; at < end; at++) hash = Math.imul(hash ^ (source[at] as number), 0x01000193);
-  return hash;
 }
