@@ -5,13 +5,15 @@ import { stolenSeconds } from "./process-stats.mjs";
 import { percentile } from "./rows.mjs";
 
 const turnMs = 2500;
+/** The twin was filled last: it must have done with the merges of that. */
+const settleMs = 20_000;
 
 /** `busy` and `calm` are StoreLoads of members that hold the same. `seconds` is the time that the compaction has run. */
 export async function compactionBesideCalm(busy, calm, revision) {
   const [compacting, resting] = [new Turns(busy), new Turns(calm)];
   try {
     // Not counted: the compiler and the merges that the load has left would raise what is compared with.
-    for (const turns of [compacting, resting]) await turns.take(2 * turnMs);
+    for (const turns of [compacting, resting]) await turns.take(settleMs);
     for (const turns of [compacting, resting]) turns.forget();
     let seconds;
     const done = busy.compact(revision).finally(() => {
