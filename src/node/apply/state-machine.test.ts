@@ -76,6 +76,13 @@ async function holds(...compare: Compare[]): Promise<boolean> {
   return (await world.txn({ compare, success: [], failure: [] })).succeeded;
 }
 
+it("an operation of no kind in the log is refused, and the member goes on", async () => {
+  const refused = world.txn({ success: [put("a", "1"), {}] });
+  await expect(refused).rejects.toThrow(EtcdErrors.keyNotFound.message);
+  await world.put("b", "2");
+  expect(world.all().map(({ key }) => key)).toEqual(["b"]);
+});
+
 describe("compares", () => {
   beforeEach(async () => {
     await world.grant(9n, 60);

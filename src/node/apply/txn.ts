@@ -131,6 +131,8 @@ export class TxnRun {
       if (request?.$case === "requestTxn") error = this.#check(nested[i] as Plan);
       else if (request?.$case === "requestRange") error = this.#checkRange(request.value);
       else if (request?.$case === "requestPut") error = this.#checkPut(request.value);
+      // The API lets none in; but an entry that ends a member would end it again at every start.
+      else if (!request) error = EtcdErrors.keyNotFound;
       if (error) return error;
     }
     return undefined;
