@@ -1,6 +1,6 @@
 // What released versions stored opens whole: every key with its place in history, leases, users. What is written then is there at the next start.
 import { execFile } from "node:child_process";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -50,6 +50,36 @@ test.each(kept)(
   },
 );
 
+const backups = releases()
+  .map(({ number: release, folder: released }) => ({ release, packed: join(released, "backups") }))
+  .filter(({ packed }) => existsSync(packed))
+  .flatMap((recorded) => [
+    { ...recorded, name: "snapshot", verify: "snapshot verify", restore: "snapshot restore" },
+    { ...recorded, name: "archive", verify: "snapshot verify", restore: "snapshot restore" },
+    { ...recorded, name: "increments", verify: "backup verify", restore: "restore" },
+  ]);
+
+test.each(backups)(
+  "a backup of release $release verifies and restores completely: $name",
+  { timeout: patienceMs },
+  async ({ release, packed, name, verify, restore }) => {
+    const unpacked = join(folder, `${release}-backup-${name}`);
+    const dataDir = join(unpacked, "restored");
+    unpackFolder(packed, unpacked);
+    await runPortal(...verify.split(" "), join(unpacked, name));
+    await runPortal(...restore.split(" "), join(unpacked, name), "--data-dir", dataDir);
+
+    const stored = readPacked(`${packed}.txt`).toString().split("\n");
+    await withMember(dataDir, false, async (client) => {
+      expect(differences(stored, await contentOf(client))).toEqual([]);
+    });
+  },
+);
+
+function runPortal(...words) {
+  return promisify(execFile)(process.execPath, [portalScript, ...words]);
+}
+
 async function checkRefusals(endpoints) {
   const wrongs = [
     [{}, "user name is empty"],
@@ -67,7 +97,7 @@ async function checkWorkers(client) {
   for (const stored of (await client.getAll(prefix("scheduler/workers/"))).kvs) {
     const { spec } = stored.json();
     const words = [`--endpoints=${client.endpoints}`, "worker", "show", spec.name, "-w", "json"];
-    const { stdout } = await promisify(execFile)(process.execPath, [portalScript, ...words]);
+    const { stdout } = await runPortal(...words);
     expect(JSON.parse(stdout).spec).toMatchObject(spec);
   }
 }

@@ -57,7 +57,7 @@ export async function addUsers({ auth }) {
   await auth.roleGrantPermission("app", "readwrite", prefix("app/"));
   await auth.userAdd("anna", { password: "geheim" });
   await auth.userGrantRole("anna", "app");
-  await auth.userAdd(rootAccount.name, rootAccount);
+  await auth.userAdd(rootAccount.name, { password: rootAccount.password });
   await auth.userGrantRole(rootAccount.name, "root");
   await auth.enable();
 }

@@ -7,11 +7,18 @@ const docs = fileURLToPath(new URL("../../docs", import.meta.url));
 /** Pages whose blocks stand alone, and what they have in common. */
 const imports = [
   'import { allKeys, Client, compare, hasReason, op, Portal, prefix, range } from "portal-kv";',
-  'import { discover, GroupCache, toJson } from "portal-kv/groupcache";',
 ];
-const pagesOfBlocks = ["client", "groupcache"];
+const pagesOfBlocks = ["client"];
 /** Pages whose blocks are one program. */
-const pagesOfOne = ["grpc", "micro", "events", "micro/access", "micro/inspect", "micro/state"];
+const pagesOfOne = [
+  "groupcache",
+  "grpc",
+  "micro",
+  "events",
+  "micro/access",
+  "micro/inspect",
+  "micro/state",
+];
 
 /** Writes PAGE-guide.mjs for each page. Returns their names. */
 export function writeGuidePrograms(folder) {

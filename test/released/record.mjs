@@ -2,11 +2,12 @@
 //
 //   node tools/build.mjs && node test/released/record.mjs
 import { execFileSync } from "node:child_process";
-import { copyFileSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { startPortal } from "../support/servers.mjs";
-import { Client } from "./built-package.mjs";
+import { portalScript, startPortal } from "../support/servers.mjs";
+import { Client, prefix } from "./built-package.mjs";
 import { addUsers, createWorker, fillStore, rootAccount, writeTail } from "./fill-store.mjs";
 import { writeGuidePrograms } from "./guide-programs.mjs";
 import { releasedFolder, releases } from "./releases.mjs";
@@ -32,6 +33,7 @@ try {
   await recordData("plain", createWorker);
   await recordData("killed", writeTail);
   await recordData("users", addUsers);
+  await recordBackups();
   console.log(`recorded in ${folder}`);
 } catch (error) {
   rmSync(folder, { recursive: true });
@@ -56,7 +58,13 @@ async function recordPrograms() {
   ];
   writeFileSync(join(programs, "together.mjs"), `${lines.join("\n")}\n`);
   const outputs = [];
-  for (const run of runs) outputs.push({ run, prints: await runPrograms(programs, run) });
+  for (const run of runs) {
+    const prints = await runPrograms(programs, run);
+    if (prints.some((line) => / ended with (?!0$)/.test(line))) {
+      throw new Error(`Cannot record a program that fails:\n${prints.join("\n")}`);
+    }
+    outputs.push({ run, prints });
+  }
   writeFileSync(join(programs, "runs.json"), `${JSON.stringify(outputs, undefined, 2)}\n`);
 }
 
@@ -73,4 +81,30 @@ async function recordData(name, finish) {
   await (name === "killed" ? server.kill() : server.terminate());
   packFolder(server.dataDir, packed);
   await server.stop();
+}
+
+/** Saves the same store in every kind of backup: a snapshot, an archive, and a full backup with two increments. */
+async function recordBackups() {
+  const server = await startPortal();
+  const client = new Client({ endpoints: server.endpoint });
+  const saved = mkdtempSync(join(tmpdir(), "portal-backups-"));
+  const portal = (...words) =>
+    execFileSync(process.execPath, [portalScript, `--endpoints=${server.endpoint}`, ...words], {
+      cwd: saved,
+    });
+  await fillStore(client);
+  portal("backup", "increments");
+  await writeTail(client);
+  portal("backup", "increments");
+  await client.delete(prefix("app/0098"));
+  await client.put("counter", "last");
+  portal("backup", "increments");
+  portal("snapshot", "save", "snapshot");
+  portal("snapshot", "save", "archive", "--archive");
+  const packed = join(folder, "backups");
+  writePacked(`${packed}.txt`, Buffer.from((await contentOf(client)).join("\n")));
+  packFolder(saved, packed);
+  await client.close();
+  await server.stop();
+  rmSync(saved, { recursive: true });
 }

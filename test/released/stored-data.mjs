@@ -5,6 +5,8 @@ import { dirname, join, relative } from "node:path";
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 
 const suffix = ".br";
+/** Git does not store empty directories, so this file stands in each one. */
+const emptyDirectoryMarker = ".empty";
 const bytesShown = 200;
 
 /** The line of a store that asks its callers who they are. */
@@ -23,19 +25,25 @@ export function readPacked(file) {
 
 export function packFolder(folder, target) {
   for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true })) {
-    if (!entry.isFile()) continue;
-    const file = join(entry.parentPath, entry.name);
-    writePacked(join(target, relative(folder, file)), readFileSync(file));
+    const path = join(entry.parentPath, entry.name);
+    const place = join(target, relative(folder, path));
+    if (entry.isFile()) {
+      writePacked(place, readFileSync(path));
+    } else if (entry.isDirectory() && readdirSync(path).length === 0) {
+      mkdirSync(place, { recursive: true });
+      writeFileSync(join(place, emptyDirectoryMarker), "");
+    }
   }
 }
 
 export function unpackFolder(packed, target) {
   for (const entry of readdirSync(packed, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue;
-    const file = join(entry.parentPath, entry.name.slice(0, -suffix.length));
-    const place = join(target, relative(packed, file));
-    mkdirSync(dirname(place), { recursive: true });
-    writeFileSync(place, readPacked(file));
+    const directory = join(target, relative(packed, entry.parentPath));
+    mkdirSync(directory, { recursive: true });
+    if (entry.name === emptyDirectoryMarker) continue;
+    const name = entry.name.slice(0, -suffix.length);
+    writeFileSync(join(directory, name), readPacked(join(entry.parentPath, name)));
   }
 }
 

@@ -7,10 +7,15 @@ import { patienceMs, releasedFolder } from "./releases.mjs";
 
 /** Where TypeScript would want a type argument or a check, and a call that a guide makes wrongly on purpose. */
 const onlyJavaScript = [
-  "client-guide.mjs(20,45)",
-  "cluster.mjs(54,15)",
-  "events-guide.mjs(17,19)",
-  "micro-guide.mjs(24,36)",
+  "1/programs/client-guide.mjs(20,45)",
+  "1/programs/cluster.mjs(54,15)",
+  "1/programs/events-guide.mjs(17,19)",
+  "1/programs/micro-guide.mjs(24,36)",
+  "2/programs/client-guide.mjs(19,45)",
+  "2/programs/cluster.mjs(54,15)",
+  "2/programs/events-guide.mjs(17,19)",
+  "2/programs/groupcache-guide.mjs(36,45)",
+  "2/programs/micro-guide.mjs(24,36)",
 ];
 
 test("all entries follow the rules of public types", { timeout: patienceMs }, async () => {
@@ -24,5 +29,5 @@ test("all entries follow the rules of public types", { timeout: patienceMs }, as
 test("released examples compile against the types of today", { timeout: patienceMs }, async () => {
   const words = ["-p", join(releasedFolder, "tsconfig.examples.json"), "--pretty", "false"];
   const { output } = await run(packageCommand("tsc"), words, { capture: true });
-  expect(output.match(/[^/\s]+(?=: error)/g), output).toEqual(onlyJavaScript);
+  expect(output.match(/(?<=released\/)\S+(?=: error)/g), output).toEqual(onlyJavaScript);
 });
