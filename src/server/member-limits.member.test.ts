@@ -9,7 +9,7 @@ import { parseLimits } from "../config/limits-file.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { Channel } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
-import { KVDefinition } from "../wire/generated/rpc.ts";
+import { type DeepPartial, KVDefinition, type RequestOp } from "../wire/generated/rpc.ts";
 import { type RunningServer, startServer } from "./start-server.ts";
 
 let folder: string;
@@ -100,6 +100,59 @@ test("a quota of keys lets old keys be changed and makes room by deletion", asyn
   await expect(kv.txn({ success: two })).rejects.toThrow(text);
   await kv.deleteRange({ key: Buffer.from("/app/2") });
   expect(await put("/app/4")).toBe("ok");
+});
+
+type Operation = DeepPartial<RequestOp>;
+
+function putOp(key: string): Operation {
+  return { request: { $case: "requestPut", value: { key: Buffer.from(key) } } };
+}
+
+function getOp(key: string): Operation {
+  return { request: { $case: "requestRange", value: { key: Buffer.from(key) } } };
+}
+
+function txnOp(success: Operation[], failure: Operation[] = []): Operation {
+  return { request: { $case: "requestTxn", value: { success, failure } } };
+}
+
+function nestedOp(depth: number, operation: Operation): Operation {
+  return depth === 0 ? operation : txnOp([nestedOp(depth - 1, operation)]);
+}
+
+/** Transactions without comparisons, so the success branches run and execute `operation`. */
+function disguises(operation: Operation) {
+  const longer = [getOp("x"), putOp("y"), putOp("z")];
+  return [
+    { success: [operation], failure: longer },
+    { success: [txnOp([operation], longer)] },
+    { success: [nestedOp(40, operation)] },
+  ];
+}
+
+test.each([
+  ["a quota", "quotas:\n  - prefix: /app/\n    keys: 1\n", putOp],
+  ["a write rate", "rates:\n  - prefix: /app/\n    writes-per-second: 0.001\n", putOp],
+  ["a read rate", "rates:\n  - prefix: /app/\n    reads-per-second: 0.001\n", getOp],
+])("%s holds beside a longer branch and in nested transactions", async (_, limits, operation) => {
+  const { kv } = await start(limits);
+  await kv.txn({ success: [operation("/app/1")] });
+  for (const txn of disguises(operation("/app/2"))) {
+    await expect(kv.txn(txn)).rejects.toThrow("used up");
+  }
+});
+
+test("a transaction is charged for one of its branches, not for both", async () => {
+  const { kv, put } = await start(
+    "quotas:\n  - prefix: /app/\n    keys: 2\nrates:\n  - writes-per-second: 0.001\n    write-burst: 3\n",
+  );
+  const either = (first: string, second: string) => txnOp([putOp(first)], [putOp(second)]);
+  await kv.txn({
+    success: [either("/app/1", "/app/2"), either("/app/3", "/app/4")],
+    failure: [putOp("/app/5")],
+  });
+  expect(await put("/app/1")).toBe("ok");
+  expect(await put("/app/1")).toContain("writes per second are used up");
 });
 
 test("mistakes in the file are named", async () => {

@@ -1,7 +1,6 @@
-// Applies the limits file to calls of the KV service, before their handlers: rates, and quotas of keys under a prefix. A
-// quota is looked at where a call comes in; writes that are under way at that moment may go a little beyond it.
+// Applies the rates and key quotas of the limits file to KV calls before their handlers run. A quota is checked against
+// the keys that exist when a call arrives, so writes that are in flight at that moment can exceed it.
 
-import { latin1 } from "../../base/bytes.ts";
 import type { LimitRules, QuotaRule } from "../../base/limit-rules.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type {
@@ -13,11 +12,12 @@ import type {
 } from "../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../wire/decode-request.ts";
 import { type EtcdError, tooMuch } from "../../wire/errors.ts";
-import { DeleteRangeRequest, type RequestOp, TxnRequest } from "../../wire/generated/rpc.ts";
+import { DeleteRangeRequest, TxnRequest } from "../../wire/generated/rpc.ts";
 import { PutView, RangeView } from "../../wire/kv-requests.ts";
 import type { CallerSource } from "../auth/caller.ts";
 import { clientOf } from "./client-of.ts";
-import { type KeyUse, RateLimits, touches } from "./rate-limits.ts";
+import { type KeyUses, touches, usesOfDelete, usesOfTxn, worstCaseCount } from "./key-uses.ts";
+import { RateLimits } from "./rate-limits.ts";
 
 export interface LimitsGuardParts {
   readonly callers: CallerSource;
@@ -27,8 +27,6 @@ export interface LimitsGuardParts {
 }
 
 const service = "/etcdserverpb.KV/";
-/** Transactions within transactions; deeper ones are refused elsewhere. */
-const depthMax = 32;
 
 export class LimitsGuard implements ServerInterceptor {
   readonly #parts: LimitsGuardParts;
@@ -43,7 +41,7 @@ export class LimitsGuard implements ServerInterceptor {
     this.#quotas = rules.quotas;
   }
 
-  /** From now on these; everybody begins afresh. */
+  /** Replaces the rules. Every token bucket starts full again. */
   setRules(rules: LimitRules): void {
     this.#rates = new RateLimits(rules.rates);
     this.#quotas = rules.quotas;
@@ -77,8 +75,8 @@ export class LimitsGuard implements ServerInterceptor {
     };
   };
 
-  /** What a method's message does. */
-  #reader(name: string): ((message: Buffer, start: number, end: number) => KeyUse[]) | undefined {
+  /** Returns a function that extracts the key uses from a request of this method. */
+  #reader(name: string): ((message: Buffer, start: number, end: number) => KeyUses) | undefined {
     switch (name) {
       case "Put":
         return (message, start, end) => {
@@ -93,78 +91,43 @@ export class LimitsGuard implements ServerInterceptor {
           return [{ isWrite: false, key, end: rangeEnd }];
         };
       case "DeleteRange":
-        return (message, start, end) => [
-          useOf(true, decodeRequest(DeleteRangeRequest, message, start, end)),
-        ];
+        return (message, start, end) =>
+          usesOfDelete(decodeRequest(DeleteRangeRequest, message, start, end));
       case "Txn":
-        return (message, start, end) => usesOf(decodeRequest(TxnRequest, message, start, end), 0);
+        return (message, start, end) => usesOfTxn(decodeRequest(TxnRequest, message, start, end));
       default:
         return undefined;
     }
   }
 
-  /** Counts what a call does; the refusal, if it is too much. */
-  check(
-    call: Pick<ServerCall, "headers" | "peer">,
-    uses: readonly KeyUse[],
-  ): EtcdError | undefined {
+  /** Charges the call to its rates, or returns the error that refuses it. */
+  check(call: Pick<ServerCall, "headers" | "peer">, uses: KeyUses): EtcdError | undefined {
     const client = clientOf(call.peer.address);
     const user = this.#parts.callers.of(call)?.user ?? "";
     return this.#checkQuotas(uses) ?? this.#rates.take(uses, user, client, this.#parts.now());
   }
 
-  #checkQuotas(uses: readonly KeyUse[]): EtcdError | undefined {
+  #checkQuotas(uses: KeyUses): EtcdError | undefined {
     for (const { prefix, keys } of this.#quotas) {
       const store = this.#parts.store();
-      const added = new Set<string>();
-      for (const use of uses) {
-        if (!use.isWrite || use.end !== "" || !touches(use, prefix)) continue;
-        if (store.getCurrent(Buffer.from(use.key, "latin1")) === undefined) added.add(use.key);
-      }
-      if (added.size === 0) continue;
+      // A valid transaction puts no key twice, so each put of an absent key adds one key.
+      const added = worstCaseCount(
+        uses,
+        (use) =>
+          use.isWrite &&
+          use.end === "" &&
+          touches(use, prefix) &&
+          store.getCurrent(Buffer.from(use.key, "latin1")) === undefined,
+      );
+      if (added === 0) continue;
       const counted = store.range({ ...rangeOf(prefix), countOnly: true });
-      if (!("error" in counted) && counted.count + added.size > keys) {
+      if (!("error" in counted) && counted.count + added > keys) {
         const what = `the quota of ${keys} keys under ${JSON.stringify(prefix)} is used up`;
         return tooMuch(what, "--limits-file");
       }
     }
     return undefined;
   }
-}
-
-function usesOf(txn: TxnRequest, depth: number): KeyUse[] {
-  if (depth > depthMax) return [];
-  // Which branch will run is not known yet: the longer list of writes would not be fair either.
-  const branches = [txn.success, txn.failure].map((operations) =>
-    operations.flatMap((operation) => usesOfOperation(operation, depth)),
-  );
-  const [success = [], failure = []] = branches;
-  return success.length >= failure.length ? success : failure;
-}
-
-function usesOfOperation({ request }: RequestOp, depth: number): KeyUse[] {
-  switch (request?.$case) {
-    case "requestPut":
-      return [{ isWrite: true, key: latin1(request.value.key), end: "" }];
-    case "requestDeleteRange":
-      return [useOf(true, request.value)];
-    case "requestRange":
-      return [useOf(false, request.value)];
-    case "requestTxn":
-      return usesOf(request.value, depth + 1);
-    default:
-      return [];
-  }
-}
-
-function useOf(
-  isWrite: boolean,
-  range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
-): KeyUse {
-  // A deletion of one key adds none: it has an end of its own so that no quota looks at it.
-  const end = latin1(range.rangeEnd);
-  const key = latin1(range.key);
-  return { isWrite, key, end: isWrite && end === "" ? `${key}\0` : end };
 }
 
 /** All keys that begin with a prefix of latin1 text. */

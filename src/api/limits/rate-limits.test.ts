@@ -1,7 +1,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { TokenBucket } from "../../base/token-bucket.ts";
-import { type KeyUse, RateLimits, touches } from "./rate-limits.ts";
+import { type KeyUse, touches } from "./key-uses.ts";
+import { RateLimits } from "./rate-limits.ts";
 
 test("in any time no more is taken than the bound and what flows in", () => {
   const take = fc.record({

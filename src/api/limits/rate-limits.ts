@@ -4,14 +4,7 @@
 import type { RateRule } from "../../base/limit-rules.ts";
 import { TokenBucket } from "../../base/token-bucket.ts";
 import { type EtcdError, tooMuch } from "../../wire/errors.ts";
-
-/** What a call does: keys that it writes, or ranges that it reads. `end`: of a range, as etcd writes it. */
-export interface KeyUse {
-  readonly isWrite: boolean;
-  readonly key: string;
-  /** "": the one key; "\0": to the last key. */
-  readonly end: string;
-}
+import { type KeyUses, touches, worstCaseCount } from "./key-uses.ts";
 
 /** Buckets of one rule before full ones are forgotten. */
 const bucketsMax = 10_000;
@@ -24,12 +17,7 @@ export class RateLimits {
   }
 
   /** Takes what the call needs; an error refuses it, and then nothing is taken. */
-  take(
-    uses: readonly KeyUse[],
-    user: string,
-    client: string,
-    nowMs: number,
-  ): EtcdError | undefined {
+  take(uses: KeyUses, user: string, client: string, nowMs: number): EtcdError | undefined {
     const due: [TokenBucket, number][] = [];
     for (const rule of this.#rules) {
       for (const isWrite of [true, false]) {
@@ -54,18 +42,14 @@ class RuleBuckets {
     this.#rule = rule;
   }
 
-  /** How many of these uses the rule is about. */
-  count(uses: readonly KeyUse[], isWrite: boolean, user: string, client: string): number {
+  /** Returns how many reads or writes this rule charges for the uses. */
+  count(uses: KeyUses, isWrite: boolean, user: string, client: string): number {
     const rule = this.#rule;
     if ((isWrite ? rule.writesPerSecond : rule.readsPerSecond) === Number.POSITIVE_INFINITY) {
       return 0;
     }
     if (!fits(rule.user, user) || !fits(rule.client, client)) return 0;
-    let count = 0;
-    for (const use of uses) {
-      if (use.isWrite === isWrite && touches(use, rule.prefix)) count++;
-    }
-    return count;
+    return worstCaseCount(uses, (use) => use.isWrite === isWrite && touches(use, rule.prefix));
   }
 
   bucket(isWrite: boolean, user: string, client: string, nowMs: number): TokenBucket {
@@ -103,12 +87,4 @@ class RuleBuckets {
 
 function fits(wanted: string, actual: string): boolean {
   return wanted === "" || (wanted === "*" ? actual !== "" : wanted === actual);
-}
-
-/** Whether some key of the range begins with the prefix. */
-export function touches({ key, end }: KeyUse, prefix: string): boolean {
-  if (prefix === "" || key.startsWith(prefix)) return true;
-  if (end === "") return false;
-  // The range is [key, end): it begins before the prefix, and must reach beyond its first key.
-  return key < prefix && (end === "\0" || end > prefix);
 }
