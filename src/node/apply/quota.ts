@@ -10,6 +10,8 @@ const quotaDefaultBytes = 2 * 1024 * 1024 * 1024;
 /** etcd's estimates of what a key and a lease take beside their own bytes. */
 const keyOverheadBytes = 256;
 const leaseOverheadBytes = 64;
+/** The encoded size of a put with a one-byte key inside a transaction. */
+const smallestPutBytes = 7;
 
 export class Quota {
   /** Infinity when there is none. */
@@ -26,8 +28,9 @@ export class Quota {
   fits(field: CommandField, message: Uint8Array, start: number, end: number): boolean {
     // Not the files: what is deleted in them goes with the next merges.
     const used = this.#store.size().inUseBytes + this.#store.overlayBytes;
-    // Far from the limit, nothing has to be worked out.
-    if (used + 2 * (end - start) + 128 * keyOverheadBytes < this.bytesMax) return true;
+    // Skip decoding if the request would fit even if it consisted only of minimal puts.
+    const putsMax = 1 + (end - start) / smallestPutBytes;
+    if (used + (end - start) + putsMax * keyOverheadBytes < this.bytesMax) return true;
     const cost = costOf(field, message, start, end);
     // What a large delete holds in memory must not raise the alarm that it may be meant to prevent.
     return cost === 0 || used - this.#store.longCommandBytes + cost < this.bytesMax;

@@ -324,6 +324,14 @@ describe("the space alarm", () => {
     await world.open();
   });
 
+  it("refuses nested transactions whose many small puts together exceed the quota", async () => {
+    const nested = Array.from({ length: 30 }, (_, outer) => {
+      const success = Array.from({ length: 30 }, (_, inner) => put(`${outer}/${inner}`, ""));
+      return { request: { $case: "requestTxn" as const, value: { success } } };
+    });
+    await expect(world.txn({ success: nested })).rejects.toThrow(EtcdErrors.noSpace.message);
+  });
+
   it("stands when the quota is used up; what frees space still goes through", async () => {
     const noSpace = { code: Status.RESOURCE_EXHAUSTED, message: EtcdErrors.noSpace.message };
     let written = 0;
