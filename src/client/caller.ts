@@ -53,7 +53,7 @@ export class Caller {
   readonly random: () => number;
   readonly #options: CallerOptions;
   readonly #tokens: TokenSource | undefined;
-  #closed = false;
+  readonly #closing = new AbortController();
 
   constructor(options: CallerOptions, dependencies: CallerDependencies) {
     this.#options = options;
@@ -64,11 +64,16 @@ export class Caller {
   }
 
   get closed(): boolean {
-    return this.#closed;
+    return this.#closing.signal.aborted;
+  }
+
+  /** Aborts when the client is closed. */
+  get closeSignal(): AbortSignal {
+    return this.#closing.signal;
   }
 
   close(): void {
-    this.#closed = true;
+    this.#closing.abort();
   }
 
   /** Runs `call`, again where that is safe and helps. `rules` are for calls with more options. Rejects with a PortalError. */
@@ -84,7 +89,7 @@ export class Caller {
     let retries: Retries | undefined;
     let tokenRefreshes = 0;
     for (;;) {
-      if (this.#closed) throw new ClosedError("Client");
+      if (this.closed) throw new ClosedError("Client");
       let token: string | undefined;
       try {
         token = options.token ?? this.#tokens?.current;
@@ -93,7 +98,7 @@ export class Caller {
         return await call(this.#rpcOptions(options.signal, deadlineMs, token));
       } catch (error) {
         if (!(error instanceof StatusError)) throw error;
-        if (this.#closed && error.code === Status.CANCELLED)
+        if (this.closed && error.code === Status.CANCELLED)
           throw new ClosedError("Client", { cause: error, notExecuted: error.notExecuted });
         const ownToken = options.token === undefined ? token : undefined;
         if (ownToken !== undefined && this.isStaleToken(error) && tokenRefreshes++ === 0) {
@@ -115,7 +120,7 @@ export class Caller {
     options: CallOptions,
     metadata?: Readonly<Record<string, string>>,
   ): AsyncGenerator<Response, void> {
-    if (this.#closed) throw new ClosedError("Client");
+    if (this.closed) throw new ClosedError("Client");
     try {
       yield* call(await this.streamOptions(options, metadata));
     } catch (error) {

@@ -7,6 +7,7 @@ import type { LeaseKeepAliveResponse } from "../wire/generated/rpc.ts";
 import type { CallOptions } from "./call-options.ts";
 import { hasReason, LeaseLostError } from "./errors.ts";
 import type { ResponseHeader } from "./results.ts";
+import { SeatGates } from "./seat-gates.ts";
 
 export interface LeaseRenewal {
   readonly header: ResponseHeader;
@@ -56,6 +57,7 @@ export class Lease implements AsyncDisposable {
   readonly #sleptMs: () => number;
   #resolveLost!: (error: LeaseLostError) => void;
   #held = true;
+  #gates: SeatGates | undefined;
   #expiresAtMs: number;
 
   /** @internal */
@@ -108,6 +110,12 @@ export class Lease implements AsyncDisposable {
     return this.#expiresAtMs - this.#sleptMs();
   }
 
+  /** @internal Orders the tasks that use this lease for the same lock or election. */
+  get gates(): SeatGates {
+    this.#gates ??= new SeatGates(this);
+    return this.#gates;
+  }
+
   onLost(callback: (error: LeaseLostError) => void): void {
     this.lost.then((error) => tell(callback, error));
   }
@@ -139,6 +147,7 @@ export class Lease implements AsyncDisposable {
   release(): void {
     this.#held = false;
     this.#stopRenewing();
+    this.#gates?.rejectWaiters();
   }
 
   /** Revokes. */

@@ -4,7 +4,7 @@ import { Portal } from "../portal.ts";
 import { Channel } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
 import { ElectionDefinition } from "../wire/generated/election.ts";
-import type { Client } from "./index.ts";
+import { Client, type Lock } from "./index.ts";
 
 let portal: Portal;
 let client: Client;
@@ -58,6 +58,68 @@ test("an unlock that has failed can be tried again", async () => {
   await expect(lock.unlock()).rejects.toThrow("away");
   await lock.unlock();
   expect(await seats("again")).toBe(0);
+});
+
+test("tasks that share a lease hold a lock one at a time, also through different clients", async () => {
+  await using lease = await client.lease({ ttlMs });
+  await using other = new Client({ endpoints: portal.endpoints, namespace: "shared/" });
+  const steps: string[] = [];
+  const revisions = new Set<number>();
+  const task = async (id: number, acquiring: Promise<Lock>) => {
+    await using lock = await acquiring;
+    steps.push(`enter ${id}`);
+    revisions.add(lock.revision);
+    expect(await client.tryLock("shared/lock", { lease })).toBeUndefined();
+    expect(await seats("shared/lock")).toBe(1);
+    steps.push(`exit ${id}`);
+  };
+  await Promise.all([
+    task(1, client.lock("shared/lock", { lease })),
+    task(2, other.lock("lock", { lease })),
+    task(3, client.lock("shared/lock", { lease })),
+  ]);
+  expect(steps).toEqual(["enter 1", "exit 1", "enter 2", "exit 2", "enter 3", "exit 3"]);
+  expect(revisions.size).toBe(3);
+});
+
+test("a second candidate on the leader's lease neither leads nor changes the leader's value", async () => {
+  await using lease = await client.lease({ ttlMs });
+  const election = client.election("one-leader");
+  const first = await election.campaign("first", { lease });
+  await expect(election.campaign("late", { lease, timeoutMs: 20 })).rejects.toMatchObject({
+    code: Status.DEADLINE_EXCEEDED,
+  });
+  const second = election.campaign("second", { lease });
+  expect((await election.leader())?.text).toBe("first");
+  await first.resign();
+  expect((await second).revision).toBeGreaterThan(first.revision);
+  expect((await election.leader())?.text).toBe("second");
+});
+
+test("a task that waits behind a holder with the same lease fails when the lease or the client ends", async () => {
+  const lease = await client.lease({ ttlMs });
+  const other = new Client({ endpoints: portal.endpoints });
+  await client.lock("ending", { lease });
+  const closed = expect(other.lock("ending", { lease })).rejects.toThrow("Client is closed");
+  await other.close();
+  await closed;
+  const lost = expect(client.lock("ending", { lease })).rejects.toThrow("is lost");
+  await lease.revoke();
+  await lost;
+  await expect(client.lock("ending", { lease })).rejects.toThrow("is lost");
+});
+
+test("after a failed unlock the next task gets a new key, and a repeated unlock admits no third task", async () => {
+  await using lease = await client.lease({ ttlMs });
+  const other = new Client({ endpoints: portal.endpoints });
+  const first = await other.lock("failed-unlock", { lease });
+  await other.close();
+  await expect(first.unlock()).rejects.toThrow("Client is closed");
+  const second = await client.lock("failed-unlock", { lease });
+  expect(second.revision).toBeGreaterThan(first.revision);
+  await expect(first.unlock()).rejects.toThrow("Client is closed");
+  expect(await client.tryLock("failed-unlock", { lease })).toBeUndefined();
+  expect((await client.txn().when(second.isOurs).commit()).succeeded).toBe(true);
 });
 
 test("client and service stand in one election, in which nobody leads whose lease has ended", async ({

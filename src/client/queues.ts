@@ -2,6 +2,7 @@
 // lease, for as long as the caller wants to wait, and so that nothing is left behind by who does not get its turn.
 
 import { anySignal } from "../base/any-signal.ts";
+import { latin1 } from "../base/bytes.ts";
 import { typeName } from "../base/given-bytes.ts";
 import { Kind } from "../base/option-rules.ts";
 import { leaseSecondsOf } from "../base/ttl.ts";
@@ -18,6 +19,7 @@ import type { CallOptions } from "./call-options.ts";
 import { ClientRules, callKinds } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
 import {
+  ClosedError,
   cancelled,
   hasReason,
   invalidArgument,
@@ -29,12 +31,16 @@ import {
 import { Keyspace } from "./keyspace.ts";
 import type { Lease } from "./lease.ts";
 import type { Leases } from "./leases.ts";
+import { SeatGates } from "./seat-gates.ts";
 import type { TurnParts } from "./turn.ts";
 import type { WatchMultiplexer } from "./watch-multiplexer.ts";
 import { Watcher } from "./watcher.ts";
 
 export interface LockOptions {
-  /** Hang the lock on this lease. Default: a lease of its own, revoked when the lock is given back. */
+  /**
+   * The lease to attach the lock to. Tasks that share a lease take the lock one after another, so a task that asks again
+   * for a lock that it holds waits for itself. Default: a new lease, which is revoked when the lock is released.
+   */
   readonly lease?: Lease;
   /** Of the lock's own lease. Rounded up to whole seconds; default 60,000. */
   readonly ttlMs?: number;
@@ -76,14 +82,9 @@ export class Queues {
     this.#shared = shared;
   }
 
-  /** Its keys are as the server knows them. Throws for what is no name: all who give such a thing would wait for each other. */
+  /** Returns the queue of this name. The keys that it reports include the client's namespace. */
   named(name: string, options: CallOptions): KeyQueue {
-    if (!["string", "number", "bigint"].includes(typeof name)) {
-      throw invalidArgument(
-        `Cannot use ${typeName(name)} as the name of a lock or an election: give text`,
-      );
-    }
-    return new KeyQueue(this.keyspace.key(toBytes(`${name}`)), this.#store(options));
+    return new KeyQueue(this.#fullName(name), this.#store(options));
   }
 
   /** Resolves when it is our turn; to undefined for who does not wait for that. */
@@ -118,13 +119,32 @@ export class Queues {
     { name, value, waits }: Wish,
     givenUp: AbortSignal,
   ): Promise<TurnParts | undefined> {
+    // JavaScript callers can pass any object that has an id as the lease.
+    const gates = lease.gates ?? new SeatGates(lease);
+    let gate = "";
+    let admitNext: (() => void) | undefined;
     let taken: Seat | undefined;
     const giveBack = async () => {
-      if (ownsLease) await lease.revoke();
-      else if (taken) await leave(this.#store({}), taken);
+      try {
+        if (ownsLease) await lease.revoke();
+        else if (taken) await leave(this.#store({}), taken);
+      } catch (error) {
+        if (taken && admitNext) gates.abandoned.set(gate, taken);
+        throw error;
+      } finally {
+        admitNext?.();
+        admitNext = undefined;
+      }
     };
-    const { signal, dispose } = anySignal([lease.signal, givenUp]);
+    const { caller } = this.#shared;
+    const { signal, dispose } = anySignal([lease.signal, givenUp, caller.closeSignal]);
     try {
+      gate = latin1(this.#fullName(name));
+      if (!waits && gates.isBusy(gate)) return undefined;
+      admitNext = await gates.pass(gate, signal);
+      const abandoned = gates.abandoned.get(gate);
+      if (abandoned) await leave(this.#store({ signal }), abandoned);
+      gates.abandoned.delete(gate);
       // On a lease that lives on, a seat that we had not heard of would hold everybody up: its answer is awaited.
       const seat = await this.named(name, ownsLease ? { signal } : {}).enter(lease.id, value);
       taken = seat;
@@ -138,10 +158,21 @@ export class Queues {
       return { key, revision: seat.revision, header, lease, giveBack, say };
     } catch (error) {
       await quietly(giveBack);
-      throw lease.signal.aborted ? lease.signal.reason : error;
+      if (lease.signal.aborted) throw lease.signal.reason;
+      throw caller.closed && hasReason(error, "canceled") ? new ClosedError("Client") : error;
     } finally {
       dispose();
     }
+  }
+
+  /** Refuses values such as undefined or objects, because unrelated callers would all share the lock "[object Object]". */
+  #fullName(name: string): Uint8Array {
+    if (!["string", "number", "bigint"].includes(typeof name)) {
+      throw invalidArgument(
+        `Cannot use ${typeName(name)} as the name of a lock or an election: give text`,
+      );
+    }
+    return this.keyspace.key(toBytes(`${name}`));
   }
 
   #store(options: CallOptions): QueueStore {

@@ -64,7 +64,7 @@ async function locks(test, open, server) {
     const lease = await a.lease(10);
     const first = await a.lock("own", { lease });
     const second = await a.lock("other", { lease });
-    assert.equal((await a.lock("own", { lease })).revision, first.revision); // it has it already
+    assert.equal(await a.tryLock("own", { lease }), undefined);
     await first.unlock();
     assert.ok(await b.tryLock("own").then((lock) => lock?.unlock().then(() => true)));
     assert.equal(await b.tryLock("other"), undefined);
