@@ -75,7 +75,7 @@ function checkHeader(path, text) {
   const body = text.replace(/^#![^\n]*\n/, "").trimStart();
   if (body.startsWith("//") || body.startsWith("/*")) return [];
   const message =
-    "the file has no header; begin it with 2 to 6 comment lines: what it owns, what it refuses, its invariant";
+    "the file has no header; start it with a comment that states its responsibility and its invariants";
   return [{ path, line: 1, message }];
 }
 
