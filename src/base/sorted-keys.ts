@@ -154,6 +154,21 @@ export function lowerBound(keys: readonly string[], key: string): number {
   return low;
 }
 
+/** The position of the first item for which `isBefore` is false. It must be false for all later items too. */
+export function partitionPoint<Item>(
+  items: readonly Item[],
+  isBefore: (item: Item) => boolean,
+): number {
+  let low = 0;
+  let high = items.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(items[middle] as Item)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 /** Order of latin1 keys for Array.sort: byte order. */
 export function ascending(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;

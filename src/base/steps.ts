@@ -55,6 +55,31 @@ export function* sortInSteps<Item>(
   return runs[0] as Item[];
 }
 
+/** As `sortInSteps`, for lists that may be too long for the V8 heap. It is a bottom-up merge sort between two typed arrays. */
+export function* sortNumbersInSteps(
+  items: Int32Array,
+  compare: (a: number, b: number) => number,
+): Steps<Int32Array> {
+  const { length } = items;
+  const work = new StepCounter(mergedPerStep);
+  let from = items;
+  let to: Int32Array = new Int32Array(length);
+  for (let width = 1; width < length; width *= 2) {
+    for (let start = 0; start < length; start += 2 * width) {
+      const middle = Math.min(length, start + width);
+      const end = Math.min(length, middle + width);
+      for (let at = start, a = start, b = middle; at < end; at++) {
+        const takesFirst =
+          b === end || (a < middle && compare(from[a] as number, from[b] as number) <= 0);
+        to[at] = (takesFirst ? from[a++] : from[b++]) as number;
+        if (work.endsStep()) yield;
+      }
+    }
+    [from, to] = [to, from];
+  }
+  return from;
+}
+
 function* merge<Item>(
   first: Item[],
   second: Item[],

@@ -5,26 +5,18 @@
 
 import { copyRange } from "../base/bytes.ts";
 import { SortedKeys } from "../base/sorted-keys.ts";
-import type { TableName } from "../storage/backend.ts";
+import { type TableName, WriteBatch } from "../storage/backend.ts";
 import { keyValueSize, writeKeyValueEnd, writeKeyValueStart } from "../wire/key-value.ts";
 import { Change, OpenChunk, type ValueSource } from "./change.ts";
 import {
+  type Chunk,
   ChunkReader,
   changeHeadBytesMax,
   chunkBytesMax,
   writeChangeHead,
 } from "./history-chunk.ts";
-import { NewestChanges } from "./newest-changes.ts";
+import { type PackedDelete, PackedDeletes } from "./packed-deletes.ts";
 import { compareRevisions, type KeyMeta, type Location } from "./row-codec.ts";
-
-export interface Chunk {
-  readonly main: number;
-  readonly sub: number;
-  readonly slab: Buffer;
-  readonly start: number;
-  readonly end: number;
-  readonly changes: number;
-}
 
 export interface StagedRow {
   readonly table: TableName;
@@ -40,13 +32,17 @@ const changeOverheadBytes = 256;
 
 export class Generation {
   readonly values: ValueSource;
-  /** The newest change of every key changed. */
-  readonly newest = new NewestChanges();
+  /** The newest of `changes` for every key. */
+  readonly newest = new Map<string, Change>();
+  /** The keys of `newest`, in order. */
   readonly keys = new SortedKeys();
+  /** All changes except those in `packed`. */
   readonly changes: Change[] = [];
+  /** The deletes of large transactions. Most generations have none. */
+  packed: PackedDeletes | undefined;
   readonly staged = new Map<string, StagedRow>();
-  /** In order, and a later one wins. They come by the thousand and nobody looks one up, so they need no name. */
-  readonly leaseRows: StagedRow[] = [];
+  /** One entry can stage millions of lease rows, and they are never looked up, so they are kept outside the heap. */
+  readonly leaseRows = new WriteBatch();
   /** Memory held, about. */
   bytes = 0;
   /** The most of it that one command with pauses has added. */
@@ -64,7 +60,7 @@ export class Generation {
   }
 
   get isEmpty(): boolean {
-    return this.changes.length === 0 && this.staged.size === 0 && this.leaseRows.length === 0;
+    return this.changes.length + this.staged.size + this.leaseRows.rows === 0 && !this.packed;
   }
 
   /** Appends a put; value bytes are copied from source[valueStart, valueEnd). */
@@ -91,34 +87,11 @@ export class Generation {
     at = copyRange(source, valueStart, valueEnd, slab, at);
     this.#at = writeKeyValueEnd(slab, at, lease);
     const older = this.newest.get(keyText);
-    const change = this.#add(keyText, main, sub, create, version, lease, headStart, start, older);
-    this.newest.add(change);
-    return change;
+    return this.#add(keyText, main, sub, create, version, lease, headStart, start, older);
   }
 
   /** Appends a delete of the live version `replaced`. */
   delete(keyText: string, main: number, sub: number, replaced: KeyMeta): Change {
-    const change = this.#addTombstone(keyText, main, sub, replaced);
-    this.newest.add(change);
-    return change;
-  }
-
-  /** As `delete`, of many keys in their order. */
-  deleteAll(
-    keys: readonly string[],
-    main: number,
-    sub: number,
-    replaced: readonly KeyMeta[],
-  ): Change[] {
-    const changes = keys.map((key, i) =>
-      this.#addTombstone(key, main, sub + i, replaced[i] as KeyMeta),
-    );
-    if (changes.every(({ older }) => !older)) this.newest.addRun(changes);
-    else for (const change of changes) this.newest.add(change);
-    return changes;
-  }
-
-  #addTombstone(keyText: string, main: number, sub: number, replaced: KeyMeta): Change {
     const older = replaced instanceof Change && replaced.generation === this ? replaced : undefined;
     const size = keyValueSize(keyText.length, 0, 0, 0, 0, 0n);
     this.#reserve(size, main, sub);
@@ -130,18 +103,42 @@ export class Generation {
     return this.#add(keyText, main, sub, 0, 0, 0n, headStart, start, older);
   }
 
+  /** Appends deletes of live keys, which must be ascending, without creating an object for each. */
+  deletePacked(
+    keys: readonly string[],
+    main: number,
+    sub: number,
+    replaced: readonly KeyMeta[],
+  ): void {
+    // A chunk holds consecutive changes, so the next Change must begin a new one.
+    this.#closeChunk();
+    this.packed ??= new PackedDeletes();
+    this.bytes += this.packed.add(keys, main, sub, replaced);
+  }
+
+  /** The newest change of `key` at or before revision `main`. */
+  changeAt(key: string, main: number): Change | PackedDelete | undefined {
+    const change = this.newest.get(key)?.at(main);
+    const deleted = this.packed?.at(key, main);
+    if (!change || !deleted) return change ?? deleted;
+    return compareRevisions(change.main, change.sub, deleted.main, deleted.sub) > 0
+      ? change
+      : deleted;
+  }
+
   stage(table: TableName, key: Buffer, value: Uint8Array | undefined): void {
     this.bytes += key.length + (value?.length ?? 0) + changeOverheadBytes;
-    const row = { table, key, value };
-    if (table === "lease" || table === "leaseKeys") this.leaseRows.push(row);
-    else this.staged.set(`${table}/${key.latin1Slice(0, key.length)}`, row);
+    if (table !== "lease" && table !== "leaseKeys") {
+      this.staged.set(`${table}/${key.latin1Slice(0, key.length)}`, { table, key, value });
+    } else if (value) this.leaseRows.put(table, key, value);
+    else this.leaseRows.delete(table, key);
   }
 
   stagedRow(table: TableName, key: Buffer): StagedRow | undefined {
     return this.staged.get(`${table}/${key.latin1Slice(0, key.length)}`);
   }
 
-  /** All chunks, in revision order. Nothing may be added afterwards. */
+  /** The chunks of `changes`, in revision order. Nothing may be added afterwards. */
   chunks(): readonly Chunk[] {
     this.#closeChunk();
     return this.#closed;
@@ -199,6 +196,7 @@ export class Generation {
       older,
     );
     if (!older) this.keys.add(keyText);
+    this.newest.set(keyText, change);
     this.changes.push(change);
     this.bytes += this.#at - headStart + changeOverheadBytes;
     return change;

@@ -15,6 +15,16 @@ export const chunkBytesMax = 4080;
 /** More than any change's head takes. */
 export const changeHeadBytesMax = 64;
 
+/** A complete chunk in memory, at slab[start, end). */
+export interface Chunk {
+  readonly main: number;
+  readonly sub: number;
+  readonly slab: Buffer;
+  readonly start: number;
+  readonly end: number;
+  readonly changes: number;
+}
+
 const tombstoneFlag = 2;
 const replacesFlag = 1;
 

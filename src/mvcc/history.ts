@@ -4,10 +4,11 @@
 import type { Backend } from "../storage/backend.ts";
 import { KeyValueView } from "../wire/key-value.ts";
 import type { ValueSource } from "./change.ts";
-import { type Change, type Event, EventType, encodeDeleted } from "./change.ts";
+import { Change, type Event, EventType, encodeDeleted } from "./change.ts";
+import type { Generation } from "./generation.ts";
 import { ChunkReader, chunkBytesMax } from "./history-chunk.ts";
 import { unpackChunk } from "./packed-chunk.ts";
-import { type Location, mainOfKey, revisionKey, subOfKey } from "./row-codec.ts";
+import { compareRevisions, type Location, mainOfKey, revisionKey, subOfKey } from "./row-codec.ts";
 import type { StoreState } from "./store-state.ts";
 
 /** A change at source[start, end), valid only during the call; false ends the walk. */
@@ -63,22 +64,48 @@ export function walkHistory(
   firstSub = 0,
 ): void {
   let goesOn = true;
-  const start = chunkKeyOf(state.backend, firstMain, firstSub);
-  walkChunks(state.backend, start, lastMain, (chunk) => {
+  const visitChunk = (chunk: ChunkReader): boolean => {
     while (goesOn && chunk.next()) {
       if (chunk.main < firstMain || (chunk.main === firstMain && chunk.sub < firstSub)) continue;
-      if (chunk.main > lastMain) break;
       const source = chunk.source as Buffer;
-      goesOn = visit(chunk, source, chunk.keyValueStart, chunk.keyValueEnd) !== false;
+      goesOn =
+        chunk.main <= lastMain &&
+        visit(chunk, source, chunk.keyValueStart, chunk.keyValueEnd) !== false;
     }
     return goesOn;
-  });
-  for (const generation of [...state.reader.generations].reverse()) {
-    const { changes } = generation;
-    for (let i = generation.indexOf(firstMain, firstSub); goesOn && i < changes.length; i++) {
-      const change = changes[i] as Change;
-      if (change.main > lastMain) return;
-      goesOn = visit(change, change.slab, change.start, change.end) !== false;
+  };
+  const visitChange = (change: Change): boolean => {
+    goesOn =
+      change.main <= lastMain && visit(change, change.slab, change.start, change.end) !== false;
+    return goesOn;
+  };
+  walkChunks(state.backend, chunkKeyOf(state.backend, firstMain, firstSub), lastMain, visitChunk);
+  for (const generation of state.reader.generations.toReversed()) {
+    if (goesOn) walkGeneration(generation, firstMain, firstSub, visitChange, visitChunk);
+  }
+}
+
+/** Visits a generation's Change objects and the chunks of its packed deletes in revision order, until a visitor returns false. */
+function walkGeneration(
+  generation: Generation,
+  firstMain: number,
+  firstSub: number,
+  visitChange: (change: Change) => boolean,
+  visitChunk: (chunk: ChunkReader) => boolean,
+): void {
+  const { changes, packed } = generation;
+  let changeAt = generation.indexOf(firstMain, firstSub);
+  for (let blockAt = packed?.indexOf(firstMain, firstSub) ?? 0; ; blockAt++) {
+    const block = packed?.blocks[blockAt];
+    for (; changeAt < changes.length; changeAt++) {
+      const change = changes[changeAt] as Change;
+      if (block && compareRevisions(change.main, change.sub, block.main, block.sub) > 0) break;
+      if (!visitChange(change)) return;
+    }
+    if (!block) return;
+    const reader = new ChunkReader();
+    for (const { slab, start, end, main, sub } of block.chunks()) {
+      if (!visitChunk(reader.reset(slab, start, end, main, sub))) return;
     }
   }
 }
@@ -113,16 +140,14 @@ export function eventsSince(
       }
     }
     bytes += end - start + eventCostBytes;
-    events.push(
-      "keyText" in change ? (change as Change) : pastEvent(state, change, source, start, end),
-    );
+    events.push(change instanceof Change ? change : pastEvent(state, change, source, start, end));
     return undefined;
   };
   walkHistory(state, revision, last, visit, sub);
   return { events, nextRevision, nextSub };
 }
 
-/** An event read back from the backend. */
+/** An event that was decoded from a chunk of history. */
 class PastEvent implements Event {
   readonly type: 0 | 1;
   readonly keyText: string;

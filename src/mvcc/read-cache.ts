@@ -4,7 +4,7 @@
 // and pay for the Maps and the collector without ever a hit.
 
 import { hashText } from "../base/hash-text.ts";
-import type { NewestChanges } from "./newest-changes.ts";
+import type { Generation } from "./generation.ts";
 
 /** What an entry takes beside its bytes, about. */
 const entryOverheadBytes = 160;
@@ -59,8 +59,8 @@ export class ReadCache {
   }
 
   /** Forgets keys that have changed. */
-  drop(changed: NewestChanges): void {
-    if (changed.size > droppedKeysMax) {
+  drop({ newest: changed, packed }: Pick<Generation, "newest" | "packed">): void {
+    if (packed || changed.size > droppedKeysMax) {
       this.#young.clear();
       this.#old.clear();
       this.#youngBytes = 0;

@@ -4,6 +4,7 @@
 
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
+import type { SortedKeys } from "../base/sorted-keys.ts";
 import type { Backend } from "../storage/backend.ts";
 import { KeyValueView } from "../wire/key-value.ts";
 import type { ValueSource } from "./change.ts";
@@ -14,6 +15,7 @@ import type { Generation } from "./generation.ts";
 import { ChunkReader, chunkBytesMax } from "./history-chunk.ts";
 import { isBelow, type KeySpan, lesserEnd } from "./key-span.ts";
 import { unpackChunk } from "./packed-chunk.ts";
+import type { PackedDelete } from "./packed-deletes.ts";
 import { type KeyMeta, type Location, revisionKeyBytes, writeRevisionKey } from "./row-codec.ts";
 import { type Version, VersionsTable } from "./versions-table.ts";
 
@@ -97,8 +99,8 @@ export class Reader implements ValueSource {
       main === undefined ? undefined : this.versions.page(start, storedEnd, main, limit);
     const merge = new PageMerge(stored.keys, lesserEnd(earlier?.next, storedEnd));
     if (earlier) merge.addOverlay(earlier.keys, Number.POSITIVE_INFINITY);
-    for (const generation of this.generations) {
-      merge.addOverlay(generation.keys.slice(start, merge.bound, limit), limit);
+    for (const changed of this.#changedKeys()) {
+      merge.addOverlay(changed.slice(start, merge.bound, limit), limit);
     }
     const last = main ?? this.horizon;
     for (let key = merge.next(); key !== undefined; key = merge.next()) {
@@ -123,7 +125,7 @@ export class Reader implements ValueSource {
     const starts = [
       this.current.startOfLast(span, limit),
       main === undefined ? undefined : this.versions.startOfLast(span, limit),
-      ...this.generations.map(({ keys }) => keys.sliceDescending(start, end, limit)[limit - 1]),
+      ...this.#changedKeys().map((keys) => keys.sliceDescending(start, end, limit)[limit - 1]),
     ];
     let from = start;
     for (const key of starts) if (key !== undefined && key > from) from = key;
@@ -186,6 +188,16 @@ export class Reader implements ValueSource {
       .find(main, sub);
   }
 
+  /** The sorted lists that together hold every key that was changed in memory. */
+  #changedKeys(): Pick<SortedKeys, "slice" | "sliceDescending">[] {
+    const lists = [];
+    for (const { keys, packed } of this.generations) {
+      lists.push(keys);
+      if (packed) for (const layer of packed.layers) lists.push(layer);
+    }
+    return lists;
+  }
+
   #changeBy(location: Location): Change | undefined {
     if (location instanceof Change) return location;
     for (const generation of this.generations) {
@@ -196,14 +208,14 @@ export class Reader implements ValueSource {
   }
 
   /** The newest change in memory. */
-  newest(key: string): Change | undefined {
+  newest(key: string): Change | PackedDelete | undefined {
     return this.#changeAt(key, this.horizon);
   }
 
   /** The newest change in memory at or before revision `main`. */
-  #changeAt(key: string, main: number): Change | undefined {
+  #changeAt(key: string, main: number): Change | PackedDelete | undefined {
     for (const generation of this.generations) {
-      const change = generation.newest.get(key)?.at(main);
+      const change = generation.changeAt(key, main);
       if (change) return change;
     }
     return undefined;

@@ -16,6 +16,7 @@ import { WatchResponse } from "../wire/generated/rpc.ts";
 import { type ModelOperation, type ModelRange, StoreModel } from "./model.ts";
 import { copyInto } from "./reader.ts";
 import { Store } from "./store.ts";
+import type { EventChunk } from "./watch-event.ts";
 import { WatchHub } from "./watch-hub.ts";
 
 const text = (bytes: Uint8Array) => Buffer.from(bytes).toString("latin1");
@@ -35,7 +36,14 @@ class World {
 
   constructor(seed: number, backend: Backend) {
     this.#random = new Random(BigInt(seed));
-    this.#store = Store.open({ stepKeys: this.#random.pick([1, 2, 3, 8]) }, { backend });
+    this.#store = Store.open(
+      {
+        stepKeys: this.#random.pick([1, 2, 3, 8, 40]),
+        packAfterBytes: this.#random.pick([0, 1000, 1e9]),
+      },
+      { backend },
+    );
+    this.#store.onLargeRevision = () => this.#hub.adopt();
     this.#hub = new WatchHub(this.#store, {
       runBytesMax: 100,
       chunkBytes: 100,
@@ -94,14 +102,16 @@ class World {
     const range = { ...this.#drawRange(), revision: 0 };
     const own = yield* this.#scan(range);
     yield* this.#store.announce() ?? [];
-    for (const { keyText: key, main, type, prevKv } of txn.changes) {
+    const before = this.#store.currentRevision;
+    expect(txn.end()).toBe(this.#model.execute(operations).revision);
+    const { events } = this.#store.eventsSince(before + 1, Number.POSITIVE_INFINITY) as EventChunk;
+    for (const { keyText: key, main, type, prevKv } of events) {
       this.#events.push({
         key,
         main,
         line: [key, main, type, prevKv && KeyValue.decode(prevKv).modRevision].join(),
       });
     }
-    expect(txn.end()).toBe(this.#model.execute(operations).revision);
     expect(own).toEqual(this.#model.range(range));
   }
 

@@ -20,7 +20,7 @@ import {
 } from "../wire/key-value.ts";
 import { HistoryHasher } from "./history-hash.ts";
 import { type ModelKeyValue, type ModelOperation, type ModelRange, StoreModel } from "./model.ts";
-import { Store } from "./store.ts";
+import { Store, type StoreOptions } from "./store.ts";
 
 const bytes = (text: string) => Buffer.from(text, "latin1");
 
@@ -114,11 +114,13 @@ class Subject {
   readonly log: Command[] = [];
   store: Store;
   readonly #open: () => Promise<Backend>;
+  readonly #options: StoreOptions;
   #flushed: Promise<unknown> = Promise.resolve();
 
-  constructor(backend: Backend, open: () => Promise<Backend>) {
+  constructor(backend: Backend, open: () => Promise<Backend>, packAfterBytes: number) {
     this.#open = open;
-    this.store = Store.open({ cacheBytes: 2_000 }, { backend });
+    this.#options = { cacheBytes: 2_000, packAfterBytes };
+    this.store = Store.open(this.#options, { backend });
   }
 
   apply(command: Command): unknown {
@@ -137,7 +139,7 @@ class Subject {
   async crash(): Promise<void> {
     // Flushes called for may or may not have reached the disk; with files closing waits for them.
     await this.store.close();
-    this.store = Store.open({ cacheBytes: 2_000 }, { backend: await this.#open() });
+    this.store = Store.open(this.#options, { backend: await this.#open() });
     for (const command of this.log.slice(this.store.consistentIndex)) run(this.store, command);
     this.#flushed = Promise.resolve(1);
   }
@@ -350,7 +352,9 @@ describe.each(["memory", "files", "tiny files"])("store against its model: %s", 
             : new SortedDatabases(tinyTuning, { disk: new MemoryDisk(1) });
         const open = async () =>
           kind === "memory" ? memory : databases.open(join(folder, "data"));
-        const subject = new Subject(await open(), open);
+        // Range deletes are packed always, after the first few changes of a transaction, or never.
+        const packAfterBytes = [0, 400, 1e9][commands.length % 3] as number;
+        const subject = new Subject(await open(), open, packAfterBytes);
         const model = new StoreModel();
         try {
           for (const next of commands) await check(subject, model, next);

@@ -29,6 +29,8 @@ export interface StoreOptions {
   readonly compactionBatchLimit?: number | undefined;
   /** Keys that one step of long work looks at. It changes no result. */
   readonly stepKeys?: number | undefined;
+  /** A transaction packs its deletes once its changes take this much memory. It changes no result. */
+  readonly packAfterBytes?: number | undefined;
 }
 
 export interface StoreDependencies {
@@ -37,6 +39,8 @@ export interface StoreDependencies {
 
 const cacheBytesDefault = 16 * 1024 * 1024;
 const stepKeysDefault = 512;
+/** About 6,000 deletes of short keys with the default step. */
+const packAfterBytesPerStepKey = 4096;
 const fewChangesMax = 8;
 /** Hashes that are being taken and that others may join. */
 const sharedWalksMax = 16;
@@ -60,6 +64,11 @@ export class Store {
   onManyEvents: ((batch: EventBatch, stepKeys: number) => Steps) | undefined;
   /** Called at the end of every command that changed something, before `end` returns. */
   onEvents: ((batch: EventBatch) => void) | undefined;
+  /**
+   * Called instead of `onManyEvents` and `onEvents` for a command whose events are too many to hold in memory. The
+   * command's revision is the current one by then, and `eventsSince` reads its events in bounded pieces.
+   */
+  onLargeRevision: (() => void) | undefined;
   /** Called when the store has gone over to another database, for whoever mirrors something of it. */
   onAdopted: ((backend: Backend) => void) | undefined;
   /** How the steps of a flush are run. A member lets others have their turn between them. */
@@ -75,8 +84,9 @@ export class Store {
     const marks = readMarks(backend);
     this.#consistentIndex = marks.consistentIndex;
     const { stepKeys = stepKeysDefault } = options;
+    const { packAfterBytes = stepKeys * packAfterBytesPerStepKey } = options;
     this.#state = new StoreState(backend, marks.revision, marks.scheduledCompaction, stepKeys);
-    this.#txn = new WriteTxn(this.#state, (changes) => this.#finish(changes));
+    this.#txn = new WriteTxn(this.#state, packAfterBytes, (changes) => this.#finish(changes));
     this.#compactor = this.#openCompactor(marks);
     this.#cache = this.#openCache();
   }
@@ -142,12 +152,14 @@ export class Store {
 
   /** Changes that wait for the next flush. */
   get pendingChanges(): number {
-    return this.#state.active.changes.length;
+    const { changes, packed } = this.#state.active;
+    return changes.length + (packed?.count ?? 0);
   }
 
   /** The keys that those changes are of. */
   get pendingKeys(): number {
-    return this.#state.active.newest.size;
+    const { newest, packed } = this.#state.active;
+    return newest.size + (packed?.count ?? 0);
   }
 
   /** Who lets many keys wait for a flush calls this now and then: else the next range sorts them all at once. */
@@ -191,8 +203,8 @@ export class Store {
   /** What is to be done between the last change of a large transaction and its end. */
   announce(): Steps | undefined {
     const { changes, revision } = this.#txn;
-    if (changes.length <= Math.min(fewChangesMax, this.stepKeys)) return undefined;
-    return this.#announce({ revision, events: changes });
+    if (changes && changes.length <= Math.min(fewChangesMax, this.stepKeys)) return undefined;
+    return this.#announce(changes && { revision, events: changes });
   }
 
   /** Nothing is left of the open transaction but its end. */
@@ -200,8 +212,8 @@ export class Store {
     return this.#isAnnounced;
   }
 
-  *#announce(batch: EventBatch): Steps {
-    if (this.onManyEvents) yield* this.onManyEvents(batch, this.stepKeys);
+  *#announce(batch: EventBatch | undefined): Steps {
+    if (batch && this.onManyEvents) yield* this.onManyEvents(batch, this.stepKeys);
     this.#isAnnounced = true;
     yield;
   }
@@ -410,7 +422,7 @@ export class Store {
         state.dropOldest();
         state.flushedRevision = revision;
         this.#consistentIndex = index;
-        this.#cache.drop(generation.newest);
+        this.#cache.drop(generation);
       };
       failpoints.commitBeforePreCommitHook?.reachNow();
       const batch = await this.runSteps(flushBatch(state, oldest));
@@ -431,12 +443,13 @@ export class Store {
     await this.#state.backend.close();
   }
 
-  #finish(changes: readonly Change[]): void {
+  #finish(changes: readonly Change[] | undefined): void {
     this.#isAnnounced = false;
     while (this.#writeWaiters.length > 0) this.#writeWaiters.pop()?.();
-    if (changes.length === 0) return;
+    if (changes?.length === 0) return;
     const state = this.#state;
     state.currentRevision++;
-    this.onEvents?.({ revision: state.currentRevision, events: changes });
+    if (changes) this.onEvents?.({ revision: state.currentRevision, events: changes });
+    else this.onLargeRevision?.();
   }
 }

@@ -1,6 +1,10 @@
 // One applied command's changes: all get the same main revision, taken with the first of them, and
 // sub-revisions from 0. Reads within see what was written before. Nothing is undone: a command is checked
 // before it begins to write. A long one pauses between its steps; meanwhile the store reads as of the revision before.
+//
+// A transaction's first changes are Change objects, which the store hands to the watch hub. Once they exceed a size limit,
+// further deletes of many keys are packed (packed-deletes.ts), and watchers read the whole revision from history. Puts are
+// always objects, because the size of a request bounds their number. Packing changes no result.
 
 import { assert } from "../base/assert.ts";
 import { finish, type Steps } from "../base/steps.ts";
@@ -13,11 +17,18 @@ import type { KeyMeta } from "./row-codec.ts";
 import type { StoreState } from "./store-state.ts";
 
 const noChanges: readonly Change[] = [];
+/** A block of packed deletes is decoded as a whole, so a block of long keys ends early. */
+const blockKeyBytesMax = 128 * 1024;
+
+/** Receives the changes of a transaction that has ended, or undefined if some of them are packed. */
+type FinishListener = (changes: readonly Change[] | undefined) => void;
 
 export class WriteTxn {
   readonly #state: StoreState;
-  readonly #finish: (changes: readonly Change[]) => void;
+  readonly #packAfterBytes: number;
+  readonly #finish: FinishListener;
   #changes: readonly Change[] = noChanges;
+  #changeCount = 0;
   #isOpen = false;
   #main = 0;
   #bytesBefore = 0;
@@ -25,8 +36,9 @@ export class WriteTxn {
   #otherCounts: KeyCounts | undefined;
 
   /** Made once by the store and opened again for each command. */
-  constructor(state: StoreState, finish: (changes: readonly Change[]) => void) {
+  constructor(state: StoreState, packAfterBytes: number, finish: FinishListener) {
     this.#state = state;
+    this.#packAfterBytes = packAfterBytes;
     this.#finish = finish;
   }
 
@@ -43,13 +55,14 @@ export class WriteTxn {
     return this.#isOpen;
   }
 
-  get changes(): readonly Change[] {
-    return this.#changes;
+  /** The changes so far, or undefined if some of them are packed. */
+  get changes(): readonly Change[] | undefined {
+    return this.#changes.length === this.#changeCount ? this.#changes : undefined;
   }
 
   /** The revision of a reply made now: the new one once something changed. */
   get revision(): number {
-    return this.#changes.length === 0 ? this.#main - 1 : this.#main;
+    return this.#changeCount === 0 ? this.#main - 1 : this.#main;
   }
 
   /** Returns the encoded KeyValue that was replaced, if there was one and it was asked for. */
@@ -75,7 +88,7 @@ export class WriteTxn {
     const state = this.#state;
     const replaced = state.reader.meta(keyText);
     const previous = needsPrevious && replaced ? state.reader.load(replaced) : undefined;
-    const sub = this.#changes.length;
+    const sub = this.#changeCount;
     const change = state.active.put(keyText, source, start, end, this.#main, sub, lease, replaced);
     this.#note(change);
     state.zones.notePut(keyText, change);
@@ -103,15 +116,31 @@ export class WriteTxn {
   ): Steps<number> {
     if (!rangeEnd?.length) return this.deleteKey(key.latin1Slice(0, key.length), onPrevious);
     const { reader } = this.#state;
-    const before = this.#changes.length;
+    const before = this.#changeCount;
     for (let span: KeySpan | undefined = spanOf(key, rangeEnd); span; ) {
       const page: Page = reader.page(span, this.#deletesPerStep);
       if (onPrevious) yield* this.#loadAll(page, onPrevious);
-      this.#deleteAll(page);
+      this.#deleteAll(page.keys, page.found as KeyMeta[]);
       span = page.rest;
       if (span) yield;
     }
-    return this.#changes.length - before;
+    return this.#changeCount - before;
+  }
+
+  /** Deletes those of `keys` that are live. The keys must be ascending. */
+  *deleteKeysInSteps(keys: Iterable<string>): Steps {
+    let [live, metas, bytes]: [string[], KeyMeta[], number] = [[], [], 0];
+    for (const key of keys) {
+      const meta = this.meta(key);
+      if (!meta) continue;
+      metas.push(meta);
+      bytes += key.length;
+      if (live.push(key) < this.#deletesPerStep && bytes < blockKeyBytesMax) continue;
+      this.#deleteAll(live, metas);
+      [live, metas, bytes] = [[], [], 0];
+      yield;
+    }
+    this.#deleteAll(live, metas);
   }
 
   /** As `deleteInSteps`, at once. */
@@ -164,8 +193,9 @@ export class WriteTxn {
     const revision = this.revision;
     this.#isOpen = false;
     this.#otherCounts = undefined;
-    this.#finish(this.#changes);
+    this.#finish(this.changes);
     this.#changes = noChanges;
+    this.#changeCount = 0;
     return revision;
   }
 
@@ -177,6 +207,7 @@ export class WriteTxn {
   /** Most commands make one change; an array that grows would begin with room for many. */
   #note(change: Change): void {
     this.#state.visibleRevision = this.#main;
+    this.#changeCount++;
     if (this.#changes === noChanges) this.#changes = [change];
     else (this.#changes as Change[]).push(change);
   }
@@ -206,27 +237,39 @@ export class WriteTxn {
     }
   }
 
-  #deleteAll({ keys, found }: Page): void {
+  /** Deletes live keys, which must be ascending. */
+  #deleteAll(keys: readonly string[], metas: readonly KeyMeta[]): void {
     const { active } = this.#state;
-    const metas = found as KeyMeta[];
-    if (keys.length < this.#deletesPerStep / 2) {
-      for (let i = 0; i < keys.length; i++) this.#delete(keys[i] as string, metas[i] as KeyMeta);
-      return;
+    let at = 0;
+    while (at < keys.length && active.bytes - this.#bytesBefore < this.#packAfterBytes) {
+      this.#delete(keys[at] as string, metas[at++] as KeyMeta);
     }
-    const changes = active.deleteAll(keys, this.#main, this.#changes.length, metas);
-    for (let i = 0; i < keys.length; i++)
-      this.#noteDelete(changes[i] as Change, metas[i] as KeyMeta);
+    while (at < keys.length) {
+      const from = at;
+      for (let bytes = 0; at < keys.length && bytes < blockKeyBytesMax; at++) {
+        bytes += (keys[at] as string).length;
+      }
+      this.#deletePacked(keys.slice(from, at), metas.slice(from, at));
+    }
   }
 
   #delete(keyText: string, replaced: KeyMeta): void {
-    const change = this.#state.active.delete(keyText, this.#main, this.#changes.length, replaced);
-    this.#noteDelete(change, replaced);
+    this.#note(this.#state.active.delete(keyText, this.#main, this.#changeCount, replaced));
+    this.#noteGone(keyText, replaced);
   }
 
-  #noteDelete(change: Change, replaced: KeyMeta): void {
+  #deletePacked(keys: readonly string[], metas: readonly KeyMeta[]): void {
     const state = this.#state;
-    const { keyText } = change;
-    this.#note(change);
+    // `#countsBefore` can undo Change objects only, so it must run before the first delete is packed.
+    this.#otherCounts ??= this.#countsBefore();
+    state.active.deletePacked(keys, this.#main, this.#changeCount, metas);
+    state.visibleRevision = this.#main;
+    this.#changeCount += keys.length;
+    for (let i = 0; i < keys.length; i++) this.#noteGone(keys[i] as string, metas[i] as KeyMeta);
+  }
+
+  #noteGone(keyText: string, replaced: KeyMeta): void {
+    const state = this.#state;
     state.counts.add(keyText, -1);
     if (replaced.lease !== 0n) state.onLeaseChange?.(keyText, replaced.lease, 0n);
   }

@@ -150,8 +150,10 @@ export interface BackendSnapshot extends Tables {
  */
 export class WriteBatch {
   readonly tables = new Map<TableName, BatchRows>();
+  /** These two counts exclude appended parts. */
   rows = 0;
   bytes = 0;
+  readonly #appended: (() => Iterable<WriteBatch>)[] = [];
 
   put(table: TableName, key: Uint8Array, value: Uint8Array, replacedBytes = -1): void {
     this.#add(table, key, value, replacedBytes);
@@ -161,10 +163,26 @@ export class WriteBatch {
     this.#add(table, key, undefined, replacedBytes);
   }
 
-  /** Made anew each time, table by table. */
+  /**
+   * Adds rows that are produced during the commit, so that they need not be in memory all at once. They commit atomically
+   * with this batch and follow its own rows. `produce` may read the backend, and sees the state before the commit.
+   * Parts are cheapest to write when they continue one table in ascending key order.
+   */
+  append(produce: () => Iterable<WriteBatch>): void {
+    this.#appended.push(produce);
+  }
+
+  /** This batch, followed by its appended parts. */
+  *parts(): Iterable<WriteBatch> {
+    yield this;
+    for (const produce of this.#appended) for (const part of produce()) yield* part.parts();
+  }
+
+  /** The rows of all parts, table by table within a part. The list is built on every access. */
   get operations(): WriteOperation[] {
     const slot = newRowSlot();
-    return [...this.tables].flatMap(([table, rows]) =>
+    const tables = [...this.parts()].flatMap((part) => [...part.tables]);
+    return tables.flatMap(([table, rows]) =>
       Array.from({ length: rows.count }, (_, row) => {
         rows.read(row, slot);
         const value = slot.isTombstone

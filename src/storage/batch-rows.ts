@@ -2,7 +2,7 @@
 // the young heap, and three objects a row would make those the longest pauses of a member.
 
 import { compareRanges, copyRange, emptyBytes, sharedBytes } from "../base/bytes.ts";
-import { type Steps, sortInSteps } from "../base/steps.ts";
+import { type Steps, sortNumbersInSteps } from "../base/steps.ts";
 import type { Row } from "./row.ts";
 
 export interface RowSlot extends Row {
@@ -66,29 +66,26 @@ export class BatchRows {
 
   /** Of each key the last row. Most comparisons are decided by a number: the bytes after what all keys begin with. */
   *inKeyOrder(): Steps<ArrayLike<number>> {
-    const sorted = new Int32Array(this.count);
-    if (this.#isInOrder) {
-      for (let row = 0; row < this.count; row++) sorted[row] = row;
-      return sorted;
-    }
+    const rows = new Int32Array(this.count);
+    for (let row = 0; row < this.count; row++) rows[row] = row;
+    if (this.#isInOrder) return rows;
     const ranks = new Float64Array(this.count);
-    const rows: number[] = [];
     for (let row = 0; row < this.count; row++) {
       ranks[row] = this.#rankOf(row);
-      if (rows.push(row) % looksPerStep === 0) yield;
+      if ((row + 1) % looksPerStep === 0) yield;
     }
     const compare = (a: number, b: number): number => {
       if (ranks[a] === ranks[b]) return this.#compare(a, b);
       return (ranks[a] as number) < (ranks[b] as number) ? -1 : 1;
     };
-    const order = yield* sortInSteps(rows, compare);
+    const order = yield* sortNumbersInSteps(rows, compare);
     let kept = 0;
     for (let next = 1; next <= order.length; next++) {
       const row = order[next - 1] as number;
-      if (next === order.length || compare(row, order[next] as number) !== 0) sorted[kept++] = row;
+      if (next === order.length || compare(row, order[next] as number) !== 0) order[kept++] = row;
       if (next % looksPerStep === 0) yield;
     }
-    return sorted.subarray(0, kept);
+    return order.subarray(0, kept);
   }
 
   #rankOf(row: number): number {

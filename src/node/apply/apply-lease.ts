@@ -112,13 +112,7 @@ export class LeaseApplier {
   *#revoke(id: bigint, term: number): Steps<undefined> {
     const store = this.#store;
     const txn = store.begin();
-    // Each key is looked up, and has a row more than one of a range.
-    const keysPerStep = Math.ceil(store.stepKeys / 4);
-    let deleted = 0;
-    for (const key of yield* this.#lessor.keysInOrder(id)) {
-      txn.deleteKey(key);
-      if (++deleted % keysPerStep === 0) yield;
-    }
+    yield* txn.deleteKeysInSteps(yield* this.#lessor.keysInOrder(id));
     const announcing = store.announce();
     if (announcing) yield* announcing;
     this.#lessor.revoke(id);

@@ -42,7 +42,7 @@ describe.each(commands)("%s of many keys", (_, command) => {
     const done = command();
     while (!world.replica.store.openTxn) await turns(1);
     await world.pass(200, 50);
-    expect(world.replica.store.openTxn?.changes.length).toBeGreaterThan(0);
+    expect(world.replica.store.openTxn?.changes?.length).toBeGreaterThan(0);
     return { done };
   }
 

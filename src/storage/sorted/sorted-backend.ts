@@ -51,7 +51,7 @@ export class SortedBackend implements Backend {
     this.versions = dependencies.versions;
     this.#dependencies = dependencies;
     this.#reader = new TableReader(this.versions.files);
-    this.#writer = new BatchWriter(tuning.blockBytes, dependencies);
+    this.#writer = new BatchWriter(tuning, dependencies);
     this.#merger = new Merger(tuning, { ...dependencies, onDamage: (error) => this.#noted(error) });
   }
 

@@ -44,8 +44,10 @@ const deferredShareMax = 0.5;
 const leftoverShareMax = 0.005;
 const tombstoneBytesMin = 8;
 
-export function freshFilesOf(version: Version): number {
-  return filesOf(allRuns(version).filter((run) => run.isFresh)).size;
+/** The commits whose runs have not been swept. A large commit has many files, named NUMBER-0, NUMBER-1 and so on, and counts once. */
+export function freshCommitsOf(version: Version): number {
+  const files = filesOf(allRuns(version).filter((run) => run.isFresh));
+  return new Set([...files.keys()].map((name) => Number.parseInt(name, 10))).size;
 }
 
 export function isSweepDue(situation: Situation): boolean {

@@ -12,7 +12,7 @@ import type { Tuning } from "../tuning.ts";
 import type { VersionSet } from "../version-set.ts";
 import { MergeBudget, Throttle } from "./merge-budget.ts";
 import {
-  freshFilesOf,
+  freshCommitsOf,
   isMuchGarbage,
   isSweepDue,
   planMerge,
@@ -143,7 +143,7 @@ export class Merger {
   #debt(): number {
     const version = this.#dependencies.versions.current;
     const runs = Math.max(...Object.values(version).map(({ length }) => length));
-    return Math.max(runs / runsInTime, freshFilesOf(version) / (2 * this.#tuning.freshFiles));
+    return Math.max(runs / runsInTime, freshCommitsOf(version) / (2 * this.#tuning.freshFiles));
   }
 
   #situation(): Situation {
