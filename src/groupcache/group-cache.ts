@@ -128,7 +128,8 @@ export class GroupCache implements AsyncDisposable {
     };
     const server = new GrpcServer(limits, { network });
     const { tls, peers = [] } = options;
-    const listener = await server.listen({ host, port, tls: tls?.server });
+    // The address is this peer's identity on the hash ring.
+    const listener = await server.listen({ host, port, exclusive: true, tls: tls?.server });
 
     const address = options.advertise ?? formatAddress(host, listener.port);
     try {

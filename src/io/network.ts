@@ -7,6 +7,7 @@ import type { Duplex } from "node:stream";
 import type tls from "node:tls";
 import { keepDescriptorReserve } from "./descriptor-reserve.ts";
 import { dial, reasonOfAbort, tcpKeepAliveMs, wrapOrClose } from "./dial.ts";
+import { addressToBind } from "./host-names.ts";
 import { nodeTls } from "./node-modules.ts";
 import {
   describeRejected,
@@ -65,6 +66,12 @@ export interface NetworkAddress {
 
 export interface NetworkListenOptions extends NetworkAddress {
   readonly backlog?: number;
+  /**
+   * Whether the address belongs to this process alone. Without it, the workers of `node:cluster` that listen on the same
+   * address share one socket and each gets some of the connections. That includes port 0, for which all get the same port.
+   * Set it for every listener whose address identifies one process. Default: true for port 0, otherwise false.
+   */
+  readonly exclusive?: boolean | undefined;
   /** Other users of the machine may connect to the unix socket, if they reach its folder. */
   readonly isOpenToAll?: boolean;
   /** TLS; also client certificates (`requestCert`, `rejectUnauthorized`, `ca`) and `ALPNProtocols`. */
@@ -110,7 +117,8 @@ const TLS_HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /** The machine's network. */
 export const systemNetwork: Network = {
-  listen(options, onConnection) {
+  async listen(options, onConnection) {
+    const target = await listenTarget(options);
     const door =
       options.tls === undefined
         ? plainDoor(options, onConnection)
@@ -119,11 +127,6 @@ export const systemNetwork: Network = {
     keepDescriptorReserve(front, "clients", options.tlsRules?.onRejected);
     return new Promise((resolve, reject) => {
       front.once("error", reject);
-      const backlog = options.backlog ?? BACKLOG;
-      const target =
-        options.path !== undefined
-          ? { path: options.path, backlog, writableAll: options.isOpenToAll === true }
-          : { host: options.host ?? "127.0.0.1", port: options.port ?? 0, backlog };
       front.listen(target, () => {
         front.off("error", reject);
         // Errors of accept (out of file descriptors) must not end the process.
@@ -144,6 +147,17 @@ export const systemNetwork: Network = {
     return afterHandshake(wrapOrClose(socket, begin), signal);
   },
 };
+
+async function listenTarget(options: NetworkListenOptions): Promise<net.ListenOptions> {
+  const { path, backlog = BACKLOG, exclusive } = options;
+  if (path !== undefined) {
+    return { path, backlog, exclusive, writableAll: options.isOpenToAll === true };
+  }
+  const host = await addressToBind(options.host ?? "127.0.0.1");
+  // A port from the environment is a string.
+  const port = options.port ?? 0;
+  return { host, port, backlog, exclusive: exclusive ?? Number(port) === 0 };
+}
 
 function afterHandshake(
   socket: tls.TLSSocket,

@@ -10,6 +10,7 @@ import type { Logger } from "../base/log.ts";
 import { systemClock } from "../io/clock.ts";
 import { keepDescriptorReserve } from "../io/descriptor-reserve.ts";
 import { tcpKeepAliveMs } from "../io/dial.ts";
+import { addressToBind } from "../io/host-names.ts";
 import { guardHeads, headBytesMax } from "../io/http-heads.ts";
 import { RejectionLog } from "../io/rejection-log.ts";
 import {
@@ -133,15 +134,16 @@ export class PeerListener {
 
   /** Rejects when the address can not be bound. */
   static async open(options: PeerListenOptions): Promise<PeerListener> {
+    const { port = 0, path } = options;
+    const host = await addressToBind(options.host ?? "");
     const listener = new PeerListener(options);
     keepDescriptorReserve(listener.#http, "peers", (rejected) =>
       listener.#rejections.tell(rejected),
     );
     await new Promise<void>((resolve, reject) => {
-      const { host, port = 0, path } = options;
       const place = path === undefined ? { port, ...(host ? { host } : {}) } : { path };
       listener.#http.once("error", reject);
-      listener.#http.listen(place, () => {
+      listener.#http.listen({ ...place, exclusive: true }, () => {
         listener.#http.off("error", reject);
         listener.#http.on("error", (error) => {
           listener.#log.error("peer listener failed", { error });

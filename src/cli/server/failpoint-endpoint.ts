@@ -13,6 +13,7 @@ import {
 } from "../../base/failpoint.ts";
 import { systemClock } from "../../io/clock.ts";
 import { delay } from "../../io/delay.ts";
+import { addressToBind } from "../../io/host-names.ts";
 
 export interface FailpointWorld {
   /** Ends the process at once, with nothing tidied up. */
@@ -135,10 +136,11 @@ async function listen(address: string, switchboard: Switchboard): Promise<void> 
     };
     void answerRequest(request, switchboard, answer).catch(() => answer(400));
   });
-  const [host, port] = splitOnce(address, ":");
+  const [name, port] = splitOnce(address, ":");
+  const host = await addressToBind(name);
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
-    server.listen(Number(port), host, resolve);
+    server.listen({ host, port: Number(port), exclusive: true }, resolve);
   });
   server.unref();
 }

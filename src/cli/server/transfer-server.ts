@@ -8,6 +8,7 @@ import { dashboardPlugin } from "../../dashboard/index.ts";
 import { systemClock } from "../../io/clock.ts";
 import { keepDescriptorReserve } from "../../io/descriptor-reserve.ts";
 import { tcpKeepAliveMs } from "../../io/dial.ts";
+import { addressToBind } from "../../io/host-names.ts";
 import { guardHeads, headBytesMax } from "../../io/http-heads.ts";
 import { RejectionLog } from "../../io/rejection-log.ts";
 import { trustIntermediates } from "../../io/tls-trust.ts";
@@ -85,7 +86,9 @@ export async function openTransferServer(
   else server.get("/", async () => ({ message: "Portal Transfer", calls: "/openapi.json" }));
   const rejections = new RejectionLog(log, "rejected connection", systemClock);
   keepDescriptorReserve(server.server, "clients", (rejected) => rejections.tell(rejected));
-  const url = await server.listen({ host, port });
+  // Fastify listens on every address of "localhost", provided that it is given the name.
+  const address = host === "localhost" ? host : await addressToBind(host);
+  const url = await server.listen({ host: address, port, exclusive: port === 0 });
   server.server.on("error", (error) => log.warn("could not accept a connection", { error }));
   return {
     url,

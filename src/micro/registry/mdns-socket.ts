@@ -4,6 +4,7 @@
 import type { EventEmitter } from "node:events";
 import { Server } from "bonjour-service/dist/lib/mdns-server.js";
 import { Status, StatusError } from "../../base/status.ts";
+import { createMulticastSocket } from "../../io/multicast-socket.ts";
 
 export interface MdnsOptions {
   /**
@@ -58,7 +59,8 @@ export class MdnsSocket {
     const onlyOne = only === undefined ? {} : { interface: only, bind: "0.0.0.0" };
     const isLocal = only?.startsWith("127.") ?? false;
     return new Promise((resolve, reject) => {
-      const settings = { port, ...onlyOne } as ConstructorParameters<typeof Server>[0];
+      const socket = createMulticastSocket();
+      const settings = { port, socket, ...onlyOne };
       // Nobody asks that server for anything, so it has no errors of its own.
       const multicast = new Server(settings, () => undefined).mdns as Multicast;
       let hasGroup = false;

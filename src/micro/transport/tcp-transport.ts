@@ -3,7 +3,7 @@
 
 import { type Clock, systemClock } from "../../io/clock.ts";
 import { type Network, systemNetwork } from "../../io/network.ts";
-import { placeOf, tlsFor, tlsForListener } from "./calls/address.ts";
+import { listenPlaceOf, placeOf, tlsFor } from "./calls/address.ts";
 import { wasNotExecuted } from "./calls/call-error.ts";
 import { type Session, SharedConnection } from "./calls/shared-connection.ts";
 import { FramedCallers } from "./framed/framed-callers.ts";
@@ -55,7 +55,7 @@ export class TcpTransport implements Transport {
   ): Promise<TransportListener> {
     const http = new HttpListener(handler, options, this.#clock);
     const framed = new FramedCallers(http.serving, this.#clock);
-    const place = { ...placeOf(address), tls: tlsForListener(options.tls), keepAliveMs };
+    const place = { ...listenPlaceOf(address, options), keepAliveMs };
     await http.openBehind((passOn) =>
       this.#network.listen(place, (connection) => framed.accept(connection, passOn)),
     );

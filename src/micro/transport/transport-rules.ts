@@ -9,7 +9,11 @@ const kinds = { tls: Kind.any, messageBytesMax: Kind.number };
 const inTls = hint("give tls: { ca, cert, key }");
 const advice = { ca: inTls, cert: inTls, port: hint('give address: "host:port" beside it') };
 
-const listenRules = new PartRules<ListenOptions>("listen", kinds, advice);
+const listenRules = new PartRules<ListenOptions>(
+  "listen",
+  { ...kinds, exclusive: Kind.boolean },
+  advice,
+);
 const dialRules = new PartRules<DialOptions>(
   "dial",
   { ...kinds, connectTimeoutMs: Kind.timeout },

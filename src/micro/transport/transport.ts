@@ -100,6 +100,11 @@ export interface ListenOptions {
   readonly tls?: TransportTls;
   /** Of one request or message that comes in. Default 4 MiB; over it RESOURCE_EXHAUSTED. */
   readonly messageBytesMax?: number;
+  /**
+   * Whether the address belongs to this process alone, instead of being shared among the workers of `node:cluster`.
+   * Default: true for port 0, otherwise false.
+   */
+  readonly exclusive?: boolean;
 }
 
 export interface TransportListener {

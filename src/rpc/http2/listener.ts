@@ -36,6 +36,11 @@ export interface ListenOptions {
   readonly port?: number;
   /** A unix socket instead of host and port. */
   readonly path?: string;
+  /**
+   * Whether the address belongs to this process alone, instead of being shared among the workers of `node:cluster`.
+   * Default: true for port 0, otherwise false.
+   */
+  readonly exclusive?: boolean | undefined;
   /** Also client certificates: `requestCert`, `rejectUnauthorized`, `ca`. ALPN is set here. */
   readonly tls?: TlsOptions | undefined;
   /** With `tls`: connections without it are served as well. */

@@ -92,7 +92,7 @@ class SocketChannel implements WorkerChannel {
     await this.#disk.remove(this.path);
     const { path } = this;
     const isOpenToAll = this.#options.isForOthers;
-    this.#listener = await network.listen({ path, isOpenToAll }, (connection) => {
+    this.#listener = await network.listen({ path, isOpenToAll, exclusive: true }, (connection) => {
       if (this.#speakers.size >= CONNECTIONS_MAX) return connection.destroy();
       const speaker = new Speaker(connection, {
         onMessage: this.#options.onMessage,

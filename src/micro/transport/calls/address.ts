@@ -10,9 +10,9 @@ import {
   parseAddress,
   splitScheme,
 } from "../../../base/address.ts";
-import type { NetworkAddress } from "../../../io/network.ts";
+import type { NetworkAddress, NetworkListenOptions } from "../../../io/network.ts";
 import { type Endpoint, parseTargets } from "../../../rpc/grpc/target.ts";
-import type { TransportTls } from "../transport.ts";
+import type { ListenOptions, TransportTls } from "../transport.ts";
 
 /** Throws a StatusError INVALID_ARGUMENT when it is none. */
 export function endpointOf(address: string): Endpoint {
@@ -35,8 +35,16 @@ export function tlsFor(
   return { ...(isHostName(host) && { servername: host }), ...tls };
 }
 
+/** Where and how a transport listens, in the form that the network takes. */
+export function listenPlaceOf(
+  address: string,
+  { tls, exclusive }: ListenOptions,
+): NetworkListenOptions {
+  return { ...placeOf(address), tls: tlsForListener(tls), exclusive };
+}
+
 /** A listener that has a `ca` lets in only who shows a certificate of it. */
-export function tlsForListener(tls: TransportTls | undefined): TlsOptions | undefined {
+function tlsForListener(tls: TransportTls | undefined): TlsOptions | undefined {
   if (tls?.ca === undefined) return tls;
   return { requestCert: true, rejectUnauthorized: true, ...tls };
 }

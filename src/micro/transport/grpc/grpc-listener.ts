@@ -20,7 +20,7 @@ import {
   type Http2Stream,
   type StreamReceiver,
 } from "../../../rpc/http2/types.ts";
-import { placeOf, tlsForListener } from "../calls/address.ts";
+import { listenPlaceOf } from "../calls/address.ts";
 import { cancelledError, unknownEndpoint } from "../calls/call-error.ts";
 import { messageBytesMaxDefault } from "../calls/call-head.ts";
 import { type RunningCall, RunningCalls, runningMax } from "../calls/running-calls.ts";
@@ -51,8 +51,7 @@ export class GrpcListener implements TransportListener {
   async open(address: string, options: ListenOptions): Promise<void> {
     const server = this.#server;
     this.#listener = await listen({
-      ...placeOf(address),
-      tls: tlsForListener(options.tls),
+      ...listenPlaceOf(address, options),
       onGrpcStream: (stream, headers, endStream) => this.#onStream(stream, headers, endStream),
       sessionEvents: server.sessionEvents,
       onSession: (session) => {

@@ -22,7 +22,7 @@ import {
   type Http2Stream,
   type StreamReceiver,
 } from "../../../rpc/http2/types.ts";
-import { placeOf, tlsForListener } from "../calls/address.ts";
+import { listenPlaceOf } from "../calls/address.ts";
 import { cancelledError, deadlineError, otherKind, unknownEndpoint } from "../calls/call-error.ts";
 import { messageBytesMaxDefault } from "../calls/call-head.ts";
 import { RunningCalls } from "../calls/running-calls.ts";
@@ -62,7 +62,7 @@ export class HttpListener implements TransportListener {
   }
 
   open(address: string, options: ListenOptions): Promise<void> {
-    return this.#open({ ...placeOf(address), tls: tlsForListener(options.tls) }, systemNetwork);
+    return this.#open(listenPlaceOf(address, options), systemNetwork);
   }
 
   /** Serves the connections that somebody else accepts and passes on. */

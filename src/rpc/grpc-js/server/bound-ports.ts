@@ -69,8 +69,11 @@ export class BoundPorts {
     const places = (await Promise.all(endpoints.map(addressesOf))).flat();
     const failures: string[] = [];
     for (const { host, port, path } of places) {
+      // With port 0, all addresses use the port that the first one got, and it belongs to this process.
       const place =
-        path === undefined ? { host, port: port || (listeners[0]?.port ?? 0) } : { path };
+        path === undefined
+          ? { host, port: port || (listeners[0]?.port ?? 0), exclusive: port === 0 }
+          : { path };
       try {
         listeners.push(await this.#server.listen({ ...options, ...place }));
       } catch (error) {

@@ -109,6 +109,7 @@ export const listenRules = new GrpcRules<GrpcListenOptions & NetworkListenOption
       accepts: (value) => /^\d+$/.test(String(value).trim()) && Number(value) <= 65_535,
     },
     path: Kind.text,
+    exclusive: Kind.boolean,
     tls: Kind.object,
     alsoPlain: Kind.boolean,
     tlsRules: Kind.object,
