@@ -10,6 +10,7 @@ import type {
   PeerCertificate,
   TlsOptions,
 } from "node:tls";
+import { firstMatch } from "../base/first-match.ts";
 import { verifyServerName } from "../io/tls-door.ts";
 import { type CertificateRules, matchesName, refusal } from "./certificate-names.ts";
 import { fingerprintOf } from "./certificate-watch.ts";
@@ -104,8 +105,6 @@ export class PeerTls {
   }
 }
 
-const none: readonly string[] = [];
-
 /** A certificate without names may come from anywhere. */
 async function leadsTo(
   certificate: X509Certificate,
@@ -117,14 +116,15 @@ async function leadsTo(
   if (address === "" || certificate.checkIP(address) !== undefined) return true;
   const dnsNames = [...names.matchAll(/DNS:([^,\s]+)/g)].map((match) => match[1] as string);
   if (dnsNames.length === 0) return !names.includes("IP Address:");
-  const known = await lookup.namesOf(address).catch(() => none);
-  if (known.some((name) => matchesName(certificate, name.replace(/\.$/, "")))) return true;
-  for (const name of dnsNames) {
-    if (name.startsWith("*.")) continue;
-    const addresses = await lookup.addressesOf(name).catch(() => none);
-    if (addresses.includes(address)) return true;
-  }
-  return false;
+  const isNamed = (name: string) => matchesName(certificate, name.replace(/\.$/, ""));
+  const checks = [
+    async () => (await lookup.namesOf(address)).some(isNamed),
+    ...dnsNames
+      .filter((name) => !name.startsWith("*."))
+      .map((name) => async () => (await lookup.addressesOf(name)).includes(address)),
+  ];
+  // Members often share a certificate that lists all their names. A dead member's name must not delay the others.
+  return (await firstMatch(checks, (check) => check())) !== undefined;
 }
 
 function readClientOptions(source: PeerTlsSource, rules: CertificateRules): ConnectionOptions {

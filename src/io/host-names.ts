@@ -1,7 +1,12 @@
-// Names of hosts and their addresses, as the machine's resolver knows them.
+// Names of hosts and their addresses, as the machine's resolver knows them. Every component resolves names here:
+// name-resolver.ts explains why none may leave that to Node.
 
 import { isIP } from "node:net";
-import { nodeDns } from "./node-modules.ts";
+import { systemClock } from "./clock.ts";
+import { createNameServers } from "./dns-query.ts";
+import { NameResolver } from "./name-resolver.ts";
+import { readResolverFiles } from "./resolver-config.ts";
+import { SystemLookup, systemCalls } from "./system-lookup.ts";
 
 export interface HostNames {
   /** In the resolver's order. Rejects when the name is not known. */
@@ -10,12 +15,18 @@ export interface HostNames {
   namesOf(address: string): Promise<readonly string[]>;
 }
 
-export const systemHostNames: HostNames = {
-  async addressesOf(name) {
-    return (await nodeDns().promises.lookup(name, { all: true })).map((one) => one.address);
-  },
-  namesOf: (address) => nodeDns().promises.reverse(address),
-};
+const nameServers = createNameServers(systemClock);
+
+/** Deno has no libuv thread pool to protect, and would ask the user's permission for each file that NameResolver reads. */
+export const systemHostNames: HostNames =
+  process.versions.deno === undefined
+    ? new NameResolver({
+        clock: systemClock,
+        readFiles: readResolverFiles,
+        nameServers,
+        system: new SystemLookup(systemClock, systemCalls),
+      })
+    : { addressesOf: systemCalls.onThreadPool, namesOf: nameServers.namesOf };
 
 /**
  * The address on which to listen for `host`. Pass the result to Node's `listen`, which would look a name up on the thread

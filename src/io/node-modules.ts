@@ -5,6 +5,10 @@ import { createRequire } from "node:module";
 
 export const nodeTls = () => load<typeof import("node:tls")>("node:tls");
 export const nodeDns = () => load<typeof import("node:dns")>("node:dns");
+export const nodeFs = () => load<typeof import("node:fs")>("node:fs");
+export const nodeOs = () => load<typeof import("node:os")>("node:os");
+export const nodeChildProcess = () =>
+  load<typeof import("node:child_process")>("node:child_process");
 export const nodeTty = () => load<typeof import("node:tty")>("node:tty");
 export const nodeZlib = () => load<typeof import("node:zlib")>("node:zlib");
 

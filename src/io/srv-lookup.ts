@@ -33,9 +33,3 @@ export async function lookUpClients(domain: string, service = ""): Promise<reado
   if (found.length === 0) throw failure;
   return found;
 }
-
-/** The addresses that a host name stands for. Rejects when it can not be resolved. */
-export async function addressesOf(host: string): Promise<readonly string[]> {
-  const addresses = await dns.lookup(host, { all: true });
-  return addresses.map(({ address }) => address);
-}

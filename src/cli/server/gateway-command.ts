@@ -3,8 +3,9 @@
 import { ConfigError } from "../../config/config-error.ts";
 import { boolean, duration, list, text } from "../../config/flag.ts";
 import { systemClock } from "../../io/clock.ts";
+import { atMost } from "../../io/delay.ts";
+import { systemHostNames } from "../../io/host-names.ts";
 import { systemNetwork } from "../../io/network.ts";
-import { addressesOf } from "../../io/srv-lookup.ts";
 import type { GatewayEndpoint } from "../../proxy/endpoint-picker.ts";
 import { addressOf, TcpGateway } from "../../proxy/tcp-gateway.ts";
 import { addressOfFlag, discover, parseListenAddress, runProxyCommand } from "./proxy-command.ts";
@@ -58,12 +59,23 @@ async function refuseItself(
   listen: { readonly host: string; readonly port: number },
   endpoints: readonly GatewayEndpoint[],
 ): Promise<void> {
-  const own = new Set(await addressesOf(listen.host));
-  for (const endpoint of endpoints.filter(({ port }) => port === listen.port)) {
-    const addresses = await addressesOf(endpoint.host);
-    if (addresses.every((address) => !own.has(address))) continue;
+  const own = new Set(await systemHostNames.addressesOf(listen.host));
+  const check = async (endpoint: GatewayEndpoint): Promise<void> => {
+    const addresses = await addressesIfAnswered(endpoint.host);
+    if (addresses.every((address) => !own.has(address))) return;
     throw new ConfigError(
       `SRV or endpoint (${addressOf(endpoint)}) should not resolve to the gateway listen addr (${listen.host}:${listen.port})`,
     );
+  };
+  await Promise.all(endpoints.filter(({ port }) => port === listen.port).map(check));
+}
+
+/** A member whose name gets no answer must not keep the gateway from serving the others. An unknown name is an error. */
+async function addressesIfAnswered(host: string): Promise<readonly string[]> {
+  try {
+    return (await atMost(systemClock, 2_000, systemHostNames.addressesOf(host))) ?? [];
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "EAI_AGAIN") return [];
+    throw error;
   }
 }

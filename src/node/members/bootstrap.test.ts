@@ -18,7 +18,7 @@ const three = [
 function begin(
   options: Partial<BootstrapOptions> = {},
   client: Partial<PeerClient> = {},
-  names: Record<string, string> = {},
+  names: Record<string, string | Promise<string>> = {},
 ) {
   return beginMember(
     {
@@ -140,6 +140,14 @@ test("who joins takes its id and the cluster's from the others", async () => {
   const beginning = await begin(joining, client, names);
   expect(beginning).toMatchObject({ memberId: 33n, clusterId: 0xabcn, founders: [] });
   expect(beginning.members).toEqual(running);
+});
+
+test("a member joins although the name of a dead member gets no answer", async () => {
+  const members = [member(11n, "http://dead:2380"), ...running.slice(1)];
+  const initialCluster = [{ name: "m1", peerUrls: ["http://dead:2380"] }, ...three.slice(1)];
+  const client = remote(members, { server: "3.7.3", cluster: "3.7.0" });
+  const silent = { ...names, dead: new Promise<string>(() => {}) };
+  expect((await begin({ ...joining, initialCluster }, client, silent)).memberId).toBe(33n);
 });
 
 test("who can not join is told why", async () => {

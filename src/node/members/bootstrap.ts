@@ -1,13 +1,14 @@
 // How a member without data begins: founds a cluster together with those that --initial-cluster names, or
 // joins one that runs. Ids, first entries and refusals are etcd's, so members of both kinds agree on them.
 
+import { firstMatch } from "../../base/first-match.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import { firstAnswer, type PeerClient, type RemoteCluster } from "../../peer/peer-client.ts";
 import type { Member } from "../../wire/generated/rpc.ts";
 import { memberJson } from "../../wire/member-json.ts";
 import { compareVersions } from "./cluster-version.ts";
 import { clusterIdOf, memberIdOf } from "./identity.ts";
-import { sameUrls, whyDifferent } from "./same-urls.ts";
+import { sameUrls, sameUrlTexts, whyDifferent } from "./same-urls.ts";
 
 export interface NamedMember {
   readonly name: string;
@@ -174,12 +175,10 @@ async function assignIds(
   }
   const assigned: Member[] = [];
   for (const { ID, peerURLs } of existing.members) {
-    let match: Member | undefined;
-    for (const candidate of named) {
-      if (!(await sameUrls(peerURLs, candidate.peerURLs, lookUpHost))) continue;
-      match = candidate;
-      break;
-    }
+    // Equal text needs no look-up. Names are compared concurrently, since a dead member's may get no answer.
+    const match =
+      named.find((candidate) => sameUrlTexts(peerURLs, candidate.peerURLs)) ??
+      (await firstMatch(named, (candidate) => sameUrls(peerURLs, candidate.peerURLs, lookUpHost)));
     if (!match) {
       throw refusal(
         `${what} PeerURLs: no match found for existing member (${ID.toString(16)}, [${peerURLs.join(" ")}])`,

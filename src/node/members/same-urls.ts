@@ -13,6 +13,11 @@ export async function sameUrls(
   return (await whyDifferent(left, right, lookUpHost)) === undefined;
 }
 
+/** Whether the lists are equal without looking up any name. */
+export function sameUrlTexts(left: readonly string[], right: readonly string[]): boolean {
+  return left.length === right.length && firstDifference(left, right) === undefined;
+}
+
 /** Undefined when they lead to the same places; else the reason, in etcd's words. */
 export async function whyDifferent(
   left: readonly string[],

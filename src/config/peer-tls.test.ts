@@ -1,0 +1,21 @@
+import { X509Certificate } from "node:crypto";
+import type { DetailedPeerCertificate } from "node:tls";
+import { expect, test } from "vitest";
+import { type NameLookup, PeerTls } from "./peer-tls.ts";
+import { makeSelfSigned } from "./self-signed.ts";
+import { parseServerConfig } from "./server-config.ts";
+
+test("a peer is admitted by its own name although other look-ups get no answer", async () => {
+  const parsed = await parseServerConfig("portal", [], {});
+  if (typeof parsed === "string") throw new Error("no config");
+  const tls = await PeerTls.load(parsed.config);
+  const { certificate } = await makeSelfSigned(["dead.test", "alive.test"], 1, new Date());
+  const shown = { raw: new X509Certificate(certificate).raw } as DetailedPeerCertificate;
+  const lookup = (others: Promise<never>): NameLookup => ({
+    addressesOf: async (name) => (name === "alive.test" ? ["10.0.0.1"] : others),
+    namesOf: () => others,
+  });
+  expect(await tls.refuses(shown, "10.0.0.1", lookup(new Promise(() => {})))).toBeUndefined();
+  const unknown = lookup(Promise.reject(new Error("no such host")));
+  expect(await tls.refuses(shown, "10.0.0.2", unknown)).toContain("does not match any of DNSNames");
+});
