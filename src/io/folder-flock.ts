@@ -15,10 +15,20 @@ export interface Flock {
 export async function takeFlock(path: string, kind: "folder" | "file"): Promise<Flock> {
   const descriptor = openToLock(path, kind);
   if (descriptor === undefined) return { isHeld: undefined, release: () => {} };
-  const isHeld = await lock(descriptor).catch(() => undefined);
+  let isHeld = await lock(descriptor).catch(() => undefined);
+  if (isHeld && (await canLockAgain(path, kind))) isHeld = undefined;
   if (isHeld) return { isHeld, release: () => closeSync(descriptor) };
   closeSync(descriptor);
   return { isHeld, release: () => {} };
+}
+
+/** Some file systems grant every lock, and a `flock` that uses fcntl loses its lock when it exits. Both report success. */
+async function canLockAgain(path: string, kind: "folder" | "file"): Promise<boolean> {
+  const descriptor = openToLock(path, kind);
+  if (descriptor === undefined) return false;
+  const isHeld = await lock(descriptor).catch(() => undefined);
+  closeSync(descriptor);
+  return isHeld === true;
 }
 
 /** Not a FileHandle, which would be closed when nobody refers to it any more. */

@@ -1,14 +1,14 @@
 // One process at a time has a folder, also when the others see it from containers of their own.
 import { type StdioOptions, spawnSync } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
-import { mkdir, mkdtemp, readdir, rename, rm } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, rename, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { takeFlock } from "./folder-flock.ts";
 import { lockFileName, lockFolder } from "./folder-lock.ts";
-import { holdFolder } from "./folder-sockets.ts";
+import { holdFolder, isHeldBySocket } from "./folder-sockets.ts";
 
 let folder: string;
 beforeEach(async () => {
@@ -62,6 +62,38 @@ test.runIf(process.platform === "linux")(
     expect(await readdir(folder)).toEqual([lockFileName]);
   },
 );
+
+test.runIf(process.platform === "linux")(
+  "a process with flock sees the socket of one without",
+  async () => {
+    const other = await holdFolder(folder);
+    await expect(lockFolder(folder)).rejects.toThrow("perhaps in another container");
+    await other?.release();
+    await leaveSocket("lock-0123456789ab");
+    await (await lockFolder(folder)).release();
+    expect(await readdir(folder)).toEqual([lockFileName]);
+  },
+);
+
+test.runIf(process.platform === "linux")(
+  "a flock that does not exclude is not trusted",
+  async () => {
+    await writeFile(join(folder, "flock"), "#!/bin/sh\nexit 0\n", { mode: 0o755 });
+    vi.stubEnv("PATH", folder);
+    const lock = await lockFolder(folder);
+    expect(await isHeldBySocket(folder)).toBe(true);
+    await lock.release();
+  },
+);
+
+test("a second release leaves the next holder's lock alone", async () => {
+  const first = await lockFolder(folder);
+  await first.release();
+  const second = await lockFolder(folder);
+  await first.release();
+  await expect(lockFolder(folder)).rejects.toThrow("another process");
+  await second.release();
+});
 
 // As in `flock FOLDER portal backup ...`.
 test.runIf(process.platform === "linux")("who starts it may lock the folder itself", async () => {
