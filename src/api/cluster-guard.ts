@@ -1,5 +1,6 @@
-// What a member's place in its cluster forbids: a learner answers hardly anything, and who asks for a leader
-// (metadata `hasleader: true`) is refused, or in time cut off, where none is known.
+// Refuses the calls that a member cannot serve in its current state. A learner serves only a few methods. A call
+// with the metadata `hasleader: true` is refused while the member has no leader, and an open stream with that
+// metadata is ended if this lasts. A stopping member refuses new watch and keep-alive streams.
 
 import { repeat } from "../base/repeat.ts";
 import type { Clock, Timer } from "../io/clock.ts";
@@ -21,14 +22,18 @@ const learnerMethods: ReadonlySet<string> = new Set([
   "/etcdserverpb.KV/Range",
 ]);
 
-/** Streams are costly to open again, so a short time without a leader leaves them. */
-const electionsToWait = 3;
+/**
+ * Streams are costly to reopen, so they outlive a short time without a leader. etcd checks once per election timeout
+ * and ends them at the third failed check in a row, which comes at least two timeouts after the loss.
+ */
+const electionsToWait = 2;
 
 export class ClusterGuard implements ServerInterceptor {
   readonly #parts: ClusterGuardParts;
   /** Open streams that want a leader. */
   readonly #streams = new Set<ServerCallBase>();
   readonly #timer: Timer;
+  #isClosed = false;
 
   constructor(parts: ClusterGuardParts) {
     this.#parts = parts;
@@ -44,12 +49,15 @@ export class ClusterGuard implements ServerInterceptor {
     const isUnary = call.method.kind === "unary";
     // Metadata are read only where they matter: most calls are unary and there is a leader.
     if (isUnary && leaderlessSinceMs === undefined) return undefined;
+    // A client may reopen a stream before it reads the GOAWAY. That stream would delay the stop until it is cut.
+    if (this.#isClosed && call.method.kind === "bidi") throw toStatusError(EtcdErrors.stopped);
     if (call.metadata.get("hasleader") !== "true") return undefined;
     if (leaderlessSinceMs !== undefined) throw toStatusError(EtcdErrors.noLeader);
     return this.#watch(call);
   };
 
   close(): void {
+    this.#isClosed = true;
     this.#timer.cancel();
   }
 

@@ -15,7 +15,9 @@ export function healthSourceOf(replica: Replica, timeoutMs: number): HealthSourc
   return {
     alarms: () => replica.alarms().map((alarm) => alarmNames.get(alarm.type) ?? "UNKNOWN"),
     fullDisk: () => replica.fullDisk,
-    hasLeader: () => replica.status().leader !== 0n,
+    // During a failover the check goes on to its linearizable read, which waits for the next leader.
+    hasLeader: () =>
+      replica.isReady ? replica.leaderlessSinceMs === undefined : replica.status().leader !== 0n,
     isLearner: () => replica.status().isLearner,
     async read(serializable) {
       if (replica.isStopped) throw new Error(EtcdErrors.stopped.message);

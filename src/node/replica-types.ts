@@ -129,7 +129,10 @@ export interface Replica {
   readonly fullDisk: string | undefined;
   /** Without a vote, it answers hardly anything. */
   readonly isLearner: boolean;
-  /** Since when no leader is known, in the clock's milliseconds; undefined while one is. */
+  /**
+   * The clock time since which clients are told that there is no leader. Undefined while a leader is known, and
+   * during the grace period after a start or a failover.
+   */
   readonly leaderlessSinceMs: number | undefined;
   /** True once the member has published itself and serves. */
   readonly isReady: boolean;

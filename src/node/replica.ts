@@ -126,7 +126,7 @@ export class MemberReplica implements Replica {
       proposals: this.#proposals,
       poll: this.#poll,
       handler: {
-        onTick: () => this.#leadership.onTick(),
+        onTick: (hasTimedOut) => this.#leadership.onTick(hasTimedOut),
         onSoftState: (state) => this.#onSoftState(state),
         sendSnapshot: (message) => this.#snapshots.send(message),
         installSnapshot: async (snapshot, hardState) => {
@@ -199,7 +199,7 @@ export class MemberReplica implements Replica {
     this.#ticks = [
       repeat(this.#clock, heartbeatMs, () => this.#loop.tick()),
       repeat(this.#clock, flushIntervalMs, () => this.#tick()),
-      hastenFirstElection(this.#options, this.#clock, this, this.#loop),
+      hastenFirstElection(this.#options, this.#clock, this.#leadership, this.#loop),
     ];
     this.#loop.run();
     if (this.#loop.isAlone) await this.#leadership.whenBegun();

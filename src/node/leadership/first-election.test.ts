@@ -18,8 +18,8 @@ function world(hastensFirstElection = true) {
           clockDriftMs: undefined,
         }),
       ),
-    get leaderlessSinceMs() {
-      return state.isLeaderless ? 0 : undefined;
+    get leader() {
+      return state.isLeaderless ? 0n : 2n;
     },
   };
   const core = {

@@ -14,8 +14,8 @@ export interface FirstElectionOptions {
 /** The member that waits for its first election. */
 export interface ElectingMember {
   peers(): readonly PeerHealth[];
-  /** Undefined while a leader is known. */
-  readonly leaderlessSinceMs: number | undefined;
+  /** 0n while no leader is known. */
+  readonly leader: bigint;
 }
 
 const lookEveryMs = 50;
@@ -35,7 +35,7 @@ export function hastenFirstElection(
   const endMs = clock.now() + lookForMs;
   let isStopped = !options.hastensFirstElection;
   const look = () => {
-    if (isStopped || member.leaderlessSinceMs === undefined) return;
+    if (isStopped || member.leader !== 0n) return;
     if (connectedOf(member.peers()) > 1) {
       for (let i = 0; i < electionTicks - ticksLeft; i++) core.tick();
     } else if (clock.now() < endMs) {

@@ -20,19 +20,26 @@ export interface KnownLeaderParts {
   peers(): readonly PeerHealth[];
 }
 
+/** In election timeouts: the mean time for which an etcd follower still names a leader that has died. */
+const failoverGrace = 1.5;
+/** In election timeouts: enough for a starting member to connect to its peers and to elect a leader with them. */
+const startGrace = 3;
+
 export class KnownLeader {
   readonly #parts: KnownLeaderParts;
   #leader = 0n;
   #role: Role = "follower";
   #electedMs = Number.NEGATIVE_INFINITY;
-  #lostMs: number;
+  /** When the grace period that began with the loss of the last leader ends. */
+  #graceEndMs: number;
+  #hasTimedOut = false;
   #tickedMs = Number.POSITIVE_INFINITY;
   readonly #listeners = new Set<() => void>();
   readonly #begun = deferred();
 
   constructor(parts: KnownLeaderParts) {
     this.#parts = parts;
-    this.#lostMs = parts.clock.now();
+    this.#graceEndMs = parts.clock.now() + startGrace * parts.electionTimeoutMs;
   }
 
   /** 0n while none is known. */
@@ -44,19 +51,36 @@ export class KnownLeader {
     return this.#role;
   }
 
-  /** Since when no leader is known, in the clock's milliseconds; undefined while one is. */
+  /**
+   * The time since which clients are told that this member has no leader; undefined while they are not.
+   *
+   * etcd's Go client treats "no leader" as final for a watch, and it moves its watches to another member exactly
+   * when their member dies or restarts. That works on etcd because a follower names a dead leader until its
+   * election timer expires, and because a starting member accepts no client until it has a leader. Portal forgets
+   * a dead leader within milliseconds and listens from the start, so it allows a grace period in both cases, and
+   * during an election that another member began. A member whose own timer expired has already waited as long as
+   * etcd would, and gets no grace period.
+   *
+   * The grace period only admits calls. They still wait for a real leader, so safety does not depend on it.
+   */
   get leaderlessSinceMs(): number | undefined {
-    return this.#leader === 0n ? this.#lostMs : undefined;
+    const isLeaderless = this.#leader === 0n && this.#parts.clock.now() >= this.#graceEndMs;
+    return isLeaderless ? this.#graceEndMs : undefined;
+  }
+
+  peers(): readonly PeerHealth[] {
+    return this.#parts.peers();
   }
 
   /** Takes the core's word. Returns true when the leader is another one than before. */
   onSoftState(state: SoftState): boolean {
-    const { clock, metrics, lessor } = this.#parts;
+    const { clock, metrics, lessor, electionTimeoutMs } = this.#parts;
     const isChange = state.leader !== this.#leader;
     const nowMs = clock.now();
     if (isChange) {
-      if (state.leader === 0n) this.#lostMs = nowMs;
-      else {
+      if (state.leader === 0n) {
+        this.#graceEndMs = nowMs + (this.#hasTimedOut ? 0 : failoverGrace * electionTimeoutMs);
+      } else {
         this.#electedMs = nowMs;
         metrics.leaderChanges.value += 1;
       }
@@ -64,12 +88,17 @@ export class KnownLeader {
     if (this.#role === "leader" && state.role !== "leader") lessor.demote();
     this.#leader = state.leader;
     this.#role = state.role;
+    this.#hasTimedOut = false;
     if (isChange) for (const listener of this.#listeners) listener();
     return isChange;
   }
 
-  /** Heartbeats are about to go out, if this member leads. */
-  onTick(): void {
+  /**
+   * Called after each tick of the core, before its heartbeats are sent. `hasTimedOut` is true if the tick ended a
+   * leadership: a follower's election timer expired, or this leader found no quorum.
+   */
+  onTick(hasTimedOut: boolean): void {
+    this.#hasTimedOut ||= hasTimedOut;
     const { clock, heartbeatMs, metrics } = this.#parts;
     const nowMs = clock.now();
     if (this.#role === "leader" && nowMs - this.#tickedMs > 2 * heartbeatMs) {

@@ -26,8 +26,8 @@ import type { Proposals } from "./proposals.ts";
 import type { ReadRounds } from "./read-rounds.ts";
 
 export interface RaftLoopHandler {
-  /** The core's time goes on: a leader's heartbeats are about to go out. */
-  onTick(): void;
+  /** The core has ticked and its heartbeats are about to be sent. `hasTimedOut`: the tick made it forget the leader. */
+  onTick(hasTimedOut: boolean): void;
   /** The leader or this member's role changed. */
   onSoftState(state: SoftState): void;
   /** A follower needs a snapshot: builds its file and hands both to the transport. */
@@ -145,9 +145,10 @@ export class RaftLoop {
   }
 
   tick(): void {
-    this.#guard(() => {
-      this.#handler.onTick();
-      this.#raw.tick();
+    this.#guard((raw) => {
+      const hadLeader = raw.leader !== 0n;
+      raw.tick();
+      this.#handler.onTick(hadLeader && raw.leader === 0n);
     });
     this.run();
   }
