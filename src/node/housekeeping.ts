@@ -2,7 +2,6 @@
 // go of the log behind it, compaction steps, ending leases, serving watchers that are behind.
 
 import { failpoints } from "../base/failpoint.ts";
-import type { Logger } from "../base/log.ts";
 import type { Clock } from "../io/clock.ts";
 import { Pace } from "../io/pace.ts";
 import type { Store } from "../mvcc/store.ts";
@@ -13,14 +12,15 @@ import { AlarmRequest } from "../wire/generated/rpc.ts";
 import { AlarmType } from "./apply/alarm-set.ts";
 import type { StateMachine } from "./apply/state-machine.ts";
 import { DiskTroubles } from "./disk-troubles.ts";
-import type { Log, LogSnapshot } from "./loop/log.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import { encodeConfState } from "./members/conf-state.ts";
 import type { ReplicaOptions, ReplicaParts } from "./replica-options.ts";
 import { CommandField, type Replica } from "./replica-types.ts";
+import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import { CompactionPacer } from "./upkeep/compaction-pacer.ts";
 import { LeaseRush } from "./upkeep/lease-rush.ts";
 import { LeaseUpkeep } from "./upkeep/lease-upkeep.ts";
+import { LogRelease } from "./upkeep/log-release.ts";
 
 /** About 6 ms of work for the main thread. */
 const flushKeysMax = 4000;
@@ -39,19 +39,18 @@ export class Housekeeping {
   readonly #replica: HousekeptReplica;
   readonly #options: ReplicaOptions;
   readonly #clock: Clock;
-  readonly #log: Log;
+  readonly #logRelease: LogRelease;
+  readonly #snapshots: SnapshotExchange;
   readonly #store: Store;
   readonly #leases: LeaseUpkeep;
   readonly #rush: LeaseRush;
   readonly #watchHub: WatchHub;
   readonly #metrics: MemberMetrics;
   readonly #stateMachine: StateMachine;
-  readonly #logger: Logger;
   #flushing: Promise<void> | undefined;
   /** One was due in the middle of a long command. */
   #isFlushOwed = false;
   #flushedMs = Number.NEGATIVE_INFINITY;
-  #snapshotIndex = 0;
   #compactRevision: number;
   readonly #compaction: CompactionPacer;
   readonly #watchWork = () => unlessDamaged(() => this.#serveWatchers());
@@ -65,7 +64,8 @@ export class Housekeeping {
     this.#replica = replica;
     this.#options = options;
     this.#clock = parts.clock;
-    this.#log = parts.log;
+    this.#logRelease = new LogRelease(options, parts);
+    this.#snapshots = parts.snapshots;
     this.#store = parts.store;
     this.#compactRevision = parts.store.compactRevision;
     this.#leases = new LeaseUpkeep(replica, parts);
@@ -73,7 +73,6 @@ export class Housekeeping {
     this.#watchHub = parts.watchHub;
     this.#metrics = parts.metrics;
     this.#stateMachine = parts.stateMachine;
-    this.#logger = parts.logger;
     this.#compaction = new CompactionPacer(options, parts);
     this.#store.runSteps = (steps) => new Pace(parts.clock).run(steps);
     this.#watchHub.onWork = () => this.#queueWatchWork();
@@ -100,9 +99,11 @@ export class Housekeeping {
 
   /** Called every flush interval. */
   tick(): void {
-    const isDue = (this.#store.dirty && this.#isFlushDue()) || this.#isLogLong();
+    const hasWork = this.#store.dirty || this.#logRelease.isDue(this.#replica.appliedIndex);
+    const isDue = (hasWork && this.#isFlushDue()) || this.#isLogLong();
     if ((isDue && !this.#rush.holdsFlush) || this.disk.hasFlushFailed) this.#flush();
     this.disk.tick();
+    this.#snapshots.removeObsolete();
     this.#leases.run();
   }
 
@@ -172,12 +173,13 @@ export class Housekeeping {
 
   async #flushNow(): Promise<void> {
     const { appliedTerm: term, confState } = this.#stateMachine;
+    const index = this.#replica.appliedIndex;
     const startedMs = this.#clock.now();
     this.#flushedMs = startedMs;
     try {
-      const index = await this.#store.flush(this.#replica.appliedIndex);
+      await this.#store.flush(index);
       this.#metrics.backendCommitSeconds.observe((this.#clock.now() - startedMs) / 1000);
-      await this.#releaseLog({ index, term, confState: encodeConfState(confState) });
+      await this.#logRelease.onFlushed({ index, term, confState: encodeConfState(confState) });
     } catch (error) {
       if (!(error instanceof WalRefusedError)) {
         // Nothing is lost: the log holds it all, the overlay stays, the next tick tries again.
@@ -187,18 +189,6 @@ export class Housekeeping {
       this.disk.onLogRefused(error);
     }
     this.disk.onFlushed();
-  }
-
-  /** Notes in the log, now and then, that the store holds everything up to this entry. */
-  async #releaseLog(snapshot: LogSnapshot): Promise<void> {
-    const { index } = snapshot;
-    if (index - this.#snapshotIndex < this.#options.snapshotEntries) return;
-    const startedMs = this.#clock.now();
-    await this.#log.saveSnapshot(snapshot);
-    this.#metrics.snapshotMarkSeconds.observe((this.#clock.now() - startedMs) / 1000);
-    this.#snapshotIndex = index;
-    await this.#log.release(index);
-    this.#logger.named("node/housekeeping").info("saved snapshot", { "snapshot-index": index });
   }
 
   /** Resolves when the compactions asked for so far are done and flushed. */

@@ -12,6 +12,7 @@ import { WatchHub } from "../mvcc/watch-hub.ts";
 import { LogStorage } from "../raft/log-storage.ts";
 import { RawNode } from "../raft/raw-node.ts";
 import { confStateOfStore, MetaKey, StateMachine } from "./apply/state-machine.ts";
+import { CatchUps } from "./loop/catch-ups.ts";
 import { lockMemberFolders } from "./member-folders.ts";
 import { MemberMetrics } from "./member-metrics.ts";
 import type { MemberDependencies, MemberOptions } from "./member-options.ts";
@@ -40,7 +41,11 @@ export interface OpenedMember {
 /** Entries that wait for a quorum may take this much beside what was just appended. */
 const messageBytesMax = 1024 * 1024;
 const inflightMessagesMax = 128;
-const inflightBytesMax = 64 * 1024 * 1024;
+/**
+ * Counts payload only. With framing, a full window must fit the transport's queue of 64 MiB. Otherwise a slow link
+ * would drop appends and then carry the whole window a second time.
+ */
+const inflightBytesMax = 32 * 1024 * 1024;
 
 /** Opens the member and replays its log; it takes requests then, and is ready once it is published. */
 export async function openMember(
@@ -147,6 +152,7 @@ function buildReplica(
       calls,
       snapshots,
       log,
+      catchUps: openCatchUps(options, dependencies, state, raw, storage),
       store,
       lessor,
       watchHub,
@@ -170,6 +176,26 @@ function buildReplica(
     replica.onStoreAdopted();
   };
   return replica;
+}
+
+function openCatchUps(
+  { walDir, dataDir = "" }: MemberOptions,
+  { clock, logger = silentLogger }: MemberDependencies,
+  { log, store, databases }: OpenedState,
+  raw: RawNode,
+  storage: LogStorage,
+): CatchUps {
+  const catchUps = new CatchUps({
+    clock,
+    logger,
+    raw,
+    storage,
+    log,
+    databaseBytes: () => store.size().inUseBytes,
+    freeBytes: () => databases.freeBytes(walDir ?? join(dataDir, "member", "wal")),
+  });
+  storage.backlog = catchUps;
+  return catchUps;
 }
 
 /** How this member's state goes out and another's comes in. */

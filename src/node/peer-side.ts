@@ -6,6 +6,7 @@ import type { Transport, TransportHandler } from "../peer/types.ts";
 import type { RawNode } from "../raft/raw-node.ts";
 import type { DiskTroubles } from "./disk-troubles.ts";
 import { Succession } from "./leadership/succession.ts";
+import type { CatchUps } from "./loop/catch-ups.ts";
 import type { RaftLoop } from "./loop/raft-loop.ts";
 import type { Membership, MembershipEffect } from "./members/membership.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
@@ -16,6 +17,7 @@ export interface PeerSideParts {
   readonly clock: Clock;
   readonly raw: RawNode;
   readonly loop: RaftLoop;
+  readonly catchUps: CatchUps;
   readonly transport: Transport;
   readonly membership: Membership;
   readonly snapshots: SnapshotExchange;
@@ -47,13 +49,14 @@ export class PeerSide {
 
   /** Begins to reach the members, and `peers`, who are known before the log names them. */
   start(peers: readonly KnownPeer[]): void {
-    const { transport, snapshots, raw, loop } = this.#parts;
+    const { transport, snapshots, raw, loop, catchUps } = this.#parts;
     transport.start(this.#handler());
     for (const { id, urls } of peers) transport.addPeer(id, urls);
     for (const { ID, peerURLs } of this.#others()) transport.addPeer(ID, peerURLs);
     snapshots.start({
       appliedIndex: () => raw.applied,
-      onFailed: (id) => this.#retries.onEnded(id, false),
+      onBuilt: (id, sizeBytes) => catchUps.onSnapshotBuilt(id, sizeBytes),
+      onFailed: (id) => this.#onSnapshotEnded(id, false),
     });
     loop.isAlone = this.isAlone();
   }
@@ -97,20 +100,28 @@ export class PeerSide {
     }
   }
 
+  #onSnapshotEnded(id: bigint, ok: boolean): void {
+    if (!ok) this.#parts.catchUps.end(id);
+    this.#retries.onEnded(id, ok);
+  }
+
   #others() {
     const { membership, memberId } = this.#parts;
     return membership.list().filter((member) => member.ID !== memberId);
   }
 
   #handler(): TransportHandler {
-    const { loop, snapshots, membership, diskTroubles } = this.#parts;
+    const { loop, snapshots, membership, diskTroubles, catchUps } = this.#parts;
     return {
       onMessages: (messages) => loop.receive(messages),
       onUnreachable: (id) => loop.tell((raw) => raw.reportUnreachable(id)),
-      onGone: (id) => this.#succession.onGone(id),
+      onGone: (id) => {
+        catchUps.end(id);
+        this.#succession.onGone(id);
+      },
       onSnapshotSent: (id, ok) => {
         snapshots.onSent(id);
-        this.#retries.onEnded(id, ok);
+        this.#onSnapshotEnded(id, ok);
       },
       isRemoved: (id) => membership.isRemoved(id),
       onRemovedFromCluster: () => this.#parts.onRemoved(),

@@ -12,6 +12,7 @@ import type { RawNode } from "../raft/raw-node.ts";
 import type { HardState } from "../raft/types.ts";
 import type { StateMachine } from "./apply/state-machine.ts";
 import type { ApplierOptions } from "./loop/applier.ts";
+import type { CatchUps } from "./loop/catch-ups.ts";
 import type { Log } from "./loop/log.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import type { Membership } from "./members/membership.ts";
@@ -64,6 +65,7 @@ export interface ReplicaParts {
   readonly calls: PeerCalls;
   readonly snapshots: SnapshotExchange;
   readonly log: Log;
+  readonly catchUps: CatchUps;
   readonly store: Store;
   readonly lessor: Lessor;
   readonly watchHub: WatchHub;

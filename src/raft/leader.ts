@@ -65,7 +65,6 @@ export function checkQuorum(core: RaftCore): void {
   }
   for (const progress of core.tracker.all) {
     if (progress.id === core.id) continue;
-    if (!progress.recentActive) progress.endCatchUp();
     progress.recentActive = false;
   }
 }
@@ -142,7 +141,6 @@ function appendRefused(core: RaftCore, progress: Progress, message: Message): vo
 function appendAccepted(core: RaftCore, progress: Progress, index: number): void {
   const isNews = progress.acknowledge(index);
   if (!isNews && !(progress.match === index && progress.state === "probe")) return;
-  if (progress.match >= core.log.committed) progress.endCatchUp();
   if (progress.state === "probe") {
     progress.becomeReplicate();
   } else if (progress.state === "replicate") {

@@ -17,6 +17,20 @@ export interface InitialLog {
   readonly entries: readonly Entry[];
 }
 
+/** The compacted entries that the node keeps elsewhere for followers that catch up from a snapshot. */
+export interface Backlog {
+  /** Whether the entries after `index` are kept for this follower. */
+  holds(id: bigint, index: number): boolean;
+  /**
+   * Returns held entries from `first` on: at most `maxBytes`, or one. Returns undefined if they must be read first,
+   * and the node then calls `RawNode.sendAppends` when they are ready.
+   */
+  entries(id: bigint, first: number, maxBytes: number): readonly Entry[] | undefined;
+}
+
+/** A backlog begins near the end of the log, so it spans only the last few terms. */
+const pastTermsMax = 256;
+
 /** Forgotten entries are cut off the array's front when there are this many, and half of it is. */
 const minForgotten = 1024;
 
@@ -41,6 +55,11 @@ export class LogStorage {
   #hardState: HardState;
   #confState: ConfState;
   #entryBytes = 0;
+  /** The first known index of each term up to the compaction point, in order. */
+  #pastTerms: { readonly index: number; readonly term: number }[];
+
+  /** Supplied by the node. Without it, a follower that needs compacted entries always gets a snapshot. */
+  backlog: Backlog | undefined;
 
   /**
    * What a follower gets that needs entries which are gone; undefined while there is none at hand.
@@ -53,6 +72,7 @@ export class LogStorage {
     this.#confState = initial?.snapshot.confState ?? emptyConfState;
     this.#baseIndex = initial?.snapshot.index ?? 0;
     this.#baseTerm = initial?.snapshot.term ?? 0;
+    this.#pastTerms = [{ index: this.#baseIndex, term: this.#baseTerm }];
     this.#entries = [];
     if (initial !== undefined) this.append(initial.entries);
   }
@@ -80,6 +100,12 @@ export class LogStorage {
     if (index === this.#baseIndex) return this.#baseTerm;
     if (index < this.#baseIndex) return undefined;
     return this.#entries[this.#forgotten + index - this.#baseIndex - 1]?.term;
+  }
+
+  /** Like `term`, but also knows the entries of recent terms that `compact` has discarded. */
+  pastTerm(index: number): number | undefined {
+    if (index >= this.#baseIndex) return this.term(index);
+    return this.#pastTerms.findLast((start) => start.index <= index)?.term;
   }
 
   /**
@@ -121,6 +147,7 @@ export class LogStorage {
     assert(index >= this.#baseIndex, `snapshot ${index} is older than ${this.#baseIndex}`);
     this.#baseIndex = index;
     this.#baseTerm = term;
+    this.#pastTerms = [{ index, term }];
     this.#confState = confState;
     this.#entries = [];
     this.#forgotten = 0;
@@ -135,9 +162,14 @@ export class LogStorage {
     if (index <= this.#baseIndex) return;
     assert(index <= this.lastIndex(), `entry ${index} is past the end of the log`);
     const end = this.#forgotten + index - this.#baseIndex;
-    this.#baseTerm = (this.#entries[end - 1] as Entry).term;
     for (let i = this.#forgotten; i < end; i++) {
-      this.#entryBytes -= (this.#entries[i] as Entry).data.length;
+      const entry = this.#entries[i] as Entry;
+      if (entry.term !== this.#baseTerm) {
+        this.#baseTerm = entry.term;
+        if (this.#pastTerms.length === pastTermsMax) this.#pastTerms.shift();
+        this.#pastTerms.push({ index: entry.index, term: entry.term });
+      }
+      this.#entryBytes -= entry.data.length;
       this.#entries[i] = forgotten;
     }
     this.#baseIndex = index;

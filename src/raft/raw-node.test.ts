@@ -375,33 +375,48 @@ describe("A member that needs a snapshot", () => {
     settle({ node, storage });
     answer(2n, 6);
     answer(3n, 5, true);
-    return { node, answer };
+    return { node, storage, answer };
   }
 
-  it("needs the log behind it until it has caught up, long after it was sent", () => {
-    const { node, answer } = sendSnapshot();
-    expect(node.catchUpFrom).toBe(5);
+  /** The snapshot has arrived, and entries up to 9 are committed and compacted. A backlog holds them. */
+  function catchUp() {
+    const { node, storage, answer } = sendSnapshot();
+    node.propose(Array(3).fill({ type: 0, data: Buffer.from("x") }));
+    settle({ node, storage });
+    answer(2n, 9);
+    settle({ node, storage });
+    const entries = storage.entries(6, 10, Number.POSITIVE_INFINITY);
+    storage.compact(9);
+    const backlog = { isHeld: true, isRead: false };
+    storage.backlog = {
+      holds: (id, index) => backlog.isHeld && id === 3n && index >= 5,
+      entries: () => (backlog.isRead ? entries : undefined),
+    };
     node.reportSnapshot(3n, true);
-    expect(node.catchUpFrom).toBe(5);
+    const sent = () => {
+      const ready = node.ready();
+      node.advance();
+      return ready.messages.filter(({ to }) => to === 3n);
+    };
+    const beat = () => node.step(makeMessage(MessageType.heartbeatResp, 1n, 3n, node.term));
+    return { node, answer, backlog, entries, sent, beat };
+  }
+
+  it("gets an empty probe and then the backlog, as soon as that is read", () => {
+    const { node, answer, backlog, entries, sent, beat } = catchUp();
+    beat();
+    expect(sent()).toMatchObject([{ type: MessageType.app, index: 5, logTerm: 1, entries: [] }]);
     answer(3n, 5);
-    expect(node.catchUpFrom).toBe(5);
-    answer(3n, 6);
-    expect(node.catchUpFrom).toBe(Number.POSITIVE_INFINITY);
+    expect(sent()).toEqual([]);
+    backlog.isRead = true;
+    node.sendAppends(3n);
+    expect(sent()).toMatchObject([{ type: MessageType.app, index: 5, logTerm: 1, entries }]);
   });
 
-  it("needs nothing when the snapshot did not arrive", () => {
-    const { node } = sendSnapshot();
-    node.reportSnapshot(3n, false);
-    expect(node.catchUpFrom).toBe(Number.POSITIVE_INFINITY);
-  });
-
-  it("is not waited for when it is silent", () => {
-    const { node, answer } = sendSnapshot();
-    for (let checks = 0; checks < 2; checks++) {
-      expect(node.catchUpFrom).toBe(5);
-      for (let ticks = 0; ticks < 10; ticks++) node.tick();
-      answer(2n, 6);
-    }
-    expect(node.catchUpFrom).toBe(Number.POSITIVE_INFINITY);
+  it("gets another snapshot when its backlog was abandoned", () => {
+    const { backlog, sent, beat } = catchUp();
+    backlog.isHeld = false;
+    beat();
+    expect(sent()).toMatchObject([{ type: MessageType.snap }]);
   });
 });

@@ -20,6 +20,7 @@ import type { RaftConfig } from "./raft-config.ts";
 import type { RaftCore } from "./raft-core.ts";
 import type { RaftStatus, Ready, Role, SoftState } from "./ready.ts";
 import { applyMembershipChange } from "./reconfigure.ts";
+import { sendAppend } from "./replication.ts";
 import { openCore, startCampaign, step, tick } from "./step.ts";
 import {
   storageAppend,
@@ -88,15 +89,6 @@ export class RawNode {
   /** The configuration in force. */
   get confState(): ConfState {
     return this.#core.tracker.config;
-  }
-
-  /** The entry behind which some member that got a snapshot needs the log to catch up; Infinity when there is none. */
-  get catchUpFrom(): number {
-    let first = Number.POSITIVE_INFINITY;
-    for (const { catchUpFrom } of this.#core.tracker.all) {
-      if (catchUpFrom > 0) first = Math.min(first, catchUpFrom);
-    }
-    return first;
   }
 
   status(): RaftStatus {
@@ -209,6 +201,13 @@ export class RawNode {
     const message = makeMessage(MessageType.snapStatus, 0n, id);
     message.reject = !ok;
     step(this.#core, message);
+  }
+
+  /** Sends `id` as many entries as its window allows. The node calls this when it has read more of a backlog. */
+  sendAppends(id: bigint): void {
+    const progress = this.#core.tracker.progress(id);
+    if (this.#core.role !== "leader" || progress === undefined) return;
+    while (sendAppend(this.#core, progress, false));
   }
 
   /** Sets after how many ticks without a leader the next election begins; for tests. */

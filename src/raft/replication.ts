@@ -3,11 +3,12 @@
 
 import { assert } from "../base/assert.ts";
 import { payloadSizeOf } from "./entry-size.ts";
+import type { Backlog } from "./log-storage.ts";
 import { makeMessage, noEntries } from "./make-message.ts";
 import { MessageType } from "./message.ts";
 import type { RaftCore } from "./raft-core.ts";
 import type { Progress } from "./tracker/progress.ts";
-import { EntryType, type Proposal } from "./types.ts";
+import { type Entry, EntryType, type Proposal } from "./types.ts";
 
 /**
  * Adds proposals to the leader's log; it acknowledges them to itself when they are on its disk. False
@@ -53,6 +54,11 @@ export function sendAppend(core: RaftCore, progress: Progress, evenEmpty: boolea
   const { log } = core;
   const previous = progress.next - 1;
   const previousTerm = log.term(previous);
+  if (previousTerm === undefined || progress.state === "probe") {
+    const { backlog } = log.storage;
+    if (backlog?.holds(progress.id, previous))
+      return sendBacklog(core, progress, backlog, evenEmpty);
+  }
   if (previousTerm === undefined) return sendSnapshot(core, progress);
   // With a full window only an empty message goes out: should everything in flight be lost, the
   // answer to it shows where to go on.
@@ -60,15 +66,48 @@ export function sendAppend(core: RaftCore, progress: Progress, evenEmpty: boolea
   const entries = mayFill ? log.entriesFrom(progress.next, core.config.maxSizePerMsg) : noEntries;
   if ((entries === undefined || entries.length === 0) && !evenEmpty) return false;
   if (entries === undefined) return sendSnapshot(core, progress);
+  sendEntries(core, progress, previousTerm, entries);
+  return true;
+}
+
+/**
+ * Serves a follower that catches up from a snapshot. Its probes carry no entries: a probe is repeated at every
+ * heartbeat while the follower installs the snapshot, and the copies would fill a link that the backlog needs.
+ */
+function sendBacklog(
+  core: RaftCore,
+  progress: Progress,
+  backlog: Backlog,
+  evenEmpty: boolean,
+): boolean {
+  const previousTerm =
+    core.log.term(progress.next - 1) ?? core.log.storage.pastTerm(progress.next - 1);
+  if (previousTerm === undefined) return sendSnapshot(core, progress);
+  const isProbe = progress.state === "probe";
+  const entries =
+    isProbe || progress.inflights.isFull
+      ? noEntries
+      : backlog.entries(progress.id, progress.next, core.config.maxSizePerMsg);
+  if (entries === undefined || (entries.length === 0 && !evenEmpty)) return false;
+  sendEntries(core, progress, previousTerm, entries);
+  if (isProbe) progress.appendsPaused = true;
+  return true;
+}
+
+function sendEntries(
+  core: RaftCore,
+  progress: Progress,
+  previousTerm: number,
+  entries: readonly Entry[],
+): void {
   const message = makeMessage(MessageType.app, progress.id);
-  message.index = previous;
+  message.index = progress.next - 1;
   message.logTerm = previousTerm;
   message.entries = entries;
-  message.commit = log.committed;
+  message.commit = core.log.committed;
   core.send(message);
   progress.sentEntries(entries.length, payloadSizeOf(entries));
-  progress.sentCommit(log.committed);
-  return true;
+  progress.sentCommit(core.log.committed);
 }
 
 /** Nothing is sent to who is not there: it could hold a snapshot up for long. */

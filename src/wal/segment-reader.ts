@@ -8,7 +8,7 @@ import { FieldReader, WireType } from "../base/varint.ts";
 import type { DiskFile } from "../io/disk.ts";
 import { frameHeadBytes, RecordType } from "./format.ts";
 
-const windowBytes = 1024 * 1024;
+const windowBytesDefault = 1024 * 1024;
 
 /** Why reading stopped at `offset`. */
 export type SegmentStop =
@@ -32,16 +32,24 @@ export class SegmentReader {
   dataStart = 0;
   dataEnd = 0;
   stop: SegmentStop = { kind: "end" };
-  readonly sizeBytes: number;
+  /** May be raised after a stop at the end, when the segment has grown. */
+  sizeBytes: number;
   readonly #file: DiskFile;
+  readonly #windowBytes: number;
   readonly #fields = new FieldReader(Buffer.alloc(0));
   #frameEnd = 0;
   #windowStart = 0;
   /** False until the first crc record: a reader that starts in the middle of a log takes its word. */
   #crcKnown: boolean;
 
-  constructor(file: DiskFile, sizeBytes: number, crc: number | undefined) {
+  constructor(
+    file: DiskFile,
+    sizeBytes: number,
+    crc: number | undefined,
+    windowBytes = windowBytesDefault,
+  ) {
     this.#file = file;
+    this.#windowBytes = windowBytes;
     this.sizeBytes = sizeBytes;
     this.crc = crc ?? 0;
     this.#crcKnown = crc !== undefined;
@@ -137,7 +145,7 @@ export class SegmentReader {
 
   /** Moves the window to `offset`; false when the file has fewer bytes. */
   async #load(offset: number, bytes: number): Promise<boolean> {
-    const wanted = Math.min(Math.max(bytes, windowBytes), this.sizeBytes - offset);
+    const wanted = Math.min(Math.max(bytes, this.#windowBytes), this.sizeBytes - offset);
     const window = Buffer.allocUnsafeSlow(Math.max(0, wanted));
     const count = await this.#file.read(window, offset);
     this.source = window.subarray(0, count);

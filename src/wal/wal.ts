@@ -7,6 +7,7 @@ import { assert } from "../base/assert.ts";
 import { failpoints } from "../base/failpoint.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { Disk } from "../io/disk.ts";
+import { EntryReader } from "./entry-reader.ts";
 import { refusalOf, WalFailedError } from "./errors.ts";
 import {
   type SegmentName,
@@ -184,6 +185,23 @@ export class Wal {
     return (this.#segments.length - 1) * this.#segmentBytes + this.#position;
   }
 
+  /** Bytes of the segments that follow the one with entry `index`; 0 if that is the last. Counted as in `sizeBytes`. */
+  bytesAfter(index: number): number {
+    const at = this.#segments.findLastIndex(({ firstIndex }) => firstIndex <= index);
+    const following = this.#segments.length - 1 - Math.max(0, at);
+    return following === 0 ? 0 : (following - 1) * this.#segmentBytes + this.#position;
+  }
+
+  /** Returns a reader of committed entries. The caller closes it, and must not release what it is going to read. */
+  openReader(): EntryReader {
+    return new EntryReader({
+      disk: this.#disk,
+      folder: this.#folder,
+      segments: this.#segments,
+      tailBytes: () => this.#position,
+    });
+  }
+
   /**
    * Resolves when the entries, and the hard state if given, are durable. Entries with an index that is there
    * already replace it and all after it.
@@ -206,7 +224,10 @@ export class Wal {
 
   /** Notes durably that everything up to this entry is kept elsewhere; `release` goes no further than the newest. */
   saveSnapshot(snapshot: WalSnapshot): Promise<void> {
-    return this.#inTurn(() => this.#write({ snapshot }));
+    // Recovery trusts the last record. An older one must not follow the record of a snapshot that is being installed.
+    return this.#inTurn(() =>
+      snapshot.index < this.#snapshotIndex ? undefined : this.#write({ snapshot }),
+    );
   }
 
   /**
@@ -322,6 +343,8 @@ export class Wal {
     const finished = this.#tail;
     const finishedBytes = this.#position;
     this.#tail = file;
+    // A reader must never see the new segment with the length of the old one.
+    this.#position = records.length;
     this.#segments.push(name);
     // Zeros behind a finished segment do no harm, so it does not matter whether this succeeds.
     this.#finishing = this.#finishing

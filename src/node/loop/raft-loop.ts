@@ -19,6 +19,7 @@ import type { HardState } from "../../raft/types.ts";
 import type { WalRefusedError } from "../../wal/errors.ts";
 import type { AppliedPoll } from "./applied-poll.ts";
 import type { Applier } from "./applier.ts";
+import type { CatchUps } from "./catch-ups.ts";
 import { HeldApply } from "./held-apply.ts";
 import type { Log } from "./log.ts";
 import { LogWriter } from "./log-writer.ts";
@@ -63,14 +64,15 @@ export interface RaftLoopParts {
   readonly applier: Pick<Applier, "add" | "index" | "isIdle" | "whenIdle">;
   readonly handler: RaftLoopHandler;
   readonly kept: KeptLog;
+  readonly catchUps: CatchUps;
 }
 
 /** After this long in one turn of the event loop, the rest waits for the next. */
 const turnMs = 10;
 /** A leader gathers proposals while its disk is busy, but no longer than this when others could go on. */
 const gatherMs = 20;
-/** So many entries wait in memory, at most, for a member that catches up after a snapshot. */
-const catchUpEntriesMax = 100_000;
+/** A follower with more committed entries than this left to apply delays its acknowledgements. */
+const unappliedEntriesMax = 200_000;
 /** Of proposals that are forwarded to the leader in one message. */
 const forwardedBytesMax = 1024 * 1024;
 
@@ -86,7 +88,10 @@ export class RaftLoop {
   readonly #handler: RaftLoopHandler;
   readonly #writer: LogWriter;
   readonly #kept: KeptLog;
+  readonly #catchUps: CatchUps;
   #outgoing: Message[] = [];
+  /** The newest acknowledgement that waits for the applier. It covers the earlier ones. */
+  #delayedAck: Message | undefined;
   #isQueued = false;
   #isStopped = false;
   readonly #heldApply = new HeldApply();
@@ -109,6 +114,8 @@ export class RaftLoop {
     this.#applier = parts.applier;
     this.#handler = parts.handler;
     this.#kept = parts.kept;
+    this.#catchUps = parts.catchUps;
+    this.#catchUps.onRead = (id) => this.tell((raw) => raw.sendAppends(id));
     this.#writer = new LogWriter(parts.log, parts.hardState, parts.clock, {
       onWritten: (message) => this.#guard(() => this.#onWritten(message)),
       onBatchWritten: (ms, bytes) => {
@@ -146,6 +153,7 @@ export class RaftLoop {
 
   tick(): void {
     this.#guard((raw) => {
+      this.#catchUps.tick();
       const hadLeader = raw.leader !== 0n;
       raw.tick();
       this.#handler.onTick(hadLeader && raw.leader === 0n);
@@ -215,6 +223,7 @@ export class RaftLoop {
   stop(): void {
     this.#isStopped = true;
     this.#writer.stop();
+    this.#catchUps.endAll();
   }
 
   #offerProposals(nowMs: number): void {
@@ -251,13 +260,18 @@ export class RaftLoop {
       else if (message.to === localApplyThread) {
         if (this.#heldApply.isOn) this.#heldApply.add(() => this.tell(() => this.#apply(message)));
         else this.#apply(message);
-      } else if (message.type === MessageType.snap) this.#handler.sendSnapshot(message);
+      } else if (message.type === MessageType.snap) this.#sendSnapshot(message);
       else this.#outgoing.push(message);
     }
     if (ready.readStates.length > 0) this.#reads.release(this.#raw.applied);
     if (failpoints.raftBeforeSave !== undefined && !ready.messages.some(isAppend)) {
       this.#writer.reachSave();
     }
+  }
+
+  #sendSnapshot(message: Message): void {
+    this.#catchUps.begin(message.to, (message.snapshot as Snapshot).metadata.index);
+    this.#handler.sendSnapshot(message);
   }
 
   #apply(message: Message): void {
@@ -271,8 +285,8 @@ export class RaftLoop {
   }
 
   /**
-   * Lets go of applied entries: alone nobody needs them; else some stay, so that not every delay costs a snapshot. Who
-   * catches up after one needs what comes after it: without that it would need the next snapshot, and so on for ever.
+   * Drops applied entries from memory. A cluster member keeps the latest ones, so that a short delay of a follower does
+   * not cost a snapshot. A follower that catches up from a snapshot gets older entries from the WAL (`CatchUps`).
    */
   #compact(): void {
     const { applied } = this.#raw;
@@ -286,11 +300,7 @@ export class RaftLoop {
     const first = storage.firstIndex();
     const held = stable - first + 1;
     if (storage.entryBytes > keptBytes && held > 1) storage.compact(first + Math.floor(held / 2));
-    else if (held > 2 * keptEntries) {
-      const mayWait = held <= catchUpEntriesMax;
-      const needed = mayWait ? this.#raw.catchUpFrom : Number.POSITIVE_INFINITY;
-      storage.compact(Math.min(stable - keptEntries, needed));
-    }
+    else if (held > 2 * keptEntries) storage.compact(stable - keptEntries);
   }
 
   #onWritten(message: Message): void {
@@ -306,11 +316,27 @@ export class RaftLoop {
   #deliver(responses: readonly Message[]): void {
     for (const response of responses) {
       if (response.to === this.#raw.id) this.#raw.step(response);
+      else if (isAck(response) && this.#isApplyBehind()) this.#delayedAck = response;
       else this.#outgoing.push(response);
     }
   }
 
+  /**
+   * A follower that replays a backlog can write entries much faster than it applies them, and they stay in memory until
+   * then. Delaying its acknowledgements closes the leader's window. Raft tolerates delayed and lost messages, and the
+   * applier needs nothing from the leader to finish the entries that are committed.
+   */
+  #isApplyBehind(): boolean {
+    const unapplied = this.#raw.commit - this.#raw.applied;
+    if (unapplied > unappliedEntriesMax) return true;
+    return unapplied > 0 && this.#storage.entryBytes > 2 * this.#kept.keptBytes;
+  }
+
   #flush(): void {
+    if (this.#delayedAck !== undefined && !this.#isApplyBehind()) {
+      this.#outgoing.push(this.#delayedAck);
+      this.#delayedAck = undefined;
+    }
     if (this.#outgoing.length === 0) return;
     if (this.#raw.role !== "leader") failpoints.raftBeforeFollowerSend?.reachNow();
     const messages = this.#outgoing;
@@ -333,6 +359,10 @@ export class RaftLoop {
     this.stop();
     this.#handler.onFailed(error);
   }
+}
+
+function isAck(message: Message): boolean {
+  return message.type === MessageType.appResp && !message.reject;
 }
 
 function isAppend(message: Message): boolean {

@@ -11,7 +11,7 @@ import { isLocked } from "../../io/file-locks.ts";
 import { isFolder } from "../../io/folder-access.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
-import type { Log, LogSnapshot } from "../loop/log.ts";
+import type { Log, LogReader, LogSnapshot } from "../loop/log.ts";
 import { buildDatabase } from "./build-database.ts";
 import {
   buildNextDatabase,
@@ -31,6 +31,7 @@ export interface AdoptParts {
 export interface Takeover {
   /** The member goes on alone: puts etcd's database aside. Once, however often it is called. */
   finish(): Promise<void>;
+  readonly isFinished: boolean;
   /** The member is closed: unless it was finished, what was made for it is removed. */
   undo(): Promise<void>;
 }
@@ -94,6 +95,9 @@ export async function adoptEtcdData(
       finished ??= putAside();
       return finished;
     },
+    get isFinished() {
+      return isAside;
+    },
     undo: async () => {
       await finished?.catch(() => {}); // told to whoever asked for it
       if (!isMade && !isAside) await databases.remove(own);
@@ -146,6 +150,15 @@ export class LogTakenOver implements Log {
 
   release(index: number): Promise<void> {
     return this.#log.release(index);
+  }
+
+  /** The size of etcd's log is no reason to write a snapshot record, which would finish the takeover early. */
+  bytesAfter(index: number): number {
+    return this.#takeover.isFinished ? this.#log.bytesAfter(index) : 0;
+  }
+
+  openReader(): LogReader {
+    return this.#log.openReader();
   }
 
   close(): Promise<void> {

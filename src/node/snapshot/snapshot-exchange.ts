@@ -31,6 +31,8 @@ export interface SnapshotExchangeParts {
 export interface SnapshotExchangeHost {
   /** The last entry that this member has applied. */
   appliedIndex(): number;
+  /** The snapshot for this member is built and is about to be sent. */
+  onBuilt(id: bigint, sizeBytes: number): void;
   /** The snapshot for this member could not be built or sent. */
   onFailed(id: bigint): void;
 }
@@ -150,6 +152,14 @@ export class SnapshotExchange {
     });
   }
 
+  /** Removes received files that the core ignored and the member has passed. Each is as large as the database. */
+  removeObsolete(): void {
+    const appliedIndex = this.#host?.appliedIndex() ?? 0;
+    for (const index of this.#received.keys()) {
+      if (index <= appliedIndex) this.#removeReceived(index);
+    }
+  }
+
   #removeReceived(index: number): void {
     const path = this.#received.get(index);
     this.#received.delete(index);
@@ -178,6 +188,7 @@ export class SnapshotExchange {
     file.receivers.add(message.to);
     const { index, term, confState, sizeBytes, path, isArchive } = file;
     const snapshot = { metadata: { index, term, confState }, data: new Uint8Array(0) };
+    this.#host?.onBuilt(message.to, sizeBytes);
     this.#parts.metrics.snapshotsSent.value += 1;
     this.#parts.transport.sendSnapshot({ ...message, snapshot }, { path, sizeBytes, isArchive });
   }

@@ -27,7 +27,6 @@ export class Progress {
   /** The highest commit index on its way to the member, as far as the leader can tell. */
   #sentCommit = 0;
   #pendingSnapshot = 0;
-  #catchUpFrom = 0;
 
   /** A member that has just become known: a first probe with `next`, and it counts as active. */
   constructor(id: bigint, next: number, isLearner: boolean, limits: WindowLimits) {
@@ -57,14 +56,6 @@ export class Progress {
     return this.#pendingSnapshot;
   }
 
-  /**
-   * After a snapshot, until it has caught up: the entry behind which it needs the log. Else 0. Longer than `pendingSnapshot`:
-   * the transport may be done with a snapshot long before the member is, and much is written meanwhile.
-   */
-  get catchUpFrom(): number {
-    return this.#catchUpFrom;
-  }
-
   /** No append is to be sent now. */
   get isPaused(): boolean {
     return this.#state === "snapshot" || this.appendsPaused;
@@ -76,7 +67,6 @@ export class Progress {
     this.#match = match;
     this.#next = next;
     this.#sentCommit = 0;
-    this.#catchUpFrom = 0;
     this.recentActive = false;
   }
 
@@ -97,7 +87,6 @@ export class Progress {
   becomeSnapshot(index: number): void {
     this.#enter("snapshot");
     this.#pendingSnapshot = index;
-    this.#catchUpFrom = index;
     this.#next = index + 1;
     this.#sentCommit = index;
   }
@@ -105,12 +94,6 @@ export class Progress {
   /** The snapshot did not arrive: the probe that follows must not count on it. */
   snapshotFailed(): void {
     this.#pendingSnapshot = 0;
-    this.#catchUpFrom = 0;
-  }
-
-  /** It has what the others have, or is not there any more: no part of the log is kept for it. */
-  endCatchUp(): void {
-    this.#catchUpFrom = 0;
   }
 
   /** An append with `count` entries of `bytes` payload, from `next` on, was sent. */
@@ -141,7 +124,6 @@ export class Progress {
   acknowledge(index: number): boolean {
     if (index <= this.#match) return false;
     this.#match = index;
-    if (this.#catchUpFrom > 0) this.#catchUpFrom = Math.max(this.#catchUpFrom, index);
     if (index >= this.#next) this.#next = index + 1;
     this.appendsPaused = false;
     return true;
