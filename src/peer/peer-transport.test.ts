@@ -176,6 +176,33 @@ test("a peer that reads nothing loses messages, is cut off, and delays nobody el
   expect(isConnected(two)).toBe(true);
 });
 
+test("a stream that is slow is not cut while its peer answers", async () => {
+  const one = await startOne(1n, { limits: hasty });
+  // The relay passes the leader's streams on at about 3 MB/s, which is far less than one queue per silence limit.
+  const relay = net.createServer((socket) => {
+    const onward = net.connect(one.listener.port, "127.0.0.1");
+    socket.on("error", () => undefined).pipe(onward);
+    onward.on("error", () => undefined);
+    onward.on("data", (chunk) => {
+      socket.write(chunk);
+      onward.pause();
+      setTimeout(() => onward.resume(), 20);
+    });
+    closers.push(() => [socket.destroy(), onward.destroy()]);
+  });
+  await new Promise<void>((resolve) => relay.listen(0, "127.0.0.1", resolve));
+  closers.push(() => void relay.close());
+  const slow = await startOne(3n, { limits: hasty });
+  slow.transport.addPeer(1n, [`http://127.0.0.1:${(relay.address() as net.AddressInfo).port}`]);
+  one.transport.addPeer(3n, [slow.url]);
+  await until(() => one.transport.streamsWith(3n) === 4);
+  const answers = setInterval(() => slow.transport.send([heartbeat(3n, 1n)]), 10);
+  closers.push(() => clearInterval(answers));
+  for (let i = 0; i < 24; i++) one.transport.send([append(1n, 3n, i, Buffer.alloc(1 << 20))]);
+  await until(() => slow.handler.messages.length >= 3);
+  expect(one.handler.unreachable).toEqual([]);
+});
+
 test("a peer that falls silent becomes inactive, and active again when it is back", async () => {
   let isMute = false;
   const sockets = new Set<net.Socket>();

@@ -231,7 +231,9 @@ export class PeerTransport implements Transport {
         },
       );
     }
-    if (accepted.length > 0) this.#startedHandler().onMessages(accepted);
+    if (accepted.length === 0) return;
+    this.#peers.get(from.id)?.onHeard();
+    this.#startedHandler().onMessages(accepted);
   }
 
   #isAcceptable(message: Message): boolean {

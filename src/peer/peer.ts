@@ -114,6 +114,17 @@ export class Peer {
     this.#prober.tick(nowMs);
   }
 
+  /**
+   * Messages from the peer have arrived, so the streams to it are not cut as stalled. Node reports queued writes only
+   * when all of them are done, which on a slow link takes longer than the silence limit. A peer that is alive
+   * detects a stream that really is dead, and dials again.
+   */
+  onHeard(): void {
+    const nowMs = this.#link.context.clock.now();
+    this.#writers.message.forgive(nowMs);
+    this.#writers.msgapp.forgive(nowMs);
+  }
+
   /** This member stood still; nobody else was silent. */
   forgive(nowMs: number): void {
     this.#writers.message.forgive(nowMs);

@@ -79,7 +79,7 @@ export class StreamWriter {
     }
   }
 
-  /** After this member itself stood still: what looks like silence of the peer is none. */
+  /** Restarts the time after which a connection that completes no write is cut. */
   forgive(nowMs: number): void {
     if (this.#connection !== undefined) this.#connection.progressMs = nowMs;
   }
