@@ -393,11 +393,7 @@ describe("A member that needs a snapshot", () => {
       entries: () => (backlog.isRead ? entries : undefined),
     };
     node.reportSnapshot(3n, true);
-    const sent = () => {
-      const ready = node.ready();
-      node.advance();
-      return ready.messages.filter(({ to }) => to === 3n);
-    };
+    const sent = () => node.ready().messages.filter(({ to }) => to === 3n);
     const beat = () => node.step(makeMessage(MessageType.heartbeatResp, 1n, 3n, node.term));
     return { node, answer, backlog, entries, sent, beat };
   }

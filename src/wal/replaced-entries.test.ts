@@ -73,3 +73,12 @@ test("noting the same snapshot again keeps what came after the first note", asyn
   const { recovered } = await reopen(disk, wal, 60, 5);
   expect(recovered.entries.map(({ index }) => index)).toEqual([61, 62, 63]);
 });
+
+test("an older snapshot record does not hide the record of a received snapshot", async () => {
+  const { disk, wal } = await create();
+  await wal.append(entries(1, 10, 2), { term: 2, vote: 7n, commit: 10 }, true);
+  void wal.append([], { term: 5, vote: 0n, commit: 40 }, false);
+  await wal.saveSnapshot({ index: 40, term: 5, confState });
+  await wal.saveSnapshot({ index: 10, term: 2, confState });
+  expect((await reopen(disk, wal, 10, 2)).recovered.snapshot.index).toBe(40);
+});

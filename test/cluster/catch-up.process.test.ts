@@ -1,7 +1,10 @@
 // A member that comes back while the others go on writing, and keep hardly any log: what is written while it takes over
 // a snapshot must be there for it afterwards. Else it gets one snapshot after another and never serves.
+import { randomBytes } from "node:crypto";
+import { readdir } from "node:fs/promises";
+import { join } from "node:path";
 import { expect, test } from "vitest";
-import { type Member, startCluster } from "../support/cluster.mjs";
+import { type Member, type MemberStatus, startCluster } from "../support/cluster.mjs";
 import { electionFlags } from "../support/stretch.ts";
 
 const writers = 16;
@@ -46,6 +49,43 @@ test("a member catches up by snapshot while others write faster than it can take
     const sent = await snapshotsSentBy(leader);
     expect(sent).toBeGreaterThan(0);
     expect(sent).toBeLessThanOrEqual(snapshotsMax);
+  } finally {
+    await cluster.stop();
+  }
+});
+
+test("a learner needs one snapshot although more is written meanwhile than the leader keeps in memory", async () => {
+  const cluster = await startCluster({
+    kinds: ["portal"],
+    args: [
+      "--snapshot-catchup-entries=5",
+      "--max-wals=1",
+      "--unsafe-no-fsync",
+      "--log-level=info",
+      ...electionFlags(),
+    ],
+  });
+  try {
+    const leader = await cluster.leader();
+    const key = Buffer.from("key");
+    const put = (bytes: number) => leader.client.call("put", { key, value: randomBytes(bytes) });
+    for (let i = 0; i < 20; i++) await put(10_000);
+    const learner = await cluster.grow("portal", { isLearner: true, wait: false });
+    // The slow link leaves ten seconds in which to pause the learner in the middle of the transfer.
+    cluster.network.setRule(leader.name, learner.name, { bytesPerSecond: 20_000 });
+    await expect.poll(() => leader.output).toContain("sending database snapshot");
+    learner.pause();
+    for (let i = 0; i < 100; i++) await put(1024 * 1024);
+    cluster.network.heal();
+    learner.resume();
+    const { raftIndex } = (await leader.tryStatus()) as MemberStatus;
+    const appliedIndex = async () => (await learner.tryStatus())?.raftAppliedIndex ?? 0;
+    await expect.poll(appliedIndex).toBeGreaterThanOrEqual(raftIndex);
+    expect(await snapshotsSentBy(leader)).toBe(1);
+    const segments = async ({ dataDir }: Member) =>
+      (await readdir(join(dataDir, "member", "wal"))).filter((name) => name.endsWith(".wal"));
+    for (const member of [leader, learner])
+      await expect.poll(() => segments(member)).toHaveLength(1);
   } finally {
     await cluster.stop();
   }

@@ -4,6 +4,8 @@ export interface CallOptions {
   readonly timeoutMs?: number;
   /** Who asks; the client's own token when absent. */
   readonly token?: string;
+  /** Sends the metadata `hasleader: true`. */
+  readonly requiresLeader?: boolean;
 }
 
 export class EtcdClient {
@@ -12,7 +14,7 @@ export class EtcdClient {
   connected(timeoutMs?: number): Promise<void>;
   call<Response>(name: string, request?: object, options?: CallOptions): Promise<Response>;
   collect<Response>(name: string, request?: object, options?: CallOptions): Promise<Response[]>;
-  open<Response>(name: string, options?: { readonly token?: string }): Duplex<Response>;
+  open<Response>(name: string, options?: Omit<CallOptions, "timeoutMs">): Duplex<Response>;
   close(): void;
 }
 

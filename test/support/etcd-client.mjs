@@ -48,7 +48,7 @@ export class EtcdClient {
   }
 
   /** One unary call by its name in camel case, e.g. `call("range", { key })`. Rejects with { code, details }. */
-  call(name, request = {}, { timeoutMs = callTimeoutMs, token = this.token } = {}) {
+  call(name, request = {}, { timeoutMs = callTimeoutMs, token = this.token, requiresLeader } = {}) {
     const method = services[name];
     return new Promise((resolve, reject) => {
       this.#client.makeUnaryRequest(
@@ -56,7 +56,7 @@ export class EtcdClient {
         encode(method),
         decode(method),
         method.requestType.fromPartial(request),
-        metadataOf(token),
+        metadataOf(token, requiresLeader),
         { deadline: Date.now() + timeoutMs },
         (error, response) => (error ? reject(error) : resolve(response)),
       );
@@ -83,13 +83,13 @@ export class EtcdClient {
   }
 
   /** A bidirectional stream: `send(request)`, `next()` (rejects after `timeoutMs`), `end()`, `cancel()`. */
-  open(name, { token = this.token } = {}) {
+  open(name, { token = this.token, requiresLeader } = {}) {
     const method = services[name];
     const stream = this.#client.makeBidiStreamRequest(
       method.path,
       encode(method),
       decode(method),
-      metadataOf(token),
+      metadataOf(token, requiresLeader),
     );
     return new Duplex(stream, (request) => method.requestType.fromPartial(request));
   }
@@ -99,8 +99,9 @@ export class EtcdClient {
   }
 }
 
-function metadataOf(token) {
+function metadataOf(token, requiresLeader) {
   const metadata = new Metadata();
+  if (requiresLeader) metadata.set("hasleader", "true");
   if (token !== undefined) metadata.set("token", token);
   return metadata;
 }

@@ -19,6 +19,21 @@ const confState = {
   autoLeave: false,
 };
 
+test("a received file that is never installed is removed once the member has passed it", async () => {
+  const disk = new MemoryDisk(1);
+  await disk.makeFolder("/snap");
+  await (await disk.open("/snap/150", "create-exclusive")).close();
+  const exchange = new SnapshotExchange({ disk, files: { prepare: async () => {} } } as never);
+  let appliedIndex = 149;
+  exchange.start({ appliedIndex: () => appliedIndex, onBuilt() {}, onFailed() {} });
+  await exchange.received({ snapshot: { metadata: { index: 150 } } } as never, "/snap/150");
+  exchange.removeObsolete();
+  expect(await disk.list("/snap")).toEqual(["150"]);
+  appliedIndex = 150;
+  exchange.removeObsolete();
+  expect(await disk.list("/snap")).toEqual([]);
+});
+
 test.each(["ENOSPC", "EMFILE"])("%s at any step of an installation is waited out", async (code) => {
   const leader = Store.open({}, { backend: new MemoryBackend() });
   const txn = leader.begin();

@@ -1,0 +1,33 @@
+// A follower notices within milliseconds that its leader's process has died. Clients that require a leader must not.
+
+import { expect, onTestFinished, test } from "vitest";
+import { startCluster } from "../support/cluster.mjs";
+import { electionFlags, measureStretch } from "../support/stretch.ts";
+
+test("calls that require a leader are admitted after its death, and refused if no successor comes", async () => {
+  const cluster = await startCluster({
+    kinds: ["portal", "portal"],
+    hasProxies: false,
+    args: electionFlags(measureStretch()),
+  });
+  onTestFinished(() => cluster.stop());
+  const [leader, follower] = [await cluster.leader(), await cluster.follower()];
+  const key = Buffer.from("key");
+  const options = { requiresLeader: true };
+  const read = () => follower.client.call("range", { key, serializable: true }, options);
+  const health = () => fetch(`http://${follower.endpoint}/health`).then((reply) => reply.text());
+  await leader.kill();
+  await expect.poll(async () => (await follower.tryStatus())?.leader, { interval: 5 }).toBe(0n);
+
+  const watch = follower.client.open("watch", options);
+  watch.send({ requestUnion: { $case: "createRequest", value: { key } } });
+  const pendingHealth = health();
+  await Promise.all([read(), expect(watch.next()).resolves.toMatchObject({ created: true })]);
+
+  await expect(watch.next()).rejects.toThrow("etcdserver: no leader");
+  await expect(read()).rejects.toThrow("etcdserver: no leader");
+  expect(await health()).toContain("RAFT NO LEADER");
+
+  await leader.start({ wait: false });
+  expect(await pendingHealth).not.toContain("RAFT NO LEADER");
+});
