@@ -1,7 +1,11 @@
 // Whether everything that is wanted runs, and nothing else: judged by processes and keys, not by what the planner says.
 
 import { prefixes } from "../../src/scheduler/model/keys.ts";
-import type { OrderRecord, WorkerRecord } from "../../src/scheduler/model/records.ts";
+import type {
+  DeploymentRecord,
+  OrderRecord,
+  WorkerRecord,
+} from "../../src/scheduler/model/records.ts";
 import type { MemoryStore } from "../../src/scheduler/store/memory-store.ts";
 import type { SimMachine } from "./sim-machine.ts";
 
@@ -21,6 +25,7 @@ export function whatIsMissing(
   const orders = new Map(read<OrderRecord>(prefixes.orders));
   const states = new Map(read<unknown>(prefixes.states));
   const results = new Set(read<unknown>(prefixes.results).map(([key]) => key));
+  const deployments = new Map(read<DeploymentRecord>(prefixes.deployments));
   const living = machines.flatMap(({ name, processes }) =>
     processes.living.map(({ worker, slot, generation }) => ({ name, worker, slot, generation })),
   );
@@ -40,6 +45,9 @@ export function whatIsMissing(
   }
   for (const [name, { spec, generation, sameAs }] of read<WorkerRecord>(prefixes.workers)) {
     if (spec.schedule) continue;
+    // An update whose dependency was rolled back waits for a user, and the simulated users have left.
+    const isRolledBack = (other: string) => deployments.get(other)?.takesBack !== undefined;
+    if (deployments.get(name)?.halted === "waiting" && spec.dependsOn.some(isRolledBack)) continue;
     const isCurrent = (one: number) => one === generation || one === sameAs;
     const current = living.filter((one) => one.worker === name && isCurrent(one.generation));
     const all = living.filter((one) => one.worker === name);

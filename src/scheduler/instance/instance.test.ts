@@ -207,7 +207,7 @@ describe("an instance", () => {
     service.instance.start();
     batch.instance.start();
     await world.advance(200_000);
-    expect(service.instance.facts.phase).toBe("failed");
+    expect(service.instance.facts).toMatchObject({ phase: "failed", lacksResources: true });
     expect(service.outcome()?.message).toMatch(/no space left on device$/);
     expect(batch.instance.facts.phase).toBe("backoff");
   });

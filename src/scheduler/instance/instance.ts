@@ -229,6 +229,7 @@ export class ProcessInstance implements Instance {
       startedAt: undefined,
       restartAt: undefined,
       isDone: undefined,
+      lacksResources: undefined,
     });
     const counted = { restarts: this.#facts.restarts, restartsAsked: this.#restartsAsked };
     return launch(this.#options, surroundings, counted, {
@@ -348,6 +349,7 @@ export class ProcessInstance implements Instance {
     const outcome: InstanceOutcome = {
       ...{ succeeded: end.succeeded, exitCode, signal, startedAt, endedAt: clock.wallNow() },
       ...(lastLines && !end.succeeded && { lastLines }),
+      ...(end.isMachines && { lacksResources: true }),
       message: isTooOften ? `${end.message}; ${limit}` : end.message,
     };
     const order = { ...this.#options, restartsAsked: this.#restartsAsked };
@@ -367,6 +369,7 @@ export class ProcessInstance implements Instance {
       message,
       lastLines,
       isDone: succeeded || undefined,
+      lacksResources: outcome.lacksResources,
     });
     this.#settleEnded(outcome);
   }

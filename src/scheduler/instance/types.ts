@@ -27,7 +27,8 @@ export type InstanceOutcome = Readonly<
   Pick<
     ResultRecord,
     "succeeded" | "exitCode" | "signal" | "startedAt" | "endedAt" | "message" | "lastLines"
-  >
+  > &
+    Pick<StateRecord, "lacksResources">
 >;
 
 export interface LogTail {

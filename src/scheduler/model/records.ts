@@ -28,6 +28,13 @@ export const workerRecordSchema = z.object({
   changedBy: z.string(),
 });
 
+/** Whether instances and results of this generation count as the worker's current ones. */
+export function isCurrent(record: WorkerRecord, generation: number | undefined): boolean {
+  return (
+    generation !== undefined && (generation === record.generation || generation === record.sameAs)
+  );
+}
+
 /** Revisions of earlier generations are deleted. */
 export const generationsKept = 50;
 
@@ -57,6 +64,8 @@ export const deploymentRecordSchema = z.object({
   message: z.string().default(""),
   /** Why nothing rolls: no instance is wanted, or it waits for other workers. The deadline begins anew afterwards. */
   halted: z.enum(["stopped", "waiting"]).optional(),
+  /** The generation of each direct and indirect dependency when this deployment began. */
+  dependencies: z.record(z.string(), generation).optional(),
   /** Of the instance that made it fail, or made the generation fail that it takes back. */
   lastWords: lastWordsSchema.optional(),
   /** How earlier generations ended, the last twenty, oldest first. */
@@ -85,7 +94,16 @@ export const scheduleRecordSchema = z.object({
   runs: z.array(time),
 });
 
-/** An instance that had failed for good where it was: the next one waits longer and goes elsewhere. By the planner. */
+const finalExitSchema = z.object({
+  succeeded: z.boolean(),
+  exitCode: z.number().int().optional(),
+  signal: z.string().optional(),
+});
+
+/**
+ * Records that an agent has stopped restarting a service's instance. Unless the record is `final`, the planner places
+ * the slot again after a delay, preferably on another agent. Written by the planner.
+ */
 export const setbackRecordSchema = z.object({
   generation,
   /** How often in a row. */
@@ -94,6 +112,8 @@ export const setbackRecordSchema = z.object({
   at: time,
   message: z.string().default(""),
   lastLines,
+  /** Present if the restart policy forbids another start in this generation. */
+  final: finalExitSchema.optional(),
 });
 
 /** One machine. Written by its Agent, on its lease: while the key is there, the Agent's work is its own. */
@@ -189,6 +209,8 @@ export const stateRecordSchema = z.object({
   restartAt: time.optional(),
   /** It has ended with 0, and is not to start again. */
   isDone: z.boolean().optional(),
+  /** With phase `failed`: the machine lacked the memory or disk space to start it, so the program did not run. */
+  lacksResources: z.boolean().optional(),
   /** In words: why it is not ready, or what went wrong. */
   message: z.string().default(""),
   cpuUsed: z.number().default(0),
@@ -276,6 +298,7 @@ export type RevisionRecord = z.output<typeof revisionRecordSchema>;
 export type DeploymentRecord = z.output<typeof deploymentRecordSchema>;
 export type ScheduleRecord = z.output<typeof scheduleRecordSchema>;
 export type SetbackRecord = z.output<typeof setbackRecordSchema>;
+export type FinalExit = z.output<typeof finalExitSchema>;
 export type AgentRecord = z.output<typeof agentRecordSchema>;
 export type AccessRecord = z.input<typeof accessRecordSchema>;
 export type DrainRecord = z.output<typeof drainRecordSchema>;

@@ -1,67 +1,178 @@
-// Workers that wait for others: a service begins when all that it depends on are there.
+// Decides whether a worker has to wait for the workers in its `dependsOn`.
+//
+// Invariant: no generation starts, and no instance of an older generation is replaced, unless the *current* generation
+// of every direct and indirect dependency is ready or has succeeded. An earlier generation's success does not count.
+// Once a generation has started and has replaced all older instances, it no longer depends on anything.
+//
+// The planner sees changes in the order of their commits. A deploy of several workers is therefore safe as long as each
+// dependency is written before its dependents, which control/apply-workers.ts ensures.
 
-import type { WorkerSpec } from "../model/worker-spec.ts";
-import type { WorkerPicture } from "./picture.ts";
+import { isCurrent, type WorkerRecord } from "../model/records.ts";
+import { exitsOf } from "./exits.ts";
+import type { Picture, Result, WorkerPicture } from "./picture.ts";
 import type { Planning } from "./planning.ts";
-import { isReady } from "./staff.ts";
+import { currentResults, isReady, runOf } from "./staff.ts";
 
-const circleMax = 1_000;
+export interface UnmetDependency {
+  /** For example: "it depends on release, which has failed". */
+  readonly text: string;
+  /** The dependency is not expected to be met until a user changes or restarts a worker. */
+  readonly hasFailed: boolean;
+}
 
-/** What it waits for, in words; undefined when nothing is missing. */
-export function unmetDependency(planning: Planning, spec: WorkerSpec): string | undefined {
-  for (const name of spec.dependsOn) {
-    const worker = planning.picture.workers.get(name);
-    const missing = whatIsMissing(worker);
-    if (missing === undefined) continue;
-    const circle = circleThrough(planning, spec.name, name);
-    if (circle) return `${circle.join(" needs ")}: in a circle none can begin`;
-    return `it depends on ${name}, ${missing}`;
+const pending = (text: string): UnmetDependency => ({ text, hasFailed: false });
+const failed = (text: string): UnmetDependency => ({ text, hasFailed: true });
+
+/** Limits the walk through the dependencies of one worker. */
+const dependenciesMax = 1_000;
+
+/** Whether the plan must not start or replace instances of the worker. If so, adds the reason to the plan. */
+export function waitsForDependency(planning: Planning, worker: WorkerPicture): boolean {
+  const unmet = blockingDependency(planning.picture, worker);
+  if (unmet) planning.say(worker.name, `Waits: ${unmet.text}.`);
+  return unmet !== undefined;
+}
+
+/** Returns the dependency that keeps the worker from starting instances. A failed one is preferred to a pending one. */
+export function blockingDependency(
+  picture: Picture,
+  worker: WorkerPicture,
+): UnmetDependency | undefined {
+  if (!needsDependencies(worker)) return undefined;
+  let first: UnmetDependency | undefined;
+  for (const [name, dependent] of dependenciesOf(picture, worker.name)) {
+    const dependency = picture.workers.get(name);
+    const record = dependency?.record?.value;
+    const isDirect = dependent === worker.name;
+    // A setup job may be deleted or stopped after its direct dependents have started.
+    if (!isDirect && (!record || record.stopped)) continue;
+    const unmet =
+      dependency && record
+        ? (rolledBack(worker, record) ?? unmetBy(dependency, record))
+        : pending("which does not exist");
+    if (!unmet) continue;
+    const isWaiting = dependency !== undefined && needsDependencies(dependency);
+    const cycle = isDirect && isWaiting ? cycleThrough(picture, worker.name, name) : undefined;
+    if (cycle) return failed(`${cycle.join(" needs ")}: in a circle none can begin`);
+    const text = `it depends${isDirect ? "" : `, through ${dependent},`} on ${name}, ${unmet.text}`;
+    if (unmet.hasFailed) return failed(text);
+    first ??= pending(text);
   }
-  return undefined;
+  return first;
 }
 
-function whatIsMissing(worker: WorkerPicture | undefined): string | undefined {
-  const record = worker?.record?.value;
-  if (!worker || !record) return "which does not exist";
-  const { spec, stopped, generation, sameAs } = record;
-  if (spec.kind === "job" || spec.schedule) return whatJobLacks(worker);
-  if (stopped) return "which is stopped";
-  let ready = 0;
-  for (const placed of worker.slots.values()) if (isReady(placed)) ready++;
-  if (ready >= spec.count) return undefined;
-  const isNew = generation === 1 && sameAs === undefined && ready === 0;
-  return isNew ? "which is not ready yet" : `of which ${ready} of ${spec.count} are ready`;
+/** Returns the generation of each dependency, for the deployment record. Undefined if there are none. */
+export function dependencyGenerations(
+  picture: Picture,
+  name: string,
+): Record<string, number> | undefined {
+  const entries = [...dependenciesOf(picture, name).keys()].flatMap((dependency) => {
+    const record = picture.workers.get(dependency)?.record?.value;
+    return record ? [[dependency, record.generation] as const] : [];
+  });
+  return entries.length > 0 ? Object.fromEntries(entries) : undefined;
 }
 
-/** A job is done when all its instances have succeeded; a schedule, when its last run has. */
-function whatJobLacks(worker: WorkerPicture): string | undefined {
+/** Whether the worker is at a point where dependencies apply. For a schedule they apply to every run. */
+function needsDependencies(worker: WorkerPicture): boolean {
   const record = worker.record?.value;
-  if (!record) return "which does not exist";
-  const results = [...worker.results.values()];
-  if (record.spec.schedule) {
-    const last = results.sort((a, b) => b.createRevision - a.createRevision)[0];
-    if (!last) return "which has not run yet";
-    return last.succeeded ? undefined : "whose last run has failed";
+  if (!record || record.stopped) return false;
+  const { dependsOn, count, schedule } = record.spec;
+  if (dependsOn.length === 0 || count === 0) return false;
+  if (schedule) return true;
+  let hasStarted = false;
+  for (const { order } of worker.slots.values()) {
+    if (!order || order.value.stop) continue;
+    if (!isCurrent(record, order.value.generation)) return true;
+    hasStarted = true;
   }
-  const current = results.filter(
-    ({ generation }) => generation === record.generation || generation === record.sameAs,
-  );
-  if (current.some(({ succeeded }) => !succeeded)) return "which has failed";
-  return current.length >= record.spec.count ? undefined : "which is not done yet";
+  return !hasStarted && currentResults(worker, record).size + exitsOf(worker, record).length === 0;
 }
 
-/** From `name` back to itself, through `next`; undefined when there is no such way. */
-function circleThrough(planning: Planning, name: string, next: string): string[] | undefined {
-  const seen = new Set<string>();
-  const visit = (at: string, path: readonly string[]): string[] | undefined => {
-    if (at === name) return [...path, at];
-    if (seen.has(at) || seen.size > circleMax) return undefined;
-    seen.add(at);
-    for (const other of planning.picture.workers.get(at)?.record?.value.spec.dependsOn ?? []) {
-      const found = visit(other, [...path, at]);
-      if (found) return found;
+/** Maps each direct and indirect dependency, nearest first, to the worker that lists it. */
+export function dependenciesOf(picture: Picture, name: string): Map<string, string> {
+  const found = new Map([[name, name]]);
+  // Iterating over a Map also visits the entries that are added meanwhile.
+  for (const dependent of found.keys()) {
+    if (found.size > dependenciesMax) break;
+    for (const dependency of picture.workers.get(dependent)?.record?.value.spec.dependsOn ?? []) {
+      if (!found.has(dependency)) found.set(dependency, dependent);
     }
+  }
+  found.delete(name);
+  return found;
+}
+
+/**
+ * A dependency that was rolled back, by the planner or by a user, is met again with its old version. That must not
+ * release an update that was waiting for the new version. An update that began after the rollback is not affected.
+ */
+function rolledBack(worker: WorkerPicture, dependency: WorkerRecord): UnmetDependency | undefined {
+  const own = worker.deployment?.value;
+  if (own?.state !== "rolling" || own.generation !== worker.record?.value.generation) {
     return undefined;
-  };
-  return visit(next, [name]);
+  }
+  const awaited = own.dependencies?.[dependency.spec.name];
+  if (typeof awaited !== "number" || dependency.sameAs === undefined) return undefined;
+  if (isCurrent(dependency, awaited)) return undefined;
+  return failed(
+    `whose update was rolled back; fix that, or continue with \`portal worker restart ${worker.name}\``,
+  );
+}
+
+function unmetBy(worker: WorkerPicture, record: WorkerRecord): UnmetDependency | undefined {
+  if (record.spec.schedule) return unmetBySchedule(worker, record);
+  return record.spec.kind === "job" ? unmetByJob(worker, record) : unmetByService(worker, record);
+}
+
+function unmetByService(worker: WorkerPicture, record: WorkerRecord): UnmetDependency | undefined {
+  const { spec, stopped, generation } = record;
+  if (stopped) return pending("which is stopped");
+  if (spec.count === 0) return undefined;
+  const exits = exitsOf(worker, record);
+  let ready = exits.filter(({ succeeded }) => succeeded).length;
+  const hasFailedExit = ready < exits.length;
+  for (const placed of worker.slots.values()) {
+    const order = placed.order?.value;
+    if (order && !order.stop && isCurrent(record, order.generation) && isReady(placed)) ready++;
+  }
+  const deployment = worker.deployment?.value;
+  const state = deployment?.generation === generation ? deployment.state : "rolling";
+  // An update can still fail and be rolled back after its instances have become ready.
+  const isUpdate =
+    deployment !== undefined &&
+    (deployment.generation !== generation || deployment.history.length > 0);
+  const isUpdating = isUpdate && (state === "rolling" || state === "failed");
+  if (ready >= spec.count) return isUpdating ? pending("which is being updated") : undefined;
+  if (hasFailedExit || state === "failed") return failed("which has failed");
+  if (isUpdating) return pending("which is being updated");
+  const isNew = generation === 1 && ready === 0;
+  return pending(isNew ? "which is not ready yet" : `of which ${ready} of ${spec.count} are ready`);
+}
+
+function unmetByJob(worker: WorkerPicture, record: WorkerRecord): UnmetDependency | undefined {
+  const results = [...currentResults(worker, record).values()];
+  if (results.some(({ succeeded }) => !succeeded)) return failed("which has failed");
+  if (results.length >= record.spec.count) return undefined;
+  return pending(record.stopped ? "which is stopped" : "which is not done yet");
+}
+
+/** A failed run is only pending, because the next run may succeed. */
+function unmetBySchedule(worker: WorkerPicture, record: WorkerRecord): UnmetDependency | undefined {
+  const results = [...worker.results.values()]
+    .filter(({ generation }) => isCurrent(record, generation))
+    .sort((a, b) => b.createRevision - a.createRevision);
+  const [last] = results;
+  if (!last) return pending("whose current generation has not run yet");
+  const hasFailed = ({ slot, succeeded }: Result) => !succeeded && runOf(slot) === runOf(last.slot);
+  return results.some(hasFailed) ? pending("whose last run has failed") : undefined;
+}
+
+/** Returns a path of dependencies from `name` through `next` back to `name`, if there is one. */
+function cycleThrough(picture: Picture, name: string, next: string): string[] | undefined {
+  const dependents = dependenciesOf(picture, next);
+  if (!dependents.has(name)) return undefined;
+  const path = [name];
+  for (let at = dependents.get(name); at !== undefined; at = dependents.get(at)) path.unshift(at);
+  return [name, ...path];
 }

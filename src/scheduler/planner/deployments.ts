@@ -6,12 +6,15 @@ import { keys } from "../model/keys.ts";
 import {
   type DeploymentRecord,
   generationsKept,
+  isCurrent,
   type RevisionRecord,
   type WorkerRecord,
 } from "../model/records.ts";
 import type { Condition } from "../store/store.ts";
+import { dependencyGenerations } from "./dependencies.ts";
+import { describeExit } from "./exits.ts";
 import type { Planning } from "./planning.ts";
-import { wantedCount } from "./services.ts";
+import { failedExits, wantedCount } from "./services.ts";
 import { describe, isHealthy, isReady, lastWordsIn, type Staff } from "./staff.ts";
 
 /** Restarts without ever having been ready, after which a generation that can be taken back counts as failed. */
@@ -22,7 +25,7 @@ type Outcome = Pick<DeploymentRecord, "state" | "message" | "lastWords">;
 
 /** To be called when it is known who has a place and who has none. */
 export function reviewDeployment(planning: Planning, staff: Staff): void {
-  const { record, worker, fresh, stale, spec } = staff;
+  const { record, worker, fresh, stale, exits, spec } = staff;
   const deployment = worker.deployment?.value;
   if (deployment?.generation !== record.generation) return begin(planning, staff);
   const { state } = deployment;
@@ -33,8 +36,11 @@ export function reviewDeployment(planning: Planning, staff: Staff): void {
   }
   if (halted !== undefined) return;
   const { healthyMs } = spec.update;
-  const healthy = fresh.filter((placed) => isHealthy(planning, placed, healthyMs)).length;
-  const isComplete = healthy > 0 && healthy === fresh.length && stale.length + staff.underWay === 0;
+  const [failedExit] = failedExits(staff);
+  const running = fresh.filter((placed) => isHealthy(planning, placed, healthyMs)).length;
+  const healthy = running + exits.filter(({ succeeded }) => succeeded).length;
+  const isSettled = running === fresh.length && stale.length + staff.underWay === 0;
+  const isComplete = healthy > 0 && isSettled && !failedExit;
   if (isComplete) {
     const message = staff.unplaced > 0 ? `${staff.unplaced} more have no place` : "";
     const isTakenBack = deployment.takesBack !== undefined;
@@ -47,9 +53,22 @@ export function reviewDeployment(planning: Planning, staff: Staff): void {
     });
   }
   if (state !== "rolling") return;
+  prefetchGoodRevision(planning, staff);
+  if (failedExit) return fail(planning, staff, describeExit(worker.name, failedExit));
   const problem = staff.failure ?? crashing(staff) ?? late(planning, staff, healthy);
   if (problem !== undefined) return fail(planning, staff, problem);
   if (healthy > deployment.healthy) write(planning, staff, { ...deployment, healthy });
+}
+
+/**
+ * An instance that its agent has given up is visible to one plan only, because that plan stops it. The revision to
+ * roll back to must already be known by then.
+ */
+function prefetchGoodRevision(planning: Planning, staff: Staff): void {
+  const { name } = staff.worker;
+  const good = goodGenerationOf(staff);
+  if (good === undefined || planning.picture.revision(name, good) !== "unknown") return;
+  planning.needs.add(keys.revision(name, good));
 }
 
 function whyHalted(staff: Staff): DeploymentRecord["halted"] {
@@ -63,9 +82,18 @@ function begin(planning: Planning, staff: Staff): void {
   const at = Math.floor(planning.now.wallMs);
   write(planning, staff, {
     ...{ generation: record.generation, state: "rolling", startedAt: at, progressAt: at },
-    ...(before && { goodGeneration: goodOf(before) }),
+    ...(before && !wasDown(staff) && { goodGeneration: goodOf(before) }),
+    dependencies: dependencyGenerations(planning.picture, worker.name),
     ...{ healthy: 0, message: "", history: before ? historyAfter(before, at) : [] },
   });
+}
+
+/** Whether all earlier instances had exited for good. A rollback would run them again, against their restart policy. */
+function wasDown({ worker, record, fresh, stale }: Staff): boolean {
+  const hasExit = [...worker.setbacks.values()].some(
+    ({ value }) => value.final && !isCurrent(record, value.generation),
+  );
+  return hasExit && fresh.length === 0 && stale.every(({ state }) => state?.isDone);
 }
 
 function crashing({ fresh, record, worker }: Staff): string | undefined {
@@ -106,10 +134,7 @@ function fail(planning: Planning, staff: Staff, problem: string): void {
     return write(planning, staff, { ...deployment, state: "failed", message: problem });
   }
   const revision = planning.picture.revision(worker.name, good);
-  if (revision === "unknown") {
-    planning.needs.add(keys.revision(worker.name, good));
-    return;
-  }
+  if (revision === "unknown") return; // It has been requested, and another plan follows.
   if (revision === undefined) {
     const message = `${problem}; generation ${good}, which was well, is not kept any more`;
     return write(planning, staff, { ...deployment, state: "failed", message });

@@ -2,30 +2,28 @@
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import { unmetDependency } from "./dependencies.ts";
+import { isCurrent } from "../model/records.ts";
+import { waitsForDependency } from "./dependencies.ts";
 import type { Result } from "./picture.ts";
 import type { Planning } from "./planning.ts";
 import { replace, slotNumber, wantedCount } from "./services.ts";
-import type { Staff } from "./staff.ts";
+import { currentResults, type Staff } from "./staff.ts";
 import type { Vacancy } from "./vacancies.ts";
 
 /** Beside those that say that something need not run again. */
 export const resultsKept = 10;
 
 export function reviewJob(planning: Planning, staff: Staff): Vacancy[] {
-  const { worker, record, spec } = staff;
+  const { worker, record } = staff;
   const wanted = wantedCount(staff);
-  const isCurrent = ({ generation }: { readonly generation: number }) =>
-    generation === record.generation || generation === record.sameAs;
-  const done = new Map<string, Result>();
-  for (const result of worker.results.values())
-    if (isCurrent(result)) done.set(result.slot, result);
-  forgetResults(planning, staff, (result) => isCurrent(result) && slotNumber(result) < wanted);
+  const done = currentResults(worker, record);
+  forgetResults(planning, staff, (result) => done.get(result.slot) === result);
+  const isWaiting = waitsForDependency(planning, worker);
   for (const placed of [...staff.fresh, ...staff.stale]) {
-    const { order } = placed;
     if (slotNumber(placed) >= wanted) {
       planning.stop(placed, record.stopped ? "the worker is stopped" : "fewer are wanted");
-    } else if (order && !isCurrent(order.value) && !replace(planning, staff, placed)) {
+    } else if (!isWaiting && !isCurrent(record, placed.order?.value.generation)) {
+      if (replace(planning, staff, placed)) continue;
       planning.stop(placed, `generation ${record.generation} takes its place`);
     }
   }
@@ -42,11 +40,7 @@ export function reviewJob(planning: Planning, staff: Staff): Vacancy[] {
     const resultKey = keys.result(worker.name, slot, record.generation);
     vacancies.push({ staff, slot, resultKey });
   }
-  if (vacancies.length === 0 || staff.fresh.length + done.size > 0) return vacancies;
-  const unmet = unmetDependency(planning, spec);
-  if (unmet === undefined) return vacancies;
-  planning.say(worker.name, `Waits: ${unmet}.`);
-  return [];
+  return isWaiting ? [] : vacancies;
 }
 
 /** Deletes the oldest results that nobody needs. */

@@ -3,6 +3,7 @@
 
 import { instanceId } from "../model/names.ts";
 import { reviewDeployment } from "./deployments.ts";
+import { exitsOf } from "./exits.ts";
 import { reviewJob } from "./jobs.ts";
 import { clearLeftovers } from "./leftovers.ts";
 import { reviewAccesses } from "./lost-agents.ts";
@@ -91,8 +92,11 @@ export function explain(picture: Picture, name: string, now: Now): string[] {
 
 function instanceProblems(worker: WorkerPicture): string[] {
   const lines: string[] = [];
+  // The plan has already explained the instances that stay down.
+  const exits = worker.record ? exitsOf(worker, worker.record.value) : [];
+  const exited = new Set(exits.map(({ slot }) => slot));
   for (const placed of worker.slots.values()) {
-    if (isReady(placed)) continue;
+    if (isReady(placed) || exited.has(placed.slot)) continue;
     const { order, state, slot } = placed;
     if (order?.value.stop) {
       lines.push(`${instanceId(worker.name, slot)} is ending on agent ${order.agent}.`);

@@ -6,9 +6,10 @@ import { errorText } from "../../base/error-text.ts";
 import { keys } from "../model/keys.ts";
 import type { ScheduleRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
+import { waitsForDependency } from "./dependencies.ts";
 import { forgetResults } from "./jobs.ts";
 import type { Planning } from "./planning.ts";
-import type { Staff } from "./staff.ts";
+import { runOf, type Staff } from "./staff.ts";
 import type { Vacancy } from "./vacancies.ts";
 
 type Schedule = NonNullable<WorkerSpec["schedule"]>;
@@ -48,13 +49,9 @@ export function reviewSchedule(planning: Planning, staff: Staff, schedule: Sched
     }
     return [];
   }
+  staff.isWaiting = waitsForDependency(planning, worker);
   decide(planning, staff, schedule);
-  return vacanciesOf(staff, runs);
-}
-
-/** "at-1767225600-2" is one of the instances of the run that was due then. */
-function runOf(slot: string): number {
-  return Number(slot.split("-")[1]);
+  return staff.isWaiting ? [] : vacanciesOf(staff, runs);
 }
 
 function slotsOf({ spec }: Staff, run: number): string[] {
@@ -81,8 +78,10 @@ function decide(planning: Planning, staff: Staff, schedule: Schedule): void {
     return;
   }
   const runs = kept.value.runs.filter((run) => !isOver(staff, run));
-  planning.wakeAt(ms + Math.min(lookMs, Math.max(1, times.nextMs - wallMs)));
-  if (times.nextMs <= wallMs) {
+  // Runs that are due while a dependency is unmet count as missed, so only the latest one is made up afterwards.
+  const nextMs = staff.isWaiting ? Number.POSITIVE_INFINITY : times.nextMs;
+  planning.wakeAt(ms + Math.min(lookMs, Math.max(1, nextMs - wallMs)));
+  if (nextMs <= wallMs) {
     // The last one before the next second: what is due this very second counts.
     const [last] = times.cron.previousRuns(1, new Date((nowSeconds + 1) * 1000));
     const due = Math.floor((last?.getTime() ?? times.nextMs) / 1000);

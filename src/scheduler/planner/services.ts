@@ -1,11 +1,13 @@
 // Workers that run on: as many instances as are wanted, in the slots with the lowest numbers; what has failed for good
-// goes elsewhere after a growing delay; older generations and those on drained machines are replaced step by step.
+// goes elsewhere after a growing delay, unless its restart policy keeps it down (see exits.ts); older generations and
+// those on drained machines are replaced step by step.
 
 import { backoffDelayMs } from "../../base/backoff.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import type { SetbackRecord } from "../model/records.ts";
-import { unmetDependency } from "./dependencies.ts";
+import { isCurrent, type SetbackRecord } from "../model/records.ts";
+import { waitsForDependency } from "./dependencies.ts";
+import { type Exit, recordExits } from "./exits.ts";
 import { needOf } from "./order-facts.ts";
 import { jsonOf, type Placed } from "./picture.ts";
 import type { Planning } from "./planning.ts";
@@ -27,28 +29,39 @@ export function wantedCount({ record, spec }: Staff): number {
 
 /** Ends what is too much or has failed, and says which slots need a place. */
 export function reviewService(planning: Planning, staff: Staff): Vacancy[] {
+  staff.isWaiting = waitsForDependency(planning, staff.worker);
   endFailed(planning, staff);
   endSurplus(planning, staff);
-  const { fresh, stale, worker, spec } = staff;
-  const wanted = wantedCount(staff);
-  let missing = wanted - fresh.length - stale.length;
+  recordExits(planning, staff.worker, staff.exits);
+  if (staff.isWaiting) return [];
+  const { fresh, stale, exits, spec } = staff;
+  let missing = wantedCount(staff) - fresh.length - stale.length - exits.length;
   if (spec.update.order === "start-first" && stale.length > 0) missing += extras(planning, staff);
-  if (missing <= 0) return [];
-  if (fresh.length + stale.length === 0) {
-    const unmet = unmetDependency(planning, spec);
-    if (unmet !== undefined) {
-      planning.say(worker.name, `Waits: ${unmet}.`);
-      staff.isWaiting = true;
-      return [];
-    }
-  }
-  return freeSlots(planning, staff, missing);
+  return missing > 0 ? freeSlots(planning, staff, missing) : [];
+}
+
+/** Lists the instances of the newest generation that have failed and stay down. */
+export function failedExits({ exits, record }: Staff): Exit[] {
+  return exits.filter(
+    ({ succeeded, generation }) => !succeeded && generation === record.generation,
+  );
+}
+
+/**
+ * Counts the new instances that are not healthy. One that has failed and stays down halts an update, but it does not
+ * keep the other instances of its generation from leaving a drained agent.
+ */
+function countUnproved(planning: Planning, staff: Staff): number {
+  const { fresh, stale, spec, record } = staff;
+  const isUpdate = stale.some(({ order }) => !isCurrent(record, order?.value.generation));
+  const starting = fresh.filter((placed) => !isHealthy(planning, placed, spec.update.healthyMs));
+  return starting.length + (isUpdate ? failedExits(staff).length : 0);
 }
 
 /** The lowest slots that nobody has. One that is still ending, or has to wait after a failure, is only counted. */
 function freeSlots(planning: Planning, staff: Staff, missing: number): Vacancy[] {
-  const { fresh, stale, worker } = staff;
-  const taken = new Set([...fresh, ...stale].map(({ slot }) => slot));
+  const { fresh, stale, exits, worker } = staff;
+  const taken = new Set([...fresh, ...stale, ...exits].map(({ slot }) => slot));
   const wanted = wantedCount(staff);
   const vacancies: Vacancy[] = [];
   for (let number = 0; missing > 0; number++) {
@@ -80,15 +93,12 @@ function freeSlots(planning: Planning, staff: Staff, missing: number): Vacancy[]
 }
 
 function endSurplus(planning: Planning, staff: Staff): void {
-  const { fresh, spec } = staff;
+  const { fresh, exits, spec, worker } = staff;
   const wanted = wantedCount(staff);
   const why = staff.record.stopped ? "the worker is stopped" : "fewer are wanted";
   const isOneMore = spec.update.order === "start-first";
-  const { healthyMs } = spec.update;
   // With `start-first` an old one stays until a new one has proved to be well.
-  const replaced = isOneMore
-    ? fresh.filter((placed) => isHealthy(planning, placed, healthyMs)).length
-    : fresh.length;
+  const replaced = fresh.length + exits.length - (isOneMore ? countUnproved(planning, staff) : 0);
   const staying = Math.max(0, wanted - replaced);
   if (staff.stale.length > staying) {
     const sorted = staff.stale.sort((a, b) => rank(a) - rank(b));
@@ -96,9 +106,15 @@ function endSurplus(planning: Planning, staff: Staff): void {
     for (const placed of sorted.slice(staying)) planning.stop(placed, reason);
     staff.stale = sorted.slice(0, staying);
   }
-  if (fresh.length <= wanted) return;
-  fresh.sort((a, b) => slotNumber(a) - slotNumber(b));
-  for (const placed of fresh.splice(wanted)) planning.stop(placed, why);
+  if (fresh.length + exits.length <= wanted) return;
+  const current = [...fresh, ...exits].sort((a, b) => slotNumber(a) - slotNumber(b));
+  const surplus = new Set(current.slice(wanted).map(({ slot }) => slot));
+  for (const slot of surplus) {
+    const placed = worker.slots.get(slot);
+    if (placed) planning.stop(placed, why);
+  }
+  staff.fresh = fresh.filter(({ slot }) => !surplus.has(slot));
+  staff.exits = exits.filter(({ slot }) => !surplus.has(slot));
 }
 
 /** Those that serve stay longest, and of them the lowest slots. */
@@ -107,10 +123,9 @@ function rank(placed: Placed): number {
 }
 
 /** How many may be started beside those that they are to replace. */
-function extras(planning: Planning, { fresh, stale, spec }: Staff): number {
-  const { maxParallel, healthyMs } = spec.update;
-  const unproved = fresh.filter((placed) => !isHealthy(planning, placed, healthyMs)).length;
-  return Math.max(0, Math.min(maxParallel - unproved, stale.length));
+function extras(planning: Planning, staff: Staff): number {
+  const allowed = staff.spec.update.maxParallel - countUnproved(planning, staff);
+  return Math.max(0, Math.min(allowed, staff.stale.length));
 }
 
 /** What the agent has given up is tried elsewhere. */
@@ -120,7 +135,7 @@ function endFailed(planning: Planning, staff: Staff): void {
     for (const placed of [...group]) {
       const { state, order, slot } = placed;
       const setback = worker.setbacks.get(slot);
-      if (setback && isHealthy(planning, placed, recoveredMs)) {
+      if (setback && !setback.value.final && isHealthy(planning, placed, recoveredMs)) {
         const { key, modRevision } = setback.entry;
         planning.act({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
       }
@@ -135,7 +150,9 @@ function endFailed(planning: Planning, staff: Staff): void {
       };
       if (state.generation === record.generation) staff.failure ??= describe(placed);
       const put = { put: keys.setback(worker.name, slot), value: JSON.stringify(next) };
-      planning.stop(placed, `it has failed there${state.message && `: ${state.message}`}`, [put]);
+      // The failure of an older generation must not delay the start of the current one.
+      const changes = isCurrent(record, state.generation) ? [put] : [];
+      planning.stop(placed, `it has failed there${state.message && `: ${state.message}`}`, changes);
       group.splice(group.indexOf(placed), 1);
     }
   }
@@ -155,17 +172,16 @@ export function delayAfter({ count }: Pick<SetbackRecord, "count">): number {
  * when there is a place for its successor: those that do not serve first. The next ones follow when these are well.
  */
 export function replaceStale(planning: Planning, staff: Staff): void {
-  const { fresh, stale, spec, worker } = staff;
-  if (stale.length === 0) return;
+  const { stale, spec, worker } = staff;
+  if (stale.length === 0 || staff.isWaiting) return;
   if (spec.update.order === "start-first") {
     const why =
       "With update.order start-first, an instance is replaced only when there is a place for one more; stop-first can reuse its place.";
     if (staff.unplaced > 0) planning.say(worker.name, why);
     return;
   }
-  const { maxParallel, healthyMs } = spec.update;
-  const unproved = fresh.filter((placed) => !isHealthy(planning, placed, healthyMs)).length;
-  let changing = unproved + staff.underWay;
+  const { maxParallel } = spec.update;
+  let changing = countUnproved(planning, staff) + staff.underWay;
   let down = changing + stale.filter((placed) => !isReady(placed)).length;
   for (const placed of stale.sort((a, b) => rank(b) - rank(a))) {
     if (planning.isEnding(placed)) continue; // It makes room for somebody.

@@ -2,11 +2,12 @@
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import type { LastWords, WorkerRecord } from "../model/records.ts";
+import { isCurrent, type LastWords, type WorkerRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { Condition } from "../store/store.ts";
+import { type Exit, exitsOf } from "./exits.ts";
 import { mayBeRefused } from "./lost-agents.ts";
-import type { Placed, WorkerPicture } from "./picture.ts";
+import type { Placed, Result, WorkerPicture } from "./picture.ts";
 import type { Planning } from "./planning.ts";
 
 export interface Staff {
@@ -14,9 +15,11 @@ export interface Staff {
   readonly record: WorkerRecord;
   readonly spec: WorkerSpec;
   /** Of the generation that is wanted, on machines where they may stay. */
-  readonly fresh: Placed[];
+  fresh: Placed[];
   /** To be replaced: an older generation, or on a machine that is drained. */
   stale: Placed[];
+  /** Slots of the current generation that stay down. They are in neither `fresh` nor `stale`. */
+  exits: Exit[];
   /** Slots that are wanted and have no instance yet, but will soon: placed by this plan, or still ending. */
   underWay: number;
   /** Slots that are wanted and for which there is no place. */
@@ -52,26 +55,39 @@ export function staffOf(
 ): Staff {
   const fresh: Placed[] = [];
   const stale: Placed[] = [];
+  const exits = exitsOf(worker, record);
+  const exited = new Set(exits.map(({ slot }) => slot));
   for (const placed of living) {
-    const generation = placed.order?.value.generation;
-    const isWanted = generation === record.generation || generation === record.sameAs;
+    if (exited.has(placed.slot)) continue;
+    const isWanted = isCurrent(record, placed.order?.value.generation);
     const isDrained = planning.machineOf(placed)?.isDrained ?? false;
     (isWanted && !isDrained ? fresh : stale).push(placed);
   }
   // Whatever runs by a schedule is to end, and to say how.
   const spec: WorkerSpec = record.spec.schedule ? { ...record.spec, kind: "job" } : record.spec;
   const none = { underWay: 0, unplaced: 0, isWaiting: false, failure: undefined };
-  return { worker, record, spec, fresh, stale, ...none };
+  return { worker, record, spec, fresh, stale, exits, ...none };
+}
+
+/** Returns a job's results of the current generation by slot, without those of slots beyond its count. */
+export function currentResults(worker: WorkerPicture, record: WorkerRecord): Map<string, Result> {
+  const results = new Map<string, Result>();
+  for (const result of worker.results.values()) {
+    if (!isCurrent(record, result.generation) || Number(result.slot) >= record.spec.count) continue;
+    const other = results.get(result.slot);
+    if (!other || other.generation < result.generation) results.set(result.slot, result);
+  }
+  return results;
+}
+
+/** Returns the second at which a schedule's run was due. "at-1767225600-2" is an instance of the run 1767225600. */
+export function runOf(slot: string): number {
+  return Number(slot.split("-")[1]);
 }
 
 /** Its agent says that it can take work, and means the generation that it was ordered to run. */
 export function isReady({ state, order }: Placed): boolean {
   return state?.ready === true && state.generation === order?.value.generation;
-}
-
-/** Of a service that may end: it has, with 0. It keeps its slot, so that it is not started elsewhere. */
-export function isDone({ state, order }: Placed): boolean {
-  return state?.isDone === true && state.generation === order?.value.generation;
 }
 
 /** "demo/0 on agent a: exit code 1" */
@@ -96,7 +112,6 @@ export function lastWordsIn(worker: WorkerPicture, generation: number): LastWord
 
 /** Ready for as long as an update asks for. When it only has to last a bit longer, the plan looks again then. */
 export function isHealthy(planning: Planning, placed: Placed, healthyMs: number): boolean {
-  if (isDone(placed)) return true;
   if (!isReady(placed) || placed.readySeenMs === undefined) return false;
   const healthyAtMs = placed.readySeenMs + healthyMs;
   if (healthyAtMs <= planning.now.ms) return true;

@@ -1,6 +1,7 @@
 // One instance as people see it: what its agent reports, or why there is no report.
 
 import { instanceId } from "../model/names.ts";
+import type { Exit } from "../planner/exits.ts";
 import { agentOf, type Picture, type Placed } from "../planner/picture.ts";
 import type { InstanceView } from "../transfer/api.ts";
 
@@ -54,6 +55,17 @@ export function waitingInstance(worker: string, slot: string, message: string): 
     cpuUsed: 0,
     memoryBytes: 0,
     message,
+  };
+}
+
+/** Shows an instance that has exited and stays down, also after its agent's report is gone. */
+export function exitedInstance(worker: string, exit: Exit): InstanceView {
+  const { slot, succeeded, message, ...facts } = exit;
+  return {
+    ...waitingInstance(worker, slot, message),
+    ...facts,
+    phase: succeeded ? "stopping" : "failed",
+    ...(succeeded && { isDone: true }),
   };
 }
 

@@ -3,17 +3,20 @@
 import { instanceId } from "../model/names.ts";
 import {
   type DeploymentRecord,
+  isCurrent,
   type LastWords,
   orderRecordSchema,
   type WorkerRecord,
 } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
+import { blockingDependency } from "../planner/dependencies.ts";
+import { exitsOf } from "../planner/exits.ts";
 import type { Picture, WorkerPicture } from "../planner/picture.ts";
 import { type Plan, plan } from "../planner/plan.ts";
-import { lastWordsIn } from "../planner/staff.ts";
+import { currentResults, lastWordsIn } from "../planner/staff.ts";
 import { parseRecord } from "../store/record.ts";
 import type { DeploymentView, InstanceView, WorkerStatus, WorkerView } from "../transfer/api.ts";
-import { bySlot, instanceView, waitingInstance } from "./instance-view.ts";
+import { bySlot, exitedInstance, instanceView, waitingInstance } from "./instance-view.ts";
 import { nextRunAt } from "./next-run.ts";
 import { runViews } from "./run-view.ts";
 
@@ -51,13 +54,22 @@ function viewOf(
   reasons: () => readonly string[],
 ): WorkerView | undefined {
   const { name, written, slots } = worker;
-  const instances = Array.from(slots.values(), (placed) => instanceView(picture, placed));
-  if (!written) return deletedView(worker, instances.sort(bySlot));
+  const bySlotName = new Map<string, InstanceView>();
+  for (const placed of slots.values()) bySlotName.set(placed.slot, instanceView(picture, placed));
+  if (!written) return deletedView(worker, [...bySlotName.values()].sort(bySlot));
   const record = written.value;
   const { spec, generation, stopped, changedAt, changedBy } = record;
   const deployment = worker.deployment && deploymentView(worker.deployment.value, record);
   const wanted = wantedSlots(worker, record);
-  const missing = wanted.filter((slot) => !slots.has(slot));
+  for (const exit of wanted.length > 0 ? exitsOf(worker, record) : []) {
+    if (slots.get(exit.slot)?.state) continue;
+    bySlotName.set(exit.slot, exitedInstance(name, exit));
+  }
+  const instances = [...bySlotName.values()];
+  const empty = wanted.filter((slot) => !bySlotName.has(slot));
+  // After a start-first update, a service's instances can be in any slots.
+  const missing =
+    spec.kind === "job" ? empty : empty.slice(0, Math.max(0, wanted.length - instances.length));
   const stuck = new Set<string>();
   for (const slot of missing.slice(0, waitingShown)) {
     const { message, isStuck } = whyWaiting(picture, name, slot, reasons);
@@ -79,13 +91,13 @@ function viewOf(
     ready: instances.filter(({ ready }) => ready).length,
     ...(deployment && { deployment }),
     instances,
-    problems: problemsOf(picture, record, instances, stuck),
+    problems: problemsOf(picture, worker, record, instances, stuck),
     ...(spec.schedule && !stopped && { nextRunAt: dueAt(spec.schedule, now) }),
     ...((spec.kind === "job" || spec.schedule) && {
       runs: runViews(instances, worker.results.values()).slice(0, runsShown),
     }),
   };
-  const status = statusOf(worker, view);
+  const status = statusOf(worker, record, view);
   const lastWords =
     lastWordsIn(worker, generation) ?? deployment?.lastWords ?? lastWordsOfRuns(view);
   // Why a change was taken back is worth knowing, but what runs is as it should be.
@@ -127,33 +139,32 @@ function dueAt(schedule: NonNullable<WorkerSpec["schedule"]>, now: number): numb
 }
 
 /** Slots of a job that have ended are wanted no more. Those of a schedule come and go. */
-function wantedSlots(worker: WorkerPicture, { spec, stopped, generation }: WorkerRecord): string[] {
+function wantedSlots(worker: WorkerPicture, record: WorkerRecord): string[] {
+  const { spec, stopped } = record;
   if (stopped || spec.schedule) return [];
-  const ended = new Set(
-    [...worker.results.values()]
-      .filter((result) => result.generation === generation)
-      .map(({ slot }) => slot),
-  );
+  const ended = currentResults(worker, record);
   return Array.from({ length: spec.count }, (_, slot) => String(slot)).filter(
     (slot) => !ended.has(slot),
   );
 }
 
-function statusOf(worker: WorkerPicture, view: Omit<WorkerView, "status">): WorkerStatus {
-  const { spec, generation, wanted, instances, problems } = view;
+function statusOf(
+  worker: WorkerPicture,
+  record: WorkerRecord,
+  view: Omit<WorkerView, "status">,
+): WorkerStatus {
+  const { spec, wanted, instances, problems } = view;
   const isOff = view.stopped || spec.count === 0;
   const placed = instances.filter(({ phase }) => phase !== "waiting").length;
   if (isOff) return placed > 0 ? "stopping" : "stopped";
   if (spec.schedule && placed === 0) return "scheduled";
-  const results = [...worker.results.values()].filter((result) => result.generation === generation);
   if (spec.kind === "job" && !spec.schedule && wanted === 0) {
+    const results = [...currentResults(worker, record).values()];
     return results.every(({ succeeded }) => succeeded) ? "done" : "failed";
   }
-  if (instances.length > 0 && instances.every(({ phase }) => phase === "failed")) return "failed";
-  const sameAs = worker.written?.value.sameAs;
-  const isCurrent = (instance: InstanceView) =>
-    instance.generation === generation || instance.generation === sameAs;
-  const current = instances.filter(isCurrent);
+  const current = instances.filter(({ generation }) => isCurrent(record, generation));
+  const isDown = instances.every(({ phase, isDone }) => phase === "failed" || isDone);
+  if (isDown && current.some(({ phase }) => phase === "failed")) return "failed";
   const isComplete =
     current.filter(({ ready, isDone }) => ready || (isDone && spec.kind === "service")).length >=
     wanted;
@@ -185,12 +196,15 @@ function whyWaiting(
 /** Many instances often have one trouble: it is told once, with the names of those that have it. */
 function problemsOf(
   picture: Picture,
-  { spec, generation }: WorkerRecord,
+  worker: WorkerPicture,
+  { generation }: WorkerRecord,
   instances: readonly InstanceView[],
   stuck: ReadonlySet<string>,
 ): string[] {
   const problems: string[] = [];
-  const deployment = picture.workers.get(spec.name)?.deployment?.value;
+  const unmet = blockingDependency(picture, worker);
+  if (unmet?.hasFailed) problems.push(`Generation ${generation} is blocked: ${unmet.text}`);
+  const deployment = worker.deployment?.value;
   if (deployment?.state === "failed" && deployment.generation === generation) {
     problems.push(withReason(`Generation ${generation} failed`, deployment.message));
   }

@@ -1,0 +1,103 @@
+// Service instances that have exited and must stay down: after any exit with `restart.policy: never`, and after a
+// clean exit with `on-failure`.
+//
+// Invariant: a slot that has exited gets no new process until the worker has a new generation, or until the slot was
+// removed (by a stop or by scaling down) and is wanted again.
+//
+// The agent's report cannot uphold this alone, because it is deleted with the agent's lease. The planner therefore
+// copies each exit into the slot's setback record and marks it `final`. The exited instance also keeps its claim for as
+// long as its agent can keep it, because earlier planners know nothing of `final` and would fill an empty slot.
+
+import { keys } from "../model/keys.ts";
+import { instanceId } from "../model/names.ts";
+import {
+  type FinalExit,
+  isCurrent,
+  type SetbackRecord,
+  type WorkerRecord,
+} from "../model/records.ts";
+import { restartPolicy } from "../model/worker-spec.ts";
+import type { Placed, WorkerPicture } from "./picture.ts";
+import type { Planning } from "./planning.ts";
+
+export interface Exit
+  extends Pick<SetbackRecord, "generation" | "agent" | "message" | "lastLines">,
+    FinalExit {
+  readonly slot: string;
+}
+
+/** Lists the slots of a service's current generation that have exited and stay down. */
+export function exitsOf(worker: WorkerPicture, record: WorkerRecord): Exit[] {
+  if (record.spec.kind === "job" || record.spec.schedule) return [];
+  const exits = new Map<string, Exit>();
+  for (const [slot, { value }] of worker.setbacks) {
+    const { final, generation, agent, message, lastLines } = value;
+    if (!final || !isCurrent(record, generation)) continue;
+    if (isReused(worker.slots.get(slot), generation)) continue;
+    exits.set(slot, { slot, generation, agent, message, lastLines, ...final });
+  }
+  const neverRestarts = restartPolicy(record.spec) === "never";
+  for (const { slot, state, order } of worker.slots.values()) {
+    if (!state || state.generation !== order?.value.generation || order.value.stop) continue;
+    const { generation, agent, message, lastLines, exitCode, signal } = state;
+    const succeeded = state.isDone === true;
+    const hasFailed = neverRestarts && state.phase === "failed" && !state.lacksResources;
+    if (!isCurrent(record, generation) || !(succeeded || hasFailed)) continue;
+    exits.set(slot, { slot, generation, agent, message, lastLines, succeeded, exitCode, signal });
+  }
+  return [...exits.values()];
+}
+
+/** Whether the slot was given a new instance after the exit, for example by an earlier version of the planner. */
+function isReused(placed: Placed | undefined, generation: number): boolean {
+  if (!placed?.order) return false;
+  return placed.order.value.generation !== generation || placed.state?.pid !== undefined;
+}
+
+/** Stores the given exits, deletes the records of all others, and releases slots on drained agents. */
+export function recordExits(
+  planning: Planning,
+  worker: WorkerPicture,
+  exits: readonly Exit[],
+): void {
+  const slots = new Set(exits.map(({ slot }) => slot));
+  for (const [slot, { value, entry }] of worker.setbacks) {
+    if (!value.final || slots.has(slot)) continue;
+    const { key, modRevision } = entry;
+    planning.act({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
+  }
+  for (const exit of exits) {
+    const again = `\`portal worker restart ${worker.name}\` starts it again`;
+    planning.say(worker.name, `${describeExit(worker.name, exit)}; ${again}.`);
+    const placed = worker.slots.get(exit.slot);
+    if (!placed) continue;
+    const stored = worker.setbacks.get(exit.slot)?.value;
+    if (!stored?.final || stored.generation !== exit.generation) store(planning, placed, exit);
+    else if (planning.machineOf(placed)?.isDrained) planning.stop(placed, "its agent is drained");
+  }
+}
+
+/** For example: "demo/0 failed on agent a (exit code 3) and stays down, as its restart policy requires". */
+export function describeExit(worker: string, { slot, agent, message, succeeded }: Exit): string {
+  const what = `${succeeded ? "finished" : "failed"} on agent ${agent}${message && ` (${message})`}`;
+  return `${instanceId(worker, slot)} ${what} and stays down, as its restart policy requires`;
+}
+
+function store(planning: Planning, { worker, order }: Placed, exit: Exit): void {
+  if (!order) return;
+  const { slot, generation, agent, lastLines, succeeded, exitCode, signal } = exit;
+  const record: SetbackRecord = {
+    generation,
+    count: 1,
+    agent,
+    at: Math.floor(planning.now.wallMs),
+    message: exit.message.slice(0, 500),
+    lastLines,
+    final: { succeeded, exitCode, signal },
+  };
+  planning.act({
+    conditions: [{ key: order.entry.key, createRevision: order.entry.createRevision }],
+    changes: [{ put: keys.setback(worker, slot), value: JSON.stringify(record) }],
+    event: { kind: "exit", worker, agent, slot, message: describeExit(worker, exit) },
+  });
+}
