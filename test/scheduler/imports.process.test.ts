@@ -107,3 +107,21 @@ test("exec has a worker's variables, secrets and folder, here and on an agent", 
     workers.every(({ name }) => !name.includes("exec")),
   );
 });
+
+test("a deploy whose release job fails exits with 1, and the old version keeps running", async () => {
+  const deploy = (version: number, release: string, wait: string) => {
+    const file = write("deploy.procfile", `web: sleep 100${version}\nrelease: ${release}`);
+    const flags = ["--format", "procfile", "--prefix", "deploy-", "--replace"];
+    return scheduler.portal("worker", "import", file, ...flags, wait);
+  };
+  await deploy(1, "true", "--no-wait");
+  const { instances } = await scheduler.running("deploy-web");
+  await expect(deploy(2, "false", "--wait")).rejects.toThrow(
+    /ended with 1:.*deploy-web is blocked: it depends on deploy-release, which has failed/s,
+  );
+  await scheduler.until<WorkerView>(
+    "/manage/workers/deploy-web",
+    ({ status, instances: [now] }) => status === "degraded" && now?.pid === instances[0]?.pid,
+  );
+  expect(await scheduler.portal("worker", "delete", "deploy-web", "--wait")).toContain("is gone");
+});

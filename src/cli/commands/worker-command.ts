@@ -62,7 +62,7 @@ function makingCommands(add: Add): void {
         usage: "apply <file>",
         summary: "Create or change workers as a JSON or YAML file says; - is standard input",
         details:
-          "The file has one worker, a list of them, or several YAML documents, with the fields of POST /manage/create. Files of other supervisors are taken as by `portal worker import --replace`.",
+          "The file has one worker, a list of them, or several YAML documents, with the fields of POST /manage/create. A worker without a count keeps its current one. Files of other supervisors are taken as by `portal worker import --replace`.",
         examples: [
           "portal worker apply web.yaml",
           "portal worker show web -w json | jq .spec > web.json",
@@ -291,24 +291,26 @@ function changingCommands(add: Add): void {
       ({ rollBack }) => rollBack,
     ),
   );
-  add(
-    {
-      usage: "delete <name>",
-      summary: "Stop all instances and forget the worker",
-      examples: ["portal worker delete demo"],
-      aliases: ["rm"],
-    },
-    ({ remove }) => remove,
+  withWait(
+    add<WaitFlags>(
+      {
+        usage: "delete <name>",
+        summary: "Stop all instances and forget the worker",
+        examples: ["portal worker delete demo"],
+        aliases: ["rm"],
+      },
+      ({ remove }) => remove,
+    ),
   );
 }
 
 function withWait(command: Command): Command {
   return command
-    .option("--wait", "wait until it is as it should be (default: on a terminal)")
+    .option("--wait", "wait for the outcome, and exit with 1 on failure (default: on a terminal)")
     .option("--no-wait", "leave it to the scheduler")
     .option(
       "--wait-timeout <duration>",
-      "give up waiting after so long (default: 1m)",
+      "give up waiting after so long (default: after 1m without progress)",
       duration("wait-timeout"),
     );
 }

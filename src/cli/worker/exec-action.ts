@@ -25,7 +25,7 @@ import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { withAuthor } from "./scheduler-run.ts";
-import { waitForWorker } from "./wait-for-worker.ts";
+import { waitForChanges } from "./wait-for-worker.ts";
 
 export interface ExecFlags {
   readonly remote?: boolean;
@@ -129,11 +129,11 @@ async function runAsJob(
       "`portal agent` starts one",
     );
   }
-  const { generation } = (await createWorker(author, job)).record;
+  const created = await createWorker(author, job);
   try {
     const say = (line: string) =>
       line.startsWith(" ") && run.cli.io.stderr.isTTY && run.cli.note(line);
-    const failure = await waitForWorker(say, store, { name, generation, timeoutMs }).catch(
+    const failure = await waitForChanges(store, [created], { say, timeoutMs }).catch(
       (error: Error) => error,
     );
     const picture = await readPicture(store);
@@ -145,7 +145,9 @@ async function runAsJob(
     }
     if (last?.exitCode !== undefined) return last.exitCode;
     if (last?.signal !== undefined) return exitCodeOf(last.signal);
-    if (failure) throw new CommandError(ExitCode.error, failure.message);
+    const isInterrupted =
+      failure instanceof CommandError && failure.exitCode === ExitCode.interrupted;
+    if (failure && !isInterrupted) throw new CommandError(ExitCode.error, failure.message);
     throw new CommandError(ExitCode.interrupted, "interrupted: the command is being ended");
   } finally {
     await deleteWorker(author, name);

@@ -1,13 +1,9 @@
 // `portal worker import`: makes workers of other supervisors' files, and says what it made and what it could not take.
 
-import { isDeepStrictEqual } from "node:util";
 import { stringify } from "yaml";
-import {
-  type Author,
-  createWorker,
-  findWorker,
-  replaceWorker,
-} from "../../scheduler/control/worker-changes.ts";
+import { type Applied, applyWorkers, readSpecs } from "../../scheduler/control/apply-workers.ts";
+import { type Author, matchesSpec } from "../../scheduler/control/worker-changes.ts";
+import { withCount } from "../../scheduler/model/worker-spec.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
@@ -21,7 +17,7 @@ import {
 import type { Format } from "./import/formats.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { type ForeignFile, readForeignFile } from "./spec-file.ts";
-import { isJson, printJson, type WaitFlags, waitIfAsked } from "./tell-change.ts";
+import { appliedText, isJson, printJson, type WaitFlags, waitIfAsked } from "./tell-change.ts";
 
 export interface ImportFlags extends Choice, WaitFlags {
   readonly format?: Format;
@@ -60,16 +56,11 @@ export async function takeOver(
   if (flags.dryRun || workers.length === 0) await report(run, checked, notes);
   else {
     await withAuthor(run, async (author) => {
-      const made = await make(author, workers, flags.replace === true);
-      await report(
-        run,
-        checked,
-        notes,
-        made.map(({ outcome }) => outcome),
-      );
-      // Only now, since the first may depend on the last; and not for what may depend on one that is missing.
-      if (refused.length > 0) return;
-      for (const { record } of made) await waitIfAsked(run, author, record, flags);
+      if (!flags.replace) await refuseClashes(author, workers);
+      const applied = await applyWorkers(author, workers);
+      await report(run, checked, notes, applied);
+      // The others may depend on a program that was refused, and the command fails anyway.
+      if (refused.length === 0) await waitIfAsked(run, author, applied, flags);
     });
   }
   if (refused.length > 0) {
@@ -78,50 +69,43 @@ export async function takeOver(
   }
 }
 
-async function make(author: Author, workers: readonly ImportedWorker[], mayReplace: boolean) {
-  const others = new Set<string>();
-  for (const { spec } of workers) {
-    const found = await findWorker(author.store, spec.name);
-    if (found && !isDeepStrictEqual(found.record.spec, spec)) others.add(spec.name);
-  }
-  if (others.size > 0 && !mayReplace) {
-    throw new CommandError(
-      ExitCode.error,
-      `nothing was imported: other workers are called ${[...others].join(", ")} already`,
-      "--replace changes those; --prefix gives the new ones other names",
-    );
-  }
-  const made = [];
-  for (const { spec, isStopped } of workers) {
-    const exists = others.has(spec.name);
-    const { record, isNew } = await (exists
-      ? replaceWorker(author, spec)
-      : createWorker(author, spec, isStopped));
-    const created = isStopped
-      ? `created, and waits for \`portal worker start ${spec.name}\``
-      : "created";
-    made.push({ record, outcome: exists ? "changed" : isNew ? created : "there already, just so" });
-  }
-  return made;
+async function refuseClashes({ store }: Author, workers: readonly ImportedWorker[]): Promise<void> {
+  const stored = await readSpecs(store);
+  const others = workers.flatMap(({ spec }) => {
+    const current = stored.get(spec.name);
+    return current && !matchesSpec(spec, current) ? [spec.name] : [];
+  });
+  if (others.length === 0) return;
+  throw new CommandError(
+    ExitCode.error,
+    `nothing was imported: other workers are called ${others.join(", ")} already`,
+    "--replace changes those; --prefix gives the new ones other names",
+  );
 }
 
-/** Without `outcomes` nothing was made, and the text is a file for `portal worker apply`. */
+function outcomeText(applied: Applied): string {
+  const { stopped, spec } = applied.record;
+  if (applied.existed || !stopped) return appliedText(applied);
+  return `created, and waits for \`portal worker start ${spec.name}\``;
+}
+
+/** Without `applied` nothing was made, and the text is a file for `portal worker apply`. */
 function report(
   run: CommandRun,
   { workers, refused }: CheckedWorkers,
   notes: readonly string[],
-  outcomes?: readonly string[],
+  applied?: readonly Applied[],
 ): Promise<void> {
-  if (isJson(run)) {
-    const views = workers.map(({ written: _, ...worker }, at) => ({
-      ...worker,
-      outcome: outcomes?.[at],
-    }));
-    return printJson(run, { workers: views, refused, notes });
-  }
-  if (!outcomes) return run.cli.print(asComments(notes) + workers.map(asYaml).join("---\n"));
-  const lines = workers.flatMap(({ spec, notes: own }, at) => [
-    `${spec.name}: ${outcomes[at]}`,
+  const views = workers.map(({ spec, isStopped, notes: own }, at) => ({
+    spec: applied?.[at]?.record.spec ?? withCount(spec),
+    isStopped,
+    notes: own,
+    outcome: applied?.[at] && outcomeText(applied[at]),
+  }));
+  if (isJson(run)) return printJson(run, { workers: views, refused, notes });
+  if (!applied) return run.cli.print(asComments(notes) + workers.map(asYaml).join("---\n"));
+  const lines = views.flatMap(({ spec, notes: own, outcome }) => [
+    `${spec.name}: ${outcome}`,
     `  runs ${spec.count === 1 ? "" : `${spec.count} times: `}${commandOf({ spec })}`,
     ...(spec.directory ? [`  in ${spec.directory}`] : []),
     ...(spec.schedule

@@ -4,7 +4,7 @@ import { parse } from "yaml";
 import { check } from "../../scheduler/control/check.ts";
 import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
 import { editWorker } from "../../scheduler/control/worker-changes.ts";
-import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
+import { type WorkerSpec, withCount, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { parseDurationMs } from "../duration.ts";
@@ -55,15 +55,11 @@ export async function set(run: CommandRun, words: string[], flags: SetFlags): Pr
       ];
       fields = [...new Set(all.map(([path]) => path.join(".")))];
       const request = all.flatMap(withOneSource).reduce<Fields>(edited, spec);
-      return specOfRequest(check(createRequestSchema, request, "The worker"), name);
+      // The count is missing only after `--unset count`, which asks for the default.
+      return withCount(specOfRequest(check(createRequestSchema, request, "The worker"), name));
     });
-    await tell(
-      run,
-      author,
-      changed,
-      flags,
-      changed.isNew ? `changed ${fields.join(", ")}` : "so already",
-    );
+    const done = changed.isNew ? `changed ${fields.join(", ")}` : "so already";
+    await tell(run, author, [[changed, done]], flags);
   });
 }
 

@@ -1,11 +1,13 @@
 // How the commands that change a worker answer: in a line or as JSON, and by following the change where that is wanted.
 
+import type { Applied } from "../../scheduler/control/apply-workers.ts";
 import type { Author, Changed } from "../../scheduler/control/worker-changes.ts";
+import type { AwaitedChange } from "../../scheduler/view/change-outcome.ts";
 import { readPicture } from "../../scheduler/view/read-picture.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
-import { waitForWorker } from "./wait-for-worker.ts";
+import { waitForChanges } from "./wait-for-worker.ts";
 
 export interface WaitFlags {
   /** Undefined: on a terminal. */
@@ -13,31 +15,45 @@ export interface WaitFlags {
   readonly waitTimeout?: number;
 }
 
+/** Reports each change with its text, such as "created", and then waits for all of them if that was asked for. */
 export async function tell(
   run: CommandRun,
   author: Author,
-  { record }: Changed,
+  changes: readonly (readonly [changed: Changed, done: string])[],
   flags: WaitFlags,
-  done: string,
 ): Promise<void> {
-  const { name } = record.spec;
-  if (!isJson(run)) await run.cli.print(`${name}: ${done}\n`);
-  await waitIfAsked(run, author, record, flags);
-  if (isJson(run))
-    await printJson(run, workerView(await readPicture(author.store), name, Date.now()));
+  if (!isJson(run)) {
+    for (const [{ record }, done] of changes) await run.cli.print(`${record.spec.name}: ${done}\n`);
+  }
+  await waitIfAsked(
+    run,
+    author,
+    changes.map(([changed]) => changed),
+    flags,
+  );
+  if (!isJson(run)) return;
+  const picture = await readPicture(author.store);
+  for (const [{ record }] of changes) {
+    await printJson(run, workerView(picture, record.spec.name, Date.now()));
+  }
 }
 
 export async function waitIfAsked(
   run: CommandRun,
   { store }: Author,
-  { spec: { name }, generation }: Changed["record"],
-  { wait, waitTimeout: timeoutMs = 60_000 }: WaitFlags,
+  changes: readonly AwaitedChange[],
+  { wait, waitTimeout: timeoutMs }: WaitFlags,
 ): Promise<void> {
   if (!(wait ?? (run.cli.io.stdout.isTTY && !isJson(run)))) return;
   const say = (line: string) => {
     if (!isJson(run)) void run.cli.print(`${spellQuotedCommands(line, run.cli.name)}\n`);
   };
-  await waitForWorker(say, store, { name, generation, timeoutMs });
+  await waitForChanges(store, changes, { say, timeoutMs });
+}
+
+export function appliedText({ isNew, existed }: Applied): string {
+  if (!isNew) return "there already, just so";
+  return existed ? "changed" : "created";
 }
 
 export function isJson(run: CommandRun): boolean {

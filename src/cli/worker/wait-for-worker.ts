@@ -1,13 +1,20 @@
-// After a change: shows how the instances get on until all are as they should be, and says why when they do not.
+// Implements `--wait`: follows changes to their final outcome, prints the progress, and explains each failure.
 
 import { LiveView } from "../../client/live-view.ts";
-import { systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/clock.ts";
 import { Bell } from "../../scheduler/bell.ts";
+import { isCurrent, type WorkerRecord } from "../../scheduler/model/records.ts";
+import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
 import { Picture, picturePrefixes } from "../../scheduler/planner/picture.ts";
 import type { KeyChange, Store } from "../../scheduler/store/store.ts";
 import type { InstanceView, WorkerView } from "../../scheduler/transfer/api.ts";
-import { readWhy } from "../../scheduler/view/why-view.ts";
-import { workerView } from "../../scheduler/view/worker-view.ts";
+import {
+  type AwaitedChange,
+  type ChangeOutcome,
+  outcomeOf,
+} from "../../scheduler/view/change-outcome.ts";
+import { whyReasons } from "../../scheduler/view/why-view.ts";
+import { workerViews } from "../../scheduler/view/worker-view.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { lastWordsText } from "./describe.ts";
@@ -16,94 +23,208 @@ import { lastWordsText } from "./describe.ts";
 export type Say = (line: string) => void;
 
 export interface WaitOptions {
-  readonly name: string;
-  /** That is waited for: when it fails, an earlier one may take its place. */
-  readonly generation: number;
-  readonly timeoutMs: number;
+  readonly say: Say;
+  /** Limits the whole wait. Without it, a change is given up only after a minute without progress. */
+  readonly timeoutMs?: number | undefined;
+  readonly clock?: Clock;
 }
 
-type Outcome = "well" | "failed" | undefined;
-
-/** What is wrong is told before it is over, when nothing has moved for so long. */
+/** The reasons for a delay are printed once no instance has changed for this long. */
 const patienceMs = 3_000;
+const stalledMs = 60_000;
 
-/** Throws a CommandError when it does not come right in time. */
-export async function waitForWorker(say: Say, store: Store, options: WaitOptions): Promise<void> {
-  const { name, timeoutMs } = options;
-  const startedMs = performance.now();
-  const shown = new Map<string, string>();
-  let movedMs = startedMs;
-  let hasToldWhy = false;
+/**
+ * Resolves when all changes have succeeded. Otherwise throws one CommandError that lists every change that failed or
+ * timed out. A signal also makes it throw, because the outcome is unknown then.
+ */
+export async function waitForChanges(
+  store: Store,
+  changes: readonly AwaitedChange[],
+  { say, timeoutMs, clock = systemClock }: WaitOptions,
+): Promise<void> {
   using interruption = onInterrupt();
-  const bell = new Bell(systemClock, interruption.signal);
+  const bell = new Bell(clock, interruption.signal);
   const picture = new Picture();
-  const onChange = (changes: readonly KeyChange[]) => {
-    picture.apply(changes, Date.now());
+  const onChange = (keyChanges: readonly KeyChange[]) => {
+    picture.apply(keyChanges, clock.now());
     bell.ring();
   };
-  const view = new LiveView({ prefixes: picturePrefixes, onChange }, { store });
-  try {
-    await view.ready;
-    for (;;) {
-      const worker = workerView(picture, name, Date.now());
-      if (!worker) return;
-      if (shown.size === 0) noteEarlier(worker, options.generation, shown);
-      if (showMoves(say, worker, shown)) movedMs = performance.now();
-      const outcome = outcomeOf(worker, options.generation);
-      const tookMs = performance.now() - startedMs;
-      if (outcome === "well") {
-        say(
-          `${name} is ${worker.status}${readyText(worker)} after ${(tookMs / 1000).toFixed(1)} s`,
-        );
-        return;
-      }
-      if (interruption.signal.aborted) {
-        say(`It goes on without you: \`portal worker show ${name}\` tells how far it is.`);
-        return;
-      }
-      if (outcome === "failed" || tookMs > timeoutMs) {
-        throw await failure(store, worker, options, tookMs);
-      }
-      // What instances say for themselves has been shown.
-      const isMissing = shown.size < worker.wanted;
-      if (isMissing && !hasToldWhy && performance.now() - movedMs > patienceMs) {
-        hasToldWhy = true;
-        const { reasons = [] } = (await readWhy(store, name, Date.now())) ?? {};
-        for (const reason of reasons.slice(0, 5)) say(`  ${reason}`);
-      }
-      await bell.wait(500);
-    }
-  } finally {
-    await view.close();
-  }
-}
-
-async function failure(
-  store: Store,
-  { name, deployment, lastWords }: WorkerView,
-  { generation, timeoutMs }: WaitOptions,
-  tookMs: number,
-): Promise<CommandError> {
-  const words = lastWordsText(lastWords).trimEnd();
-  if (deployment?.takesBack === generation) {
-    const hint = `\`portal worker history ${name}\` shows what runs now, and what was tried`;
-    return new CommandError(
-      ExitCode.error,
-      `${name} was rolled back: ${deployment.message}${words}`,
-      hint,
+  const open = new Set(
+    changes.map((change) => new ChangeWait(change, picture, { say, timeoutMs, clock })),
+  );
+  const failures: CommandError[] = [];
+  await using view = new LiveView({ prefixes: picturePrefixes, onChange }, { store, clock });
+  await view.ready;
+  backdateReadiness(picture, clock);
+  for (;;) {
+    const names = new Set(Array.from(open, ({ name }) => name));
+    const workers = new Map(
+      workerViews(picture, clock.wallNow(), names).map((it) => [it.name, it]),
     );
+    for (const wait of open) {
+      const result = wait.check(workers.get(wait.name));
+      if (result instanceof CommandError) failures.push(result);
+      if (result !== "pending") open.delete(wait);
+    }
+    const [next] = open;
+    if (!next) break;
+    if (interruption.signal.aborted) {
+      const hint = `\`portal worker show ${next.name}\` shows its progress`;
+      failures.push(
+        new CommandError(ExitCode.interrupted, "stopped waiting; the change continues", hint),
+      );
+      break;
+    }
+    await bell.wait(250);
   }
-  const { reasons = [] } = (await readWhy(store, name, Date.now())) ?? {};
-  const isLate = tookMs > timeoutMs;
-  const what = isLate ? `is not ready after ${Math.round(tookMs / 1000)} s` : "has failed";
-  return new CommandError(
-    ExitCode.error,
-    [`${name} ${what}`, ...reasons.slice(0, 5)].join("\n  ") + words,
-    `\`portal worker logs ${name}\` shows what it printed; \`portal worker show ${name}\` how it fares`,
+  const [first] = failures;
+  if (!first) return;
+  throw new CommandError(
+    first.exitCode,
+    failures.map(({ message }) => message).join("\n"),
+    first.hint,
   );
 }
 
-/** What ran before the change is no news. */
+/** Credits instances with the time for which they were already ready, so that an unchanged worker succeeds at once. */
+function backdateReadiness(picture: Picture, clock: Clock): void {
+  for (const worker of picture.workers.values()) {
+    for (const placed of worker.slots.values()) {
+      const readySince = placed.state?.readySince;
+      if (placed.readySeenMs === undefined || readySince === undefined) continue;
+      placed.readySeenMs -= Math.max(0, clock.wallNow() - readySince);
+    }
+  }
+}
+
+/** The state of the wait for one change. */
+class ChangeWait {
+  readonly name: string;
+  readonly #change: AwaitedChange;
+  readonly #record: WorkerRecord;
+  readonly #picture: Picture;
+  readonly #options: WaitOptions & { readonly clock: Clock };
+  readonly #startedMs: number;
+  /** The state that was last printed for each instance. */
+  readonly #shown = new Map<string, string>();
+  /** When each instance was first seen ready. Becoming ready again after a crash is not progress. */
+  readonly #firstReadyMs = new Map<string, number>();
+  #movedMs: number;
+  #progressMs: number;
+  #hasExplained = false;
+
+  constructor(
+    change: AwaitedChange,
+    picture: Picture,
+    options: WaitOptions & { readonly clock: Clock },
+  ) {
+    this.#change = change;
+    this.#record = "deleted" in change ? change.deleted : change.record;
+    this.name = this.#record.spec.name;
+    this.#picture = picture;
+    this.#options = options;
+    this.#startedMs = options.clock.now();
+    this.#movedMs = this.#startedMs;
+    this.#progressMs = this.#startedMs;
+  }
+
+  /** Prints what has changed since the last call, and returns the outcome so far. */
+  check(worker: WorkerView | undefined): "pending" | "succeeded" | CommandError {
+    const { say, timeoutMs, clock } = this.#options;
+    const nowMs = clock.now();
+    const tookMs = nowMs - this.#startedMs;
+    if (worker) this.#showProgress(worker, nowMs);
+    const outcome = outcomeOf(this.#picture, this.#change, nowMs);
+    if (outcome.state === "succeeded") {
+      const status = worker && !("deleted" in this.#change) ? statusText(worker) : "gone";
+      say(`${this.name} is ${status} after ${(tookMs / 1000).toFixed(1)} s`);
+      return "succeeded";
+    }
+    if (this.#isProgressing(nowMs)) this.#progressMs = nowMs;
+    const isLate =
+      timeoutMs === undefined ? nowMs - this.#progressMs > stalledMs : tookMs > timeoutMs;
+    return outcome.state === "pending" && !isLate
+      ? "pending"
+      : this.#failure(outcome, worker, tookMs);
+  }
+
+  #showProgress(worker: WorkerView, nowMs: number): void {
+    const { say } = this.#options;
+    if (this.#shown.size === 0) noteEarlier(worker, this.#record.generation, this.#shown);
+    if (showMoves(say, worker, this.#shown)) this.#movedMs = nowMs;
+    // Instances that exist have already printed their own reasons.
+    const isMissing = this.#shown.size < worker.wanted || worker.deployment?.halted === "waiting";
+    if (!isMissing || this.#hasExplained || nowMs - this.#movedMs <= patienceMs) return;
+    this.#hasExplained = true;
+    for (const reason of this.#reasons(worker)) say(`  ${reason}`);
+  }
+
+  /**
+   * Whether the worker or one of its dependencies is making progress: a job is running, or an instance has become ready
+   * for the first time and is within `update.healthyMs`.
+   */
+  #isProgressing(nowMs: number): boolean {
+    let isProgressing = false;
+    for (const name of [this.name, ...dependenciesOf(this.#picture, this.name).keys()]) {
+      const worker = this.#picture.workers.get(name);
+      const record = worker?.record?.value;
+      if (!worker || !record || record.stopped || record.spec.schedule) continue;
+      for (const { slot, state } of worker.slots.values()) {
+        if (!state || !isCurrent(record, state.generation)) continue;
+        if (record.spec.kind === "job") {
+          isProgressing ||= state.pid !== undefined;
+        } else if (state.ready) {
+          const id = `${name}/${slot}/${state.generation}`;
+          const firstMs = this.#firstReadyMs.get(id) ?? nowMs;
+          this.#firstReadyMs.set(id, firstMs);
+          isProgressing ||= nowMs <= firstMs + record.spec.update.healthyMs;
+        }
+      }
+    }
+    return isProgressing;
+  }
+
+  #failure(outcome: ChangeOutcome, worker: WorkerView | undefined, tookMs: number): CommandError {
+    const { name } = this;
+    const error = (message: string, hint: string) =>
+      new CommandError(ExitCode.error, message, hint);
+    const words = lastWordsText(worker?.lastWords).trimEnd();
+    const history = `\`portal worker history ${name}\` shows what runs now, and what was tried`;
+    if (outcome.state === "rolled-back") {
+      return error(`${name} was rolled back: ${outcome.reason}${words}`, history);
+    }
+    if (outcome.state === "superseded") {
+      const hint = worker ? history : "`portal worker list` shows the remaining workers";
+      return error(`the change to ${name} was superseded: ${outcome.reason}`, hint);
+    }
+    if (outcome.state === "blocked") {
+      const hint = `${name} continues automatically once its dependencies are met`;
+      return error(`${name} is blocked: ${outcome.reason}`, hint);
+    }
+    const late = `${this.#unreachedGoal()} after ${Math.round(tookMs / 1000)} s`;
+    const title = `${name} ${outcome.state === "failed" ? "has failed" : late}`;
+    return error(
+      [title, ...(worker ? this.#reasons(worker) : [])].join("\n  ") + words,
+      `\`portal worker logs ${name}\` shows what it printed; \`portal worker show ${name}\` how it fares`,
+    );
+  }
+
+  #unreachedGoal(): string {
+    const { stopped, spec } = this.#record;
+    if ("deleted" in this.#change || stopped || spec.count === 0) return "has not stopped";
+    return spec.kind === "job" && !spec.schedule ? "has not finished" : "is not ready";
+  }
+
+  #reasons(worker: WorkerView): string[] {
+    const { clock } = this.#options;
+    return whyReasons(this.#picture, worker, { ms: clock.now(), wallMs: clock.wallNow() }).slice(
+      0,
+      5,
+    );
+  }
+}
+
+/** Marks the instances of earlier generations as printed, so that only their changes appear. */
 function noteEarlier(worker: WorkerView, generation: number, shown: Map<string, string>): void {
   for (const instance of worker.instances) {
     if ((instance.generation ?? generation) < generation) {
@@ -140,14 +261,6 @@ function showMoves(say: Say, worker: WorkerView, shown: Map<string, string>): bo
   return hasMoved;
 }
 
-function outcomeOf({ status, deployment }: WorkerView, generation: number): Outcome {
-  if (deployment?.takesBack === generation) return "failed";
-  if (["running", "done", "scheduled", "stopped"].includes(status)) return "well";
-  if (status === "failed") return "failed";
-  const isOver = deployment?.state === "failed" && deployment.generation === generation;
-  return isOver ? "failed" : undefined;
-}
-
-function readyText({ ready, wanted, status }: WorkerView): string {
-  return status === "running" ? `: ${ready} of ${wanted} ready` : "";
+function statusText({ ready, wanted, status }: WorkerView): string {
+  return status === "running" ? `running: ${ready} of ${wanted} ready` : status;
 }

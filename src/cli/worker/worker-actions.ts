@@ -1,5 +1,6 @@
 // What `portal worker ...` does: the same changes and views that Transfer has, on the store itself.
 
+import { applyWorkers } from "../../scheduler/control/apply-workers.ts";
 import { check } from "../../scheduler/control/check.ts";
 import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
 import {
@@ -7,9 +8,7 @@ import {
   type Changed,
   createWorker,
   deleteWorker,
-  findWorker,
   noSuchWorker,
-  replaceWorker,
   restartWorker,
   rollBackWorker,
   scaleWorker,
@@ -36,7 +35,14 @@ import {
 } from "./describe.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 import { requestOfFlags, type SpecFlags } from "./spec-flags.ts";
-import { isJson, printJson, tell, type WaitFlags } from "./tell-change.ts";
+import {
+  appliedText,
+  isJson,
+  printJson,
+  tell,
+  type WaitFlags,
+  waitIfAsked,
+} from "./tell-change.ts";
 
 export async function create(
   run: CommandRun,
@@ -61,7 +67,8 @@ export async function create(
   await withAuthor(run, async (author) => {
     const spec = specOfRequest(check(createRequestSchema, request, "The worker"));
     const changed = await createWorker(author, spec);
-    await tell(run, author, changed, flags, changed.isNew ? "created" : "there already, just so");
+    const done = changed.isNew ? "created" : "there already, just so";
+    await tell(run, author, [[changed, done]], flags);
   });
 }
 
@@ -80,15 +87,16 @@ export async function apply(run: CommandRun, words: string[], flags: WaitFlags):
         requests.length === 1 ? "The worker" : `Worker ${index + 1} of ${requests.length}`;
       return specOfRequest(check(createRequestSchema, request, what));
     });
-    const made: [Changed, string][] = [];
-    for (const spec of specs) {
-      const exists = (await findWorker(author.store, spec.name)) !== undefined;
-      const changed = exists ? await replaceWorker(author, spec) : await createWorker(author, spec);
-      const done = exists ? "changed" : "created";
-      made.push([changed, changed.isNew ? done : "there already, just so"]);
-    }
-    // Only now: the first may depend on the last.
-    for (const [changed, done] of made) await tell(run, author, changed, flags, done);
+    const applied = await applyWorkers(
+      author,
+      specs.map((spec) => ({ spec })),
+    );
+    await tell(
+      run,
+      author,
+      applied.map((one) => [one, appliedText(one)]),
+      flags,
+    );
   });
 }
 
@@ -126,11 +134,14 @@ export async function rollBack(run: CommandRun, words: string[], flags: WaitFlag
   await change(run, flags, "rolling back", (author) => rollBackWorker(author, name, generation));
 }
 
-export async function remove(run: CommandRun, words: string[]): Promise<void> {
+export async function remove(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {
   const name = onlyName(words, "worker", "portal worker delete demo");
-  await withAuthor(run, (author) => deleteWorker(author, name));
-  if (isJson(run)) await printJson(run, { name, deleted: true });
-  else await run.cli.print(`${name}: deleted; its instances are ending\n`);
+  await withAuthor(run, async (author) => {
+    const deleted = await deleteWorker(author, name);
+    if (!isJson(run)) await run.cli.print(`${name}: deleted; its instances are ending\n`);
+    await waitIfAsked(run, author, [{ deleted }], flags);
+    if (isJson(run)) await printJson(run, { name, deleted: true });
+  });
 }
 
 export async function list(run: CommandRun): Promise<void> {
@@ -198,7 +209,7 @@ async function change(
 ): Promise<void> {
   await withAuthor(run, async (author) => {
     const changed = await act(author);
-    await tell(run, author, changed, flags, changed.isNew ? done : "so already");
+    await tell(run, author, [[changed, changed.isNew ? done : "so already"]], flags);
   });
 }
 

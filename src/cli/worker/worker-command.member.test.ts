@@ -124,3 +124,47 @@ test("a file of Portal's own stays one, whatever its texts look like", async () 
     "x: created\ny: created\n",
   );
 });
+
+const pm2File = (app: object) =>
+  JSON.stringify({ apps: [{ name: "kept", script: "/bin/ls", ...app }] });
+
+test.each<[string, (command: string, count?: number) => string]>([
+  ["apply -", (command, count) => JSON.stringify({ name: "kept", run: { shell: command }, count })],
+  [
+    "import - --replace",
+    (command, count) => `[program:kept]\ncommand=${command}\n${count ? `numprocs=${count}` : ""}`,
+  ],
+  ["import - --replace --format pm2", (args, instances) => pm2File({ args, instances })],
+  [
+    "import - --replace --format compose",
+    (command, scale) => JSON.stringify({ services: { kept: { command, scale } } }),
+  ],
+])("%s keeps the count and the stopped state unless the file names a count", async (line, file) => {
+  await run("worker delete kept");
+  await run(`worker ${line}`, file("one"));
+  await run("worker scale kept 4");
+  await run("worker stop kept");
+  const again = await run(`worker ${line.replace(" --replace", "")}`, file("one"));
+  expect(again.out).toContain("kept: there already");
+  expect((await run(`worker ${line}`, file("two"))).out).toContain("kept: changed");
+  const worker = JSON.parse((await run("worker show kept -w json")).out);
+  expect(worker).toMatchObject({ stopped: true, spec: { count: 4 } });
+  await run(`worker ${line}`, file("two", 1));
+  expect((await specOf("kept")).count).toBe(1);
+});
+
+test("create without a count accepts a scaled worker, and set --unset count restores the default", async () => {
+  await run("worker create scaled -- ls");
+  await run("worker scale scaled 4");
+  expect((await run("worker create scaled -- ls")).out).toBe("scaled: there already, just so\n");
+  await run("worker set scaled --unset count");
+  expect((await specOf("scaled")).count).toBe(1);
+});
+
+test("a Procfile's release job runs again whenever another line changes", async () => {
+  const deploy = async (web: string) => {
+    await run("worker import - --replace --format procfile", `web: ${web}\nrelease: migrate`);
+    return JSON.parse((await run("worker show release -w json")).out).generation;
+  };
+  expect([await deploy("one"), await deploy("one"), await deploy("two")]).toEqual([1, 1, 2]);
+});

@@ -3,7 +3,7 @@
 
 import type { z } from "zod";
 import { errorText } from "../../base/error-text.ts";
-import type { WorkerSpec } from "../model/worker-spec.ts";
+import type { RequestedSpec, WorkerSpec } from "../model/worker-spec.ts";
 import type { createRequestSchema } from "../transfer/api.ts";
 import { nextRunAt } from "../view/next-run.ts";
 import { ControlError } from "./control-error.ts";
@@ -11,7 +11,7 @@ import { ControlError } from "./control-error.ts";
 type CheckedRequest = z.output<typeof createRequestSchema>;
 
 /** `name`: that of the worker that is changed. Throws a ControlError that names the field. */
-export function specOfRequest(request: CheckedRequest, name?: string): WorkerSpec {
+export function specOfRequest(request: CheckedRequest, name?: string): RequestedSpec {
   const { taskName, threadCount, ...rest } = request;
   const names = new Set([name, rest.name, taskName].filter((one) => one !== undefined));
   const [found, other] = names;
@@ -31,7 +31,7 @@ function withThreads(run: WorkerSpec["run"], threadCount: number | undefined): W
   );
 }
 
-function checkSense({ name, kind, run, schedule, dependsOn }: WorkerSpec): void {
+function checkSense({ name, kind, run, schedule, dependsOn }: RequestedSpec): void {
   if ("cluster" in run && run.cluster && run.command.length < 2) {
     throw wrong("run.cluster", "is for a command like [node, server.js]");
   }

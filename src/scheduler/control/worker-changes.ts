@@ -13,11 +13,12 @@ import {
   type RevisionRecord,
   resultRecordSchema,
   revisionRecordSchema,
+  setbackRecordSchema,
   type WorkerRecord,
   workerRecordSchema,
 } from "../model/records.ts";
 import { describeExcess } from "../model/worker-size.ts";
-import type { WorkerSpec } from "../model/worker-spec.ts";
+import { type RequestedSpec, type WorkerSpec, withCount } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
 import { type Change, commitStepsMax, type Entry, type Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
@@ -35,6 +36,8 @@ export interface Author {
 
 export interface Changed {
   readonly record: WorkerRecord;
+  /** The record that this change replaced, if any. */
+  readonly previous?: WorkerRecord;
   /** Of the worker's record. */
   readonly revision: number;
   /** False: it was so already, and nothing was written. */
@@ -52,20 +55,36 @@ interface Next {
   readonly sameAs?: number;
 }
 
+export interface ReplaceOptions {
+  readonly expectedRevision?: number | undefined;
+  readonly again?: boolean;
+}
+
 const attemptsMax = 8;
+
+/** Whether the request describes the worker as it is. An omitted count matches every count. */
+export function matchesSpec(requested: RequestedSpec, current: WorkerSpec): boolean {
+  return isDeepStrictEqual(withCount(requested, current), current);
+}
+
+/** Whether changing one specification into the other starts a new generation. */
+export function needsGeneration(a: RequestedSpec, b: RequestedSpec): boolean {
+  return !isDeepStrictEqual({ ...a, count: 0 }, { ...b, count: 0 });
+}
 
 /** Creating the same again changes nothing; another one of that name is refused with "exists". */
 export async function createWorker(
   author: Author,
-  spec: WorkerSpec,
+  requested: RequestedSpec,
   stopped = false,
 ): Promise<Changed> {
+  const spec = withCount(requested);
   const { name } = spec;
   const key = keys.worker(name);
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const existing = await findWorker(author.store, name);
     if (existing) {
-      if (isDeepStrictEqual(existing.record.spec, spec)) return { ...existing, isNew: false };
+      if (matchesSpec(requested, existing.record.spec)) return { ...existing, isNew: false };
       throw new ControlError(
         "exists",
         `There is a worker "${name}" already, and it is another one`,
@@ -94,13 +113,20 @@ export async function createWorker(
   throw busy(name);
 }
 
-/** The whole specification anew; its name must be the worker's. */
+/**
+ * Replaces the whole specification of the worker that it names. An omitted count keeps the current one. With `again`, a
+ * new generation starts even if the specification is unchanged.
+ */
 export function replaceWorker(
   author: Author,
-  spec: WorkerSpec,
-  expectedRevision?: number,
+  requested: RequestedSpec,
+  { expectedRevision, again = false }: ReplaceOptions = {},
 ): Promise<Changed> {
-  return change(author, spec.name, expectedRevision, () => ({ spec, reason: "changed" }));
+  return change(author, requested.name, expectedRevision, ({ spec }) => ({
+    spec: withCount(requested, spec),
+    again,
+    reason: again && !needsGeneration(requested, spec) ? "restarted" : "changed",
+  }));
 }
 
 /** `edit` is asked again when somebody else has changed the worker meanwhile. */
@@ -176,22 +202,22 @@ export async function rollBackWorker(
   });
 }
 
-/** Its instances end, and then nothing is left of it, its history neither. */
+/** Deletes the worker with its history. Its instances stop afterwards. Returns the record that was deleted. */
 export async function deleteWorker(
   author: Author,
   name: string,
   expectedRevision?: number,
-): Promise<void> {
+): Promise<WorkerRecord> {
   const key = keys.worker(name);
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
-    const { revision } = await expectWorker(author.store, name, expectedRevision);
+    const { record, revision } = await expectWorker(author.store, name, expectedRevision);
     const { committed } = await author.store.commit(
       [{ key, modRevision: revision }],
       [{ delete: key }, { delete: keys.deployment(name) }],
     );
     if (!committed) continue;
     await Promise.all([forget(author.store, name), tell(author, name, "deleted")]);
-    return;
+    return record;
   }
   throw busy(name);
 }
@@ -239,8 +265,7 @@ async function change(
     const next = decide(before);
     const { spec = before.spec, stopped = before.stopped, again = false } = next;
     const { reason = "changed" } = next;
-    const runsAnew =
-      again || !isDeepStrictEqual({ ...spec, count: 0 }, { ...before.spec, count: 0 });
+    const runsAnew = again || needsGeneration(spec, before.spec);
     const isSame = !runsAnew && stopped === before.stopped && spec.count === before.spec.count;
     if (isSame) return { ...found, isNew: false };
     const generation = before.generation + (runsAnew ? 1 : 0);
@@ -256,12 +281,12 @@ async function change(
     }
     const commit = await author.store.commit([{ key, modRevision: revision }], changes);
     if (!commit.committed) continue;
-    await tell(
-      author,
-      name,
-      runsAnew ? `${reason}: generation ${generation}` : moved(before, record),
-    );
-    return { record, revision: commit.revision, isNew: true };
+    const what = runsAnew ? [`${reason}: generation ${generation}`] : [];
+    if (stopped !== before.stopped) what.push(stopped ? "stopped" : "started");
+    if (spec.count !== before.spec.count)
+      what.push(`scaled from ${before.spec.count} to ${spec.count}`);
+    await tell(author, name, what.join(", "));
+    return { record, previous: before, revision: commit.revision, isNew: true };
   }
   throw busy(name);
 }
@@ -269,11 +294,6 @@ async function change(
 /** "demo was restarted: generation 2, by anna" */
 function tell({ by, events }: Author, worker: string, what: string): Promise<void> {
   return events.write([{ kind: "change", worker, message: `${worker} was ${what}, by ${by}` }]);
-}
-
-function moved(before: WorkerRecord, { stopped, spec }: WorkerRecord): string {
-  if (stopped !== before.stopped) return stopped ? "stopped" : "started";
-  return `scaled from ${before.spec.count} to ${spec.count}`;
 }
 
 function howMany(count: number): string {
@@ -287,8 +307,7 @@ function earlier(
 ): number | undefined {
   if (good !== undefined && good < generation) return good;
   const differs = (revision: RevisionRecord) =>
-    revision.generation < generation &&
-    !isDeepStrictEqual({ ...revision.spec, count: 0 }, { ...spec, count: 0 });
+    revision.generation < generation && needsGeneration(revision.spec, spec);
   return revisions.findLast(differs)?.generation;
 }
 
@@ -300,6 +319,7 @@ async function firstGeneration(store: Store, name: string): Promise<number> {
   const { entries } = await store.read([
     `${prefixes.revisions}${name}/`,
     `${prefixes.results}${name}/`,
+    `${prefixes.setbacks}${name}/`,
     `${prefixes.claims}${name}/`,
   ]);
   // Orders lie by agent: those of all workers are read only when there are some of this one.
@@ -308,6 +328,7 @@ async function firstGeneration(store: Store, name: string): Promise<number> {
   const used = [
     ...records(entries, prefixes.revisions, revisionRecordSchema),
     ...records(entries, prefixes.results, resultRecordSchema),
+    ...records(entries, prefixes.setbacks, setbackRecordSchema),
     ...records(orders, prefixes.orders, orderRecordSchema).filter(({ worker }) => worker === name),
   ];
   return used.reduce((highest, { generation }) => Math.max(highest, generation), 0) + 1;

@@ -182,10 +182,18 @@ export const workerSpecSchema = z.strictObject({
 
 /** Complete, with all defaults. */
 export type WorkerSpec = z.output<typeof workerSpecSchema>;
+/** Complete except for `count`, which may be omitted to keep the current one. */
+export type RequestedSpec = Omit<WorkerSpec, "count"> & { count?: number | undefined };
 /** As people write it. */
 export type WorkerSpecInput = z.input<typeof workerSpecSchema>;
 export type Probe = z.output<typeof probeSchema>;
 export type Check = z.output<typeof checkSchema>;
+
+/** Fills in an omitted count with that of the `current` specification, or with 1 for a new worker. */
+export function withCount(requested: RequestedSpec, current?: WorkerSpec): WorkerSpec {
+  const { name, kind, run, count = current?.count ?? 1, ...others } = requested;
+  return { name, kind, run, count, ...others };
+}
 
 /** What the restart policy is when none is given: a service always, a job until it succeeds. */
 export function restartPolicy(spec: WorkerSpec): "always" | "on-failure" | "never" {

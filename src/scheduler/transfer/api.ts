@@ -22,6 +22,7 @@ const time = z.number().int();
 const generation = z.number().int().min(1);
 /** What it printed before it failed. */
 const lastLines = z.array(z.string()).optional();
+const count = workerSpecSchema.shape.count.unwrap();
 const threadCount = z.number().int().min(1).max(1024);
 
 /** Every reply with a status from 400 on. */
@@ -61,7 +62,13 @@ export const eventViewSchema = z
  */
 export const createRequestSchema = workerSpecSchema
   .partial({ name: true })
-  .extend({ taskName: nameSchema.optional(), threadCount: threadCount.optional() })
+  .extend({
+    count: count
+      .optional()
+      .describe("If omitted, an existing worker keeps its count and a new one gets 1."),
+    taskName: nameSchema.optional(),
+    threadCount: threadCount.optional(),
+  })
   .meta({ id: "CreateRequest" });
 
 /**
@@ -70,12 +77,12 @@ export const createRequestSchema = workerSpecSchema
  */
 const expected = { expectedRevision: z.number().int().min(1).optional() };
 
-/** PUT /manage/workers/:name: the whole new specification. The name may be left out. */
+/** PUT /manage/workers/:name: the whole new specification. The name and the count may be left out. */
 export const replaceRequestSchema = createRequestSchema
   .extend(expected)
   .meta({ id: "ReplaceRequest" });
 export const scaleRequestSchema = z
-  .strictObject({ count: workerSpecSchema.shape.count.unwrap(), ...expected })
+  .strictObject({ count, ...expected })
   .meta({ id: "ScaleRequest" });
 /** restart, stop, start: the body may be missing. */
 export const changeRequestSchema = z.strictObject(expected).meta({ id: "ChangeRequest" });
@@ -115,6 +122,8 @@ export const instanceViewSchema = z
     restartAt: time.optional(),
     /** It has ended with 0, and is not to start again. */
     isDone: z.boolean().optional(),
+    /** With phase `failed`: the machine lacked the memory or disk space to start it. */
+    lacksResources: z.boolean().optional(),
     /** From 0 to 1. */
     progress: z.number().optional(),
     /** Why it is not ready, in words; empty when all is well. */

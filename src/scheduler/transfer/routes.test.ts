@@ -70,6 +70,17 @@ test("another worker of that name is refused", async () => {
   expect(other).toMatchObject({ status: 409, body: { code: "exists" } });
 });
 
+test("a request without a count keeps the current count", async () => {
+  const { count: _, ...uncounted } = demo;
+  expect((await call(first, "POST", "/manage/create", uncounted)).body.spec.count).toBe(1);
+  await call(first, "POST", "/manage/workers/demo/scale", { count: 4 });
+  expect((await call(first, "POST", "/manage/create", uncounted)).status).toBe(200);
+  const changed = { ...uncounted, priority: 1 };
+  const put = async (body: object) => (await call(first, "PUT", "/manage/workers/demo", body)).body;
+  expect(await put(changed)).toMatchObject({ generation: 2, spec: { count: 4 } });
+  expect(await put({ ...changed, count: 1 })).toMatchObject({ generation: 2, spec: { count: 1 } });
+});
+
 test("threadCount is that of a module", async () => {
   const { body } = await call(first, "POST", "/manage/create", {
     taskName: "threads",

@@ -110,7 +110,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
         operationId: "replaceWorker",
         summary: "Give a worker a new specification",
         description:
-          "The whole of it: what is left out gets its default. Instances are replaced as `update` says; a change of `count` alone replaces none.",
+          "The whole of it: what is left out gets its default, except that an omitted `count` keeps the current one. Instances are replaced as `update` says; a change of `count` alone replaces none.",
         params: namedParams,
         body: replaceRequestSchema,
         response: replies(workerReplySchema),
@@ -120,7 +120,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
       const caller = await callers.of(request);
       const { expectedRevision, ...body } = request.body;
       const spec = specOfRequest(body, request.params.name);
-      await replaceWorker(caller, spec, expected(request, expectedRevision));
+      await replaceWorker(caller, spec, { expectedRevision: expected(request, expectedRevision) });
       return show(caller, spec.name, reply);
     },
   );

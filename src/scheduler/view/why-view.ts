@@ -1,8 +1,8 @@
 // Why a worker is not as it should be: what the planner and the agents say about it, and what happened last.
 
 import { prefixes } from "../model/keys.ts";
-import { pictureOf, picturePrefixes } from "../planner/picture.ts";
-import { explain } from "../planner/plan.ts";
+import { type Picture, pictureOf, picturePrefixes } from "../planner/picture.ts";
+import { explain, type Now } from "../planner/plan.ts";
 import type { Store } from "../store/store.ts";
 import type { EventView, WhyView, WorkerView } from "../transfer/api.ts";
 import { eventView } from "./history-view.ts";
@@ -24,10 +24,7 @@ export async function readWhy(
     .filter(({ key }) => key.startsWith(prefixes.events))
     .map(eventView)
     .filter((event): event is EventView => event?.worker === name);
-  // Without any agent there is one thing to do, and no need to go into each instance.
-  const explained =
-    picture.agents.size === 0 ? view.problems : explain(picture, name, { ms: now, wallMs: now });
-  const reasons = explained.length > 0 ? explained : reasonsOf(view);
+  const reasons = whyReasons(picture, view, { ms: now, wallMs: now });
   const { status, lastWords } = view;
   return {
     name,
@@ -36,6 +33,13 @@ export async function readWhy(
     ...(lastWords && { lastWords }),
     events: events.slice(-eventsShown).reverse(),
   };
+}
+
+/** Explains the worker's state in whole sentences, the most important first. */
+export function whyReasons(picture: Picture, view: WorkerView, now: Now): string[] {
+  // Without any agent there is one thing to do, and no need to go into each instance.
+  const explained = picture.agents.size === 0 ? view.problems : explain(picture, view.name, now);
+  return explained.length > 0 ? explained : reasonsOf(view);
 }
 
 export function reasonsOf(view: WorkerView): string[] {

@@ -4,7 +4,7 @@
 import { check } from "../../../scheduler/control/check.ts";
 import { ControlError } from "../../../scheduler/control/control-error.ts";
 import { specOfRequest } from "../../../scheduler/control/spec-of-request.ts";
-import type { WorkerSpec } from "../../../scheduler/model/worker-spec.ts";
+import type { RequestedSpec } from "../../../scheduler/model/worker-spec.ts";
 import { createRequestSchema } from "../../../scheduler/transfer/api.ts";
 import { badArguments } from "../../exit-code.ts";
 import { type Draft, isFields, type Variables, workerName } from "./draft.ts";
@@ -16,10 +16,11 @@ export interface Choice {
 }
 
 export interface ImportedWorker {
-  readonly spec: WorkerSpec;
+  readonly spec: RequestedSpec;
   /** The same without defaults, as a person would write it. */
   readonly written: object;
   readonly isStopped: boolean;
+  readonly isReleaseJob: boolean;
   readonly notes: readonly string[];
 }
 
@@ -81,7 +82,8 @@ function checked(
       `all who may see workers see ${secrets.join(", ")}: to hide a value, put it under a key, and name that key in \`secrets\` instead of \`environment\``,
     );
   }
-  return { spec, written, isStopped: draft.isStopped, notes: [...new Set(draft.notes)] };
+  const { isStopped, isReleaseJob } = draft;
+  return { spec, written, isStopped, isReleaseJob, notes: [...new Set(draft.notes)] };
 }
 
 /** Every switch that an importer sets is off by default. */

@@ -47,6 +47,8 @@ export class Draft {
   refusal: string | undefined;
   /** It is made, and waits for `portal worker start`. */
   isStopped = false;
+  /** The job runs again before each update of the workers that depend on it. */
+  isReleaseJob = false;
   readonly #settings: Map<string, unknown>;
   readonly #seen = new Set<string>();
 

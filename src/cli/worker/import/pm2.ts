@@ -143,16 +143,19 @@ function processesOf(draft: Draft, command: string[], environment: Variables, is
   if (sharesPorts)
     draft.notes.push(`one instance of ${instances} processes that share their ports`);
   if (saysReady) draft.notes.push('is ready only when it has called process.send("ready")');
+  // A file that names no instances keeps the current count. In cluster mode they are processes, not the count.
+  const count = draft.has("instances") && !sharesPorts ? instances : undefined;
   if (sharesPorts || saysReady) {
     const checks = saysReady ? { ready: { probe: { message: "ready" as const } } } : {};
-    return { run: { command, cluster: { processes: instances, numberAs } }, environment, checks };
+    const run = { command, cluster: { processes: instances, numberAs } };
+    return { run, environment, checks, count };
   }
   if (instances === 1 && !counted) {
-    return { run: { command }, environment: { ...environment, [numberAs]: "0" } };
+    return { run: { command }, environment: { ...environment, [numberAs]: "0" }, count };
   }
   const steps = [`export ${numberAs}=$PORTAL_SLOT`];
   if (counted) steps.push(`export ${counted}=$((${counted} + PORTAL_SLOT))`);
-  return { run: runAfter(steps, command), environment, count: instances };
+  return { run: runAfter(steps, command), environment, count };
 }
 
 function instancesOf(draft: Draft): number {

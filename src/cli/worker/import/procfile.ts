@@ -1,5 +1,5 @@
 // A Procfile, as foreman runs it: a shell line for each process type, the variables of `.env`, and a PORT that is 100
-// higher from type to type and one higher from instance to instance. Heroku's `release` runs once, before the others.
+// higher from type to type and one higher from instance to instance. Heroku's `release` runs before each deploy.
 
 import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -28,12 +28,13 @@ export function importProcfile({ path, text, env }: Source): Imported {
       const port = firstPort + 100 * index;
       if (name === "web")
         draft.notes.push(`PORT is ${port}, and one more for each further instance`);
+      draft.isReleaseJob = name === "release";
       return {
         run: { shell: `PORT=$((PORT + PORTAL_SLOT)); ${inPlaceOfShell(command)}` },
         directory,
         environment: draft.variables({ ...variables, PORT: port }),
         stop: { wholeGroup: true },
-        ...(name === "release"
+        ...(draft.isReleaseJob
           ? { kind: "job", restart: { policy: "never" } }
           : { dependsOn: types.has("release") ? ["release"] : [] }),
       };

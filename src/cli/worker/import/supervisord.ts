@@ -70,9 +70,9 @@ export function importSupervisord({ path, text, env }: Source): Imported {
 }
 
 function specOf(draft: Draft, given: Names, shared: Variables, folder: string) {
-  const count = draft.number("numprocs") ?? 1;
+  const count = draft.number("numprocs");
   const first = draft.number("numprocs_start") ?? 0;
-  const before = { ...given, numprocs: String(count), process_num: MARK };
+  const before = { ...given, numprocs: String(count ?? 1), process_num: MARK };
   const own = pairsOf(expand(draft.text("environment") ?? "", before));
   const names = { ...before, ...asNames(own) };
   const command = splitCommand(expand(draft.text("command") ?? "", names));

@@ -2,6 +2,7 @@
 // again and again until nothing is left to do. Time passes when it is told to.
 
 import type { Clock } from "../../../io/clock.ts";
+import type { Author } from "../../control/worker-changes.ts";
 import { keys, prefixes } from "../../model/keys.ts";
 import {
   type AgentRecord,
@@ -10,17 +11,33 @@ import {
   type StateRecord,
   type WorkerRecord,
 } from "../../model/records.ts";
-import { type WorkerSpecInput, workerSpecSchema } from "../../model/worker-spec.ts";
+import {
+  type WorkerSpec,
+  type WorkerSpecInput,
+  workerSpecSchema,
+} from "../../model/worker-spec.ts";
 import { MemoryStore } from "../../store/memory-store.ts";
 import { recordOf } from "../../store/record.ts";
+import type { Store } from "../../store/store.ts";
+import type { WorkerView } from "../../transfer/api.ts";
+import { workerView } from "../../view/worker-view.ts";
 import { Picture, picturePrefixes } from "../picture.ts";
 import { type Action, explain, type Plan, plan } from "../plan.ts";
 
 export type TestSpec = Omit<WorkerSpecInput, "run"> & Partial<Pick<WorkerSpecInput, "run">>;
-/** What becomes of an instance when its agent gets the order. */
-export type Fate = "ready" | "starting" | "failed" | "done" | "crashed" | "restarting";
+/** What becomes of an instance when its agent gets the order. Jobs end as "done" or "crashed", services as "exited" or "failed". */
+export type Fate = "ready" | "starting" | "failed" | "exited" | "done" | "crashed" | "restarting";
 
 const roundsMax = 200;
+const phases: Partial<Record<Fate, string>> = {
+  ready: "running",
+  restarting: "backoff",
+  exited: "stopping",
+};
+
+export function specOf(input: TestSpec): WorkerSpec {
+  return workerSpecSchema.parse({ run: { command: ["run"] }, ...input });
+}
 
 export class PlanWorld {
   nowMs = 1_000;
@@ -30,14 +47,19 @@ export class PlanWorld {
     wallNow: () => this.wallMs,
     setTimer: () => ({ cancel: () => {} }),
   };
-  readonly store = new MemoryStore(this.clock);
+  readonly store: MemoryStore;
   readonly picture = new Picture();
-  /** By worker, or by "worker/generation". Others become ready. */
+  /** By worker, by "worker/generation" or by "worker/generation/slot". Others become ready. */
   readonly fates = new Map<string, Fate>();
   /** Agents that do nothing. */
   readonly idle = new Set<string>();
   readonly events: string[] = [];
   #seen = 1;
+
+  /** Clients of the store need a `storeClock` whose timers fire. */
+  constructor(storeClock?: Clock) {
+    this.store = new MemoryStore(storeClock ?? this.clock);
+  }
 
   agent(name: string, facts: Partial<AgentRecord> = {}): void {
     const record: AgentRecord = {
@@ -59,7 +81,7 @@ export class PlanWorld {
 
   /** Creates the worker, or changes it into another generation. */
   worker(input: TestSpec, more: Partial<WorkerRecord> = {}): void {
-    const spec = workerSpecSchema.parse({ run: { command: ["run"] }, ...input });
+    const spec = specOf(input);
     const before = this.record(spec.name);
     const generation = (before?.generation ?? 0) + 1;
     const record = { spec, generation, stopped: false, changedAt: 0, changedBy: "test", ...more };
@@ -129,6 +151,35 @@ export class PlanWorld {
     throw new Error(`There is no end to it. Last: ${this.events.slice(-5).join("; ")}`);
   }
 
+  /** Settles repeatedly while time passes, so that delays and `update.healthyMs` take effect. */
+  run(rounds = 8, stepMs = 6_000): void {
+    this.settle();
+    for (let round = 0; round < rounds; round++) {
+      this.pass(stepMs);
+      this.settle();
+    }
+  }
+
+  /** Lets the functions of control/ change this world's store. */
+  get author(): Author {
+    const { store } = this;
+    const client: Pick<Store, "read" | "commit"> = {
+      read: async (prefixes) => store.read(prefixes),
+      commit: async (conditions, changes) => store.commit(conditions, changes),
+    };
+    return {
+      store: client as Store,
+      by: "anna",
+      now: () => this.wallMs,
+      events: { write: async () => {} },
+    };
+  }
+
+  view(name: string): WorkerView | undefined {
+    this.#look();
+    return workerView(this.picture, name, this.wallMs);
+  }
+
   /** "demo/0@a:2": which slots are where, with their generation. */
   get placed(): string[] {
     return this.orders.map(
@@ -152,7 +203,8 @@ export class PlanWorld {
     for (const { agent, order } of this.orders) {
       const { worker, slot, generation } = order;
       if (this.idle.has(agent) || !this.json(keys.agent(agent))) continue;
-      const fate = this.fates.get(`${worker}/${generation}`) ?? this.fates.get(worker) ?? "ready";
+      const names = [`${worker}/${generation}/${slot}`, `${worker}/${generation}`, worker];
+      const fate = names.map((name) => this.fates.get(name)).find(Boolean) ?? "ready";
       const stateKey = keys.state(agent, worker, slot);
       const isOver = fate === "done" || fate === "crashed";
       if (order.stop || isOver) {
@@ -169,11 +221,13 @@ export class PlanWorld {
       }
       const isReady = fate === "ready";
       const restarts = fate === "restarting" ? 5 : 0;
-      const phase = isReady ? "running" : fate === "restarting" ? "backoff" : fate;
+      const phase = phases[fate] ?? fate;
       const state: StateRecord = {
         ...{ worker, slot, generation, ready: isReady, restarts },
+        ...(isReady && { pid: 1 }),
         phase: phase as StateRecord["phase"],
         ...{ message: isReady ? "" : `it is ${fate}`, cpuUsed: 0, memoryBytes: 0 },
+        ...(fate === "exited" && { isDone: true }),
         ...(["failed", "backoff"].includes(phase) && { lastLines: [`words of ${generation}`] }),
       };
       if (JSON.stringify(this.json(stateKey)) === JSON.stringify(state)) continue;

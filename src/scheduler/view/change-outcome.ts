@@ -1,0 +1,132 @@
+// Decides whether a change to a worker has reached its final outcome, and what that outcome is.
+//
+// A worker's status cannot answer this. A job is "running" before it fails, a service is "running" while its update can
+// still be rolled back, and after a later change the status describes that change instead.
+
+import type { Changed } from "../control/worker-changes.ts";
+import { isCurrent, type WorkerRecord } from "../model/records.ts";
+import { blockingDependency } from "../planner/dependencies.ts";
+import { exitsOf } from "../planner/exits.ts";
+import type { Picture, Placed, WorkerPicture } from "../planner/picture.ts";
+import { currentResults, isReady } from "../planner/staff.ts";
+
+/** A change, or the deletion of the worker whose last record was `deleted`. */
+export type AwaitedChange = Changed | { readonly deleted: WorkerRecord };
+
+export type ChangeOutcome =
+  | { readonly state: "pending" | "succeeded" | "failed" }
+  | { readonly state: "rolled-back" | "superseded" | "blocked"; readonly reason: string };
+
+const pending = { state: "pending" } as const;
+const succeeded = { state: "succeeded" } as const;
+const failed = { state: "failed" } as const;
+
+/** `picture` must include the change. `nowMs` is read from the clock with which the picture is kept. */
+export function outcomeOf(picture: Picture, change: AwaitedChange, nowMs: number): ChangeOutcome {
+  if ("deleted" in change) return deletionOutcome(picture, change.deleted);
+  const worker = picture.workers.get(change.record.spec.name);
+  const written = worker?.written;
+  if (!worker || !written || written.entry.createRevision > change.revision) {
+    return { state: "superseded", reason: "the worker was deleted" };
+  }
+  const record = written.value;
+  if (isOff(change.record) && isOff(record))
+    return placedIn(worker).length > 0 ? pending : succeeded;
+  const replaced = replacedOutcome(worker, record, change);
+  if (replaced) return replaced;
+  const unmet = blockingDependency(picture, worker);
+  if (unmet?.hasFailed) return { state: "blocked", reason: unmet.text };
+  if (record.spec.schedule) return unmet ? pending : succeeded;
+  if (record.spec.kind === "job") return jobOutcome(worker, record);
+  return serviceOutcome(worker, record, change.revision, nowMs);
+}
+
+/** A worker that is created again under the same name continues with higher generations. */
+function deletionOutcome(picture: Picture, { spec, generation }: WorkerRecord): ChangeOutcome {
+  const worker = picture.workers.get(spec.name);
+  const isLeft = ({ order }: Placed) => (order?.value.generation ?? 0) <= generation;
+  return worker && placedIn(worker).some(isLeft) ? pending : succeeded;
+}
+
+/** Returns the outcome if a later change has overridden this one. Scaling does not override an update. */
+function replacedOutcome(
+  worker: WorkerPicture,
+  record: WorkerRecord,
+  { record: wanted, previous }: Changed,
+): ChangeOutcome | undefined {
+  const superseded = (what: string): ChangeOutcome => ({
+    state: "superseded",
+    reason: `${record.changedBy} ${what}`,
+  });
+  if (record.generation !== wanted.generation) {
+    const deployment = worker.deployment?.value;
+    if (deployment?.takesBack === wanted.generation) {
+      return { state: "rolled-back", reason: deployment.message };
+    }
+    return superseded(`changed the worker to generation ${record.generation}`);
+  }
+  if (record.stopped !== wanted.stopped) {
+    return superseded(`${record.stopped ? "stopped" : "started"} the worker`);
+  }
+  const isScaling =
+    previous?.generation === wanted.generation && previous.spec.count !== wanted.spec.count;
+  if (isScaling ? record.spec.count !== wanted.spec.count : isOff(record) !== isOff(wanted)) {
+    return superseded(`scaled the worker to ${record.spec.count}`);
+  }
+  return undefined;
+}
+
+function jobOutcome(worker: WorkerPicture, record: WorkerRecord): ChangeOutcome {
+  const results = [...currentResults(worker, record).values()];
+  if (results.length < record.spec.count || placedIn(worker).length > 0) return pending;
+  return results.every((result) => result.succeeded) ? succeeded : failed;
+}
+
+/**
+ * A service has succeeded when its deployment has, and each instance has been ready for `update.healthyMs` or has
+ * finished cleanly. The second condition covers `start` and `scale`, which begin no deployment.
+ */
+function serviceOutcome(
+  worker: WorkerPicture,
+  record: WorkerRecord,
+  revision: number,
+  nowMs: number,
+): ChangeOutcome {
+  const { count, update } = record.spec;
+  const exits = exitsOf(worker, record);
+  const exited = new Set(exits.map(({ slot }) => slot));
+  const others = placedIn(worker).filter(({ slot }) => !exited.has(slot));
+  const total = exits.length + others.length;
+  const isHealthy = (placed: Placed) =>
+    isReady(placed) &&
+    isCurrent(record, placed.order?.value.generation) &&
+    (placed.readySeenMs ?? nowMs) + update.healthyMs <= nowMs;
+  const { deployment } = worker;
+  const state = deployment?.value.generation === record.generation && deployment.value.state;
+  const isDeployed = state === "succeeded" || state === "rolled-back";
+  const hasFailedExit = exits.some((exit) => !exit.succeeded);
+  if (isDeployed && total === count && !hasFailedExit && others.every(isHealthy)) return succeeded;
+  // A failure from before the change does not count, because the change may be its remedy.
+  if (state === "failed" && (deployment?.entry.modRevision ?? 0) > revision) return failed;
+  // While a deployment is rolling, the planner decides between a failure and a rollback.
+  if (!isDeployed && state !== "failed") return pending;
+  // Scaling down may be about to remove the slot that failed.
+  if (hasFailedExit && total <= count) return failed;
+  const wasGivenUp = [...worker.setbacks].some(
+    ([slot, { value, entry }]) =>
+      !value.final &&
+      value.generation === record.generation &&
+      entry.modRevision > revision &&
+      !worker.slots.has(slot),
+  );
+  return wasGivenUp && total < count ? failed : pending;
+}
+
+function isOff({ stopped, spec }: WorkerRecord): boolean {
+  return stopped || spec.count === 0;
+}
+
+/** Lists the slots that may still have a process. */
+function placedIn(worker: WorkerPicture): Placed[] {
+  return [...worker.slots.values()].filter(({ claim, order }) => claim ?? order);
+}
