@@ -314,7 +314,7 @@ class Simulation {
     const leases = [...model.leases].sort(([a], [b]) => (a < b ? -1 : 1));
     assert.deepEqual(replica.lessor.leases().sort(), leases.map(([id]) => id).sort(), "leases");
     for (const [id, attached] of leases) {
-      const found = [...(replica.lessor.keysOf(id) ?? [])].sort();
+      const found = [...replica.lessor.keysOf(id)].sort();
       assert.deepEqual(found, [...attached].sort(), `keys of lease ${id}`);
     }
   }

@@ -1,7 +1,6 @@
 // What members say to each other in the simulator: raft messages and snapshots as a Transport, and calls to peer
 // URLs as a PeerClient. Both go over one network of machines, where anything may happen to them.
 
-import { latin1Bytes } from "../../src/base/bytes.ts";
 import { Random } from "../../src/base/random.ts";
 import { Status, StatusError } from "../../src/base/status.ts";
 import type { MemoryDisk } from "../../src/io/disk-memory.ts";
@@ -99,8 +98,7 @@ export class PeerNetwork {
           replica.leaseCalls.times(id, withKeys),
         );
         if (times === undefined) throw toStatusError(EtcdErrors.leaseNotFound);
-        const keys = times.keys.map(latin1Bytes);
-        return { header: undefined, ID: id, TTL: times.ttl, grantedTTL: times.grantedTtl, keys };
+        return times;
       },
       hashKv: () => Promise.reject(unavailable("hashes are compared otherwise here")),
     };

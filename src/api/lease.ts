@@ -2,7 +2,6 @@
 // An id that the client leaves open is chosen here, before proposing, so that every member applies the same.
 
 import type { AuthInfo } from "../auth/auth-info.ts";
-import { latin1Bytes } from "../base/bytes.ts";
 import { FieldReader, varintSizeBig, writeVarintBig } from "../base/varint.ts";
 import type { Clock } from "../io/clock.ts";
 import type { LeaseTimes } from "../lease/lessor.ts";
@@ -22,6 +21,7 @@ import type { CallerSource } from "./auth/caller.ts";
 import { checkLeasesReadable } from "./auth/lease-keys.ts";
 import { failWith, guarded } from "./failed-calls.ts";
 import { type KeepAliveShared, KeepAliveStream } from "./lease-keep-alive.ts";
+import { encodeLeaseKeys } from "./lease-key-list.ts";
 import { TurnQuota } from "./limits/turn-quota.ts";
 
 const servicePath = "/etcdserverpb.Lease/";
@@ -153,15 +153,16 @@ export class LeaseService {
       TTL: times?.ttl ?? -1,
       grantedTTL: times?.grantedTtl ?? 0,
     });
-    this.#replyList(
-      call,
-      LeaseTimeToLiveResponse.encode(response).finish(),
-      times?.keys ?? [],
-      (keys) => {
-        const part = LeaseTimeToLiveResponse.fromPartial({ keys: keys.map(latin1Bytes) });
-        return LeaseTimeToLiveResponse.encode(part).finish();
-      },
-    );
+    const head = LeaseTimeToLiveResponse.encode(response).finish();
+    const reply = (keys: readonly Buffer[]) => {
+      const bytes = Buffer.concat([head, ...keys]);
+      call.reply(bytes, 0, bytes.length);
+    };
+    if (!times || !request.keys) reply([]);
+    else
+      encodeLeaseKeys(times.keys)
+        .then(reply)
+        .catch((error: unknown) => failWith(call, error));
   }
 
   #onLeases(call: RawUnaryCall): void {

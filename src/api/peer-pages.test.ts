@@ -8,6 +8,7 @@ import type { Replica } from "../node/replica-types.ts";
 import { PeerDialer, PeerListener } from "../peer/index.ts";
 import { HttpPeerClient } from "../peer/peer-client.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../wire/errors.ts";
+import { LeaseInternalRequest, LeaseInternalResponse } from "../wire/generated/lease.ts";
 import { anyCaller } from "./auth/caller.ts";
 import { PeerPages } from "./peer-pages.ts";
 
@@ -43,7 +44,7 @@ const replica = {
       return 60;
     },
     times: async (id: bigint, withKeys: boolean) =>
-      id === 7n ? { ttl: 9, grantedTtl: 10, keys: withKeys ? [Buffer.from("k")] : [] } : undefined,
+      id === 7n ? { ttl: 9, grantedTtl: 10, keys: withKeys ? ["k"] : [] } : undefined,
   },
   readIndexAsync: async () => {},
   store: {
@@ -125,9 +126,18 @@ test("promotions answer with the members, or why not", async () => {
 test("leases are asked of the leader, which does not pass them on", async () => {
   expect(await client.renewLease(url, 7n, soonMs)).toBe(60);
   const times = await client.leaseTimeToLive(url, 7n, true, soonMs);
-  expect([times.TTL, times.grantedTTL, times.keys.map(String)]).toEqual([9, 10, ["k"]]);
-  // Without one, an etcd that asked would end itself.
-  expect(times.header).toBeDefined();
+  expect([times.ttl, times.grantedTtl, [...times.keys]]).toEqual([9, 10, ["k"]]);
+  const body = LeaseInternalRequest.encode({
+    LeaseTimeToLiveRequest: { ID: 7n, keys: true },
+  }).finish();
+  const page = await fetch(`${url}/leases/internal`, { method: "POST", body: Buffer.from(body) });
+  const response = LeaseInternalResponse.decode(Buffer.from(await page.arrayBuffer()));
+  // An etcd that receives a response without a header exits.
+  expect(response.LeaseTimeToLiveResponse).toMatchObject({
+    header: {},
+    TTL: 9,
+    keys: [Buffer.from("k")],
+  });
   expect(await refusal(client.leaseTimeToLive(url, 8n, false, soonMs))).toBe(
     EtcdErrors.leaseNotFound.message,
   );

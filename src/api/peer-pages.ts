@@ -2,21 +2,23 @@
 // versions, promotions, leases at the leader, hashes. Paths, formats and statuses are etcd's, whose
 // members ask and answer the same.
 
-import { latin1Bytes } from "../base/bytes.ts";
 import { errorText } from "../base/error-text.ts";
 import { Status, StatusError } from "../base/status.ts";
+import { varintSize, writeVarint } from "../base/varint.ts";
 import type { Replica } from "../node/replica-types.ts";
 import { hashKvInTurns } from "../node/upkeep/hash-in-turns.ts";
 import { EtcdErrors } from "../wire/errors.ts";
-import { LeaseInternalRequest, LeaseInternalResponse } from "../wire/generated/lease.ts";
+import { LeaseInternalRequest } from "../wire/generated/lease.ts";
 import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
+  LeaseTimeToLiveResponse,
   ResponseHeader,
 } from "../wire/generated/rpc.ts";
 import { memberJson } from "../wire/member-json.ts";
 import type { CallerSource } from "./auth/caller.ts";
 import type { Versions } from "./http.ts";
+import { encodeLeaseKeys } from "./lease-key-list.ts";
 
 export interface PeerPageRequest {
   readonly method: string;
@@ -163,16 +165,20 @@ export class PeerPages {
     const ID = request?.ID ?? 0n;
     const times = await this.#source.replica.leaseCalls.times(ID, request?.keys ?? false);
     if (!times) throw new StatusError(Status.NOT_FOUND, EtcdErrors.leaseNotFound.message);
-    return LeaseInternalResponse.encode({
-      LeaseTimeToLiveResponse: {
-        // An etcd that forwards this to its client ends itself when there is none.
-        header: ResponseHeader.fromPartial({}),
-        ID,
-        TTL: times.ttl,
-        grantedTTL: times.grantedTtl,
-        keys: times.keys.map(latin1Bytes),
-      },
+    const head = LeaseTimeToLiveResponse.encode({
+      // An etcd that forwards this to its client ends itself when there is none.
+      header: ResponseHeader.fromPartial({}),
+      ID,
+      TTL: times.ttl,
+      grantedTTL: times.grantedTtl,
+      keys: [],
     }).finish();
+    const parts = [head, ...(await encodeLeaseKeys(times.keys))];
+    const length = parts.reduce((sum, part) => sum + part.length, 0);
+    // The response is field 1 of a LeaseInternalResponse.
+    const prefix = Buffer.alloc(1 + varintSize(length), 0x0a);
+    writeVarint(prefix, 1, length);
+    return Buffer.concat([prefix, ...parts]);
   }
 
   async #downgrade(): Promise<PeerPageReply> {

@@ -3,8 +3,7 @@
 
 import { Status, StatusError } from "../base/status.ts";
 import type { Steps } from "../base/steps.ts";
-import { replyBytesMax } from "../node/apply/packed-key-values.ts";
-import { TxnRun } from "../node/apply/txn.ts";
+import { type ReplyOverflow, TxnRun } from "../node/apply/txn.ts";
 import { writeResponse } from "../node/apply/txn-result.ts";
 import type { Replica } from "../node/replica-types.ts";
 import type { RawUnaryCall } from "../rpc/grpc/types.ts";
@@ -16,7 +15,10 @@ import { type LongRanges, stepsPerPiece } from "./limits/long-ranges.ts";
 
 type ReadReplica = Pick<Replica, "store" | "lessor" | "raftTerm">;
 
-const tooLong = "portal: the reply of this transaction is over 2 GiB: give its ranges a limit";
+const overflowMessages: Readonly<Record<ReplyOverflow, string>> = {
+  size: "portal: the reply of this transaction is over 2 GiB: give its ranges a limit",
+  sort: "portal: a range of this transaction is too large to sort; give that range a limit",
+};
 
 export class TxnReads {
   readonly #replica: ReadReplica;
@@ -53,7 +55,7 @@ export class TxnReads {
     const long = this.#long;
     let heldBytes = 0;
     const piece = (): void => {
-      if (run.replyBytes > replyBytesMax) call.fail(Status.RESOURCE_EXHAUSTED, tooLong);
+      if (run.overflow) call.fail(Status.RESOURCE_EXHAUSTED, overflowMessages[run.overflow]);
       else if (!call.cancelled) {
         if (long.hold(run.heldBytes - heldBytes)) heldBytes = run.heldBytes;
         else if ((this.#overdrawn ?? run) === run) this.#overdrawn = run;
@@ -72,7 +74,7 @@ export class TxnReads {
     const revision = store.currentRevision;
     const result = yield* run.run(request);
     if (!("kind" in result)) return call.fail(result.code, result.message);
-    if (run.replyBytes > replyBytesMax) return call.fail(Status.RESOURCE_EXHAUSTED, tooLong);
+    if (run.overflow) return call.fail(Status.RESOURCE_EXHAUSTED, overflowMessages[run.overflow]);
     const copying = writeResponse(this.#writer, this.#header, revision, raftTerm, result);
     const writer = copying ? this.#writer.split() : this.#writer;
     if (copying) yield* copying;

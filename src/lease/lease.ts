@@ -32,11 +32,9 @@ export class Lease {
   /** Reported as expired by this primary. */
   isEnding = false;
   isRevoked = false;
-  /** Attached keys as latin1 strings. */
-  readonly keys = new Set<string>();
-  /** No key lies outside these two; they may be gone themselves. */
-  lowestKey = "";
-  highestKey = "";
+  keyCount = 0;
+  /** Most leases have one short key, which is kept here. If this is undefined, all keys are in the lessor's LeaseKeySet. */
+  onlyKey: string | undefined;
   /** For whom all its keys are known to be permitted, see `Lessor.vouch`. */
   vouchedFor: object | undefined;
   /** Called once the lease is gone, or can no longer expire here (then with false). */
@@ -51,14 +49,6 @@ export class Lease {
   /** Seconds that count when its time starts anew without a renewal. */
   get effectiveTtl(): number {
     return this.remainingTtl > 0 ? this.remainingTtl : this.ttl;
-  }
-
-  addKey(key: string): void {
-    const isFirst = this.keys.size === 0;
-    if (isFirst || key < this.lowestKey) this.lowestKey = key;
-    if (isFirst || key > this.highestKey) this.highestKey = key;
-    this.keys.add(key);
-    this.vouchedFor = undefined;
   }
 }
 

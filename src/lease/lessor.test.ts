@@ -127,7 +127,7 @@ describe("grant, renew, revoke", () => {
     lessor.detach(1n, "b");
     lessor.detach(1n, "absent");
     lessor.detach(77n, "a");
-    expect(finish(lessor.keysInOrder(1n))).toEqual(["\x00", "a", "a\xff"]);
+    expect([...lessor.keysOf(1n)]).toEqual(["\x00", "a", "a\xff"]);
     expect(rows.tables.leaseKeys.size).toBe(3);
     lessor.revoke(1n);
     expect(rows.tables.leaseKeys.size + rows.tables.lease.size).toBe(0);
@@ -330,7 +330,7 @@ test("agrees with a plain model", () => {
           }
         }
         for (const [leaseId, lease] of model) {
-          expect(finish(lessor.keysInOrder(leaseId))).toEqual([...lease.keys].sort());
+          expect([...lessor.keysOf(leaseId)]).toEqual([...lease.keys].sort());
           const ttl = Math.trunc((lease.end - now) / 1000) + 0;
           expect(lessor.timeToLive(leaseId, now)).toEqual({
             ttl,
@@ -352,7 +352,7 @@ test("keys that are too long for a row's name are kept all the same", async () =
   const store = Store.open({}, { backend });
   let lessor = new Lessor({ minTtlSeconds: 1 }, { rows: store, backend, readClocks });
   const long = (end: string) => "k".repeat(3000) + end;
-  const keysOf = () => finish(lessor.keysInOrder(5n));
+  const keysOf = () => [...lessor.keysOf(5n)];
   lessor.grant(5n, 60, 0);
   for (const end of ["a", "b", "c"]) lessor.attach(5n, long(end));
   lessor.attach(5n, "short");

@@ -6,12 +6,12 @@
 
 import { assert } from "../base/assert.ts";
 import { emptyBytes, latin1Bytes } from "../base/bytes.ts";
-import { ascending } from "../base/sorted-keys.ts";
 import { type Steps, sortInSteps } from "../base/steps.ts";
 import type { Backend } from "../storage/backend.ts";
 import { decodeLease, encodeLease, encodeLeaseId, Lease } from "./lease.ts";
 import { LeaseHeap } from "./lease-heap.ts";
 import { LeaseKeyRows } from "./lease-key-rows.ts";
+import { LeaseKeySet } from "./lease-key-set.ts";
 import { stampOf, withStamp } from "./lease-stamp.ts";
 import { type ClockReading, LeaseTimeline } from "./lease-timeline.ts";
 
@@ -22,6 +22,8 @@ export const leaseTtlMax = 9_000_000_000;
 export const renewalSlackMs = 250;
 
 const checkpointBatchMax = 1000;
+/** The longest key that is kept in a Lease object. It bounds the heap that one lease takes. */
+const onlyKeyBytesMax = 128;
 const leasesPerStep = 256;
 /** Of a heap's entries, in one call: most belong to leases that were renewed since. */
 const looksMax = 8192;
@@ -78,7 +80,7 @@ export interface LeaseTimes {
   readonly ttl: number;
   readonly grantedTtl: number;
   /** Latin1 strings in byte order; empty unless asked for. */
-  readonly keys: readonly string[];
+  readonly keys: Iterable<string>;
 }
 
 export class Lessor {
@@ -86,6 +88,7 @@ export class Lessor {
   readonly #expiries = new LeaseHeap();
   readonly #checkpoints = new LeaseHeap();
   readonly #rows: LeaseRows;
+  readonly #keys = new LeaseKeySet();
   readonly #keyRows = new LeaseKeyRows();
   readonly #minTtl: number;
   readonly #checkpointIntervalMs: number;
@@ -126,18 +129,25 @@ export class Lessor {
     return this.#leases.has(id);
   }
 
-  /** The keys on a lease, as latin1 strings; undefined when there is none. */
-  keysOf(id: bigint): ReadonlySet<string> | undefined {
-    return this.#leases.get(id)?.keys;
+  /** The number of keys on a lease; 0 if the lease does not exist. */
+  keyCount(id: bigint): number {
+    return this.#leases.get(id)?.keyCount ?? 0;
   }
 
-  /** The keys that are on it now, in byte order: every member must delete them in the same order. */
-  keysInOrder(id: bigint): Steps<string[]> {
-    return sortInSteps([...(this.keysOf(id) ?? [])], ascending);
+  /**
+   * A snapshot of the keys on a lease, as latin1 strings. They are in byte order, because every member must delete them in
+   * the same order. A lease that does not exist has none.
+   */
+  keysOf(id: bigint): Iterable<string> {
+    const lease = this.#leases.get(id);
+    if (lease === undefined || lease.keyCount === 0) return [];
+    return lease.onlyKey === undefined ? this.#keys.snapshot(id, lease.keyCount) : [lease.onlyKey];
   }
 
-  boundsOf(id: bigint): Readonly<Pick<Lease, "lowestKey" | "highestKey">> | undefined {
-    return this.#leases.get(id);
+  /** The lowest and the highest key of a lease that has at least one. */
+  boundsOf(id: bigint): [lowest: string, highest: string] {
+    const onlyKey = this.#leases.get(id)?.onlyKey;
+    return onlyKey === undefined ? this.#keys.bounds(id) : [onlyKey, onlyKey];
   }
 
   /** Remembers that `permissions` cover all keys on a lease, until it gets another key. */
@@ -181,11 +191,11 @@ export class Lessor {
   revoke(id: bigint): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
+    for (const key of this.keysOf(id)) this.detach(id, key);
     this.#leases.delete(id);
     lease.isRevoked = true;
     if (lease.isEnding && --this.#ending === 0) this.#reports.length = 0;
     this.#rows.stage("lease", encodeLeaseId(id), undefined);
-    for (const key of lease.keys) this.#unstage(id, key);
     release(lease, true);
     // Else leases that are revoked long before their time would stay in memory until then.
     for (const heap of [this.#expiries, this.#checkpoints]) {
@@ -249,15 +259,19 @@ export class Lessor {
   attach(id: bigint, key: string): void {
     const lease = this.#leases.get(id);
     assert(lease !== undefined, "a key is attached to a lease that does not exist");
-    if (lease.keys.has(key)) return;
-    lease.addKey(key);
+    if (!this.#addKey(lease, key)) return;
     const { name, value } = this.#keyRows.add(id, key);
     this.#rows.stage("leaseKeys", name, value);
   }
 
   /** Takes a key off a lease; nothing happens when the lease is gone or the key is not on it. */
   detach(id: bigint, key: string): void {
-    if (this.#leases.get(id)?.keys.delete(key)) this.#unstage(id, key);
+    const lease = this.#leases.get(id);
+    if (lease === undefined) return;
+    if (lease.onlyKey === key) lease.onlyKey = undefined;
+    else if (!this.#keys.delete(id, key)) return;
+    lease.keyCount--;
+    this.#rows.stage("leaseKeys", this.#keyRows.remove(id, key), undefined);
   }
 
   /** Starts a lease's time anew. Returns its TTL in seconds, or one of `RenewResult`. */
@@ -381,6 +395,7 @@ export class Lessor {
   adopt(backend: Backend): void {
     this.demote();
     this.#leases.clear();
+    this.#keys.clear();
     this.#keyRows.clear();
     this.#timeline = this.#restore(backend);
   }
@@ -411,8 +426,19 @@ export class Lessor {
     this.#checkpoints.push(lease, nowMs + intervalMs);
   }
 
-  #unstage(id: bigint, key: string): void {
-    this.#rows.stage("leaseKeys", this.#keyRows.remove(id, key), undefined);
+  /** Returns false if the lease already has the key. */
+  #addKey(lease: Lease, key: string): boolean {
+    const { id, onlyKey } = lease;
+    if (onlyKey === key) return false;
+    if (lease.keyCount === 0 && key.length <= onlyKeyBytesMax) lease.onlyKey = key;
+    else {
+      if (!this.#keys.add(id, key)) return false;
+      if (onlyKey !== undefined) this.#keys.add(id, onlyKey);
+      lease.onlyKey = undefined;
+    }
+    lease.keyCount++;
+    lease.vouchedFor = undefined;
+    return true;
   }
 
   #restore(backend: Backend): LeaseTimeline {
@@ -427,7 +453,7 @@ export class Lessor {
       const { id, key } = this.#keyRows.read(row, (name) => backend.get("leaseKeys", name));
       const lease = this.#leases.get(id);
       assert(lease !== undefined, "the database holds a key on a lease that does not exist");
-      lease.addKey(key);
+      this.#addKey(lease, key);
       return undefined;
     });
     return timeline;

@@ -5,10 +5,17 @@
 // A row: flags, main, main - chunk's main, main - create, version, sub and chunk's sub, lease; the flags say which are left out.
 // A folded row: suffix length, suffix, length of the row as above, that row; repeated, by suffix.
 
-import { latin1Bytes, writeLatin1 } from "../base/bytes.ts";
+import { emptyBytes, latin1Bytes, writeLatin1 } from "../base/bytes.ts";
 import { writeVarint, writeVarintBig } from "../base/varint.ts";
 import { type Backend, type ScanRange, scanRows } from "../storage/backend.ts";
-import { afterRow, foldedKeyBytes, isFolded, rowBound, rowNameOf } from "./folded-keys.ts";
+import {
+  afterRow,
+  foldedKeyBytes,
+  isFolded,
+  pageBytesMax,
+  rowBound,
+  rowNameOf,
+} from "./folded-keys.ts";
 import type { KeySpan } from "./key-span.ts";
 import { type KeyMeta, type RowArena, RowReader } from "./row-codec.ts";
 
@@ -30,12 +37,16 @@ export interface KeyPage {
 }
 
 export class CurrentTable {
+  /** The names of the folded rows that took more than `foldedBytesMax` of memory when they were last read. */
+  readonly fullRows = new Set<string>();
+  readonly #foldedBytesMax: number;
   readonly #backend: Backend;
   readonly #reader = new RowReader(Buffer.alloc(0));
   /** One for each length, below that of folded keys. */
   readonly #keyBuffers: Buffer[] = [];
 
-  constructor(backend: Backend) {
+  constructor(backend: Backend, foldedBytesMax = Number.POSITIVE_INFINITY) {
+    this.#foldedBytesMax = foldedBytesMax;
     this.#backend = backend;
   }
 
@@ -52,36 +63,42 @@ export class CurrentTable {
     const metas: KeyMeta[] = [];
     let rows = 0;
     let lastName = "";
+    let foldedBytes = 0;
     scanRows(this.#backend, "current", rowsOf({ start, end }, limit), (row) => {
       const { source, valueStart, valueEnd } = row;
       rows++;
       lastName = row.key.latin1Slice(0, row.keyLength);
-      if (row.isTombstone) return;
+      if (row.isTombstone) return true;
       if (!isFolded(lastName)) {
         keys.push(lastName);
         metas.push(this.#read(source, valueStart));
-        return;
+        return true;
       }
       for (const [key, meta] of this.#readFolded(lastName, source.subarray(valueStart, valueEnd))) {
         if (key < start || (end !== undefined && key >= end)) continue;
         keys.push(key);
         metas.push(meta);
       }
+      if (Number.isFinite(limit)) foldedBytes += valueEnd - valueStart;
+      return foldedBytes < pageBytesMax;
     });
-    return { keys, metas, next: rows < limit ? undefined : afterRow(lastName) };
+    const isComplete = rows < limit && foldedBytes < pageBytesMax;
+    return { keys, metas, next: isComplete ? undefined : afterRow(lastName) };
   }
 
   /** Where the last `limit` rows of `span` begin; undefined when there are fewer. */
   startOfLast(span: KeySpan, limit: number): string | undefined {
     let rows = 0;
     let start: string | undefined;
+    let bytes = 0;
     scanRows(
       this.#backend,
       "current",
       { ...rowsOf(span, limit), reverse: true },
-      ({ key, keyLength }) => {
-        if (++rows === limit) start = key.latin1Slice(0, keyLength);
-        return undefined;
+      ({ key, keyLength, valueStart, valueEnd }) => {
+        bytes += valueEnd - valueStart;
+        if (++rows === limit || bytes >= pageBytesMax) start = key.latin1Slice(0, keyLength);
+        return start === undefined;
       },
     );
     return start;
@@ -102,7 +119,7 @@ export class CurrentTable {
   /** All keys of a folded row. */
   folded(rowName: string): Map<string, KeyMeta> {
     const row = this.#backend.get("current", latin1Bytes(rowName));
-    return row ? this.#readFolded(rowName, row) : new Map();
+    return this.#readFolded(rowName, row ?? emptyBytes);
   }
 
   #readFolded(rowName: string, row: Buffer): Map<string, KeyMeta> {
@@ -117,6 +134,9 @@ export class CurrentTable {
       at = reader.at + length;
       found.set(key, this.#read(row, reader.at));
     }
+    const heapBytes = row.length + found.size * foldedKeyBytes;
+    if (heapBytes > this.#foldedBytesMax) this.fullRows.add(rowName);
+    else this.fullRows.delete(rowName);
     return found;
   }
 

@@ -5,6 +5,9 @@
 /** Keys of this length or more are folded. Escaped and with a revision appended, 950 bytes still fit a table's key. */
 export const foldedKeyBytes = 950;
 
+/** A page of a table ends early once its rows have this many bytes, which only long keys reach. */
+export const pageBytesMax = 2 * 1024 * 1024;
+
 /** The name of the row that holds `key`. */
 export function rowNameOf(key: string): string {
   return key.length < foldedKeyBytes ? key : key.slice(0, foldedKeyBytes);

@@ -29,6 +29,8 @@ const noSlab = Buffer.alloc(0);
 const slabBytes = 256 * 1024;
 /** What a change and its map entries take beside its encoded bytes, about. */
 const changeOverheadBytes = 256;
+/** The bookkeeping of one row in a WriteBatch. */
+const leaseRowOverheadBytes = 48;
 
 export class Generation {
   readonly values: ValueSource;
@@ -127,10 +129,12 @@ export class Generation {
   }
 
   stage(table: TableName, key: Buffer, value: Uint8Array | undefined): void {
-    this.bytes += key.length + (value?.length ?? 0) + changeOverheadBytes;
-    if (table !== "lease" && table !== "leaseKeys") {
+    const isOfLease = table === "lease" || table === "leaseKeys";
+    this.bytes +=
+      key.length + (value?.length ?? 0) + (isOfLease ? leaseRowOverheadBytes : changeOverheadBytes);
+    if (!isOfLease)
       this.staged.set(`${table}/${key.latin1Slice(0, key.length)}`, { table, key, value });
-    } else if (value) this.leaseRows.put(table, key, value);
+    else if (value) this.leaseRows.put(table, key, value);
     else this.leaseRows.delete(table, key);
   }
 

@@ -4,9 +4,11 @@
 import { copyRange, writeUint64 } from "../base/bytes.ts";
 import { updateCrc32c } from "../base/crc32c.ts";
 import type { Steps } from "../base/steps.ts";
+import { Garbage } from "./compaction/garbage.ts";
 import { type ChangeVisitor, walkHistory } from "./history.ts";
 import type { KeySpan } from "./key-span.ts";
 import type { Page } from "./reader.ts";
+import { compareRevisions, type Location } from "./row-codec.ts";
 import type { StoreState } from "./store-state.ts";
 
 export interface KeyValueHash {
@@ -82,7 +84,7 @@ export class HashWalk {
   #revision = 0;
   #keepsSome = false;
   #searching: Steps<boolean> | undefined;
-  #gone = new RevisionSet();
+  #gone = new DeadVersions();
   #hasher = new HistoryHasher();
   #isCollecting = true;
   #main = 0;
@@ -136,7 +138,7 @@ export class HashWalk {
     }
     this.#revision = this.#asked > 0 ? this.#asked : currentRevision;
     this.#searching = isAnyLive(this.#state, this.#revision);
-    this.#gone = new RevisionSet();
+    this.#gone = new DeadVersions();
     this.#hasher = new HistoryHasher();
     this.#isCollecting = true;
     this.#main = this.#finishedCompaction();
@@ -150,7 +152,7 @@ export class HashWalk {
       // etcd leaves out what would be compacted at `revision`, but nothing when no key would be left.
       if (change.main > compactRevision && !this.#keepsSome) return false;
       const replaced = change.replaced();
-      if (replaced && replaced.main <= compactRevision) this.#gone.add(replaced.main, replaced.sub);
+      if (replaced && replaced.main <= compactRevision) this.#gone.add(replaced);
       return true;
     });
     if (!isDone) return;
@@ -205,21 +207,25 @@ export function* isAnyLive(state: StoreState, revision: number): Steps<boolean> 
   return false;
 }
 
-const subsMax = 2 ** 20;
+/** The versions that an unfinished compaction will remove. There can be more than a Set holds. */
+class DeadVersions {
+  readonly #garbage = new Garbage();
+  #rest: Iterator<Location, undefined> | undefined;
+  #next: Location | undefined;
 
-/** Revisions, packed into numbers where they fit. */
-class RevisionSet {
-  readonly #packed = new Set<number | string>();
-
-  add(main: number, sub: number): void {
-    this.#packed.add(pack(main, sub));
+  add(location: Location): void {
+    this.#garbage.add(location);
   }
 
+  /** Must be called in ascending revision order, after the last `add`. */
   has(main: number, sub: number): boolean {
-    return this.#packed.size > 0 && this.#packed.has(pack(main, sub));
+    if (!this.#rest) {
+      this.#rest = this.#garbage.inOrder();
+      this.#next = this.#rest.next().value;
+    }
+    while (this.#next && compareRevisions(this.#next.main, this.#next.sub, main, sub) < 0) {
+      this.#next = this.#rest.next().value;
+    }
+    return this.#next?.main === main && this.#next.sub === sub;
   }
-}
-
-function pack(main: number, sub: number): number | string {
-  return sub < subsMax && main < 2 ** 33 ? main * subsMax + sub : `${main}/${sub}`;
 }

@@ -20,6 +20,8 @@ import { type VersionSection, VersionsTable } from "./versions-table.ts";
 
 /** Rows whose keys are written together. */
 const groupRowsDefault = 65_536;
+/** A group keeps its keys on the heap, so a long key counts as one more row for every this many bytes. */
+const keyBytesPerRow = 256;
 /** What goes with one commit: some milliseconds for handing it over, which is why there are not fewer, larger ones. */
 const commitOperationsMax = 4000;
 const commitBytesMax = 2 * 1024 * 1024;
@@ -94,7 +96,7 @@ export class StoreImporter {
       }
       this.#note(imported, view, isTombstone);
     }
-    this.#rowsInGroup++;
+    this.#rowsInGroup += 1 + Math.floor(text.length / keyBytesPerRow);
     return chunks.sizeBytes >= chunkBytesPerWrite || this.#rowsInGroup >= this.#groupRows;
   }
 

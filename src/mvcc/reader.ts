@@ -54,9 +54,9 @@ export class Reader implements ValueSource {
   /** Changes after this revision are not seen: they belong to a transaction that has paused. */
   horizon = Number.POSITIVE_INFINITY;
 
-  constructor(backend: Backend) {
+  constructor(backend: Backend, foldedBytesMax: number) {
     this.#backend = backend;
-    this.current = new CurrentTable(backend);
+    this.current = new CurrentTable(backend, foldedBytesMax);
     this.versions = new VersionsTable(backend);
   }
 

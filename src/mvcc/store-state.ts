@@ -29,11 +29,19 @@ export class StoreState {
   active: Generation;
   /** Closed for writing, on their way to the backend, oldest first. */
   closed: ClosedGeneration[] = [];
+  readonly #foldedBytesMax: number;
 
-  constructor(backend: Backend, revision: number, compactRevision: number, stepKeys: number) {
+  constructor(
+    backend: Backend,
+    revision: number,
+    compactRevision: number,
+    stepKeys: number,
+    foldedBytesMax: number,
+  ) {
+    this.#foldedBytesMax = foldedBytesMax;
     this.stepKeys = stepKeys;
     this.backend = backend;
-    this.reader = new Reader(backend);
+    this.reader = new Reader(backend, this.#foldedBytesMax);
     this.counts = new KeyCounts(backend);
     this.zones = new KeyZones(this.stepKeys / 4);
     this.currentRevision = revision;
@@ -48,7 +56,7 @@ export class StoreState {
   /** Goes on with another database; whatever was in memory is gone. */
   adopt(backend: Backend, revision: number, compactRevision: number): void {
     this.backend = backend;
-    this.reader = new Reader(backend);
+    this.reader = new Reader(backend, this.#foldedBytesMax);
     this.counts = new KeyCounts(backend);
     this.zones = new KeyZones(this.stepKeys / 4);
     this.currentRevision = revision;

@@ -13,6 +13,7 @@ import type { Change, EventBatch } from "./change.ts";
 import { Compactor } from "./compaction/compactor.ts";
 import { readMarks, type StoreMarks } from "./export.ts";
 import { flushBatch, metaKeys, uint64 } from "./flush.ts";
+import { rowNameOf } from "./folded-keys.ts";
 import { type EventsResult, eventsSince, walkHistory } from "./history.ts";
 import { HashWalk, HistoryHasher, type KeyValueHash } from "./history-hash.ts";
 import type { RangeFailure, RangeOptions, RangeResult, RangeSummary, ReadPoint } from "./range.ts";
@@ -31,6 +32,8 @@ export interface StoreOptions {
   readonly stepKeys?: number | undefined;
   /** A transaction packs its deletes once its changes take this much memory. It changes no result. */
   readonly packAfterBytes?: number | undefined;
+  /** The size of the heap, from which the limits on unflushed changes, sorts and folded keys follow. There are none by default. */
+  readonly heapBytes?: number | undefined;
 }
 
 export interface StoreDependencies {
@@ -41,6 +44,11 @@ const cacheBytesDefault = 16 * 1024 * 1024;
 const stepKeysDefault = 512;
 /** About 6,000 deletes of short keys with the default step. */
 const packAfterBytesPerStepKey = 4096;
+/** Every lookup searches each layer of packed deletes. */
+const deleteLayersMax = 16;
+/** The shares of the heap that unflushed changes and one row of folded keys may take. */
+const backlogHeapShare = 1 / 4;
+const foldedHeapShare = 1 / 16;
 const fewChangesMax = 8;
 /** Hashes that are being taken and that others may join. */
 const sharedWalksMax = 16;
@@ -85,7 +93,13 @@ export class Store {
     this.#consistentIndex = marks.consistentIndex;
     const { stepKeys = stepKeysDefault } = options;
     const { packAfterBytes = stepKeys * packAfterBytesPerStepKey } = options;
-    this.#state = new StoreState(backend, marks.revision, marks.scheduledCompaction, stepKeys);
+    this.#state = new StoreState(
+      backend,
+      marks.revision,
+      marks.scheduledCompaction,
+      stepKeys,
+      this.heapBytes * foldedHeapShare,
+    );
     this.#txn = new WriteTxn(this.#state, packAfterBytes, (changes) => this.#finish(changes));
     this.#compactor = this.#openCompactor(marks);
     this.#cache = this.#openCache();
@@ -143,6 +157,33 @@ export class Store {
     let bytes = 0;
     for (const generation of this.#state.reader.generations) bytes += generation.bytes;
     return bytes;
+  }
+
+  get heapBytes(): number {
+    return this.#options.heapBytes ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Whether so much is waiting to be flushed that no further command should be applied until a flush has finished. */
+  get isBacklogged(): boolean {
+    let layers = 0;
+    for (const { packed } of this.#state.reader.generations) layers += packed?.layers.length ?? 0;
+    return layers > deleteLayersMax || this.overlayBytes > this.heapBytes * backlogHeapShare;
+  }
+
+  /** If this is false, `hasRoomFor` is true for every key. */
+  get hasFullKeyGroup(): boolean {
+    return this.#state.reader.current.fullRows.size > 0;
+  }
+
+  /**
+   * Long keys with the same first 950 bytes share one row, which is read and written as a whole (folded-keys.ts). Returns
+   * false if the key is new and its row is too large for another key.
+   */
+  hasRoomFor(keyText: string): boolean {
+    const { reader } = this.#state;
+    const isFull = () => reader.current.fullRows.has(rowNameOf(keyText));
+    // The lookup measures the row again, which matters after keys were deleted from it.
+    return !isFull() || reader.current.get(keyText) !== undefined || !isFull();
   }
 
   /** The most that one long command has added to `overlayBytes`. */

@@ -10,7 +10,7 @@
 import { copyRange, latin1Bytes, writeLatin1 } from "../base/bytes.ts";
 import { writeVarint } from "../base/varint.ts";
 import { type Backend, type ScanRange, scanRows, type WriteBatch } from "../storage/backend.ts";
-import { afterRow, isFolded, rowBound, rowNameOf } from "./folded-keys.ts";
+import { afterRow, isFolded, pageBytesMax, rowBound, rowNameOf } from "./folded-keys.ts";
 import type { KeySpan } from "./key-span.ts";
 import {
   compareRevisions,
@@ -93,14 +93,16 @@ export class VersionsTable {
     let rows = 0;
     let lastName = "";
     let isComplete = true;
+    let bytes = 0;
     this.#backend.scan("versions", rowsOf({ start, end }), (rowKey, row) => {
       const name = nameOfRow(rowKey);
       // A page holds all rows of a name or none.
-      if (rows++ >= limit && name !== lastName) {
+      if ((rows++ >= limit || bytes >= pageBytesMax) && name !== lastName) {
         isComplete = false;
         return false;
       }
       lastName = name;
+      if (Number.isFinite(limit)) bytes += row.length;
       if (mainOfKey(rowKey, rowKey.length - revisionKeyBytes) > main) return undefined;
       for (const { key, versions } of readSections(name, row)) {
         if (key < start || (end !== undefined && key >= end)) continue;
@@ -123,10 +125,12 @@ export class VersionsTable {
   /** The name of the first of the last `limit` rows of `span`; undefined when there are fewer. */
   startOfLast(span: KeySpan, limit: number): string | undefined {
     let rows = 0;
+    let bytes = 0;
     let start: string | undefined;
-    this.#backend.scanKeys("versions", { ...rowsOf(span), limit, reverse: true }, (rowKey) => {
-      if (++rows === limit) start = nameOfRow(rowKey);
-      return undefined;
+    this.#backend.scan("versions", { ...rowsOf(span), limit, reverse: true }, (rowKey, row) => {
+      bytes += row.length;
+      if (++rows === limit || bytes >= pageBytesMax) start = nameOfRow(rowKey);
+      return start === undefined;
     });
     return start;
   }

@@ -88,7 +88,8 @@ export class Housekeeping {
     this.#rush.afterApply();
     // A flush that failed is tried again by the tick: not at once, and not for every batch.
     const isDue = this.#isMuchToFlush() && !this.disk.hasFlushFailed;
-    if (this.#isFlushOwed || (isDue && !this.#rush.holdsFlush)) this.#flush();
+    const isAwaited = this.#store.isBacklogged && !this.disk.hasFlushFailed;
+    if (this.#isFlushOwed || isAwaited || (isDue && !this.#rush.holdsFlush)) this.#flush();
     if (this.#store.compactRevision !== this.#compactRevision) {
       this.#compactRevision = this.#store.compactRevision;
       this.#compaction.begin();

@@ -4,7 +4,6 @@
 
 import { StatusError } from "../base/status.ts";
 import type { Clock } from "../io/clock.ts";
-import { Pace } from "../io/pace.ts";
 import { type LeaseTimes, type Lessor, RenewResult } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
 import { EtcdErrors, toStatusError } from "../wire/errors.ts";
@@ -67,7 +66,7 @@ export class LeaseCalls {
     if (!lessor.isPrimary) throw toStatusError(EtcdErrors.leaderChanged);
     const times = lessor.timeToLive(id, clock.now());
     if (!times || !withKeys) return times;
-    return { ...times, keys: await new Pace(clock).run(lessor.keysInOrder(id)) };
+    return { ...times, keys: lessor.keysOf(id) };
   }
 
   async #renewHere(id: bigint): Promise<number> {

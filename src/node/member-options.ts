@@ -27,6 +27,8 @@ export interface MemberOptions
   readonly leaseCheckpointIntervalMs: number;
   /** As in StoreOptions. */
   readonly stepKeys?: number | undefined;
+  /** As in StoreOptions. The default is the size of this process's heap. */
+  readonly heapBytes?: number | undefined;
   /** Give free space back at the start when it is at least this; 0 or absent: never. */
   readonly bootstrapDefragBytes?: number;
   /** Where the log lies; in the data directory when absent. */

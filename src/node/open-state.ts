@@ -5,9 +5,10 @@
 import { join } from "node:path";
 import { latin1Bytes } from "../base/bytes.ts";
 import { Status, StatusError } from "../base/status.ts";
+import { oldHeapBytes } from "../io/heap-size.ts";
 import { withFile } from "../io/with-file.ts";
 import { readMarks } from "../mvcc/export.ts";
-import { Store } from "../mvcc/store.ts";
+import { Store, type StoreOptions } from "../mvcc/store.ts";
 import type { Entry, HardState } from "../raft/types.ts";
 import type { Backend } from "../storage/backend.ts";
 import type { DatabaseFiles } from "../storage/database-files.ts";
@@ -189,8 +190,7 @@ async function restartedState(
   backend: Backend,
   { wal, recovered }: OpenedLog,
 ): Promise<OpenedState> {
-  const { compactionBatchLimit, stepKeys } = options;
-  const store = Store.open({ compactionBatchLimit, stepKeys }, { backend });
+  const store = Store.open(storeOptionsOf(options), { backend });
   const applied = { ...appliedOf(backend) };
   if (applied.term === 0 && applied.index > 0) {
     // etcd 3.4 has it in the log alone.
@@ -231,7 +231,7 @@ function atLeast(hardState: HardState, commit: number): HardState {
 }
 
 function newState(
-  { compactionBatchLimit, stepKeys }: MemberOptions,
+  options: MemberOptions,
   beginning: Beginning,
   databases: DatabaseFiles,
   backend: Backend,
@@ -241,7 +241,7 @@ function newState(
     memberId: beginning.memberId,
     clusterId: beginning.clusterId,
     databases,
-    store: Store.open({ compactionBatchLimit, stepKeys }, { backend }),
+    store: Store.open(storeOptionsOf(options), { backend }),
     log,
     hardState: noState,
     applied: { index: 0, term: 0 },
@@ -309,4 +309,12 @@ function openLog(
 ): Promise<OpenedLog> {
   const from = { index, term: term || undefined };
   return Wal.open({ folder, from, segmentBytes, keptSegments }, { disk });
+}
+
+function storeOptionsOf({
+  compactionBatchLimit,
+  stepKeys,
+  heapBytes,
+}: MemberOptions): StoreOptions {
+  return { compactionBatchLimit, stepKeys, heapBytes: heapBytes ?? oldHeapBytes() };
 }

@@ -2,12 +2,12 @@
 // leases at the leader, hashes. The pages and their formats are etcd's, so either side may be etcd.
 
 import { Status, StatusError } from "../base/status.ts";
+import { FieldReader } from "../base/varint.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../wire/errors.ts";
-import { LeaseInternalRequest, LeaseInternalResponse } from "../wire/generated/lease.ts";
+import { LeaseInternalRequest } from "../wire/generated/lease.ts";
 import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
-  type LeaseTimeToLiveResponse,
   type Member,
 } from "../wire/generated/rpc.ts";
 import { parseMembers } from "../wire/member-json.ts";
@@ -24,6 +24,13 @@ export interface RemoteVersions {
   readonly server: string;
   /** "not_decided" at first. */
   readonly cluster: string;
+}
+
+export interface RemoteLeaseTimes {
+  readonly ttl: number;
+  readonly grantedTtl: number;
+  /** Latin1 strings, decoded during iteration because there may be millions. */
+  readonly keys: Iterable<string>;
 }
 
 export interface RemoteHash {
@@ -56,12 +63,15 @@ export interface PeerClient {
     id: bigint,
     withKeys: boolean,
     timeoutMs: number,
-  ): Promise<LeaseTimeToLiveResponse>;
+  ): Promise<RemoteLeaseTimes>;
   /** The hash of the other's history up to `revision`; 0: up to its newest. */
   hashKv(url: string, clusterId: bigint, revision: number, timeoutMs: number): Promise<RemoteHash>;
 }
 
-const leaseReplyBytesMax = 100 * 1024 * 1024;
+/** The reply lists the keys of a lease, and the client's reply may be this long. */
+const leaseReplyBytesMax = 2 ** 31 - 1;
+/** Field numbers of LeaseTimeToLiveResponse. */
+const TimesField = { id: 2, ttl: 3, grantedTtl: 4, keys: 5 } as const;
 const protobuf = { "content-type": "application/protobuf" };
 
 /** A refusal that says nothing about the request: ask again, perhaps another member. */
@@ -129,9 +139,9 @@ export class HttpPeerClient implements PeerClient {
       LeaseTimeToLiveRequest: { ID: id, keys: withKeys },
     }).finish();
     const reply = await this.#postLease(url, "/leases/internal", body, timeoutMs);
-    const answer = LeaseInternalResponse.decode(reply.body).LeaseTimeToLiveResponse;
-    if (answer?.ID !== id) throw refused(reply, "another lease was looked up");
-    return answer;
+    const { answeredId, ...times } = readLeaseTimes(reply.body);
+    if (answeredId !== id) throw refused(reply, "another lease was looked up");
+    return times;
   }
 
   async hashKv(url: string, clusterId: bigint, revision: number, timeoutMs: number) {
@@ -200,6 +210,28 @@ export async function firstAnswer<Answer>(
     }
   }
   throw last;
+}
+
+/** Reads a LeaseInternalResponse, whose only field is a LeaseTimeToLiveResponse. */
+function readLeaseTimes(body: Buffer): RemoteLeaseTimes & { readonly answeredId: bigint } {
+  const outer = new FieldReader(body);
+  while (outer.next() && outer.field !== 1);
+  const fields = () => new FieldReader(body, outer.valueStart, outer.valueEnd);
+  let [answeredId, ttl, grantedTtl] = [0n, 0, 0];
+  for (const reader = fields(); reader.next(); ) {
+    if (reader.field === TimesField.id) answeredId = reader.int64Big();
+    else if (reader.field === TimesField.ttl) ttl = reader.int64();
+    else if (reader.field === TimesField.grantedTtl) grantedTtl = reader.int64();
+  }
+  const keys = {
+    *[Symbol.iterator]() {
+      for (const reader = fields(); reader.next(); ) {
+        if (reader.field === TimesField.keys)
+          yield body.latin1Slice(reader.valueStart, reader.valueEnd);
+      }
+    },
+  };
+  return { answeredId, ttl, grantedTtl, keys };
 }
 
 function refused(reply: PeerReply, what: string): StatusError {

@@ -50,6 +50,28 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     await rm(folder, { recursive: true, force: true });
   });
 
+  it("commits appended parts atomically and in order, and produces them against the previous state", async () => {
+    await backend.commit(put(["a", "old"]));
+    const parts = function* (fails: boolean) {
+      for (let i = 100; i < 400; i++) yield put([`k${i}`, rows(backend).join()]);
+      yield put(["b", "appended"], ["k100", "later"]);
+      if (fails) throw new Error("the last part failed");
+    };
+    const [failing, batch] = [put(["b", "own"]), put(["b", "own"])];
+    failing.append(() => parts(true));
+    await expect(backend.commit(failing)).rejects.toThrow();
+    expect(rows(backend)).toEqual(["a=old"]);
+    batch.append(() => parts(false));
+    await backend.commit(batch);
+    expect(rows(backend)).toHaveLength(302);
+    expect(rows(backend, { limit: 4 })).toEqual([
+      "a=old",
+      "b=appended",
+      "k100=later",
+      "k101=a=old",
+    ]);
+  });
+
   it("gives the same rows before, while and after it is defragmented", async () => {
     const model = new Map<string, string>();
     const commits: Promise<void>[] = [];

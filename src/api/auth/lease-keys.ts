@@ -22,7 +22,7 @@ export async function checkLeasesReadable(
   const { revision } = auth;
   let looked = 0;
   for (const id of ids) {
-    for (const key of lessor.keysOf(id) ?? []) {
+    for (const key of lessor.keysOf(id)) {
       const refusal = auth.checkRangeText(asker, key);
       if (refusal) throw toStatusError(refusal);
       looked++;

@@ -21,11 +21,16 @@ export class Garbage {
     if (this.#unsorted.push(location) === runLength) this.#endRun();
   }
 
+  /** All versions in revision order. Nothing may be added afterwards. */
+  inOrder(): Generator<Location, undefined> {
+    this.#endRun();
+    return mergeSorted(this.#runs.map(readRun), byRevision);
+  }
+
   /** For each chunk, in order, its dead versions, in order. */
   *byChunk(): Generator<readonly Location[]> {
-    this.#endRun();
     let dead: Location[] = [];
-    for (const location of mergeSorted(this.#runs.map(readRun), byRevision)) {
+    for (const location of this.inOrder()) {
       const first = dead[0] ?? location;
       if (first.chunkMain !== location.chunkMain || first.chunkSub !== location.chunkSub) {
         yield dead;

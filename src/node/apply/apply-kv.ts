@@ -18,13 +18,19 @@ import type { AuthGate } from "./auth-gate.ts";
 import { decodeTxn, promptTxnBytes } from "./decode-txn.ts";
 import { runFlatTxn } from "./flat-txn-run.ts";
 import { type Applying, afterCheck, isUnfinished, type Outcome } from "./outcome.ts";
-import { replyBytesMax } from "./packed-key-values.ts";
-import { TxnRun } from "./txn.ts";
+import { type ReplyOverflow, TxnRun } from "./txn.ts";
 import { writeResponse } from "./txn-result.ts";
 
-const appliedWithoutReply: EtcdError = {
-  code: Status.RESOURCE_EXHAUSTED,
-  message: "portal: the request was carried out, but its reply is over 2 GiB and can not be sent",
+const appliedWithoutReply: Readonly<Record<ReplyOverflow, EtcdError>> = {
+  size: {
+    code: Status.RESOURCE_EXHAUSTED,
+    message: "portal: the request was carried out, but its reply is over 2 GiB and can not be sent",
+  },
+  sort: {
+    code: Status.RESOURCE_EXHAUSTED,
+    message:
+      "portal: the request was carried out, but one of its ranges is too large to sort; give that range a limit",
+  },
 };
 
 export class KvApplier {
@@ -33,6 +39,7 @@ export class KvApplier {
   readonly #gate: AuthGate;
   readonly #header: HeaderEncoder;
   readonly #writer: ReplyWriter;
+  readonly #needsReply: () => boolean;
   readonly #put = new PutView();
   readonly #flatTxn = new FlatTxnView();
   readonly #kv = new KeyValueView();
@@ -43,12 +50,14 @@ export class KvApplier {
     gate: AuthGate,
     header: HeaderEncoder,
     writer: ReplyWriter,
+    needsReply: () => boolean,
   ) {
     this.#store = store;
     this.#lessor = lessor;
     this.#gate = gate;
     this.#header = header;
     this.#writer = writer;
+    this.#needsReply = needsReply;
   }
 
   put(source: Buffer, start: number, end: number, term: number): Applying {
@@ -139,18 +148,18 @@ export class KvApplier {
 
   *#run(request: TxnRequest | DeleteRangeRequest, term: number): Steps<Outcome> {
     const txn = this.#store.begin();
-    const run = new TxnRun(this.#store, this.#lessor, txn);
+    const run = new TxnRun(this.#store, this.#lessor, txn, this.#needsReply());
     const result = yield* "compare" in request ? run.run(request) : run.deleteRange(request);
     if (!("kind" in result)) {
       txn.end();
       return result;
     }
-    const fits = run.replyBytes <= replyBytesMax;
-    const copying = fits && writeResponse(this.#writer, this.#header, txn.revision, term, result);
+    const copying =
+      run.buildsReply && writeResponse(this.#writer, this.#header, txn.revision, term, result);
     if (copying) yield* copying;
     const ending = this.#end(txn);
     if (ending) yield* ending;
-    return fits ? undefined : appliedWithoutReply;
+    return run.overflow && appliedWithoutReply[run.overflow];
   }
 
   /** In steps where watchers have much to prepare. */

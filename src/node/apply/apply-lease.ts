@@ -67,11 +67,11 @@ export class LeaseApplier {
 
   revoke(source: Buffer, start: number, end: number, term: number): Applying {
     const ID = revokedId(source, start, end);
-    const keys = this.#lessor.keysOf(ID);
-    if (!keys) return EtcdErrors.leaseNotFound;
+    if (!this.#lessor.has(ID)) return EtcdErrors.leaseNotFound;
     const check = this.#gate.leaseRevoke(ID);
     if (isUnfinished(check)) return afterCheck(this.#store, check, () => this.#revoke(ID, term));
-    return check ?? (keys.size > 1 ? this.#revoke(ID, term) : this.#revokeAtOnce(ID, keys, term));
+    if (check) return check;
+    return this.#lessor.keyCount(ID) > 1 ? this.#revoke(ID, term) : this.#revokeAtOnce(ID, term);
   }
 
   /** For the first entry of a term. */
@@ -101,8 +101,9 @@ export class LeaseApplier {
   }
 
   /** Most leases have one key, and many thousands may end together. */
-  #revokeAtOnce(id: bigint, keys: ReadonlySet<string>, term: number): undefined {
+  #revokeAtOnce(id: bigint, term: number): undefined {
     const txn = this.#store.begin();
+    const keys = this.#lessor.keysOf(id);
     this.#lessor.revoke(id);
     for (const key of keys) txn.deleteKey(key);
     txn.end();
@@ -112,7 +113,7 @@ export class LeaseApplier {
   *#revoke(id: bigint, term: number): Steps<undefined> {
     const store = this.#store;
     const txn = store.begin();
-    yield* txn.deleteKeysInSteps(yield* this.#lessor.keysInOrder(id));
+    yield* txn.deleteKeysInSteps(this.#lessor.keysOf(id));
     const announcing = store.announce();
     if (announcing) yield* announcing;
     this.#lessor.revoke(id);

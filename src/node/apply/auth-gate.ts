@@ -135,17 +135,17 @@ export function checkLease(
   asker: AuthInfo | undefined,
   id: bigint,
 ): Applying {
-  const keys = lessor.keysOf(id);
-  if (keys === undefined || keys.size === 0) return undefined;
+  const keyCount = lessor.keyCount(id);
+  if (keyCount === 0) return undefined;
   if (auth.checkAdmin(asker) === undefined) return undefined;
   const permissions = auth.permissionsOf(asker ?? nobody);
   if (lessor.isVouched(id, permissions)) return auth.checkRevision(asker);
   // Mostly one permission covers them all, and then their number does not matter.
-  const { lowestKey = "", highestKey = "" } = lessor.boundsOf(id) ?? {};
+  const [lowestKey, highestKey] = lessor.boundsOf(id);
   if (permissions.writes.hasRange(lowestKey, keyAfter(highestKey)))
     return auth.checkRevision(asker);
   const steps = checkEachKey(auth, lessor, asker, id);
-  return keys.size < checksPerStep ? finish(steps) : steps;
+  return keyCount < checksPerStep ? finish(steps) : steps;
 }
 
 function* checkEachKey(
@@ -155,7 +155,7 @@ function* checkEachKey(
   id: bigint,
 ): Steps<Outcome> {
   let looked = 0;
-  for (const key of lessor.keysOf(id) ?? []) {
+  for (const key of lessor.keysOf(id)) {
     const refusal = auth.checkPutText(asker, key);
     if (refusal) return refusal;
     if (++looked % checksPerStep === 0) yield;

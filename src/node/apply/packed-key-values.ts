@@ -9,8 +9,8 @@ import { bytesFieldSize } from "../../wire/reply-writer.ts";
 /** Tags of RangeResponse.kvs and DeleteRangeResponse.prev_kvs. */
 export const KeyValuesTag = { range: 0x12, deleted: 0x1a } as const;
 
-/** The longest message that gRPC clients can take. */
-export const replyBytesMax = 2 ** 31 - 1;
+/** gRPC clients take messages below 2 GiB. The margin is for the reply's header and the framing. */
+export const replyBytesMax = 2 ** 31 - 1024;
 const partBytesMax = 256 * 1024;
 
 export class PackedKeyValues {

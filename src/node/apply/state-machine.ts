@@ -106,6 +106,8 @@ export class StateMachine {
   /** Of the request in the entry that was applied last, as in request-id.ts; 0 and 0 when it had none. */
   idPrefix = 0;
   idCounter = 0;
+  /** Whether a client of this member waits for the reply to a request. If none does, a large reply is not built. */
+  isAwaited: (idPrefix: number, idCounter: number) => boolean = () => true;
   /** Of the last applied entry; stored with it. */
   #appliedTerm: number;
 
@@ -124,7 +126,8 @@ export class StateMachine {
     const gate = new AuthGate(auth, lessor);
     this.#gate = gate;
     this.#auth = auth;
-    this.#kv = new KvApplier(store, lessor, gate, header, this.writer);
+    const needsReply = () => this.isAwaited(this.idPrefix, this.idCounter);
+    this.#kv = new KvApplier(store, lessor, gate, header, this.writer, needsReply);
     this.#lease = new LeaseApplier(store, lessor, gate, header, this.writer, now);
     this.#authCommands = new AuthApplier(auth, store, header, this.writer);
   }

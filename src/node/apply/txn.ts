@@ -1,6 +1,10 @@
 // Runs one transaction, in steps: evaluates the compares of every level against the state before the whole
 // transaction, checks the operations of the branches that will run, then runs them. What is refused is
 // refused before anything changed. One that only reads sees the state at its start, whatever is written meanwhile.
+//
+// The writes never depend on the reply. When no client waits for the reply, or once it has outgrown a limit, the
+// remaining ranges and previous values are skipped and the writes continue. Members therefore reach the same state
+// although their limits differ.
 
 import { assert } from "../../base/assert.ts";
 import { asBuffer } from "../../base/bytes.ts";
@@ -36,6 +40,13 @@ interface Plan {
 /** An operation costs about as much as passing so many keys of a range, and one more for so many bytes. */
 export const keysPerOperation = 4;
 const bytesPerKey = 512;
+/** Upper bound of what one operation adds to a reply beside its KeyValues. */
+const responseOverheadBytes = 48;
+/** Sorting by anything but the key keeps the rows on the heap. */
+const sortHeapShare = 1 / 4;
+
+/** The limit that a reply has outgrown: its size, or the memory for sorting one of its ranges. */
+export type ReplyOverflow = "size" | "sort";
 
 export class TxnRun {
   readonly #store: Store;
@@ -48,16 +59,29 @@ export class TxnRun {
   #packedBytes = 0;
   #packing: PackedKeyValues | undefined;
   #scan: RangeScan | undefined;
+  readonly #needsReply: boolean;
+  #isSortTooLarge = false;
 
   /** Without `txn` it may only read. Then its steps throw a StatusError when the history that they need is gone. */
-  constructor(store: Store, lessor: Lessor, txn?: WriteTxn) {
+  constructor(store: Store, lessor: Lessor, txn?: WriteTxn, needsReply = true) {
+    this.#needsReply = needsReply;
     this.#store = store;
     this.#lessor = lessor;
     this.#txn = txn;
     this.#start = store.point;
   }
 
-  /** Of the KeyValues in the answers so far. Beyond `replyBytesMax` the result is incomplete. */
+  get overflow(): ReplyOverflow | undefined {
+    if (this.#isSortTooLarge) return "sort";
+    return this.replyBytes > replyBytesMax ? "size" : undefined;
+  }
+
+  /** If this is false, the result is incomplete and must not be encoded. */
+  get buildsReply(): boolean {
+    return this.#needsReply && this.overflow === undefined;
+  }
+
+  /** Upper bound of the size of the responses so far. */
   get replyBytes(): number {
     return this.#packedBytes + (this.#packing?.bytes ?? 0);
   }
@@ -74,7 +98,7 @@ export class TxnRun {
 
   *deleteRange({ key, rangeEnd, prevKv }: DeleteRangeRequest): Steps<OperationResult> {
     const txn = this.#txn as WriteTxn;
-    const previous = prevKv ? this.#pack(KeyValuesTag.deleted) : undefined;
+    const previous = prevKv && this.buildsReply ? this.#pack(KeyValuesTag.deleted) : undefined;
     const deleted = yield* txn.deleteInSteps(asBuffer(key), rangeEndOf(rangeEnd), previous?.add);
     this.#work += deleted + (previous?.bytes ?? 0) / bytesPerKey;
     return { kind: "delete", revision: txn.revision, deleted, previous };
@@ -154,6 +178,7 @@ export class TxnRun {
     const responses: OperationResult[] = [];
     for (let i = 0; i < operations.length; i++) {
       const { request } = operations[i] as RequestOp;
+      this.#packedBytes += responseOverheadBytes;
       switch (request?.$case) {
         case "requestPut":
           responses.push(this.#put(request.value));
@@ -162,7 +187,7 @@ export class TxnRun {
           responses.push(yield* this.deleteRange(request.value));
           break;
         case "requestRange":
-          responses.push(yield* this.#range(request.value));
+          if (this.buildsReply) responses.push(yield* this.#range(request.value));
           break;
         default:
           responses.push(yield* this.#execute(nested[i] as Plan));
@@ -174,7 +199,7 @@ export class TxnRun {
 
   #put(request: PutRequest): OperationResult {
     const txn = this.#txn as WriteTxn;
-    const previous = runPut(txn, request);
+    const previous = runPut(txn, request, request.prevKv && this.buildsReply);
     // It has read a value, of whatever size.
     if (request.ignoreValue || request.ignoreLease) this.#work += this.#store.stepKeys;
     if (previous) {
@@ -188,7 +213,14 @@ export class TxnRun {
     const point = this.#txn ? this.#store.point : this.#start;
     const scan = this.#scanOf(rangeOptionsOf(request), point);
     const kvs = this.#pack(KeyValuesTag.range);
-    throwOn(yield* scan.read(kvs.add));
+    const steps = scan.read(kvs.add);
+    while (this.buildsReply) {
+      const step = steps.next();
+      throwOn(step.value);
+      if (step.done) break;
+      this.#isSortTooLarge = scan.heldBytes > this.#store.heapBytes * sortHeapShare;
+      yield;
+    }
     this.#work += scan.count + kvs.bytes / bytesPerKey;
     return { kind: "range", revision: point.revision, kvs, more: scan.more, count: scan.count };
   }
@@ -219,7 +251,11 @@ function throwOn(failure: RangeFailure | undefined): void {
   if (failure) throw toStatusError(rangeErrorOf(failure));
 }
 
-function runPut(txn: WriteTxn, request: PutRequest): Uint8Array | undefined {
+function runPut(
+  txn: WriteTxn,
+  request: PutRequest,
+  needsPrevious: boolean,
+): Uint8Array | undefined {
   const key = asBuffer(request.key);
   let { value, lease } = request;
   if (request.ignoreValue || request.ignoreLease) {
@@ -231,5 +267,5 @@ function runPut(txn: WriteTxn, request: PutRequest): Uint8Array | undefined {
       if (request.ignoreLease) lease = old.lease;
     }
   }
-  return txn.put(key, value, lease, request.prevKv);
+  return txn.put(key, value, lease, needsPrevious);
 }

@@ -1,6 +1,9 @@
 // Applies committed entries, in order and each once, and tells who proposed them. What takes long, one entry or many,
 // is done in slices with a turn of the event loop between them: the core goes on, and reads see the state after the last
 // whole entry. The core hands out no more entries than its own bound before it hears that they are applied.
+//
+// A short entry can change many keys, so that bound does not limit memory. While the store is backlogged, the applier
+// waits between two entries until a flush has made room. This also holds on followers and during the replay at startup.
 
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
@@ -47,6 +50,7 @@ const entriesPerLook = 64;
 const heldFromMs = 20;
 const holdMsMax = 1000;
 const holdLookMs = 1;
+const backlogLookMs = 5;
 
 export class Applier {
   /** Of the last entry that is applied. */
@@ -69,6 +73,8 @@ export class Applier {
     this.#pauseMs = options.applyPauseMs;
     this.#parts = parts;
     this.index = parts.store.consistentIndex;
+    parts.stateMachine.isAwaited = (idPrefix, idCounter) =>
+      parts.proposals.has(idPrefix, idCounter);
   }
 
   get isIdle(): boolean {
@@ -101,7 +107,7 @@ export class Applier {
       this.#runSteps(this.#steps);
     } else {
       metrics.applyTimes.begin(nowMs);
-      this.#applySome(entries);
+      if (!this.#parts.store.isBacklogged) this.#applySome(entries);
     }
     if (!this.#steps) {
       metrics.applyTimes.end(clock.now());
@@ -117,7 +123,7 @@ export class Applier {
   }
 
   #applySome(entries: readonly Entry[]): void {
-    const { stateMachine, raw } = this.#parts;
+    const { stateMachine, raw, store } = this.#parts;
     const { term } = raw;
     while (this.#at < entries.length) {
       const entry = entries[this.#at] as Entry;
@@ -127,7 +133,7 @@ export class Applier {
       else this.#conclude(applying);
       if (this.#steps) return;
       const looks = applying !== undefined || this.#at % entriesPerLook === 0;
-      if (looks && this.#isTimeUp()) return;
+      if (looks && (this.#isTimeUp() || store.isBacklogged)) return;
     }
   }
 
@@ -175,13 +181,14 @@ export class Applier {
 
   /** Not by `Pace.rest`: a usual batch must cost no promise, and a paused entry must be hidden before anybody else runs. */
   #askForTurn(): void {
-    const { clock, guard } = this.#parts;
+    const { clock, guard, store } = this.#parts;
     const pausedMs = clock.now();
     const slice = () => {
       const ms = this.#steps ? sliceMsAfter(clock.now() - pausedMs, sliceMsMin) : sliceMsMax;
       this.#runSlice(Math.min(sliceMsMax, ms));
     };
-    const pauseMs = this.#pauseMs ?? (this.#isHeld() ? holdLookMs : undefined);
+    let pauseMs = this.#pauseMs ?? (this.#isHeld() ? holdLookMs : undefined);
+    if (!this.#steps && store.isBacklogged) pauseMs = backlogLookMs;
     if (pauseMs === undefined) setImmediate(guard, slice);
     else clock.setTimer(pauseMs, () => guard(slice));
   }

@@ -165,6 +165,12 @@ export class Proposals {
     return proposer;
   }
 
+  /** Whether `take` would find a proposer. */
+  has(idPrefix: number, counter: number): boolean {
+    if (idPrefix !== this.#ids.prefix || this.#pending === 0) return false;
+    return this.#awaited[this.#search(counter)]?.counter === counter;
+  }
+
   /** Refuses all that began at `startedMs` or before. What still waits will never be applied; the rest may be. */
   endOlderThan(startedMs: number, refusalOf: (startedMs: number) => EtcdError): void {
     this.#waiting = this.#waiting.filter((proposal) => proposal.startedMs > startedMs);

@@ -1,7 +1,6 @@
 // The replica's calls to other members, over HTTP: each member may have several peer URLs, and the first
 // that answers counts.
 
-import { asBuffer } from "../../base/bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { LeaseTimes } from "../../lease/lessor.ts";
 import { firstAnswer, type PeerClient } from "../../peer/peer-client.ts";
@@ -30,14 +29,9 @@ export class RemoteMembers implements PeerCalls {
     timeoutMs: number,
   ): Promise<LeaseTimes | undefined> {
     try {
-      const answer = await firstAnswer(urls, (url) =>
+      return await firstAnswer(urls, (url) =>
         this.#client.leaseTimeToLive(url, id, withKeys, timeoutMs),
       );
-      return {
-        ttl: answer.TTL,
-        grantedTtl: answer.grantedTTL,
-        keys: answer.keys.map((key) => asBuffer(key).latin1Slice(0, key.length)),
-      };
     } catch (error) {
       if (error instanceof StatusError && error.code === Status.NOT_FOUND) return undefined;
       throw asStatusError(error);

@@ -141,7 +141,7 @@ function rowsOf(backend: Backend, table: Parameters<Backend["scan"]>[0]): [strin
 function leasesOf(backend: Backend): unknown {
   const rows = { stage: () => {} };
   const lessor = new Lessor({ minTtlSeconds: 1 }, { rows, backend, readClocks });
-  return lessor.leases().map((id) => [id, lessor.timeToLive(id, 0), lessor.keysOf(id)]);
+  return lessor.leases().map((id) => [id, lessor.timeToLive(id, 0), [...lessor.keysOf(id)]]);
 }
 
 /** Tables that must come out as they went in; where history lies in its chunks may differ. */

@@ -5,8 +5,8 @@ const ids = Array.from({ length: 3000 }, (_, i) => (BigInt(i) - 1000n) * 2n ** 5
 
 test.each([
   ["after the last", {}, true],
-  ["meanwhile when memory is short", { flushBytes: 200_000 }, false],
-  ["meanwhile when the quota is near", { quotaBytes: 3_500_000 }, false],
+  ["meanwhile when memory is short", { flushBytes: 80_000 }, false],
+  ["meanwhile when the quota is near", { quotaBytes: 1_900_000 }, false],
 ])("thousands of leases end in one tick, and are flushed %s", async (_, options, waits) => {
   const world = new MemberWorld(1, { maxPendingProposals: 10_000, ...options });
   const { store, lessor } = await world.open();

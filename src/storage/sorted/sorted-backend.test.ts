@@ -81,6 +81,20 @@ test("what is deleted is not in use at once, and a thread gives it back to the d
   expect(countRows(backend)).toBe(100);
 });
 
+test("a large commit is cut into files of bounded size that form one run and survive a restart", async () => {
+  const { databases, backend } = await inMemory({ segmentBytes: 200_000, freshFiles: 100 });
+  await write(backend, 0, 2000, 1000);
+  const [run, ...others] = backend.versions.current.history;
+  expect(others).toEqual([]);
+  expect(Math.max(...(run?.segments ?? []).map(({ fileBytes }) => fileBytes))).toBeLessThan(
+    400_000,
+  );
+  await backend.close();
+  const reopened = await databases.open("/m/db");
+  onTestFinished(() => reopened.close());
+  expect(countRows(reopened)).toBe(2000);
+});
+
 test("when a series of deletes has ended, its last ones are given back too", async () => {
   const { backend } = await inMemory({ smallBytes: 1024 });
   await write(backend, 0, 2000, 1000);
