@@ -52,6 +52,8 @@ export class WatchHub {
   deliveredEvents = 0;
   /** Responses handed to sinks by `flush` since the start: what consumers pay for. */
   liveResponses = 0;
+  /** Bytes of events that sinks have taken from `catchUp` since the start. */
+  caughtUpBytes = 0;
 
   readonly #history: EventHistory;
   readonly #limits: WatchHubLimits;
@@ -369,6 +371,7 @@ export class WatchHub {
         }
         this.deliveredEvents += run.count - from;
         bytes = run.sizeBytes - run.startOf(from);
+        this.caughtUpBytes += bytes;
       }
     }
     if (watcher.state !== "ready") return bytes; // the sink has cancelled it

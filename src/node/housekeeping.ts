@@ -1,12 +1,9 @@
 // What a member does beside commands, in bounded pieces between them: flushing the store and letting
-// go of the log behind it, compaction steps, ending leases, serving watchers that are behind.
+// go of the log behind it, compaction steps, ending leases.
 
-import { failpoints } from "../base/failpoint.ts";
 import type { Clock } from "../io/clock.ts";
 import { Pace } from "../io/pace.ts";
 import type { Store } from "../mvcc/store.ts";
-import { responsesPerFlush, type WatchHub } from "../mvcc/watch-hub.ts";
-import { unlessDamaged } from "../storage/errors.ts";
 import { WalRefusedError } from "../wal/errors.ts";
 import { AlarmRequest } from "../wire/generated/rpc.ts";
 import { AlarmType } from "./apply/alarm-set.ts";
@@ -25,10 +22,6 @@ import { LogRelease } from "./upkeep/log-release.ts";
 /** About 6 ms of work for the main thread. */
 const flushKeysMax = 4000;
 
-/** After a delivery of live events: about what a response costs its reader. */
-const watchPauseMsPerResponse = 0.01;
-const watchPauseMsMax = 10;
-
 /** What housekeeping needs of the replica that it serves. */
 type HousekeptReplica = Pick<Replica, "memberId" | "propose" | "proposeAsync"> & {
   readonly appliedIndex: number;
@@ -44,7 +37,7 @@ export class Housekeeping {
   readonly #store: Store;
   readonly #leases: LeaseUpkeep;
   readonly #rush: LeaseRush;
-  readonly #watchHub: WatchHub;
+  readonly #delivery: ReplicaParts["delivery"];
   readonly #metrics: MemberMetrics;
   readonly #stateMachine: StateMachine;
   #flushing: Promise<void> | undefined;
@@ -53,9 +46,6 @@ export class Housekeeping {
   #flushedMs = Number.NEGATIVE_INFINITY;
   #compactRevision: number;
   readonly #compaction: CompactionPacer;
-  readonly #watchWork = () => unlessDamaged(() => this.#serveWatchers());
-  #watchWorkQueued = false;
-  #watchPauseEndMs = 0;
   #noSpaceRaised = false;
   #stopped = false;
 
@@ -70,12 +60,11 @@ export class Housekeeping {
     this.#compactRevision = parts.store.compactRevision;
     this.#leases = new LeaseUpkeep(replica, parts);
     this.#rush = new LeaseRush(options, parts);
-    this.#watchHub = parts.watchHub;
+    this.#delivery = parts.delivery;
     this.#metrics = parts.metrics;
     this.#stateMachine = parts.stateMachine;
     this.#compaction = new CompactionPacer(options, parts);
     this.#store.runSteps = (steps) => new Pace(parts.clock).run(steps);
-    this.#watchHub.onWork = () => this.#queueWatchWork();
   }
 
   start(): void {
@@ -130,7 +119,7 @@ export class Housekeeping {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#compaction.stop();
-    this.#watchHub.onWork = undefined;
+    this.#delivery.stop();
     await this.#flushing;
     if (!this.#store.dirty || this.#store.openTxn) return;
     // A database that fails does not keep the member from closing: the log holds it all.
@@ -202,38 +191,5 @@ export class Housekeeping {
     await this.#flushing;
     this.#flush();
     await this.#flushing;
-  }
-
-  /** After the replies of this batch are on their way, and again until every watcher has caught up. */
-  #queueWatchWork(): void {
-    if (this.#watchWorkQueued || this.#stopped) return;
-    this.#watchWorkQueued = true;
-    const delay = failpoints.beforeSendWatchResponse;
-    if (delay === undefined) setImmediate(this.#watchWork);
-    else void delay.reach().then(this.#watchWork);
-  }
-
-  /**
-   * Delivers what was published, unless the last delivery went to so many that its readers are still busy:
-   * what gathers meanwhile goes out as one response each, which costs them far less than many.
-   */
-  #serveWatchers(): void {
-    this.#watchWorkQueued = false;
-    if (this.#stopped) return;
-    const hub = this.#watchHub;
-    const nowMs = this.#clock.now();
-    if (!hub.needsFlush || nowMs >= this.#watchPauseEndMs) {
-      const before = hub.liveResponses;
-      hub.flush(responsesPerFlush);
-      const pauseMs = (hub.liveResponses - before) * watchPauseMsPerResponse;
-      if (!hub.needsFlush) this.#watchPauseEndMs = nowMs + Math.min(pauseMs, watchPauseMsMax);
-    }
-    if (hub.catchUp()) {
-      this.#queueWatchWork();
-    } else if (hub.needsFlush) {
-      this.#watchWorkQueued = true;
-      const waitMs = Math.max(0, this.#watchPauseEndMs - nowMs);
-      this.#clock.setTimer(waitMs, this.#watchWork, { unref: true });
-    }
   }
 }

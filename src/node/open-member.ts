@@ -24,6 +24,7 @@ import { MemberReplica } from "./replica.ts";
 import { MemberSnapshots } from "./snapshot/member-snapshots.ts";
 import { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
+import { WatchDelivery } from "./upkeep/watch-delivery.ts";
 
 export type { MemberDependencies, MemberOptions, TransportFacts } from "./member-options.ts";
 
@@ -156,6 +157,7 @@ function buildReplica(
       store,
       lessor,
       watchHub,
+      delivery: new WatchDelivery({ watchHub, clock, raw }),
       auth,
       membership,
       stateMachine,

@@ -18,6 +18,7 @@ import type { MemberMetrics } from "./member-metrics.ts";
 import type { Membership } from "./members/membership.ts";
 import type { PeerCalls } from "./members/peer-calls.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
+import type { WatchDelivery } from "./upkeep/watch-delivery.ts";
 
 export interface ReplicaOptions extends ApplierOptions {
   readonly clusterId: bigint;
@@ -69,6 +70,7 @@ export interface ReplicaParts {
   readonly store: Store;
   readonly lessor: Lessor;
   readonly watchHub: WatchHub;
+  readonly delivery: WatchDelivery;
   readonly auth: AuthStore;
   readonly membership: Membership;
   readonly stateMachine: StateMachine;

@@ -14,6 +14,7 @@ import type { Entry } from "../../raft/types.ts";
 import { isUnfinished, type Outcome } from "../apply/outcome.ts";
 import type { StateMachine } from "../apply/state-machine.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
+import type { WatchDelivery } from "../upkeep/watch-delivery.ts";
 import type { Proposals } from "./proposals.ts";
 
 export interface ApplierOptions {
@@ -28,6 +29,7 @@ export interface ApplierParts {
   readonly proposals: Proposals;
   readonly metrics: MemberMetrics;
   readonly raw: { readonly term: number };
+  readonly delivery: Pick<WatchDelivery, "admitsEntry">;
   /** After a slice that has ended between two entries. */
   onApplied(): void;
   /** Whether another member serves reads from before the entry at `index` while it works on that. */
@@ -123,11 +125,12 @@ export class Applier {
   }
 
   #applySome(entries: readonly Entry[]): void {
-    const { stateMachine, raw, store } = this.#parts;
+    const { stateMachine, raw, store, delivery } = this.#parts;
     const { term } = raw;
     while (this.#at < entries.length) {
       const entry = entries[this.#at] as Entry;
       assert(entry.index === this.index + 1, "an entry is out of order");
+      if (this.takesTurns && !delivery.admitsEntry(entry.index, entry.data.length)) return;
       const applying = stateMachine.apply(entry, term);
       if (isUnfinished(applying)) this.#runSteps(applying);
       else this.#conclude(applying);
