@@ -93,8 +93,9 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
   }
 
   onWritable(): void {
+    // A connection that always has replies to send, as a busy one has with TLS, is never drained completely.
+    if (this.output.pendingBytes < outputBytesMax) this.#session.onDrained();
     if (this.output.writing) return;
-    this.#session.onDrained();
     this.#ordered.onDrained();
     this.#settleSoon();
   }

@@ -11,7 +11,12 @@ import type { NativeSession } from "./native-session.ts";
 /** A listener with one client, which takes as much as `accepts` says and keeps what it got. */
 async function openPair(answer: (call: NativeCall) => void) {
   const clock = new ManualClock();
-  const client = { accepts: true, received: [] as Buffer[], handler: {} as ConnectionHandler };
+  const client = {
+    accepts: true,
+    drains: 0,
+    received: [] as Buffer[],
+    handler: {} as ConnectionHandler,
+  };
   const connection = {
     set handler(handler: ConnectionHandler) {
       client.handler = handler;
@@ -40,7 +45,9 @@ async function openPair(answer: (call: NativeCall) => void) {
     get: answer,
     request: answer,
     onAnswered() {},
-    onDrained() {},
+    onDrained() {
+      client.drains++;
+    },
     close() {},
   };
   const options = { payloadBytesMax: 1000, open: () => session };
@@ -79,4 +86,15 @@ test("who takes his time to read is not blamed for what the server has not read 
   await turn();
   expect(text().includes("did not come")).toBe(false);
   expect(text().length).toBeGreaterThan(4 << 20);
+});
+
+test("watches may continue on a connection that always has a reply to send", async () => {
+  const { client } = await openPair((call) => call.replyValue(undefined, 1));
+  client.accepts = false;
+  for (let i = 0; i < 2; i++) {
+    client.handler.onData(get);
+    await turn();
+  }
+  client.handler.onWritable();
+  expect([client.received.length, client.drains]).toEqual([2, 1]);
 });

@@ -28,7 +28,7 @@ export interface NativeSession {
   causeOf?(message: string): string | undefined;
   /** A call with `isCounted` has its answer. */
   onAnswered(call: NativeCall): void;
-  /** The client has taken everything that waited for it. */
+  /** The client has taken a write, and has room for more. */
   onDrained(): void;
   /** The connection is gone. Calls that are still under way may be answered; nobody hears it. */
   close(): void;
