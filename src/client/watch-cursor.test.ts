@@ -33,6 +33,19 @@ describe("WatchCursor", () => {
     }
   });
 
+  test("looks at each event of a revision in many fragments a constant number of times", () => {
+    const cursor = new WatchCursor(5);
+    let looks = 0;
+    const { kv } = event(5);
+    const counted = Object.defineProperty(event(5), "kv", {
+      get: () => (++looks ? kv : undefined),
+    });
+    const fragment = { ...response([], true), events: [counted] };
+    for (let i = 0; i < 1000; i++) expect(cursor.accept(fragment)).toBeUndefined();
+    expect(cursor.accept(response([5]))?.events).toHaveLength(1001);
+    expect(looks).toBeLessThan(5000);
+  });
+
   test("drops what was delivered before", () => {
     const cursor = new WatchCursor(5);
     expect(revisionsOf(cursor.accept(response([5, 6]))?.events ?? [])).toEqual([5, 6]);

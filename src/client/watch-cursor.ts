@@ -40,12 +40,12 @@ export class WatchCursor {
     if (response.events.length === 0 && this.#incomplete.length === 0) {
       return this.#progress(response.header?.revision ?? 0);
     }
-    const events = this.#incomplete.concat(response.events);
+    const events = this.#incomplete;
+    for (const event of response.events) events.push(event);
     const complete = response.fragment ? withoutLastRevision(events) : events.length;
-    this.#incomplete = events.slice(complete);
-    const fresh = events
-      .slice(0, complete)
-      .filter((event) => revisionOf(event) >= this.#nextRevision);
+    if (complete === 0) return undefined;
+    this.#incomplete = events.splice(complete);
+    const fresh = events.filter((event) => revisionOf(event) >= this.#nextRevision);
     const last = fresh.at(-1);
     if (!last) return undefined;
     this.#nextRevision = revisionOf(last) + 1;
@@ -62,7 +62,8 @@ export class WatchCursor {
 /** How many leading events are of a revision before the last one. */
 function withoutLastRevision(events: readonly Event[]): number {
   const last = events.at(-1);
-  if (!last) return 0;
+  // A huge revision comes in thousands of fragments, and must not be scanned again for each.
+  if (!last || revisionOf(events[0] as Event) === revisionOf(last)) return 0;
   let count = events.length;
   while (count > 0 && revisionOf(events[count - 1] as Event) === revisionOf(last)) count--;
   return count;
