@@ -2,6 +2,7 @@
 // from where it was at another one when that member is gone. Sometimes it does not read for a while.
 
 import type { Random } from "../src/base/random.ts";
+import type { EventRun } from "../src/mvcc/watch-run.ts";
 import type { Watcher, WatchSink } from "../src/mvcc/watcher.ts";
 import type { MemberReplica } from "../src/node/replica.ts";
 import type { EventSeen, WatchSeen } from "./checkers/history.ts";
@@ -90,22 +91,29 @@ export class WatchClient {
 
   #sink(connection: Connection): WatchSink {
     const isCurrent = () => this.#connection === connection && !connection.life.isOver;
+    // Like etcd's client, this one passes a revision on only when it has all of its parts.
+    const unfinished: EventSeen[] = [];
+    const take = (run: EventRun, from: number, to: number, isComplete: boolean): boolean => {
+      if (!isCurrent()) return true;
+      if (this.#random.chance(0.03)) {
+        this.#world.queue.schedule(200, () => {
+          if (isCurrent()) connection.watcher?.resume();
+        });
+        return false;
+      }
+      for (let i = from; i < to; i++) {
+        unfinished.push(decodeWatchEvent(run.buffer.subarray(run.startOf(i), run.startOf(i + 1))));
+      }
+      for (const event of isComplete ? unfinished.splice(0) : []) {
+        this.#events.push(event);
+        this.#nextRevision = event.revision + 1;
+      }
+      return true;
+    };
     return {
-      deliver: (run, from, to) => {
-        if (!isCurrent()) return true;
-        if (this.#random.chance(0.03)) {
-          this.#world.queue.schedule(200, () => {
-            if (isCurrent()) connection.watcher?.resume();
-          });
-          return false;
-        }
-        for (let i = from; i < to; i++) {
-          const event = decodeWatchEvent(run.buffer.subarray(run.startOf(i), run.startOf(i + 1)));
-          this.#events.push(event);
-          this.#nextRevision = event.revision + 1;
-        }
-        return true;
-      },
+      measuredBytesMax: 0,
+      deliver: (run, from, to) => take(run, from, to, true),
+      deliverPart: (run, _, isLast) => take(run, 0, run.count, isLast),
       compacted: (compactRevision) => {
         if (!isCurrent()) return true;
         this.#world.story.note(this.name, () => `is told that ${compactRevision} was compacted`);

@@ -3,12 +3,12 @@
 // requests until it has drained, so that what it holds is bounded whatever the client does.
 
 import { Status, type StatusCode } from "../base/status.ts";
-import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../base/varint.ts";
 import type { WatchHub } from "../mvcc/watch-hub.ts";
 import type { EventRun } from "../mvcc/watch-run.ts";
-import type { Watcher, WatchSink } from "../mvcc/watcher.ts";
+import type { Watcher } from "../mvcc/watcher.ts";
 import type { RawStreamCall, RawStreamHandler } from "../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors } from "../wire/errors.ts";
+import { WatchResponse } from "../wire/generated/rpc.ts";
 import type { StreamCaller } from "./auth/caller.ts";
 import { watchRefusalText } from "./auth/watch-refusal.ts";
 import { ClientAccount } from "./limits/in-flight.ts";
@@ -16,6 +16,7 @@ import type { TurnQuota } from "./limits/turn-quota.ts";
 import type { OutputPool } from "./watch-output.ts";
 import { type WatchId, WatchRequestView } from "./watch-request.ts";
 import { type SenderLimits, WatchSender } from "./watch-sender.ts";
+import { encodeIdField, type ResponseLimit, Subscription } from "./watch-subscription.ts";
 import type { UnreadResponses } from "./watch-unread.ts";
 
 /** The id in answers that concern no watcher, or all of the stream. */
@@ -38,6 +39,7 @@ interface WatchStreamHost extends SenderLimits {
   readonly fragmentBytes: number;
   readonly requestQuota: TurnQuota;
   readonly isGuarded: boolean;
+  responseLimitOf(call: RawStreamCall): ResponseLimit;
   callerOf(call: RawStreamCall): StreamCaller;
   refusal(caller: StreamCaller, key: Buffer, rangeEnd: Buffer): EtcdError | undefined;
   headerField(revision: number): Buffer;
@@ -45,46 +47,6 @@ interface WatchStreamHost extends SenderLimits {
   onClosed(stream: WatchStream): void;
   retryProgress(stream: WatchStream): void;
   scheduleProgress(stream: WatchStream): void;
-}
-
-/** One watcher of a stream. */
-class Subscription implements WatchSink {
-  readonly stream: WatchStream;
-  readonly id: WatchId;
-  /** The encoded watch_id field; empty for id 0. */
-  readonly idField: Buffer;
-  readonly progressNotify: boolean;
-  readonly fragment: boolean;
-  /** No event was sent since the last scheduled progress answer was due. */
-  isQuiet = false;
-  watcher: Watcher | undefined;
-
-  constructor(stream: WatchStream, id: WatchId, progressNotify: boolean, fragment: boolean) {
-    this.stream = stream;
-    this.id = id;
-    this.idField = encodeIdField(id);
-    this.progressNotify = progressNotify;
-    this.fragment = fragment;
-  }
-
-  deliver(run: EventRun, from: number, to: number, isLive: boolean): boolean {
-    const stream = this.stream;
-    if (!stream.takes(run, from, isLive)) return stream.holdBack(this);
-    if (this.fragment) stream.writeFragments(this.idField, run, from, to);
-    else stream.writeEvents(this.idField, run, run.startOf(from), run.startOf(to), false);
-    this.isQuiet = false;
-    return true;
-  }
-
-  compacted(compactRevision: number): boolean {
-    if (this.stream.isFull) return this.stream.holdBack(this);
-    this.stream.onCompacted(this, compactRevision);
-    return true;
-  }
-
-  caughtUp(): void {
-    this.stream.onCaughtUp();
-  }
 }
 
 export class WatchStream implements RawStreamHandler {
@@ -96,6 +58,8 @@ export class WatchStream implements RawStreamHandler {
   readonly #subscriptions = new Map<WatchId, Subscription>();
   /** Those that were refused something, and wait to be resumed. */
   readonly #heldBack = new Set<Subscription>();
+  /** See `reserve`. */
+  #reservedFor: Subscription | undefined;
   #nextId = 0;
   #isHalfClosed = false;
   /** Responses gathered: #gathered[0, #gatheredEnd). */
@@ -103,7 +67,6 @@ export class WatchStream implements RawStreamHandler {
   #gatheredEnd = 0;
   #gatheredMessages = 0;
   #progressAsked = false;
-  #progressTimed = false;
   #closed = false;
   #caller: StreamCaller | undefined;
 
@@ -115,7 +78,11 @@ export class WatchStream implements RawStreamHandler {
   }
 
   get isFull(): boolean {
-    return this.#sender.isFull;
+    return this.#sender.isFull || this.#reservedFor !== undefined;
+  }
+
+  get responseLimit(): ResponseLimit {
+    return this.#service.responseLimitOf(this.#call);
   }
 
   get isClosed(): boolean {
@@ -154,9 +121,13 @@ export class WatchStream implements RawStreamHandler {
   }
 
   #onRoom(): void {
-    if (this.#closed) return;
     this.#service.unread.release(this);
-    this.#call.resume();
+    this.#continue();
+  }
+
+  #continue(): void {
+    if (this.#closed || this.#sender.isFull) return;
+    if (!this.#reservedFor) this.#call.resume();
     this.resumeWatchers();
     if (this.#progressAsked) this.#service.retryProgress(this);
     this.#endIfOver();
@@ -167,8 +138,9 @@ export class WatchStream implements RawStreamHandler {
   }
 
   /** Whether there is room for the events of `run` from `from` on. */
-  takes(run: EventRun, from: number, isLive: boolean): boolean {
-    if (isLive ? this.#sender.isCongested : this.isFull) return false;
+  takes(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean {
+    if (this.#reservedFor !== undefined && this.#reservedFor !== subscription) return false;
+    if (isLive ? this.#sender.isCongested : this.#sender.isFull) return false;
     const isShared = run.sizeBytes - run.startOf(from) > gatherBytesMax;
     return !isShared || this.#service.unread.admits(this, run.buffer);
   }
@@ -178,14 +150,31 @@ export class WatchStream implements RawStreamHandler {
     return false;
   }
 
+  /**
+   * Gives the stream to one watcher for the parts of a large revision, or takes it back. Nothing else may be sent in
+   * between: the parts are one gRPC message, or fragments, which etcd's client joins only if they are adjacent.
+   */
+  reserve(subscription: Subscription | undefined): void {
+    this.#reservedFor = subscription;
+    if (subscription) this.#call.pause();
+    // The hub is delivering now, and requests would call it back.
+    else process.nextTick(() => this.#continue());
+  }
+
   resumeWatchers(): void {
+    if (this.#reservedFor) return this.#reservedFor.watcher?.resume();
     for (const { watcher } of this.#heldBack) watcher?.resume();
     this.#heldBack.clear();
   }
 
   cutOff(): void {
+    this.abort("the client reads no watch responses, and others wait for the memory");
+  }
+
+  /** Drops what is not sent yet and resets the stream. */
+  abort(reason: string): void {
     this.#close();
-    this.#call.abort("the client reads no watch responses, and others wait for the memory");
+    this.#call.abort(reason);
   }
 
   /** Ends the stream with a status. */
@@ -197,15 +186,13 @@ export class WatchStream implements RawStreamHandler {
     this.#call.end(code, message);
   }
 
-  onCompacted(subscription: Subscription, compactRevision: number): void {
+  /** Tells the client that the watcher has ended, and cannot have the events before `compactRevision`. */
+  onLost(subscription: Subscription, compactRevision: number, reason: string): void {
     if (this.#subscriptions.delete(subscription.id)) this.#account?.removeWatchers(1);
-    const fields = Buffer.allocUnsafe(16);
-    fields[0] = 0x20; // canceled
-    fields[1] = 1;
-    fields[2] = 0x28; // compact_revision
-    const size = writeVarint(fields, 3, compactRevision);
+    const lost = { canceled: true, compactRevision, cancelReason: reason };
+    const fields = encodeFields(lost);
     // etcd leaves the revision of this header 0.
-    this.#writeFields(this.#service.headerField(0), subscription.idField, fields, size);
+    this.#writeFields(this.#service.headerField(0), subscription.idField, fields);
     this.#endIfOver();
   }
 
@@ -219,7 +206,7 @@ export class WatchStream implements RawStreamHandler {
     const revision = this.#service.hub.progressRevision(this.#watchers());
     if (revision !== undefined && !this.isFull) {
       this.#progressAsked = false;
-      this.#writeFields(this.#service.headerField(revision), encodeIdField(noWatchId), empty, 0);
+      this.#writeFields(this.#service.headerField(revision), encodeIdField(noWatchId), empty);
       return;
     }
     // Only those that are behind end in `onCaughtUp`; one that has not begun gets no answer.
@@ -237,7 +224,7 @@ export class WatchStream implements RawStreamHandler {
       if (subscription.isQuiet && !this.isFull) {
         const revision = hub.progressRevision([subscription.watcher as Watcher]);
         if (revision !== undefined && subscription.isQuiet) {
-          this.#writeFields(this.#service.headerField(revision), subscription.idField, empty, 0);
+          this.#writeFields(this.#service.headerField(revision), subscription.idField, empty);
         }
       }
       subscription.isQuiet = true;
@@ -263,13 +250,26 @@ export class WatchStream implements RawStreamHandler {
     }
     if (sharedBytes === 0) return this.#finish(at + run.buffer.copy(out, at, start, end));
     this.#finish(at);
+    this.continueResponse(run, start, end);
+  }
+
+  /** Begins a response whose events, `eventBytes` in all, follow through `continueResponse`. */
+  beginResponse(idField: Buffer, eventBytes: number): void {
+    const header = this.#service.headerField(this.#service.hub.revision);
+    this.#finish(
+      this.#begin(header, idField, header.length + idField.length + eventBytes, eventBytes),
+    );
+  }
+
+  /** Sends run.buffer[start, end), without a copy, as the next bytes of the last response. */
+  continueResponse(run: EventRun, start: number, end: number): void {
     this.send();
     this.#sender.writeLarge(run.buffer, start, end);
     if (this.#sender.isCongested && !this.#closed) this.#service.unread.hold(this, run.buffer);
   }
 
-  /** As `writeEvents`, in several responses when one would be too large; all but the last say so. */
-  writeFragments(idField: Buffer, run: EventRun, from: number, to: number): void {
+  /** As `writeEvents`, in several responses when one would be too large; all but the last say so, and that one too if `hasMore`. */
+  writeFragments(idField: Buffer, run: EventRun, from: number, to: number, hasMore: boolean): void {
     const header = this.#service.headerField(this.#service.hub.revision);
     const bytesMax = this.#service.fragmentBytes - header.length - idField.length - 2;
     let first = from;
@@ -277,7 +277,7 @@ export class WatchStream implements RawStreamHandler {
       const start = run.startOf(first);
       let next = first + 1;
       while (next < to && run.startOf(next + 1) - start < bytesMax) next++;
-      this.writeEvents(idField, run, start, run.startOf(next), next < to);
+      this.writeEvents(idField, run, start, run.startOf(next), next < to || hasMore);
       first = next;
     }
   }
@@ -337,11 +337,8 @@ export class WatchStream implements RawStreamHandler {
       noDelete: request.noDelete,
     };
     subscription.watcher = this.#service.hub.watch(spec, subscription);
-    this.#writeFields(this.#currentHeader(), subscription.idField, createdFields, 2);
-    if (request.progressNotify && !this.#progressTimed) {
-      this.#progressTimed = true;
-      this.#service.scheduleProgress(this);
-    }
+    this.#writeFields(this.#currentHeader(), subscription.idField, createdFields);
+    if (request.progressNotify) this.#service.scheduleProgress(this);
   }
 
   /** Whether who asks may read the keys; else it was told. */
@@ -359,13 +356,8 @@ export class WatchStream implements RawStreamHandler {
 
   /** The answer to a watch that can not be: created and canceled at once, with the reason. */
   #refuse(reason: string): void {
-    const text = Buffer.from(reason, "utf8");
-    const fields = Buffer.allocUnsafe(6 + varintSize(text.length) + text.length);
-    let at = fields.write("\x18\x01\x20\x01\x32", 0, "latin1"); // created, canceled, cancel_reason
-    at = writeVarint(fields, at, text.length);
-    text.copy(fields, at);
-    const size = at + text.length;
-    this.#writeFields(this.#currentHeader(), encodeIdField(noWatchId), fields, size);
+    const fields = encodeFields({ created: true, canceled: true, cancelReason: reason });
+    this.#writeFields(this.#currentHeader(), encodeIdField(noWatchId), fields);
   }
 
   #cancel(id: WatchId): void {
@@ -375,7 +367,7 @@ export class WatchStream implements RawStreamHandler {
     this.#heldBack.delete(subscription);
     this.#account?.removeWatchers(1);
     subscription.watcher?.cancel();
-    this.#writeFields(this.#currentHeader(), subscription.idField, canceledFields, 2);
+    this.#writeFields(this.#currentHeader(), subscription.idField, canceledFields);
     if (this.#progressAsked) this.#service.retryProgress(this);
   }
 
@@ -400,17 +392,17 @@ export class WatchStream implements RawStreamHandler {
     return this.#service.headerField(this.#service.hub.currentRevision);
   }
 
-  /** Gathers a response without events; fields[0, size) follow the watch id. */
-  #writeFields(header: Buffer, idField: Buffer, fields: Buffer, size: number): void {
+  /** Gathers a response without events; `fields` follow the watch id. */
+  #writeFields(header: Buffer, idField: Buffer, fields: Uint8Array): void {
     if (this.#closed) return;
-    const at = this.#begin(header, idField, header.length + idField.length + size);
-    fields.copy(this.#gathered as Buffer, at, 0, size);
-    this.#finish(at + size);
+    const at = this.#begin(header, idField, header.length + idField.length + fields.length);
+    (this.#gathered as Buffer).set(fields, at);
+    this.#finish(at + fields.length);
   }
 
   /** Makes room for a message of `size` bytes, but for those that are not copied, and writes prefix, header and id. Returns where to go on. */
   #begin(header: Buffer, idField: Buffer, size: number, sharedBytes = 0): number {
-    const out = this.#reserve(framePrefixBytes + size - sharedBytes);
+    const out = this.#makeRoom(framePrefixBytes + size - sharedBytes);
     let at = this.#gatheredEnd;
     out[at] = 0;
     out[at + 1] = size >>> 24;
@@ -430,7 +422,7 @@ export class WatchStream implements RawStreamHandler {
     if (end >= gatherBytesMax) this.send();
   }
 
-  #reserve(sizeBytes: number): Buffer {
+  #makeRoom(sizeBytes: number): Buffer {
     const pool = this.#service.outputs;
     const gathered = this.#gathered;
     if (gathered === undefined) {
@@ -448,21 +440,15 @@ export class WatchStream implements RawStreamHandler {
   }
 }
 
-const createdFields = Buffer.from([0x18, 1]);
-const canceledFields = Buffer.from([0x20, 1]);
+const createdFields = encodeFields({ created: true });
+const canceledFields = encodeFields({ canceled: true });
+
+function encodeFields(fields: Partial<WatchResponse>): Uint8Array {
+  return WatchResponse.encode(WatchResponse.fromPartial(fields)).finish();
+}
 
 /** As requests mean it: empty is the one key, a single zero byte has no end. */
 function rangeEndOf(rangeEnd: Buffer): Buffer | undefined {
   if (rangeEnd.length === 0) return undefined;
   return rangeEnd.length === 1 && rangeEnd[0] === 0 ? empty : rangeEnd;
-}
-
-function encodeIdField(id: WatchId): Buffer {
-  if (id === 0) return empty;
-  const isBig = typeof id === "bigint";
-  const field = Buffer.alloc(1 + (isBig ? varintSizeBig(id) : varintSize(id)));
-  field[0] = 0x10;
-  if (isBig) writeVarintBig(field, 1, id);
-  else writeVarint(field, 1, id);
-  return field;
 }

@@ -13,10 +13,16 @@ import { CallerRefusedError, type CallerSource, type StreamCaller } from "./auth
 import { TurnQuota } from "./limits/turn-quota.ts";
 import { OutputPool } from "./watch-output.ts";
 import { WatchStream } from "./watch-stream.ts";
+import type { ResponseLimit } from "./watch-subscription.ts";
 import { UnreadResponses, unreadBytesMaxDefault } from "./watch-unread.ts";
 
 export const watchPath = "/etcdserverpb.Watch/Watch";
 
+/** Metadata for callers that must hold a response whole: revisions above so many bytes are always sent in fragments. */
+export const fragmentAboveName = "portal-fragment-above-bytes";
+
+/** The length prefix of a gRPC message has 32 bits, and gRPC libraries read it as a signed number. */
+const messageBytesMax = 0x7fff_ffff;
 const progressIntervalMsMin = 100;
 const streamBytesMin = 64 * 1024;
 const streamBytesMax = 1024 * 1024;
@@ -30,6 +36,8 @@ export interface WatchServiceOptions {
   readonly progressIntervalMs?: number;
   /** Responses of this size and more are split for watchers that allow it. Default 2 MiB. */
   readonly fragmentBytes?: number;
+  /** Largest response to a watcher that does not allow fragments. Default and maximum 2 GiB - 1. */
+  readonly responseBytesMax?: number;
   /** What large responses may hold together while they wait for their readers. */
   readonly unreadBytesMax?: number;
 }
@@ -38,6 +46,13 @@ export interface WatchServiceParts {
   readonly replica: Pick<Replica, "clusterId" | "memberId" | "header" | "watchHub" | "auth">;
   readonly callers: CallerSource;
   readonly clock: Clock;
+}
+
+interface ProgressTicker {
+  readonly openedMs: number;
+  readonly intervalMs: number;
+  /** Set once a watcher of the stream has asked for progress notifications. */
+  timer: Timer | undefined;
 }
 
 export class WatchService {
@@ -49,9 +64,10 @@ export class WatchService {
   readonly fragmentBytes: number;
   readonly #parts: WatchServiceParts;
   readonly #progressIntervalMs: number;
+  readonly #responseBytesMax: number;
   readonly #encoder: HeaderEncoder;
   readonly #writer = new ReplyWriter();
-  readonly #streams = new Map<WatchStream, Timer | undefined>();
+  readonly #streams = new Map<WatchStream, ProgressTicker>();
   readonly #withOutput: WatchStream[] = [];
   readonly #wantProgress = new Set<WatchStream>();
   #openedStreams = 0;
@@ -66,6 +82,7 @@ export class WatchService {
     this.hub = parts.replica.watchHub;
     this.fragmentBytes = options.fragmentBytes ?? 2 * 1024 * 1024;
     this.unread = new UnreadResponses(options.unreadBytesMax ?? unreadBytesMaxDefault, parts.clock);
+    this.#responseBytesMax = Math.min(options.responseBytesMax ?? messageBytesMax, messageBytesMax);
     const intervalMs = options.progressIntervalMs ?? 600_000;
     this.#progressIntervalMs = Math.max(intervalMs, progressIntervalMsMin);
     this.#encoder = new HeaderEncoder(parts.replica.clusterId, parts.replica.memberId);
@@ -77,8 +94,10 @@ export class WatchService {
 
   open(call: RawStreamCall): WatchStream {
     const stream = new WatchStream(this, call);
-    this.#streams.set(stream, undefined);
-    this.#openedStreams++;
+    // As in etcd, each stream's interval is up to 10% longer, so that streams opened together do not tick together.
+    const jitter = ((++this.#openedStreams * 0.618_033_988_75) % 1) * 0.1;
+    const intervalMs = this.#progressIntervalMs * (1 + jitter);
+    this.#streams.set(stream, { openedMs: this.#parts.clock.now(), intervalMs, timer: undefined });
     return stream;
   }
 
@@ -89,6 +108,13 @@ export class WatchService {
   /** Whether users have to show that they may watch. */
   get isGuarded(): boolean {
     return this.#parts.replica.auth.enabled;
+  }
+
+  responseLimitOf(call: RawStreamCall): ResponseLimit {
+    const bytes = Number(call.metadata.get(fragmentAboveName));
+    if (bytes > 0)
+      return { bytesMax: Math.min(bytes, this.#responseBytesMax), beyond: "fragments" };
+    return { bytesMax: this.#responseBytesMax, beyond: "cancellation" };
   }
 
   callerOf(call: RawStreamCall): StreamCaller {
@@ -146,7 +172,7 @@ export class WatchService {
   }
 
   onClosed(stream: WatchStream): void {
-    this.#streams.get(stream)?.cancel();
+    this.#streams.get(stream)?.timer?.cancel();
     this.#streams.delete(stream);
     this.unread.release(stream);
     this.#wantProgress.delete(stream);
@@ -158,16 +184,24 @@ export class WatchService {
     this.#queueSend();
   }
 
-  /** Starts the stream's own rhythm of progress answers, moved a little against that of the others. */
+  /** Starts the stream's periodic progress notifications. As in etcd, they tick at a fixed rate from its opening. */
   scheduleProgress(stream: WatchStream): void {
-    const jitter = ((this.#openedStreams * 0.618_033_988_75) % 1) * 0.1;
-    const intervalMs = this.#progressIntervalMs * (1 + jitter);
-    const tick = () => {
-      if (stream.isClosed) return;
-      stream.notifyProgress();
-      this.#streams.set(stream, this.#parts.clock.setTimer(intervalMs, tick, { unref: true }));
+    const ticker = this.#streams.get(stream);
+    if (ticker === undefined || ticker.timer !== undefined) return;
+    const { clock } = this.#parts;
+    const { openedMs, intervalMs } = ticker;
+    let ticks = 0;
+    const wait = () => {
+      const openMs = clock.now() - openedMs;
+      // A timer may fire slightly early, and ticks that were missed are dropped.
+      ticks = Math.max(ticks, Math.floor(openMs / intervalMs)) + 1;
+      ticker.timer = clock.setTimer(ticks * intervalMs - openMs, tick, { unref: true });
     };
-    this.#streams.set(stream, this.#parts.clock.setTimer(intervalMs, tick, { unref: true }));
+    const tick = () => {
+      stream.notifyProgress();
+      if (!stream.isClosed) wait();
+    };
+    wait();
   }
 
   /** Sends what all streams have gathered. Happens by itself at the end of the turn. */

@@ -47,6 +47,8 @@ export interface Event {
   readonly key: Buffer;
   /** Main revision. */
   readonly main: number;
+  /** Position within the revision. */
+  readonly sub: number;
   /** Encoded KeyValue; of a delete it holds the key and mod_revision alone. */
   readonly kv: Uint8Array;
   /** Whether the key was live before. */

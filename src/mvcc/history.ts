@@ -152,6 +152,7 @@ class PastEvent implements Event {
   readonly type: 0 | 1;
   readonly keyText: string;
   readonly main: number;
+  readonly sub: number;
   readonly kv: Buffer;
   readonly #replaced: Location | undefined;
   readonly #values: ValueSource;
@@ -160,6 +161,7 @@ class PastEvent implements Event {
     type: 0 | 1,
     keyText: string,
     main: number,
+    sub: number,
     kv: Buffer,
     replaced: Location | undefined,
     values: ValueSource,
@@ -167,6 +169,7 @@ class PastEvent implements Event {
     this.type = type;
     this.keyText = keyText;
     this.main = main;
+    this.sub = sub;
     this.kv = kv;
     this.#replaced = replaced;
     this.#values = values;
@@ -198,5 +201,5 @@ function pastEvent(
   const kv = change.isTombstone
     ? encodeDeleted(keyText, change.main)
     : Buffer.from(source.subarray(start, end));
-  return new PastEvent(type, keyText, change.main, kv, change.replaced(), state.reader);
+  return new PastEvent(type, keyText, change.main, change.sub, kv, change.replaced(), state.reader);
 }

@@ -18,6 +18,7 @@ import { copyInto } from "./reader.ts";
 import { Store } from "./store.ts";
 import type { EventChunk } from "./watch-event.ts";
 import { WatchHub } from "./watch-hub.ts";
+import type { EventRun } from "./watch-run.ts";
 
 const text = (bytes: Uint8Array) => Buffer.from(bytes).toString("latin1");
 const keys = ["a", "a\0", "b", "l".repeat(950), "m", "\xff"].flatMap((head) =>
@@ -43,11 +44,12 @@ class World {
       },
       { backend },
     );
-    this.#store.onLargeRevision = () => this.#hub.adopt();
+    this.#store.onLargeRevision = () => this.#hub.publishFromHistory();
     this.#hub = new WatchHub(this.#store, {
       runBytesMax: 100,
       chunkBytes: 100,
       cohortWatchersMax: 3,
+      ...(seed % 2 === 0 && { responseBytesMax: 50, heldBytesMax: 2000, partBytes: 30 }),
     });
     this.#store.onEvents = (batch) => this.#hub.publish(batch);
     this.#store.onManyEvents = (batch, stepKeys) => this.#hub.prepare(batch, stepKeys);
@@ -187,6 +189,15 @@ class World {
       isCompacted: false,
     };
     this.#watches.push(watch);
+    const take = (run: EventRun, first: number, to: number) => {
+      const { events } = WatchResponse.decode(
+        run.buffer.subarray(run.startOf(first), run.startOf(to)),
+      );
+      for (const { kv, type, prevKv } of events) {
+        watch.seen.push([kv && text(kv.key), kv?.modRevision, type, prevKv?.modRevision].join());
+      }
+      return true;
+    };
     this.#hub.watch(
       {
         key: latin1Bytes(watch.start),
@@ -195,17 +206,9 @@ class World {
         prevKv: true,
       },
       {
-        deliver: (run, first, to) => {
-          const { events } = WatchResponse.decode(
-            run.buffer.subarray(run.startOf(first), run.startOf(to)),
-          );
-          for (const { kv, type, prevKv } of events) {
-            watch.seen.push(
-              [kv && text(kv.key), kv?.modRevision, type, prevKv?.modRevision].join(),
-            );
-          }
-          return true;
-        },
+        measuredBytesMax: this.#random.pick([0, 1e6]),
+        deliver: take,
+        deliverPart: (run) => take(run, 0, run.count),
         compacted: () => {
           watch.isCompacted = true;
           return true;

@@ -9,6 +9,8 @@ export interface WatchableEvent {
   readonly keyText: string;
   /** Main revision. */
   readonly main: number;
+  /** Position within the revision. */
+  readonly sub: number;
   /** Encoded mvccpb.KeyValue; of a delete it holds the key and mod_revision alone. */
   readonly kv: Uint8Array;
   /** Whether the key was live before. */

@@ -26,7 +26,7 @@ export class FutureWatchers {
     if (revision === previous + 1) return this.#takeAt(revision);
     const taken: Watcher[] = [];
     for (const start of [...this.#byStart.keys()]) {
-      if (start <= revision) taken.push(...this.#takeAt(start));
+      if (start <= revision) for (const watcher of this.#takeAt(start)) taken.push(watcher);
     }
     return taken;
   }

@@ -1,9 +1,12 @@
 // Watchers that catch up from a real store: with previous values, and through very large revisions.
 
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { finish, type Steps } from "../base/steps.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { Store } from "./store.ts";
 import { WatchHub } from "./watch-hub.ts";
+import { EventRun } from "./watch-run.ts";
+import { RecordingSink, runHub } from "./watch-testing.ts";
 
 const open = () => Store.open({}, { backend: new MemoryBackend() });
 
@@ -24,6 +27,8 @@ function catchUp(store: Store, key: string, startRevision: number, prevKv: boole
     { key: Buffer.from(key), rangeEnd: Buffer.alloc(0), startRevision, prevKv },
     {
       deliver: (_, from, to) => seen.responses.push(to - from) > 0,
+      deliverPart: () => expect.unreachable(),
+      measuredBytesMax: 0,
       compacted: (revision) => {
         seen.compactRevision = revision;
         return true;
@@ -70,3 +75,55 @@ test("a large revision is read in steps and delivered whole", () => {
   expect(responses).toEqual([20_000]);
   expect(steps).toBeGreaterThan(10);
 });
+
+test("the watchers of many keys share one pass over a long revision", () => {
+  const store = open();
+  const keys = Array.from({ length: 3000 }, (_, i) => `k${i}`);
+  write(store, keys, "v");
+  const hub = new WatchHub(store, { cohortWatchersMax: 10, chunkBytes: 16 * 1024 });
+  const reads = vi.spyOn(store, "eventsSince");
+  const sinks = keys.slice(0, 500).map((key) => {
+    const sink = new RecordingSink();
+    hub.watch({ key: Buffer.from(key), rangeEnd: undefined, startRevision: 2 }, sink);
+    return sink;
+  });
+  runHub(hub);
+  expect(sinks.map((sink) => sink.keys().join())).toEqual(keys.slice(0, 500));
+  expect(reads.mock.calls.length).toBeLessThan(20);
+});
+
+test.each(["live", "prepared", "history"])(
+  "one value that many groups want is not held for all of them at once (%s)",
+  (path) => {
+    const store = open();
+    const hub = new WatchHub(store, { heldBytesMax: 30_000 });
+    store.onEvents = (batch) => hub.publish(batch);
+    store.onManyEvents = (batch) => hub.prepare(batch, 1);
+    const put = () => {
+      const txn = store.begin();
+      txn.put(Buffer.from("k"), Buffer.alloc(10_000), 0n, false);
+      for (let i = 0; i < 9; i++) txn.put(Buffer.from(`a${i}`), Buffer.alloc(0), 0n, false);
+      if (path === "prepared") finish(store.announce() as Steps);
+      txn.end();
+    };
+    if (path === "history") put();
+    let [held, mostHeld] = [0, 0];
+    const { append } = EventRun.prototype;
+    const appends = vi.spyOn(EventRun.prototype, "append");
+    onTestFinished(() => appends.mockRestore());
+    appends.mockImplementation(function (this: EventRun, ...event) {
+      mostHeld = Math.max(mostHeld, ++held);
+      append.apply(this, event);
+    });
+    const sinks = Array.from({ length: 50 }, (_, i) => {
+      const sink = new RecordingSink();
+      sink.onDeliver = () => held--;
+      hub.watch({ key: Buffer.from("k"), rangeEnd: Buffer.from(`l${i}`), startRevision: 2 }, sink);
+      return sink;
+    });
+    if (path !== "history") put();
+    runHub(hub);
+    for (const sink of sinks) expect(sink.keys()).toEqual(["k"]);
+    expect(mostHeld).toBeLessThan(5);
+  },
+);

@@ -214,3 +214,14 @@ describe("cancel", () => {
     expect(signals).toBe(2);
   });
 });
+
+test("a jump over the start revision of very many watchers wakes them all", () => {
+  const history = new ArrayHistory();
+  const hub = new WatchHub(history);
+  const spec = { key: Buffer.from("k"), rangeEnd: undefined, startRevision: 3 };
+  const sink = new RecordingSink();
+  for (let i = 0; i < 200_000; i++) hub.watch(spec, sink);
+  for (const value of ["2", "3"]) history.put("k", value);
+  hub.adopt();
+  expect(hub.slowWatcherCount).toBe(200_000);
+});

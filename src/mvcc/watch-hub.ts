@@ -2,17 +2,19 @@
 // complete and once, from its start revision on. Pure and synchronous; whoever owns it calls `flush` after a
 // round of `publish` calls and `catchUp` while there is something to catch up (`onWork` tells).
 // No watcher has a queue: one whose sink is full falls behind and reads again from history, so that
-// publishing costs the same however slow the consumers are.
+// publishing costs the same however slow the consumers are. So does a watcher whose events of one revision would take
+// too much memory: history gives them in parts.
 
 import { assert } from "../base/assert.ts";
 import { latin1 } from "../base/bytes.ts";
 import type { Steps } from "../base/steps.ts";
+import { CatchUp, type CatchUpLimits } from "./watch-catch-up.ts";
 import type { EventHistory, WatchableBatch, WatchableEvent } from "./watch-event.ts";
 import { FutureWatchers } from "./watch-future.ts";
 import { Gathering } from "./watch-gathering.ts";
 import { WatchIndex } from "./watch-index.ts";
 import { openEnd } from "./watch-intervals.ts";
-import { EventRun } from "./watch-run.ts";
+import { type EventRun, RunPool } from "./watch-run.ts";
 import {
   Watcher,
   type WatchGroup,
@@ -23,62 +25,71 @@ import {
 
 /** All runs together; beyond it everything is delivered at once. */
 const pendingBytesMax = 4 * 1024 * 1024;
-/** A catch-up step stops delivering beyond this; the rest of its watchers come in a later step. */
-const stepBytesMax = 4 * 1024 * 1024;
-const idleRunsMax = 64;
 /** A few milliseconds of delivering. */
 export const responsesPerFlush = 2048;
 
 /** Sizes of the hub's steps; what they are changes nothing but speed. */
-export interface WatchHubLimits {
+export interface WatchHubLimits extends CatchUpLimits {
   /** Events of one range beyond this size are delivered before the next revision is added. */
   readonly runBytesMax: number;
-  /** History read in one catch-up step. */
-  readonly chunkBytes: number;
-  /** Watchers served in one catch-up step. */
-  readonly cohortWatchersMax: number;
 }
 
 const defaultLimits: WatchHubLimits = {
   runBytesMax: 64 * 1024,
   chunkBytes: 64 * 1024,
   cohortWatchersMax: 512,
+  responseBytesMax: 4 * 1024 * 1024,
+  heldBytesMax: 32 * 1024 * 1024,
+  partBytes: 256 * 1024,
 };
 
 export class WatchHub {
   /** Called when `flush` or `catchUp` has something to do, once until it has been done. */
   onWork: (() => void) | undefined;
-  /** Events handed to sinks since the start. */
-  deliveredEvents = 0;
   /** Responses handed to sinks by `flush` since the start: what consumers pay for. */
   liveResponses = 0;
-  /** Bytes of events that sinks have taken from `catchUp` since the start. */
-  caughtUpBytes = 0;
 
   readonly #history: EventHistory;
   readonly #limits: WatchHubLimits;
   readonly #index = new WatchIndex();
   readonly #future = new FutureWatchers();
-  readonly #ready = new Set<Watcher>();
+  readonly #catchUp: CatchUp;
   readonly #dirty: WatchGroup[] = [];
-  readonly #idleRuns: EventRun[] = [];
+  readonly #runs = new RunPool();
   readonly #hits: WatchRange[] = [];
   #revision: number;
   #pendingBytes = 0;
+  #liveEvents = 0;
   #watchers = 0;
   #blocked = 0;
   #workSignalled = false;
   /** Set while members of a group are being called: those that leave it are taken out afterwards. */
   #delivering: WatchGroup | undefined;
   #sweepNeeded = false;
-  #catchingUp: { readonly from: number; readonly steps: Steps } | undefined;
   /** For the next revision. Groups that came `late` for it get it from history. */
   #prepared: { readonly gathering: Gathering; readonly late: Set<WatchGroup> } | undefined;
 
-  constructor(history: EventHistory, limits: WatchHubLimits = defaultLimits) {
+  constructor(history: EventHistory, limits: Partial<WatchHubLimits> = {}) {
     this.#history = history;
-    this.#limits = limits;
+    this.#limits = { ...defaultLimits, ...limits };
     this.#revision = history.currentRevision;
+    this.#catchUp = new CatchUp(this.#limits, {
+      history,
+      index: this.#index,
+      runs: this.#runs,
+      onAdvanced: (watcher) => this.#onAdvanced(watcher),
+      onBlocked: (watcher) => this.#block(watcher, watcher.nextRevision),
+    });
+  }
+
+  /** Events handed to sinks since the start. */
+  get deliveredEvents(): number {
+    return this.#liveEvents + this.#catchUp.deliveredEvents;
+  }
+
+  /** Bytes of events that sinks have taken from `catchUp` since the start. */
+  get caughtUpBytes(): number {
+    return this.#catchUp.deliveredBytes;
   }
 
   /** The revision of the last published batch. */
@@ -97,7 +108,7 @@ export class WatchHub {
 
   /** Watchers that are behind, whether they are being caught up or their sink is full. */
   get slowWatcherCount(): number {
-    return this.#ready.size + this.#blocked;
+    return this.#catchUp.queue.size + this.#blocked;
   }
 
   /** True when `flush` has something to deliver. */
@@ -137,9 +148,10 @@ export class WatchHub {
     if (this.#watchers === 0 || !isLong) return;
     const late = new Set<WatchGroup>();
     const gathering = new Gathering(
+      this.#limits,
       this.#index,
+      this.#runs,
       (group) => !late.has(group),
-      () => this.#takeRun(),
     );
     this.#prepared = { gathering, late };
     yield* gathering.add(events);
@@ -159,6 +171,7 @@ export class WatchHub {
     if (prepared) {
       this.flush();
       for (const group of prepared.late) this.#leaveBehind(group, batch.revision);
+      for (const group of prepared.gathering.large.keys()) this.#leaveBehind(group, batch.revision);
       for (const [group, run] of prepared.gathering.runs) this.#beginRun(group, run);
     } else for (const event of batch.events) this.#publishEvent(event, batch.revision);
     if (!prepared && this.#pendingBytes > pendingBytesMax) this.flush(responsesPerFlush);
@@ -170,7 +183,12 @@ export class WatchHub {
    * was level is behind now and gets it from history, like all others who are behind.
    */
   adopt(): void {
-    this.#catchingUp = undefined;
+    this.#catchUp.restart();
+    this.publishFromHistory();
+  }
+
+  /** As `publish`, for revisions whose events are not at hand: every watcher reads them from history. */
+  publishFromHistory(): void {
     this.flush();
     const previous = this.#revision;
     const revision = this.#history.currentRevision;
@@ -200,13 +218,7 @@ export class WatchHub {
    * serves all that stand within it. Returns true while there is more to do.
    */
   catchUp(): boolean {
-    if (this.#catchingUp && this.#catchingUp.from < this.#history.compactRevision) {
-      this.#catchingUp = undefined;
-    }
-    const first = this.#ready.values().next().value;
-    if (first) this.#catchingUp ??= { from: first.nextRevision, steps: this.#serveCohort(first) };
-    if (!first || this.#catchingUp?.steps.next().done) this.#catchingUp = undefined;
-    return this.#ready.size > 0;
+    return this.#catchUp.step();
   }
 
   /** The revision up to which all of `watchers` have seen everything, or undefined when one is behind or not begun. */
@@ -230,7 +242,7 @@ export class WatchHub {
       }
       this.#leave(watcher);
     } else if (state === "ready") {
-      this.#ready.delete(watcher);
+      this.#catchUp.queue.delete(watcher);
     } else if (state === "blocked") {
       this.#blocked--;
     } else {
@@ -264,10 +276,28 @@ export class WatchHub {
       if (group.synced.length === 0) return;
       run = undefined;
     }
-    run ??= this.#beginRun(group, this.#takeRun());
+    const { responseBytesMax, heldBytesMax } = this.#limits;
+    if ((run?.sizeBytes ?? 0) > responseBytesMax || this.#pendingBytes > heldBytesMax) {
+      this.#leaveToHistory(group, revision);
+      return;
+    }
+    run ??= this.#beginRun(group, this.#runs.take());
     const before = run.sizeBytes;
     run.append(event, revision, group.prevKv ? event.prevKv : undefined);
     this.#pendingBytes += run.sizeBytes - before;
+  }
+
+  /** The group's events of `revision`, which is being published, find no room. Earlier ones are delivered now. */
+  #leaveToHistory(group: WatchGroup, revision: number): void {
+    const { run } = group;
+    if (run) {
+      this.#pendingBytes -= run.sizeBytes;
+      run.truncate(revision);
+      this.#pendingBytes += run.sizeBytes;
+      if (run.count === 0) group.run = undefined;
+    }
+    this.#flushGroup(group);
+    this.#leaveBehind(group, revision);
   }
 
   #beginRun(group: WatchGroup, run: EventRun): EventRun {
@@ -300,7 +330,7 @@ export class WatchHub {
       if (watcher.state !== "synced") continue; // cancelled by a sink in this round
       if (watcher.sink.deliver(run, 0, count, true)) {
         this.liveResponses++;
-        this.deliveredEvents += count;
+        this.#liveEvents += count;
       } else if (watcher.state === "synced") {
         this.#block(watcher, run.revisions[0] as number);
         this.#sweepNeeded = true;
@@ -308,7 +338,7 @@ export class WatchHub {
     }
     this.#delivering = undefined;
     if (this.#sweepNeeded) this.#sweep(group);
-    this.#giveRun(run);
+    this.#runs.give(run);
   }
 
   /** Takes out of `group.synced` all that are no longer synced. */
@@ -322,77 +352,12 @@ export class WatchHub {
     }
   }
 
-  *#serveCohort(first: Watcher): Steps {
-    const history = this.#history;
-    const { chunkBytes, cohortWatchersMax } = this.#limits;
-    const from = first.nextRevision;
-    const chunk = history.eventsSince(from, chunkBytes, 0);
-    const to = "error" in chunk ? history.compactRevision : Math.max(chunk.nextRevision, from + 1);
-    const cohort: Watcher[] = [];
-    for (const watcher of this.#ready) {
-      if (watcher.nextRevision < from || watcher.nextRevision >= to) continue;
-      if (cohort.push(watcher) === cohortWatchersMax) break;
-    }
-    if ("error" in chunk) {
-      for (const watcher of cohort) this.#endCompacted(watcher, to);
-      return;
-    }
-    const groups = new Set(cohort.map(({ group }) => group));
-    const gathering = new Gathering(
-      this.#index,
-      (group) => groups.has(group),
-      () => this.#takeRun(),
-    );
-    const next = yield* gathering.addHistory(history, chunk, chunkBytes);
-    assert(next > from, "history must go forward");
-    let bytes = 0;
-    for (const watcher of cohort) {
-      if (watcher.state !== "ready" || watcher.nextRevision >= next) continue;
-      const lacking = gathering.lackingPrevious.get(watcher.group) ?? -1;
-      if (watcher.nextRevision <= lacking) this.#endCompacted(watcher, lacking + 1);
-      else bytes += this.#serve(watcher, gathering.runs.get(watcher.group), next);
-      if (bytes < stepBytesMax) continue;
-      bytes = 0;
-      yield;
-    }
-    for (const run of gathering.runs.values()) this.#giveRun(run);
-  }
-
-  /** Gives one watcher its part of the step's events. Returns the bytes delivered. */
-  #serve(watcher: Watcher, run: EventRun | undefined, next: number): number {
-    let bytes = 0;
-    if (run !== undefined) {
-      const from = run.indexOf(watcher.nextRevision);
-      if (from < run.count) {
-        if (!watcher.sink.deliver(run, from, run.count, false)) {
-          this.#ready.delete(watcher);
-          this.#block(watcher, watcher.nextRevision);
-          return 0;
-        }
-        this.deliveredEvents += run.count - from;
-        bytes = run.sizeBytes - run.startOf(from);
-        this.caughtUpBytes += bytes;
-      }
-    }
-    if (watcher.state !== "ready") return bytes; // the sink has cancelled it
-    this.#ready.delete(watcher);
-    watcher.nextRevision = next;
-    if (next > this.#revision) {
+  #onAdvanced(watcher: Watcher): void {
+    if (watcher.nextRevision > this.#revision) {
       this.#join(watcher);
       watcher.sink.caughtUp();
     } else {
-      this.#ready.add(watcher); // to the end: everyone has a turn
-    }
-    return bytes;
-  }
-
-  #endCompacted(watcher: Watcher, compactRevision: number): void {
-    if (watcher.state !== "ready") return;
-    if (watcher.sink.compacted(compactRevision)) {
-      this.cancel(watcher);
-    } else if (watcher.state === "ready") {
-      this.#ready.delete(watcher);
-      this.#block(watcher, watcher.nextRevision);
+      this.#catchUp.queue.add(watcher);
     }
   }
 
@@ -423,22 +388,13 @@ export class WatchHub {
 
   #makeReady(watcher: Watcher): void {
     watcher.state = "ready";
-    this.#ready.add(watcher);
+    this.#catchUp.queue.add(watcher);
     this.#signalWork();
   }
 
   #postpone(watcher: Watcher): void {
     watcher.state = "future";
     this.#future.add(watcher);
-  }
-
-  #takeRun(): EventRun {
-    return this.#idleRuns.pop() ?? new EventRun();
-  }
-
-  #giveRun(run: EventRun): void {
-    run.reset();
-    if (this.#idleRuns.length < idleRunsMax) this.#idleRuns.push(run);
   }
 
   #signalWork(): void {

@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import { byLength } from "../../test/support/length.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { Store } from "./store.ts";
-import { WatchHub } from "./watch-hub.ts";
+import { WatchHub, type WatchHubLimits } from "./watch-hub.ts";
 import { ArrayHistory, type Change, RecordingSink, runHub } from "./watch-testing.ts";
 import type { Watcher } from "./watcher.ts";
 
@@ -22,16 +22,19 @@ interface Subject {
   close(): Promise<void>;
 }
 
-const limits = { runBytesMax: 60, chunkBytes: 80, cohortWatchersMax: 3 };
+const smallSteps = { runBytesMax: 60, chunkBytes: 80, cohortWatchersMax: 3 };
+/** Most transactions exceed these limits, and are delivered in parts. */
+const smallResponses = { ...smallSteps, responseBytesMax: 25, heldBytesMax: 70, partBytes: 10 };
+type Limits = Partial<WatchHubLimits>;
 
-function arraySubject(): Subject {
+function arraySubject(limits: Limits): Subject {
   const history = new ArrayHistory();
   const hub = new WatchHub(history, limits);
   history.onBatch = (batch) => hub.publish(batch);
   return Object.assign(history, { hub, settle: async () => {}, close: async () => {} });
 }
 
-function storeSubject(): Subject {
+function storeSubject(limits: Limits): Subject {
   const backend = new MemoryBackend();
   const store = Store.open({}, { backend });
   const hub = new WatchHub(store, limits);
@@ -216,6 +219,7 @@ class Run {
     const noPut = action.filter === "noPut";
     const noDelete = action.filter === "noDelete";
     const sink = new RecordingSink();
+    sink.measuredBytesMax = [0, 40, 1000][this.watched.length % 3] as number;
     const rangeEnd = end === undefined ? undefined : Buffer.from(end);
     const spec = { key: Buffer.from(start), rangeEnd, startRevision, noPut, noDelete };
     const watcher = subject.hub.watch({ ...spec, prevKv: action.prevKv }, sink);
@@ -283,16 +287,21 @@ async function play(subject: Subject, steps: readonly Step[]): Promise<void> {
 
 const steps = fc.array(step, { maxLength: 80, size: "max" });
 
-test("over an array", async () => {
+const sizes: [string, Limits][] = [
+  ["whole revisions", smallSteps],
+  ["revisions in parts", smallResponses],
+];
+
+test.each(sizes)("over an array: %s", async (_, limits) => {
   await fc.assert(
-    fc.asyncProperty(steps, (actions) => play(arraySubject(), actions)),
+    fc.asyncProperty(steps, (actions) => play(arraySubject(limits), actions)),
     { seed: 11, numRuns: byLength({ short: 100, full: 400 }) },
   );
 });
 
-test("over the store", async () => {
+test.each(sizes)("over the store: %s", async (_, limits) => {
   await fc.assert(
-    fc.asyncProperty(steps, (actions) => play(storeSubject(), actions)),
+    fc.asyncProperty(steps, (actions) => play(storeSubject(limits), actions)),
     { seed: 12, numRuns: byLength({ short: 62, full: 250 }) },
   );
 });

@@ -9,6 +9,7 @@ import type { WatchableEvent } from "./watch-event.ts";
 const bufferBytesMin = 64;
 /** A buffer that grew beyond this is given up on reset instead of being kept for the next run. */
 const bufferBytesKept = 64 * 1024;
+const idleRunsMax = 64;
 
 const eventsTag = 0x5a; // WatchResponse.events = 11
 const kvTag = 0x12; // Event.kv = 2
@@ -19,6 +20,8 @@ export class EventRun {
   buffer: Buffer = Buffer.allocUnsafe(bufferBytesMin);
   readonly ends: number[] = [];
   readonly revisions: number[] = [];
+  /** The sub-revision of the first event of the last revision. */
+  firstSubOfLast = 0;
 
   get count(): number {
     return this.ends.length;
@@ -78,8 +81,14 @@ export class EventRun {
       buffer.set(prevKv, at);
       at += prevKv.length;
     }
+    if (revision !== this.lastRevision) this.firstSubOfLast = event.sub;
     this.ends.push(at);
     this.revisions.push(revision);
+  }
+
+  /** Removes the events of `revision` and later. */
+  truncate(revision: number): void {
+    this.ends.length = this.revisions.length = this.indexOf(revision);
   }
 
   reset(): void {
@@ -95,5 +104,19 @@ export class EventRun {
     const grown = Buffer.allocUnsafe(Math.max(size, this.buffer.length * 2));
     this.buffer.copy(grown, 0, 0, this.sizeBytes);
     this.buffer = grown;
+  }
+}
+
+/** Keeps a few runs for reuse. */
+export class RunPool {
+  readonly #idle: EventRun[] = [];
+
+  take(): EventRun {
+    return this.#idle.pop() ?? new EventRun();
+  }
+
+  give(run: EventRun): void {
+    run.reset();
+    if (this.#idle.length < idleRunsMax) this.#idle.push(run);
   }
 }

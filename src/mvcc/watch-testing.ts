@@ -35,7 +35,7 @@ export class ArrayHistory implements EventHistory {
     const events: WatchableEvent[] = [];
     for (const change of changes) {
       const event = this.#change(change, revision);
-      if (event !== undefined) events.push(event);
+      if (event !== undefined) events.push({ ...event, sub: events.length });
     }
     if (events.length === 0) return;
     const batch = { revision, events };
@@ -48,7 +48,11 @@ export class ArrayHistory implements EventHistory {
     this.compactRevision = revision;
   }
 
-  eventsSince(revision: number, limitBytes: number): EventChunk | { readonly error: "compacted" } {
+  eventsSince(
+    revision: number,
+    limitBytes: number,
+    sub = 0,
+  ): EventChunk | { readonly error: "compacted" } {
     this.reads++;
     if (revision < this.compactRevision) return { error: "compacted" };
     const events: WatchableEvent[] = [];
@@ -56,6 +60,7 @@ export class ArrayHistory implements EventHistory {
     let size = 0;
     for (; at < this.batches.length && size < limitBytes; at++) {
       for (const event of (this.batches[at] as WatchableBatch).events) {
+        if (event.main === revision && event.sub < sub) continue;
         events.push(event);
         size += event.kv.length;
       }
@@ -63,7 +68,7 @@ export class ArrayHistory implements EventHistory {
     return { events, nextRevision: at + 2 };
   }
 
-  #change(change: Change, revision: number): WatchableEvent | undefined {
+  #change(change: Change, revision: number): Omit<WatchableEvent, "sub"> | undefined {
     const key = Buffer.from(change.key);
     const keyText = key.toString("latin1");
     const previous = this.#live.get(change.key);
@@ -113,6 +118,9 @@ export class RecordingSink implements WatchSink {
   compactedAt: number | undefined;
   caughtUpCalls = 0;
   onDeliver: (() => void) | undefined;
+  measuredBytesMax = 0;
+  /** The parts of a large revision so far. They count as one delivery, once the last has come. */
+  readonly #parts: Buffer[] = [];
 
   get deliveries(): number {
     return this.revisionRuns.length;
@@ -125,14 +133,28 @@ export class RecordingSink implements WatchSink {
   deliver(run: EventRun, from: number, to: number): boolean {
     this.onDeliver?.();
     if (this.full) return false;
-    const revisions: number[] = [];
-    for (let i = from; i < to; i++) {
-      const line = describeEvent(run.buffer.subarray(run.startOf(i), run.startOf(i + 1)));
-      this.events.push(line);
-      revisions.push(Number(line.split(" ")[0]));
-    }
-    this.revisionRuns.push(revisions);
+    if (this.#parts.length > 0) throw new Error("a delivery came between the parts of a revision");
+    this.#record(eventsOf(run, from, to));
     return true;
+  }
+
+  deliverPart(run: EventRun, totalBytes: number, isLast: boolean): boolean {
+    this.onDeliver?.();
+    if (this.full) return false;
+    this.#parts.push(...eventsOf(run, 0, run.count));
+    if (!isLast) return true;
+    const bytes = Buffer.concat(this.#parts).length;
+    if (totalBytes !== bytes && (Number.isFinite(totalBytes) || bytes <= this.measuredBytesMax)) {
+      throw new Error(`a revision of ${bytes} bytes was announced with ${totalBytes}`);
+    }
+    this.#record(this.#parts.splice(0));
+    return true;
+  }
+
+  #record(events: readonly Buffer[]): void {
+    const lines = events.map(describeEvent);
+    for (const line of lines) this.events.push(line);
+    this.revisionRuns.push(lines.map((line) => Number(line.split(" ")[0])));
   }
 
   compacted(compactRevision: number): boolean {
@@ -144,6 +166,12 @@ export class RecordingSink implements WatchSink {
   caughtUp(): void {
     this.caughtUpCalls++;
   }
+}
+
+function eventsOf(run: EventRun, from: number, to: number): Buffer[] {
+  return Array.from({ length: to - from }, (_, i) =>
+    run.buffer.subarray(run.startOf(from + i), run.startOf(from + i + 1)),
+  );
 }
 
 /** The line for one event as it stands in a run: tag, length, mvccpb.Event. */

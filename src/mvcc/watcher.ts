@@ -1,7 +1,8 @@
 // One watcher, where its events go, and the group of all that want the same. Their state belongs to the hub.
 
 import type { WatchableEvent } from "./watch-event.ts";
-import type { IntervalEnd } from "./watch-intervals.ts";
+import { type IntervalEnd, openEnd } from "./watch-intervals.ts";
+import type { LargeRevision } from "./watch-large-revision.ts";
 import type { EventRun } from "./watch-run.ts";
 
 /** What a watcher asks for. */
@@ -25,6 +26,14 @@ export interface WatchSink {
    * A sink may refuse what is live sooner than what was caught up, which comes in larger pieces.
    */
   deliver(run: EventRun, from: number, to: number, isLive: boolean): boolean;
+  /**
+   * The next events of a revision that is too large to hold in memory, at least one. Until the last part the watcher
+   * gets nothing else, except `compacted`. `totalBytes` is the size of all parts together; it may be Infinity if that
+   * exceeds `measuredBytesMax`. The result is as for `deliver`, and the sink may keep the run's buffer.
+   */
+  deliverPart(run: EventRun, totalBytes: number, isLast: boolean): boolean;
+  /** How far the hub measures a large revision before the first part. Measuring reads it once more; 0 skips that. */
+  readonly measuredBytesMax: number;
   /** History before `compactRevision` is gone and with it what comes next: the watcher has ended. False: full, as above. */
   compacted(compactRevision: number): boolean;
   /** The watcher was behind and has now seen everything up to the current revision. */
@@ -47,6 +56,9 @@ export class Watcher {
   state: WatcherState = "ready";
   /** The first revision not yet delivered; kept only while behind. */
   nextRevision: number;
+  /** Set while `nextRevision` is delivered in parts. The next part begins at `nextSub`. */
+  large: LargeRevision | undefined;
+  nextSub = 0;
   /** Where it stands in `group.synced`. */
   slot = -1;
   readonly #hub: WatcherHost;
@@ -88,6 +100,11 @@ export class WatchGroup {
     this.prevKv = options.prevKv;
     this.noPut = options.noPut;
     this.noDelete = options.noDelete;
+  }
+
+  covers(key: string): boolean {
+    const { start, end } = this.range;
+    return end === undefined ? key === start : key >= start && (end === openEnd || key < end);
   }
 
   wants(event: WatchableEvent): boolean {

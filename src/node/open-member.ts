@@ -244,7 +244,7 @@ function openLeasesAndWatches(
   const watchHub = new WatchHub(store);
   store.onEvents = (batch) => watchHub.publish(batch);
   store.onManyEvents = (batch, stepKeys) => watchHub.prepare(batch, stepKeys);
-  store.onLargeRevision = () => watchHub.adopt();
+  store.onLargeRevision = () => watchHub.publishFromHistory();
   store.onLeaseChange = (key, from, to) => {
     if (from !== 0n) lessor.detach(from, key);
     if (to !== 0n) lessor.attach(to, key);

@@ -102,3 +102,17 @@ test.each(["success", "unknown"])("a long list in the field %s is read in steps"
   // Once to find its end, once to read it.
   expect(steps.length).toBeGreaterThanOrEqual(2 * Math.floor(body.length / stepBytes));
 });
+
+test("a stream that ends in the middle of a message is cut off, so that half a line is never ended", async () => {
+  const calls: string[] = [];
+  const reply: HttpReply = {
+    send: () => calls.push("cut"),
+    head: () => {},
+    write: async () => {},
+    end: () => calls.push("end"),
+  };
+  const answer = new JsonReply(routes.get("/v3/watch") as Route, reply, {}, new Replies());
+  answer.onFrames(Buffer.from([0, 0, 0, 1, 0]), 0, 5);
+  answer.onEnd(Status.INTERNAL, "the call was reset");
+  await expect.poll(() => calls).toEqual(["cut"]);
+});

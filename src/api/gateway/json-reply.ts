@@ -131,6 +131,7 @@ export class JsonReply implements LocalCallListener {
   async #endWith(line: string): Promise<void> {
     await this.#pumping;
     if (this.#isGone) return;
+    if (this.#stream?.isMidMessage) return this.#cutOff();
     if (line !== "") await this.#reply.write(Buffer.from(line));
     this.#reply.end();
   }

@@ -36,6 +36,10 @@ export class JsonStream {
     return this.#waitingBytes;
   }
 
+  get isMidMessage(): boolean {
+    return this.#open.length > 0;
+  }
+
   /** The bytes must not change afterwards. */
   add(source: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; at += pieceBytes) {

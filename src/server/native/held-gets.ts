@@ -22,7 +22,7 @@ export class HeldGets {
     else this.#calls.push(call);
   }
 
-  /** The client has taken everything. */
+  /** The client has room again. */
   onDrained(): void {
     while (this.#calls.length > 0 && hasRoom(this.#output)) {
       this.#answer(this.#calls.shift() as NativeCall);

@@ -5,6 +5,7 @@ import type { Callers } from "../../api/auth/caller.ts";
 import { failWith } from "../../api/failed-calls.ts";
 import { LocalCall, LocalSession } from "../../api/gateway/local-call.ts";
 import type { InFlight } from "../../api/limits/in-flight.ts";
+import { fragmentAboveName } from "../../api/watch.ts";
 import { Status } from "../../base/status.ts";
 import { serverVersion } from "../../base/versions.ts";
 import type { Output } from "../../io/output.ts";
@@ -26,7 +27,7 @@ import { AuthenticateResponse } from "../../wire/generated/rpc.ts";
 import { HeldGets } from "./held-gets.ts";
 import { type BeginStream, NativeKeepAlive } from "./native-keep-alive.ts";
 import type { KvSession, NativeKv } from "./native-kv.ts";
-import { NativeWatches } from "./native-watches.ts";
+import { NativeWatches, watchFrameBytesMax } from "./native-watches.ts";
 
 export interface NativeServices {
   readonly grpc: GrpcServer;
@@ -73,7 +74,11 @@ export class MemberSession implements NativeSession, KvSession {
     this.#local = new LocalSession(remoteAddress, secure, certificate, this);
     const begin: BeginStream = (path, listener) =>
       new LocalCall(services.grpc, this.#options(path), listener);
-    this.#watches = new NativeWatches(begin, output);
+    const beginWatch: BeginStream = (path, listener) => {
+      const metadata = [...this.caller.headers, fragmentAboveName, String(watchFrameBytesMax)];
+      return new LocalCall(services.grpc, { ...this.#options(path), metadata }, listener);
+    };
+    this.#watches = new NativeWatches(beginWatch, output);
     this.#keepAlive = new NativeKeepAlive(begin);
     this.#held = new HeldGets(output, (call) => services.kv.answer(call, this));
   }

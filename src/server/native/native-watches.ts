@@ -16,6 +16,12 @@ const Field = { watchId: 2, created: 3, canceled: 4, cancelReason: 6, events: 11
 const createTag = 0x0a;
 const cancelTag = 0x12;
 
+/**
+ * A frame is built in memory, because replies cannot be sent in the middle of it. A revision above this size is therefore
+ * sent in several frames with `fragment` set, even to a watch that did not ask for that.
+ */
+export const watchFrameBytesMax = 16 * 1024 * 1024;
+
 /** How the watch service tells a gRPC status within a response. */
 const statusText = /^rpc error: code = (\w+) desc = (.*)$/s;
 const statusCodes: ReadonlyMap<string, StatusCode> = new Map([
@@ -60,7 +66,7 @@ export class NativeWatches {
     this.#stream?.write(wrapped(cancelTag, call), false);
   }
 
-  /** The client has taken everything. */
+  /** The client has room again. */
   onDrained(): void {
     if (this.#stream !== undefined) this.#stream.bufferedBytes = 0;
   }
