@@ -3,10 +3,13 @@
 import { afterEach, expect, test } from "vitest";
 import { silentLogger } from "../src/base/log.ts";
 import { Client } from "../src/client/client.ts";
+import { prefix } from "../src/index.ts";
 import { Portal } from "../src/portal.ts";
 import { GrpcProxy, type GrpcProxyOptions } from "../src/proxy/grpc-proxy.ts";
+import { Channel } from "../src/rpc/grpc/client/channel.ts";
 import { GrpcServer } from "../src/rpc/grpc/server/server.ts";
 import { EtcdErrors } from "../src/wire/errors.ts";
+import { type WatchCreateRequest, WatchRequest, WatchResponse } from "../src/wire/generated/rpc.ts";
 import { connect } from "./support/etcd-client.mjs";
 import { freePorts } from "./support/free-ports.mjs";
 
@@ -230,4 +233,90 @@ test("a watch stream whose client has finished sending lasts as long as its watc
   await portal.client.put("w", "v");
   expect(await watching.next()).toMatchObject({ events: [{ kv: { version: 1 } }] });
   watching.cancel();
+});
+
+/** Opens a Watch stream with plain gRPC, and a watch of the prefix `k/` for each of `watches`. */
+async function openWatches(url: string, ...watches: Partial<WatchCreateRequest>[]) {
+  const client = connect(new URL(url).host);
+  closing.push(() => client.close());
+  const stream = client.open("watch");
+  closing.push(() => stream.cancel());
+  for (const watch of watches) {
+    const value = { key: Buffer.from("k/"), rangeEnd: Buffer.from("k0"), prevKv: true, ...watch };
+    stream.send({ requestUnion: { $case: "createRequest", value } });
+    await stream.next();
+  }
+  return () => stream.next() as Promise<WatchResponse>;
+}
+
+/** Nine values of 1 MiB. Their delete is too large for the session that the proxy's clients share. */
+async function fill({ client }: Portal): Promise<void> {
+  for (let i = 0; i < 9; i++) await client.put(`k/${i}`, Buffer.alloc(1 << 20));
+}
+
+test("a large revision reaches each watch in the form that it asked for, and nothing comes in between", async () => {
+  const { portal, url, metric } = await start();
+  await fill(portal);
+  const next = await openWatches(url, { fragment: true }, {});
+  await portal.client.delete(prefix("k/"));
+  await portal.client.put("k/after", "v");
+  const responses: WatchResponse[] = [];
+  const eventsOf = (id: number) =>
+    responses.flatMap((one) => (one.watchId === id ? one.events : []));
+  while (eventsOf(0).length + eventsOf(1).length < 20) responses.push(await next());
+  for (const id of [0, 1]) {
+    expect(eventsOf(id).map(({ prevKv }) => prevKv?.value.length)).toEqual([
+      ...Array(9).fill(1 << 20),
+      undefined,
+    ]);
+  }
+  expect(responses.find(({ watchId }) => watchId === 1)?.events.length).toBeGreaterThanOrEqual(9);
+  const afterFragments = responses.filter((_, i) => responses[i - 1]?.fragment);
+  expect(new Set(afterFragments.map(({ watchId }) => watchId))).toEqual(new Set([0]));
+  await portal.client.put("k/again", "v");
+  await expect.poll(() => metric("watchers_coalescing_total")).toBe(1);
+});
+
+test("a response beyond the proxy's limit ends only the watch that allows no fragments", async () => {
+  const { portal, url } = await start({ joinedBytesMax: 6 << 20 });
+  await fill(portal);
+  const next = await openWatches(url, {}, { prevKv: false });
+  await portal.client.delete(prefix("k/"));
+  const responses = [await next(), await next()].sort((a, b) => a.watchId - b.watchId);
+  expect(responses).toMatchObject([
+    { canceled: true, cancelReason: expect.stringContaining("fragment option") },
+    { canceled: false, events: { length: 9 } },
+  ]);
+});
+
+test("a client that stops reading holds up no one, and misses nothing when it reads again", async () => {
+  const { portal, url, metric } = await start();
+  const channel = new Channel([new URL(url).host]);
+  closing.push(() => channel.close());
+  const versions: unknown[] = [];
+  const slow = channel.rawStream("/etcdserverpb.Watch/Watch", {
+    onHeaders() {},
+    onMessage(message, from, to) {
+      for (const { kv } of WatchResponse.decode(message.subarray(from, to)).events)
+        versions.push(kv?.version);
+    },
+    onDrain() {},
+    onEnd: (_, text) => versions.push(text),
+  });
+  closing.push(() => slow.cancel());
+  const value = { key: Buffer.from("k") };
+  const create = WatchRequest.encode(
+    WatchRequest.fromPartial({ requestUnion: { $case: "createRequest", value } }),
+  ).finish();
+  slow.write(create, 0, create.length);
+  slow.pause();
+  const next = await openWatches(url, { ...value, rangeEnd: Buffer.alloc(0), prevKv: false });
+  await expect.poll(() => metric("watchers_coalescing_total")).toBe(1);
+  for (let i = 0; i < 20; i++) {
+    await portal.client.put("k", Buffer.alloc(1 << 20));
+    await next();
+  }
+  expect(await metric("watchers_coalescing_total")).toBe(0);
+  slow.resume();
+  await expect.poll(() => versions).toEqual(Array.from({ length: 20 }, (_, i) => i + 1));
 });

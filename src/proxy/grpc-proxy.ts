@@ -32,14 +32,14 @@ import { proxyPages } from "./proxy-pages.ts";
 import { RangeCache } from "./range-cache.ts";
 import { relayStream, relayUnary } from "./relay.ts";
 import { Upstream } from "./upstream.ts";
-import { WatchProxy } from "./watch-proxy.ts";
+import { WatchProxy, type WatchProxyOptions } from "./watch-proxy.ts";
 
 export interface ListenAddress {
   readonly host: string;
   readonly port: number;
 }
 
-export interface GrpcProxyOptions extends ClusterProxyOptions {
+export interface GrpcProxyOptions extends WatchProxyOptions, ClusterProxyOptions {
   readonly listen: ListenAddress;
   /** Pages alone, on one more address. */
   readonly metrics: (ListenAddress & { readonly secure: boolean }) | undefined;
@@ -88,7 +88,7 @@ export class GrpcProxy {
     this.#upstream = upstream;
     this.#self = this.#openSelf();
     const namespace = options.namespace === "" ? undefined : new Namespace(options.namespace);
-    this.#watches = new WatchProxy({ upstream, namespace });
+    this.#watches = new WatchProxy(options, { upstream, namespace });
     this.#cluster = new ClusterProxy(options, { upstream, clock, log: log.named("proxy/cluster") });
     this.#server = new GrpcServer({
       sharesContext: true,

@@ -1,27 +1,22 @@
-// Watch through the proxy: gives each client's stream its watches and their ids, and hands them to the session
-// of whoever asks. A client that takes too little loses its stream, and goes on where it was when it comes back.
+// Watch through the proxy: keeps one session to the cluster for all client streams that have the same credentials.
 
-import { Status, type StatusCode } from "../base/status.ts";
+import { ByteBudget } from "../base/byte-budget.ts";
+import { Status } from "../base/status.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
-import type { RawStreamCall, RawStreamHandler } from "../rpc/grpc/types.ts";
-import {
-  type ResponseHeader,
-  type WatchCreateRequest,
-  WatchRequest,
-  WatchResponse,
-} from "../wire/generated/rpc.ts";
 import type { Namespace } from "./namespace.ts";
 import { passportKey, passportOf, type Upstream } from "./upstream.ts";
-import { noWatchId, type ReceiverStream, WatchReceiver } from "./watch-receiver.ts";
+import { ClientStream } from "./watch-client-stream.ts";
 import { WatchSession } from "./watch-session.ts";
+
+export interface WatchProxyOptions {
+  /** Largest response to a watch that does not allow fragments. The proxy has to hold it in memory. Default 256 MiB. */
+  readonly joinedBytesMax?: number | undefined;
+}
 
 export interface WatchProxyDependencies {
   readonly upstream: Upstream;
   readonly namespace: Namespace | undefined;
 }
-
-/** What may wait for one client; the cluster is not asked to wait for it. */
-const bufferedBytesMax = 16 * 1024 * 1024;
 
 interface SharedSession {
   readonly session: WatchSession;
@@ -29,17 +24,26 @@ interface SharedSession {
 }
 
 export class WatchProxy {
+  readonly joinedBytesMax: number;
+  readonly joinBudget: ByteBudget;
   readonly #dependencies: WatchProxyDependencies;
   readonly #sessions = new Map<string, SharedSession>();
+  readonly #streams = new Set<ClientStream>();
   /** Coalesced events of sessions that are no more. */
   #endedEvents = 0;
 
-  constructor(dependencies: WatchProxyDependencies) {
+  constructor(options: WatchProxyOptions, dependencies: WatchProxyDependencies) {
+    this.joinedBytesMax = options.joinedBytesMax ?? 256 * 1024 * 1024;
+    this.joinBudget = new ByteBudget(2 * this.joinedBytesMax);
     this.#dependencies = dependencies;
   }
 
   register(server: GrpcServer): void {
-    server.addRawStream("/etcdserverpb.Watch/Watch", (call) => new ClientStream(this, call));
+    server.addRawStream("/etcdserverpb.Watch/Watch", (call) => {
+      const stream = new ClientStream(this, call);
+      this.#streams.add(stream);
+      return stream;
+    });
   }
 
   /** How many watches are fed by another client's. */
@@ -59,10 +63,8 @@ export class WatchProxy {
   }
 
   close(): void {
-    for (const { session, streams } of this.#sessions.values()) {
-      session.close();
-      for (const stream of streams) stream.end(Status.UNAVAILABLE, "the proxy is stopping");
-    }
+    for (const { session } of this.#sessions.values()) session.close();
+    for (const stream of this.#streams) stream.end(Status.UNAVAILABLE, "the proxy is stopping");
     this.#sessions.clear();
   }
 
@@ -79,6 +81,7 @@ export class WatchProxy {
     const session = new WatchSession({
       ...this.#dependencies,
       passport,
+      isDedicated: false,
       onFailed: (code, message) => {
         end();
         for (const one of streams) one.end(code, message);
@@ -96,112 +99,20 @@ export class WatchProxy {
     return session;
   }
 
+  /** For client streams: a session for one large response. The caller closes it. */
+  openDedicated(stream: ClientStream): WatchSession {
+    return new WatchSession({
+      ...this.#dependencies,
+      passport: passportOf(stream.call),
+      isDedicated: true,
+      onFailed: (code, message) => stream.end(code, message),
+      onIdle: () => {},
+      onProgress: () => {},
+    });
+  }
+
   leave(stream: ClientStream): void {
+    this.#streams.delete(stream);
     for (const { streams } of this.#sessions.values()) streams.delete(stream);
-  }
-}
-
-class ClientStream implements RawStreamHandler, ReceiverStream {
-  readonly call: RawStreamCall;
-  readonly #proxy: WatchProxy;
-  readonly #receivers = new Map<number, WatchReceiver>();
-  #session: WatchSession | undefined;
-  #nextId = 0;
-  #wantsProgress = false;
-  #isHalfClosed = false;
-  #isClosed = false;
-
-  constructor(proxy: WatchProxy, call: RawStreamCall) {
-    this.#proxy = proxy;
-    this.call = call;
-  }
-
-  onMessage(message: Buffer, start: number, end: number): void {
-    const { requestUnion } = WatchRequest.decode(message.subarray(start, end));
-    switch (requestUnion?.$case) {
-      case "createRequest":
-        this.#create(requestUnion.value);
-        break;
-      case "cancelRequest":
-        this.#cancel(requestUnion.value.watchId);
-        break;
-      case "progressRequest":
-        this.#wantsProgress = this.#receivers.size > 0;
-        if (this.#wantsProgress) this.#session?.requestProgress();
-        break;
-      default:
-    }
-  }
-
-  onHalfClose(): void {
-    this.#isHalfClosed = true;
-    if (this.#receivers.size === 0) this.end(Status.OK, "");
-  }
-
-  onCancel(): void {
-    this.#close();
-  }
-
-  onDrain(): void {}
-
-  send(response: Uint8Array): void {
-    if (this.#isClosed) return;
-    this.call.write(response, 0, response.length);
-    if (this.call.bufferedBytes <= bufferedBytesMax) return;
-    // In its own turn: whoever sends is in the middle of telling several.
-    queueMicrotask(() => this.end(Status.UNAVAILABLE, "the client reads too slowly"));
-  }
-
-  forget(receiver: WatchReceiver): void {
-    this.#receivers.delete(receiver.id);
-    // After its last response.
-    if (this.#isHalfClosed) queueMicrotask(() => this.onHalfClose());
-  }
-
-  tellProgress(header: ResponseHeader | undefined): void {
-    if (!this.#wantsProgress) return;
-    this.#wantsProgress = false;
-    this.#tell({ header, watchId: noWatchId });
-  }
-
-  end(code: StatusCode, message: string): void {
-    if (this.#isClosed) return;
-    this.#close();
-    this.call.end(code, message);
-  }
-
-  #create(request: WatchCreateRequest): void {
-    const { watchId, key, rangeEnd } = request;
-    if (watchId !== 0 && this.#receivers.has(watchId)) {
-      const cancelReason = "mvcc: duplicate watch ID provided on the WatchStream";
-      this.#tell({ watchId: noWatchId, created: true, canceled: true, cancelReason });
-      return;
-    }
-    while (this.#receivers.has(this.#nextId)) this.#nextId += 1;
-    const receiver = new WatchReceiver(this, watchId || this.#nextId++, request);
-    this.#receivers.set(receiver.id, receiver);
-    // A session ends when nobody watches any more: it is asked for each time.
-    this.#session = this.#proxy.join(this);
-    this.#session.add(receiver, { key, rangeEnd, prevKv: request.prevKv });
-  }
-
-  #cancel(id: number): void {
-    const receiver = this.#receivers.get(id);
-    if (receiver === undefined) return;
-    this.#receivers.delete(id);
-    this.#session?.remove(receiver);
-    this.#tell({ header: receiver.header, watchId: id, canceled: true });
-  }
-
-  #tell(fields: Partial<WatchResponse>): void {
-    this.send(WatchResponse.encode(WatchResponse.fromPartial(fields)).finish());
-  }
-
-  #close(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    for (const receiver of this.#receivers.values()) this.#session?.remove(receiver);
-    this.#receivers.clear();
-    this.#proxy.leave(this);
   }
 }

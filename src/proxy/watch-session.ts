@@ -16,19 +16,14 @@ import {
 } from "../wire/generated/rpc.ts";
 import type { Namespace } from "./namespace.ts";
 import type { Passport, Upstream } from "./upstream.ts";
-import { noWatchId, type WatchReceiver } from "./watch-receiver.ts";
-
-export interface WatchRange {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-  /** Not asked for on behalf of others: a previous value that is compacted ends the watch. */
-  readonly prevKv: boolean;
-}
+import { noWatchId, type WatchRange, type WatchReceiver } from "./watch-receiver.ts";
 
 export interface WatchSessionDependencies {
   readonly upstream: Upstream;
   readonly passport: Passport;
   readonly namespace: Namespace | undefined;
+  /** The session feeds a single watch, and passes fragments on as they come. */
+  readonly isDedicated: boolean;
   /** Ends the streams of all clients of this session: what failed will not get better. */
   readonly onFailed: (code: StatusCode, message: string) => void;
   /** Nobody watches any more. */
@@ -45,12 +40,16 @@ interface Broadcast {
   next: number;
   /** Set while the cluster has the watch. */
   id: number | undefined;
+  /** The events of the fragments of an unfinished response. */
+  unfinished?: { readonly fragments: WatchEvent[][]; bytes: number } | undefined;
 }
 
 const path = "/etcdserverpb.Watch/Watch";
 const reconnect = { initialMs: 50, maxMs: 2_000 } as const;
 /** A broadcast with so many receivers is left alone: moving them would cost more than the watch. */
 const movedMax = 64;
+/** A shared session joins fragments up to this size. Its watches get a larger response through dedicated sessions. */
+const sharedResponseBytesMax = 4 * 1024 * 1024;
 
 export class WatchSession {
   readonly #dependencies: WatchSessionDependencies;
@@ -81,7 +80,14 @@ export class WatchSession {
     return this.#coalescedEvents;
   }
 
-  add(receiver: WatchReceiver, range: WatchRange): void {
+  /** Whether the cluster has created the watch that feeds `receiver`, so that a progress answer covers it. */
+  feeds(receiver: WatchReceiver): boolean {
+    const broadcast = this.#byReceiver.get(receiver);
+    return broadcast !== undefined && isLive(broadcast);
+  }
+
+  add(receiver: WatchReceiver): void {
+    const { range } = receiver;
     const key = groupKey(range);
     const group = this.#groups.get(key) ?? new Set<Broadcast>();
     this.#groups.set(key, group);
@@ -113,6 +119,14 @@ export class WatchSession {
     this.#write({ requestUnion: { $case: "progressRequest", value: {} } });
   }
 
+  pause(): void {
+    this.#stream?.pause();
+  }
+
+  resume(): void {
+    this.#stream?.resume();
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#reconnectTimer?.cancel();
@@ -136,7 +150,7 @@ export class WatchSession {
         onMessage: (message, start, end) => {
           if (this.#stream !== stream) return;
           this.#failures = 0;
-          this.#onResponse(WatchResponse.decode(message.subarray(start, end)));
+          this.#onResponse(WatchResponse.decode(message.subarray(start, end)), end - start);
         },
         onDrain() {},
         onEnd: (code, message) => {
@@ -156,8 +170,9 @@ export class WatchSession {
     this.#pending = [];
     this.#live.clear();
     for (const group of this.#groups.values()) {
-      for (const broadcast of group) broadcast.id = undefined;
+      for (const broadcast of group) broadcast.id = broadcast.unfinished = undefined;
     }
+    for (const receiver of this.#byReceiver.keys()) receiver.interrupted();
     if (this.#isClosed) return;
     if (!isPassing(code, message)) {
       this.#dependencies.onFailed(code, message);
@@ -180,6 +195,7 @@ export class WatchSession {
       ...range,
       startRevision: broadcast.next,
       progressNotify: true,
+      fragment: true,
       prevKv: broadcast.range.prevKv,
     };
     this.#write({ requestUnion: { $case: "createRequest", value } });
@@ -192,7 +208,7 @@ export class WatchSession {
 
   // ---- What the cluster says
 
-  #onResponse(response: WatchResponse): void {
+  #onResponse(response: WatchResponse, bytes: number): void {
     if (response.created) {
       this.#onCreated(response);
       return;
@@ -204,7 +220,25 @@ export class WatchSession {
     const broadcast = this.#live.get(response.watchId);
     if (broadcast === undefined) return;
     if (response.canceled) this.#onCanceled(broadcast, response);
+    else if (this.#dependencies.isDedicated) this.#onEvents(broadcast, response);
+    else if (response.fragment || broadcast.unfinished)
+      this.#onFragment(broadcast, response, bytes);
     else this.#onEvents(broadcast, response);
+  }
+
+  #onFragment(broadcast: Broadcast, response: WatchResponse, bytes: number): void {
+    broadcast.unfinished ??= { fragments: [], bytes: 0 };
+    const { unfinished } = broadcast;
+    unfinished.fragments.push(response.events);
+    unfinished.bytes += bytes;
+    if (!response.fragment) {
+      broadcast.unfinished = undefined;
+      this.#onEvents(broadcast, { ...response, events: unfinished.fragments.flat() });
+    } else if (unfinished.bytes > sharedResponseBytesMax) {
+      // The broadcast ends with its last receiver, and its remaining fragments are ignored.
+      const revision = unfinished.fragments[0]?.[0]?.kv?.modRevision ?? 0;
+      for (const receiver of broadcast.receivers) receiver.park(revision, true);
+    }
   }
 
   #onCreated(response: WatchResponse): void {
@@ -238,7 +272,7 @@ export class WatchSession {
     this.#checkIdle();
   }
 
-  #onEvents(broadcast: Broadcast, { header, events }: WatchResponse): void {
+  #onEvents(broadcast: Broadcast, { header, events, fragment }: WatchResponse): void {
     const { namespace } = this.#dependencies;
     if (events.length === 0) {
       broadcast.next = Math.max(broadcast.next, (header?.revision ?? 0) + 1);
@@ -247,11 +281,14 @@ export class WatchSession {
       const shown = namespace ? events.map((event) => bareEvent(namespace, event)) : events;
       // The header may be ahead of what has come: only the events say how far that is.
       const last = events.at(-1)?.kv?.modRevision ?? 0;
-      broadcast.next = Math.max(broadcast.next, last + 1);
+      if (!fragment) broadcast.next = Math.max(broadcast.next, last + 1);
       this.#coalescedEvents += events.length * (broadcast.receivers.size - 1);
-      for (const receiver of broadcast.receivers) receiver.events(header, shown);
+      for (const receiver of broadcast.receivers) {
+        if (receiver.stream.hasRoomFor(receiver)) receiver.events(header, shown, fragment);
+        else receiver.park(events[0]?.kv?.modRevision ?? 0, false);
+      }
     }
-    if (broadcast.group.size > 1) this.#unite(broadcast);
+    if (broadcast.group.size > 1 && isLive(broadcast)) this.#unite(broadcast);
   }
 
   /** Lets another watch of the range feed the receivers of this one, when it will bring all that they lack. */
@@ -271,6 +308,7 @@ export class WatchSession {
     if (broadcast.id === undefined) return;
     this.#live.delete(broadcast.id);
     this.#cancel(broadcast.id);
+    broadcast.id = undefined;
   }
 
   #leaveGroup(broadcast: Broadcast): void {
