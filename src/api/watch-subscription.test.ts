@@ -115,6 +115,7 @@ test.each([false, true])(
     await untilStalled(client);
     bench.history.put("a", "1");
     bench.history.compact(revision + 1);
+    bench.hub.history.release();
     const responses = await readAll(bench, client);
     if (fragment) {
       expect(responses.pop()).toMatchObject({ canceled: true, compactRevision: revision + 1 });

@@ -123,8 +123,10 @@ export function eventsSince(
   revision: number,
   limitBytes: number,
   sub?: number,
+  isHeld = false,
 ): EventsResult {
-  if (revision < state.compactRevision) return { error: "compacted" };
+  if (revision < (isHeld ? state.intactRevision : state.compactRevision))
+    return { error: "compacted" };
   const events: Event[] = [];
   const last = sub ? revision : state.currentRevision;
   let nextRevision = Math.max(revision, last + 1);

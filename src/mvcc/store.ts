@@ -319,8 +319,8 @@ export class Store {
   }
 
   /** As EventHistory has it. */
-  eventsSince(revision: number, limitBytes: number, sub?: number): EventsResult {
-    return eventsSince(this.#state, revision, limitBytes, sub);
+  eventsSince(revision: number, limitBytes: number, sub?: number, isHeld?: boolean): EventsResult {
+    return eventsSince(this.#state, revision, limitBytes, sub, isHeld);
   }
 
   /** Makes revisions below `revision` unreadable at once; `compactionStep` frees their space. */

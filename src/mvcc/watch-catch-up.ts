@@ -6,8 +6,8 @@
 
 import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
-import type { EventHistory } from "./watch-event.ts";
 import { Gathering, type GatheringLimits } from "./watch-gathering.ts";
+import type { HeldHistory } from "./watch-held-history.ts";
 import type { WatchIndex } from "./watch-index.ts";
 import type { LargeRevision, PartLimits, RevisionPart } from "./watch-large-revision.ts";
 import type { EventRun, RunPool } from "./watch-run.ts";
@@ -25,7 +25,7 @@ export interface CatchUpLimits extends GatheringLimits, PartLimits {
 
 /** The hub. The watcher that is passed to its methods has left the queue, unless it is cancelled. */
 export interface CatchUpHost {
-  readonly history: EventHistory;
+  readonly history: HeldHistory;
   readonly index: WatchIndex;
   readonly runs: RunPool;
   /** The watcher has seen everything before its `nextRevision`. */
@@ -75,7 +75,7 @@ export class CatchUp {
     const chunk = history.eventsSince(from, chunkBytes, 0);
     if ("error" in chunk) {
       for (const watcher of this.#select(from, history.compactRevision, cohortWatchersMax)) {
-        this.#endCompacted(watcher, history.compactRevision);
+        this.#endCompacted(watcher, 0);
       }
       return;
     }
@@ -138,7 +138,7 @@ export class CatchUp {
     const isMeasuring = unmeasuredSub !== undefined && measuredBytes < sink.measuredBytesMax;
     const part = this.#readPart(large, isMeasuring ? unmeasuredSub : watcher.nextSub);
     if (part === undefined) {
-      this.#endCompacted(watcher, Math.max(this.#host.history.compactRevision, revision + 1));
+      this.#endCompacted(watcher, revision + 1);
       return;
     }
     const { run, nextSub } = part;
@@ -183,8 +183,10 @@ export class CatchUp {
     if (this.queue.delete(watcher)) this.#host.onBlocked(watcher);
   }
 
-  #endCompacted(watcher: Watcher, compactRevision: number): void {
+  /** Ends a watcher that cannot get what it needs. A new watch can start at `startRevisionMin` at the earliest. */
+  #endCompacted(watcher: Watcher, startRevisionMin: number): void {
     if (watcher.state !== "ready") return;
+    const compactRevision = Math.max(startRevisionMin, this.#host.history.announcedCompactRevision);
     if (watcher.sink.compacted(compactRevision)) watcher.cancel();
     else this.#block(watcher);
   }

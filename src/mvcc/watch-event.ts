@@ -48,3 +48,15 @@ export interface EventHistory {
     sub?: number,
   ): EventChunk | { readonly error: "compacted" };
 }
+
+export interface HoldableHistory extends EventHistory {
+  /** Compactions beyond `revision` free nothing until the result is called. */
+  hold(revision: number): () => void;
+  /** `isHeld`: the caller has a hold at or before `revision`, and may read events that are compacted but not freed. */
+  eventsSince(
+    revision: number,
+    limitBytes: number,
+    sub?: number,
+    isHeld?: boolean,
+  ): ReturnType<EventHistory["eventsSince"]>;
+}

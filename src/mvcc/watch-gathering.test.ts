@@ -127,3 +127,28 @@ test.each(["live", "prepared", "history"])(
     expect(mostHeld).toBeLessThan(5);
   },
 );
+
+test("a compaction right after a large revision cancels no watcher that was up to date", async () => {
+  const store = open();
+  const hub = new WatchHub(store);
+  const watch = (key: string, startRevision: number) => {
+    const sink = new RecordingSink();
+    hub.watch({ key: Buffer.from(key), rangeEnd: undefined, startRevision, prevKv: true }, sink);
+    return sink;
+  };
+  write(store, ["a", "b"], "old");
+  const [deleted, unrelated] = [watch("a", 0), watch("c", 0)];
+  write(store, ["a", "b"]);
+  hub.publishFromHistory();
+  store.onEvents = (batch) => hub.publish(batch);
+  write(store, ["c"], "new");
+  store.compact(4);
+  await store.flush(1);
+  for (let i = 0; i < 20 && store.compactionStep(); i++) await new Promise(setImmediate);
+  const late = watch("a", 3);
+  runHub(hub);
+  expect([deleted.events, unrelated.events]).toEqual([["3 delete a was old"], ["4 put c=new"]]);
+  expect([late.events, late.compactedAt]).toEqual([[], 4]);
+  while (store.compactionStep()) await new Promise(setImmediate);
+  expect(store.finishedCompaction).toBe(4);
+});

@@ -9,9 +9,10 @@ import { assert } from "../base/assert.ts";
 import { latin1 } from "../base/bytes.ts";
 import type { Steps } from "../base/steps.ts";
 import { CatchUp, type CatchUpLimits } from "./watch-catch-up.ts";
-import type { EventHistory, WatchableBatch, WatchableEvent } from "./watch-event.ts";
+import type { HoldableHistory, WatchableBatch, WatchableEvent } from "./watch-event.ts";
 import { FutureWatchers } from "./watch-future.ts";
 import { Gathering } from "./watch-gathering.ts";
+import { HeldHistory } from "./watch-held-history.ts";
 import { WatchIndex } from "./watch-index.ts";
 import { openEnd } from "./watch-intervals.ts";
 import { type EventRun, RunPool } from "./watch-run.ts";
@@ -48,8 +49,8 @@ export class WatchHub {
   onWork: (() => void) | undefined;
   /** Responses handed to sinks by `flush` since the start: what consumers pay for. */
   liveResponses = 0;
+  readonly history: HeldHistory;
 
-  readonly #history: EventHistory;
   readonly #limits: WatchHubLimits;
   readonly #index = new WatchIndex();
   readonly #future = new FutureWatchers();
@@ -69,12 +70,12 @@ export class WatchHub {
   /** For the next revision. Groups that came `late` for it get it from history. */
   #prepared: { readonly gathering: Gathering; readonly late: Set<WatchGroup> } | undefined;
 
-  constructor(history: EventHistory, limits: Partial<WatchHubLimits> = {}) {
-    this.#history = history;
+  constructor(history: HoldableHistory, limits: Partial<WatchHubLimits> = {}) {
+    this.history = new HeldHistory(history);
     this.#limits = { ...defaultLimits, ...limits };
     this.#revision = history.currentRevision;
     this.#catchUp = new CatchUp(this.#limits, {
-      history,
+      history: this.history,
       index: this.#index,
       runs: this.#runs,
       onAdvanced: (watcher) => this.#onAdvanced(watcher),
@@ -99,7 +100,7 @@ export class WatchHub {
 
   /** The revision of the store. */
   get currentRevision(): number {
-    return this.#history.currentRevision;
+    return this.history.currentRevision;
   }
 
   get watcherCount(): number {
@@ -116,6 +117,11 @@ export class WatchHub {
     return this.#dirty.length > 0;
   }
 
+  /** True when `catchUp` has something to do. */
+  get needsCatchUp(): boolean {
+    return this.#catchUp.queue.size > 0;
+  }
+
   /** True when [key, rangeEnd) holds nothing and can not be watched. */
   isEmptyRange(key: Uint8Array, rangeEnd: Uint8Array | undefined): boolean {
     if (rangeEnd === undefined || rangeEnd.length === 0) return false;
@@ -125,7 +131,7 @@ export class WatchHub {
   /** Begins a watch; the range must not be empty (`isEmptyRange`). Never calls `sink` before it returns. */
   watch(spec: WatchSpec, sink: WatchSink): Watcher {
     assert(!this.isEmptyRange(spec.key, spec.rangeEnd), "a watch on an empty range");
-    this.#revision = Math.max(this.#revision, this.#history.currentRevision);
+    this.#revision = Math.max(this.#revision, this.history.currentRevision);
     const group = this.#index.acquire(latin1(spec.key), latin1End(spec.rangeEnd), {
       prevKv: spec.prevKv === true,
       noPut: spec.noPut === true,
@@ -134,6 +140,8 @@ export class WatchHub {
     if (group.watcherCount === 1) this.#prepared?.late.add(group);
     const start = Math.max(0, spec.startRevision);
     const watcher = new Watcher(this, group, start, sink);
+    // A new watcher gets no part of the held history that is compacted: revision 0 is before all of it.
+    if (start < this.history.announcedCompactRevision) watcher.nextRevision = 0;
     this.#watchers++;
     if (start === 0 || start === this.#revision + 1) this.#join(watcher);
     else if (start > this.#revision) this.#postpone(watcher);
@@ -185,18 +193,20 @@ export class WatchHub {
   adopt(): void {
     this.#catchUp.restart();
     this.publishFromHistory();
+    // The new database has been compacted without regard to holds.
+    this.history.release();
   }
 
   /** As `publish`, for revisions whose events are not at hand: every watcher reads them from history. */
   publishFromHistory(): void {
     this.flush();
     const previous = this.#revision;
-    const revision = this.#history.currentRevision;
+    const revision = this.history.currentRevision;
     assert(revision >= previous || this.#watchers === 0, "revisions must rise");
     this.#revision = revision;
     if (revision === previous) return;
     for (const group of this.#index.groups) this.#leaveBehind(group, previous + 1);
-    for (const watcher of this.#future.take(previous, revision)) this.#makeReady(watcher);
+    for (const watcher of this.#future.take(previous, revision)) this.#defer(watcher);
   }
 
   /** Delivers what was published to all watchers that are synced; to no further group after `responsesMax`. */
@@ -235,6 +245,7 @@ export class WatchHub {
     if (state === "ended") return;
     watcher.state = "ended";
     this.#watchers--;
+    this.history.forget(watcher);
     if (state === "synced") {
       if (this.#delivering === watcher.group) {
         this.#sweepNeeded = true;
@@ -312,8 +323,13 @@ export class WatchHub {
     for (const watcher of synced.splice(0)) {
       watcher.slot = -1;
       watcher.nextRevision = revision;
-      this.#makeReady(watcher);
+      this.#defer(watcher);
     }
+  }
+
+  #defer(watcher: Watcher): void {
+    this.history.holdFor(watcher);
+    this.#makeReady(watcher);
   }
 
   #flushGroup(group: WatchGroup): void {
@@ -354,6 +370,7 @@ export class WatchHub {
 
   #onAdvanced(watcher: Watcher): void {
     if (watcher.nextRevision > this.#revision) {
+      this.history.forget(watcher);
       this.#join(watcher);
       watcher.sink.caughtUp();
     } else {

@@ -2,7 +2,7 @@
 // it gets as text, and the loop that an owner of the hub runs.
 
 import { Event, KeyValue } from "../wire/generated/kv.ts";
-import type { EventChunk, EventHistory, WatchableBatch, WatchableEvent } from "./watch-event.ts";
+import type { EventChunk, HoldableHistory, WatchableBatch, WatchableEvent } from "./watch-event.ts";
 import type { WatchHub } from "./watch-hub.ts";
 import type { EventRun } from "./watch-run.ts";
 import type { WatchSink } from "./watcher.ts";
@@ -13,7 +13,7 @@ export interface Change {
   readonly value?: string;
 }
 
-export class ArrayHistory implements EventHistory {
+export class ArrayHistory implements HoldableHistory {
   currentRevision = 1;
   compactRevision = 0;
   reads = 0;
@@ -44,6 +44,11 @@ export class ArrayHistory implements EventHistory {
     this.onBatch?.(batch);
   }
 
+  /** The array never frees anything. */
+  hold(): () => void {
+    return () => {};
+  }
+
   compact(revision: number): void {
     this.compactRevision = revision;
   }
@@ -52,9 +57,10 @@ export class ArrayHistory implements EventHistory {
     revision: number,
     limitBytes: number,
     sub = 0,
+    isHeld = false,
   ): EventChunk | { readonly error: "compacted" } {
     this.reads++;
-    if (revision < this.compactRevision) return { error: "compacted" };
+    if (revision < this.compactRevision && !isHeld) return { error: "compacted" };
     const events: WatchableEvent[] = [];
     let at = Math.max(0, revision - 2);
     let size = 0;

@@ -4,7 +4,7 @@ import { WatchHub } from "../../mvcc/watch-hub.ts";
 import { ArrayHistory, RecordingSink } from "../../mvcc/watch-testing.ts";
 import type { WatchSink } from "../../mvcc/watcher.ts";
 import { MemberWorld, turns } from "../testing/member-world.ts";
-import { pacedMsMax, WatchDelivery } from "./watch-delivery.ts";
+import { compactionDelayMsMax, holdCheckMs, pacedMsMax, WatchDelivery } from "./watch-delivery.ts";
 
 const spec = { key: Buffer.from("k"), rangeEnd: Buffer.from("l"), prevKv: true };
 
@@ -97,3 +97,33 @@ test("pacing delays committed entries for a limited time only", async () => {
   for (let index = 2; index <= 1000; index++)
     expect(delivery.admitsEntry(index, 1_000_000)).toBe(true);
 });
+
+test.each([
+  ["stalled", 0, holdCheckMs],
+  ["slow", 1, compactionDelayMsMax],
+])(
+  "a %s watcher of a large revision delays a compaction for a limited time",
+  async (_, parts, limitMs) => {
+    const [history, clock, sink] = [new ArrayHistory(), new ManualClock(), new RecordingSink()];
+    const watchHub = new WatchHub(history, { responseBytesMax: 1, partBytes: 1 });
+    history.onBatch = (batch) => watchHub.publish(batch);
+    const delivery = new WatchDelivery({ watchHub, clock, raw: { commit: 0 } });
+    onTestFinished(() => delivery.stop());
+    let room = 0;
+    sink.onDeliver = () => {
+      sink.full = room-- <= 0;
+    };
+    const watcher = watchHub.watch({ ...spec, startRevision: 0 }, sink);
+    history.apply(Array.from({ length: 100 }, (_, i) => ({ key: `k${i}`, value: "v" })));
+    history.put("a", "v");
+    history.compact(3);
+    for (let ms = 0; ms < limitMs; ms += holdCheckMs / 2) {
+      room = parts;
+      watcher.resume();
+      await turns(2);
+      expect(watchHub.history.delaysCompaction).toBe(true);
+      clock.advance(holdCheckMs / 2);
+    }
+    expect(watchHub.history.isHeld).toBe(false);
+  },
+);

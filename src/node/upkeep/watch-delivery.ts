@@ -13,7 +13,7 @@
 // and a stalled client affects none.
 
 import { failpoints } from "../../base/failpoint.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock, Timer } from "../../io/clock.ts";
 import { responsesPerFlush, type WatchHub } from "../../mvcc/watch-hub.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
 
@@ -35,6 +35,11 @@ const pacingBytesMax = 4 * 1024 * 1024;
  * does not slow the leader's writers, so it would otherwise grow without a limit.
  */
 export const pacedMsMax = 100;
+
+/** History that is held for watchers is released when none of them has taken anything for one such interval. */
+export const holdCheckMs = 500;
+/** It is also released when a compaction has waited this long for it. */
+export const compactionDelayMsMax = 10_000;
 
 export interface WatchDeliveryDependencies {
   readonly watchHub: WatchHub;
@@ -58,6 +63,7 @@ export class WatchDelivery {
   /** The commit index at `#backlogSinceMs`. Entries up to it have been waiting at least since then. */
   #backlogIndex = 0;
   #backlogSinceMs = 0;
+  #holdTimer: Timer | undefined;
 
   constructor({ watchHub, clock, raw }: WatchDeliveryDependencies) {
     this.#hub = watchHub;
@@ -69,6 +75,7 @@ export class WatchDelivery {
   stop(): void {
     this.#isStopped = true;
     this.#hub.onWork = undefined;
+    this.#holdTimer?.cancel();
   }
 
   /** Whether the applier may take this entry now. If not, it must ask again in the next turn of the event loop. */
@@ -119,12 +126,26 @@ export class WatchDelivery {
     }
     const hasMore = this.#catchUp(nowMs - (this.#yieldedMs ?? nowMs));
     this.#yieldedMs = hasMore ? this.#clock.now() : undefined;
+    if (hub.history.isHeld && this.#holdTimer === undefined) this.#checkHoldLater(0);
     if (hasMore) {
       this.#queue();
     } else if (hub.needsFlush) {
       this.#isQueued = true;
       this.#clock.setTimer(Math.max(0, this.#pauseEndMs - nowMs), this.#work, { unref: true });
     }
+  }
+
+  #checkHoldLater(delayedMs: number): void {
+    const hub = this.#hub;
+    const bytesBefore = hub.caughtUpBytes;
+    const check = () => {
+      this.#holdTimer = undefined;
+      const isStalled = !hub.needsCatchUp && hub.caughtUpBytes === bytesBefore;
+      const totalMs = hub.history.delaysCompaction ? delayedMs + holdCheckMs : 0;
+      if (isStalled || totalMs >= compactionDelayMsMax) hub.history.release();
+      if (hub.history.isHeld) this.#checkHoldLater(totalMs);
+    };
+    this.#holdTimer = this.#clock.setTimer(holdCheckMs, check, { unref: true });
   }
 
   /** Runs one slice of catching up. Returns true if work is left. */
