@@ -10,7 +10,7 @@ import type { WatchId } from "./watch-request.ts";
 const responseHeadBytes = 64;
 const lostWhileSending = "a revision was compacted while its watch response was being sent";
 
-/** What a subscription needs of its WatchStream. */
+/** The part of WatchStream that a subscription uses. */
 export interface SubscriptionStream {
   readonly isFull: boolean;
   readonly responseLimit: ResponseLimit;
@@ -34,7 +34,7 @@ export interface SubscriptionStream {
 
 export interface ResponseLimit {
   readonly bytesMax: number;
-  /** What a watcher that did not ask for fragments gets instead of a larger response. */
+  /** A watcher that did not ask for fragments gets this instead of a larger response. */
   readonly beyond: "cancellation" | "fragments";
 }
 

@@ -21,7 +21,7 @@ export class HeldHistory implements EventHistory {
     return this.#history.currentRevision;
   }
 
-  /** Lower than the store's while a compaction waits for the hold. */
+  /** This is lower than the store's compact revision while a compaction waits for the hold. */
   get compactRevision(): number {
     return Math.min(
       this.#history.compactRevision,
@@ -29,7 +29,7 @@ export class HeldHistory implements EventHistory {
     );
   }
 
-  /** The store's, which is what clients are told. */
+  /** The store's compact revision, which clients are told. */
   get announcedCompactRevision(): number {
     return this.#history.compactRevision;
   }

@@ -17,7 +17,7 @@ export interface RevisionPart {
   readonly nextSub: number | undefined;
 }
 
-/** What a WatchGroup wants. */
+/** The part of WatchGroup that selects events. */
 interface EventFilter {
   readonly prevKv: boolean;
   covers(key: string): boolean;

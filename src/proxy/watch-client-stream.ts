@@ -21,9 +21,9 @@ import type { WatchSession } from "./watch-session.ts";
 /** With more than this waiting for the client, its stream takes no events and no requests. */
 const bufferedBytesMax = 4 * 1024 * 1024;
 
-/** What a stream needs of the WatchProxy. */
+/** The part of WatchProxy that a stream uses. */
 export interface ClientStreamHost {
-  /** For the responses that are joined from fragments, until their clients have read them. */
+  /** Counts the responses that are joined from fragments, until their clients have read them. */
   readonly joinBudget: ByteBudget;
   readonly joinedBytesMax: number;
   join(stream: ClientStream): WatchSession;

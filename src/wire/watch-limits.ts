@@ -1,4 +1,4 @@
-// What members and proxies tell a watcher that did not ask for fragments when a revision does not fit one response.
+// Members and proxies cancel a watcher with this reason when it allows no fragments and a revision does not fit one response.
 //
 // The cancellation also carries `compact_revision`, set to the next revision. etcd's Go client reports a cancellation
 // without it as a normal end, so Kubernetes and similar callers would resume at the same revision for ever. With it

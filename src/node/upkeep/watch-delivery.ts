@@ -58,7 +58,7 @@ export class WatchDelivery {
   /** When the last slice ended with work left over; undefined if it finished its work. */
   #yieldedMs: number | undefined;
   #pacingBytes = 0;
-  /** What the applier may still take in this turn. It is negative after a large entry, which later turns pay for. */
+  /** Bytes that the applier may still take in this turn. This is negative after a large entry, which later turns pay for. */
   #allowanceBytes = pacedBytesPerTurn;
   /** The commit index at `#backlogSinceMs`. Entries up to it have been waiting at least since then. */
   #backlogIndex = 0;
