@@ -26,7 +26,7 @@ const otherFamilyMs = 500;
 /** A query moves on to the next server after a second. c-ares doubles that with each round. */
 const retries = { timeout: 1_000, tries: 4 };
 /**
- * The search goes on to the next candidate after `candidateMs`, and straight to the last one after `searchMs`. The last is
+ * The search continues with the next candidate after `candidateMs`, and straight to the last one after `searchMs`. The last is
  * usually the name as it was given, which must not be lost to search domains that are silent.
  */
 const candidateMs = 8_000;

@@ -152,7 +152,13 @@ async function holdSocket(folder: string, isWindows: boolean): Promise<HeldSocke
   const held = await holdFolder(folder);
   if (!isWindows || held?.isListening !== false) return held;
   const { dev, ino } = fs.statSync(folder, { bigint: true });
-  return holdSocketName(`\\\\.\\pipe\\portal-data-${dev}-${ino}`);
+  const name = `\\\\.\\pipe\\portal-data-${dev}-${ino}`;
+  const pipe = await holdSocketName(name);
+  if (pipe === undefined) return undefined;
+  // Wine 8 gives a name out twice.
+  const second = await holdSocketName(name).catch(() => undefined);
+  await second?.release();
+  return { ...pipe, isListening: second === undefined };
 }
 
 function openUnlocked(file: string): number | undefined {

@@ -1,4 +1,4 @@
-// What the machine's resolver files say: hosts(5), resolv.conf(5) and nsswitch.conf(5). The files are read again for every
+// Reads the machine's resolver files: hosts(5), resolv.conf(5) and nsswitch.conf(5). The files are read again for every
 // look-up, as the C library does, so a change takes effect at once. They are read synchronously because they are small and
 // local, and a look-up must not wait for a thread pool that is busy with a slow disk.
 
