@@ -134,7 +134,7 @@ export class StoreImporter {
     const isMarked = key.length === exportedKeyBytes + 1 && key[exportedKeyBytes] === tombstoneMark;
     const isWhole = key.length === exportedKeyBytes || isMarked;
     // Beyond these bounds no number is exact, or fits our rows.
-    if (!isWhole || key[8] !== underscore || readUint32(key, 0) >= 0x10_0000) throw badKey(key);
+    if (!isWhole || key[8] !== underscore || readUint32(key, 0) >= 0x20_0000) throw badKey(key);
     const main = readUint64(key, 0);
     if (main === 0 || readUint32(key, 9) !== 0) throw badKey(key);
     const sub = readUint32(key, 13);

@@ -36,6 +36,8 @@ const Field = {
 } as const;
 const fieldCount = 12;
 const packedMark = 1;
+/** Zigzag encoding doubles a difference of revisions, and the result must stay below 2^53 to be exact. */
+const packedRevisionMax = 2 ** 52 - 1;
 /** Changes that are longer on average gain too little for one more copy. */
 const changeBytesMax = 256;
 
@@ -64,7 +66,7 @@ export function packChunk(plain: Buffer, chunkMain: number): Buffer {
   let at = 1;
   let [main, sub, firstStart, firstBytes] = [chunkMain, -1, -1, 0];
   for (chunk.reset(plain, 0, plain.length, chunkMain, 0); chunk.next(); { main, sub } = chunk) {
-    if (!readKeyValue(plain)) return plain;
+    if (chunk.main > packedRevisionMax || !readKeyValue(plain)) return plain;
     const { keyStart, keyEnd } = keyValue;
     const most = Math.min(firstBytes, keyEnd - keyStart);
     const shared = sharedBytes(plain, firstStart, plain, keyStart, most);
