@@ -4,6 +4,7 @@
 
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
+import type { Disk } from "../io/disk.ts";
 import { BatchRows, type RowSlot } from "./batch-rows.ts";
 import type { Row } from "./row.ts";
 
@@ -139,8 +140,8 @@ export function scanRows(
 export type Tables = Pick<Backend, "get" | "scan">;
 
 export interface BackendSnapshot extends Tables {
-  /** Copies its files into one new file. Resolves to the size; leaves nothing when it rejects. */
-  writeArchive?(path: string, signal?: AbortSignal): Promise<number>;
+  /** Copies its files into one new file, on `disk` if given. Resolves to the size; leaves nothing when it rejects. */
+  writeArchive?(path: string, signal?: AbortSignal, disk?: Disk): Promise<number>;
   close(): void;
 }
 

@@ -15,24 +15,16 @@ import type { Backend } from "../../storage/backend.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import { DatabaseInstaller } from "./database-installer.ts";
+import { diskWithReserve } from "./disk-reserve.ts";
 import type { SnapshotFiles, SnapshotPoint } from "./snapshot-files.ts";
 import { FileSnapshotReader, type SnapshotFormat, type SnapshotReader } from "./snapshot-reader.ts";
-import {
-  type DatabaseFileFacts,
-  writeArchiveFile,
-  writeDatabaseFile,
-} from "./write-database-file.ts";
+import { type DatabaseFileFacts, snapshotWriters } from "./write-database-file.ts";
 
 /** Each holds on to a state of the database, whose files can not be removed meanwhile. */
 const writesMax = 2;
 const waitingMax = 16;
 /** Files that are being read: each takes as much of the disk as the database. */
 const readersMax = 4;
-
-const mebibyte = 1024 * 1024;
-/** Left on the disk for the log and the database: as much as the snapshot takes, up to four files of the log. */
-const reservedBytesMax = 256 * mebibyte;
-const reservedBytesMin = 4 * mebibyte;
 
 export interface MemberSnapshotsParts {
   readonly clock: Clock;
@@ -76,15 +68,14 @@ export class MemberSnapshots implements SnapshotFiles {
   async write(
     path: string,
     signal?: AbortSignal,
-    writeFile = writeDatabaseFile,
+    format: SnapshotFormat = "etcd",
   ): Promise<DatabaseFileFacts> {
     await this.#takeTurn(signal);
     try {
       const { store, appliedIndex } = this.#parts;
       while (store.openTxn) await orAborted(store.whenWritten(), this.#closed.signal);
       await store.flush(appliedIndex());
-      await this.#requireSpace();
-      return await this.#write(path, signal, writeFile);
+      return await this.#write(path, signal, format, await this.#diskFor(format));
     } finally {
       this.#writes--;
       this.#waiting.shift()?.start();
@@ -92,7 +83,7 @@ export class MemberSnapshots implements SnapshotFiles {
   }
 
   writeArchive(path: string): Promise<DatabaseFileFacts> {
-    return this.write(path, undefined, writeArchiveFile);
+    return this.write(path, undefined, "archive");
   }
 
   /** As `write`, to a temporary file that is the reader's. */
@@ -104,8 +95,7 @@ export class MemberSnapshots implements SnapshotFiles {
     try {
       await disk.makeFolder(tempFolder);
       await disk.remove(path);
-      const writeFile = format === "archive" ? writeArchiveFile : writeDatabaseFile;
-      const facts = await this.write(path, signal, writeFile);
+      const facts = await this.write(path, signal, format);
       const reader = await FileSnapshotReader.open(facts, disk, path);
       const close = async () => {
         this.#readers--;
@@ -123,12 +113,11 @@ export class MemberSnapshots implements SnapshotFiles {
   async #write(
     path: string,
     signal: AbortSignal | undefined,
-    writeFile: typeof writeDatabaseFile,
+    format: SnapshotFormat,
+    disk: Disk,
   ): Promise<DatabaseFileFacts> {
     if (this.#closed.signal.aborted) throw toStatusError(EtcdErrors.stopped);
     const { store, clock, writeSeconds } = this.#parts;
-    // It is sent and removed, and of no use after a crash. A sync of all of it would hold up the log's writes.
-    const disk = diskWithoutSync(this.#parts.disk);
     const startedMs = clock.now();
     const abort = new AbortController();
     const pass = () => abort.abort(signal?.reason);
@@ -136,7 +125,7 @@ export class MemberSnapshots implements SnapshotFiles {
     if (signal?.aborted) pass();
     const { backend } = store;
     const snapshot = store.snapshot();
-    const written = writeFile({ snapshot, disk, path, clock, signal: abort.signal })
+    const written = snapshotWriters[format]({ snapshot, disk, path, clock, signal: abort.signal })
       // Whoever waits for it to end must find the snapshot closed.
       .finally(() => snapshot.close());
     this.#writing.set(written, { backend, abort });
@@ -175,16 +164,13 @@ export class MemberSnapshots implements SnapshotFiles {
   }
 
   /** A snapshot must not take the space that the log needs to go on. */
-  async #requireSpace(): Promise<void> {
-    const { store, databases, memberFolder } = this.#parts;
-    const { inUseBytes } = store.size();
-    const needed = inUseBytes + Math.min(Math.max(inUseBytes, reservedBytesMin), reservedBytesMax);
-    const free = await databases.freeBytes(memberFolder);
-    if (free >= needed) return;
-    throw new StatusError(
-      Status.RESOURCE_EXHAUSTED,
-      `Cannot write a snapshot to ${memberFolder}: the member's disk is too full. It has ${Math.floor(free / mebibyte)} MiB left, and needs ${Math.ceil(needed / mebibyte)} MiB. Make room there, or ask another member.`,
-    );
+  #diskFor(format: SnapshotFormat): Promise<Disk> {
+    const { store, disk, databases, memberFolder: folder } = this.#parts;
+    // An archive copies whole files, including the rows that a merge has yet to drop.
+    const estimatedBytes = store.size()[format === "archive" ? "totalBytes" : "inUseBytes"];
+    const freeBytes = () => databases.freeBytes(folder);
+    // The file is useless after a crash, and syncing all of it would delay the log's writes.
+    return diskWithReserve(diskWithoutSync(disk), { folder, estimatedBytes, freeBytes });
   }
 
   #closeUnused(backend: Backend): void {

@@ -24,6 +24,7 @@ import {
   MetaRow,
 } from "./schema.ts";
 import type { SnapshotFacts, SnapshotPoint } from "./snapshot-files.ts";
+import type { SnapshotFormat } from "./snapshot-reader.ts";
 
 export interface WriteDatabaseFileParts {
   /** Stays the caller's to close. */
@@ -42,6 +43,10 @@ export interface DatabaseFileFacts extends SnapshotFacts {
 /** Bytes of history that are looked at in one piece of work. */
 const pieceBytes = 64 * 1024;
 const pieceRows = 512;
+
+export const snapshotWriters: Readonly<
+  Record<SnapshotFormat, (parts: WriteDatabaseFileParts) => Promise<DatabaseFileFacts>>
+> = { etcd: writeDatabaseFile, archive: writeArchiveFile };
 
 /** Resolves when the file is complete and durable. */
 export async function writeDatabaseFile(parts: WriteDatabaseFileParts): Promise<DatabaseFileFacts> {
@@ -69,12 +74,12 @@ export async function writeDatabaseFile(parts: WriteDatabaseFileParts): Promise<
 
 /** As `writeDatabaseFile`, but an archive of the database's own files, where it has any. */
 export async function writeArchiveFile(parts: WriteDatabaseFileParts): Promise<DatabaseFileFacts> {
-  const { snapshot, path, signal } = parts;
+  const { snapshot, disk, path, signal } = parts;
   if (snapshot.writeArchive === undefined) return writeDatabaseFile(parts);
   const marks = readMarks(snapshot);
   const meta = (key: string) => snapshot.get("meta", latin1Bytes(key));
   const point = pointOf(marks, meta, new Membership(meta(MetaKey.members)));
-  const sizeBytes = await snapshot.writeArchive(path, signal);
+  const sizeBytes = await snapshot.writeArchive(path, signal, disk);
   return { ...point, sizeBytes, revision: marks.revision, isArchive: true };
 }
 

@@ -81,13 +81,12 @@ export class SortedBackend implements Backend {
 
   snapshot(): BackendSnapshot {
     const { current: version, files } = this.versions;
-    const { disk } = this.#dependencies;
     let release: (() => void) | undefined = this.versions.hold();
     return {
       get: (table, key) => copyOf(this.#view(version[table], key)),
       scan: (table, range, visit) =>
         this.#scan(version, table, range, (row) => visit(keyOf(row), valueIn(row))),
-      writeArchive: (path, signal) =>
+      writeArchive: (path, signal, disk = this.#dependencies.disk) =>
         writeArchive(version, files, { disk, path, signal }).catch(async (error: unknown) => {
           await disk.remove(path).catch(() => {}); // the next start tries again
           throw writeError(this.#noted(error), path);
