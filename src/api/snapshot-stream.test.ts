@@ -64,7 +64,7 @@ async function readOn(pieces: AsyncIterator<SnapshotResponse>): Promise<void> {
 const turn = () => new Promise((resolve) => setTimeout(resolve, 10));
 
 async function untilRemoved(): Promise<void> {
-  await expect.poll(() => world.disk.list(folder)).toEqual([]);
+  await expect.poll(() => world.disk.list(folder)).toEqual(["db"]);
 }
 
 test("the pieces make up the file, and the last one is its hash", async () => {
@@ -102,7 +102,7 @@ test("a reader that stops reading holds up the reading, and leaves nothing when 
   expect(sizeBytes).toBeGreaterThan(7_000_000);
   for (let i = 0; i < 20; i++) await turn();
   expect(bytesRead).toBeLessThan(sizeBytes / 2);
-  expect(await world.disk.list(folder)).toHaveLength(1);
+  expect(await world.disk.list(folder)).toEqual([expect.stringMatching(/\.tmp$/), "db"]);
   abort.abort();
   await expect(readOn(pieces)).rejects.toMatchObject({ code: Status.CANCELLED });
   await untilRemoved();
@@ -114,7 +114,7 @@ test("a caller that goes while the file is made leaves nothing", async () => {
   const pieces = snapshot(abort.signal)[Symbol.asyncIterator]();
   const first = pieces.next();
   for (let i = 0; i < 50; i++) {
-    if ((await world.disk.list(folder)).length > 0) break;
+    if ((await world.disk.list(folder)).some((name) => name.endsWith(".tmp"))) break;
     await new Promise((resolve) => setImmediate(resolve));
   }
   abort.abort();

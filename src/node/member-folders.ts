@@ -41,6 +41,12 @@ export async function lockMemberFolders(
   }
 }
 
+/** Resolves to the path of the log's newest segment, or to undefined if `folder` holds no log. */
+export async function lastSegmentIn(disk: Disk, folder: string): Promise<string | undefined> {
+  const name = (await disk.list(folder)).findLast((one) => one.endsWith(".wal"));
+  return name === undefined ? undefined : join(folder, name);
+}
+
 /** A member of format 1 has no lock of ours that another container sees, but LMDB has one on this file. */
 export async function refuseOlderMember(dataDir: string): Promise<void> {
   if (!(await hasRecordLock(join(dataDir, "member", "db-lock")))) return;

@@ -1,6 +1,6 @@
 // Opens a member's data directory, or makes a new one, and puts the parts of a running member together.
 // Layout: <dataDir>/member/wal (the log, etcd's format), <dataDir>/member/db and tables (the database),
-// <dataDir>/member/snap (snapshots on their way).
+// <dataDir>/member/snap (snapshots in transit, and the placeholder for etcd's database).
 
 import { join } from "node:path";
 import { AuthStore } from "../auth/auth-store.ts";
@@ -21,6 +21,7 @@ import { RemoteMembers } from "./members/remote-members.ts";
 import { NoTransport, noPeerCalls, noSnapshotFiles } from "./no-peers.ts";
 import { type OpenedState, openState } from "./open-state.ts";
 import { MemberReplica } from "./replica.ts";
+import { ensurePlaceholder } from "./snapshot/db-placeholder.ts";
 import { MemberSnapshots } from "./snapshot/member-snapshots.ts";
 import { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
@@ -73,6 +74,7 @@ async function openLocked(
   const state = await openState(options, dependencies);
   let replica: MemberReplica | undefined;
   try {
+    await markAsHavingData(options, dependencies);
     replica = buildReplica(options, dependencies, state);
     if (state.applied.index > 0) await dependencies.checkData?.(replica);
     await replica.start(
@@ -98,6 +100,19 @@ async function openLocked(
     }
   };
   return { replica: opened, keepData: async () => state.takeover?.finish(), close };
+}
+
+/** Never rejects, because a member must be able to start on a full disk. The next start tries again. */
+async function markAsHavingData(
+  { dataDir }: MemberOptions,
+  { disk, logger }: MemberDependencies,
+): Promise<void> {
+  if (dataDir === undefined) return;
+  await ensurePlaceholder(disk, join(dataDir, "member")).catch((error: unknown) => {
+    const text =
+      "cannot create member/snap/db; scripts that test for it will take this member for empty, and etcd is not kept out of the directory";
+    logger?.named("node/open-member").warn(text, { error });
+  });
 }
 
 function buildReplica(
@@ -225,9 +240,24 @@ function snapshotFiles(
 
 function openLeasesAndWatches(
   options: MemberOptions,
-  { clock, uptimeMs }: MemberDependencies,
-  { store, memberId }: OpenedState,
+  dependencies: MemberDependencies,
+  state: OpenedState,
 ) {
+  const { store } = state;
+  const lessor = openLessor(options, dependencies, state);
+  const watchHub = new WatchHub(store);
+  store.onEvents = (batch) => watchHub.publish(batch);
+  store.onManyEvents = (batch, stepKeys) => watchHub.prepare(batch, stepKeys);
+  store.onLargeRevision = () => watchHub.publishFromHistory();
+  return { lessor, watchHub };
+}
+
+/** Loads the store's leases, and keeps their keys up to date as entries are applied. */
+export function openLessor(
+  options: Pick<MemberOptions, "electionTimeoutMs" | "leaseCheckpointIntervalMs">,
+  { clock, uptimeMs }: Pick<MemberDependencies, "clock" | "uptimeMs">,
+  { store, memberId }: Pick<OpenedState, "store" | "memberId">,
+): Lessor {
   const bootMs = clock.now() - (uptimeMs?.() ?? clock.now());
   const readClocks = () => {
     const nowMs = clock.now();
@@ -241,15 +271,11 @@ function openLeasesAndWatches(
     },
     { rows: store, backend: store.backend, readClocks },
   );
-  const watchHub = new WatchHub(store);
-  store.onEvents = (batch) => watchHub.publish(batch);
-  store.onManyEvents = (batch, stepKeys) => watchHub.prepare(batch, stepKeys);
-  store.onLargeRevision = () => watchHub.publishFromHistory();
   store.onLeaseChange = (key, from, to) => {
     if (from !== 0n) lessor.detach(from, key);
     if (to !== 0n) lessor.attach(to, key);
   };
-  return { lessor, watchHub };
+  return lessor;
 }
 
 function coreConfig(

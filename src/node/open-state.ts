@@ -19,6 +19,7 @@ import { Wal } from "../wal/wal.ts";
 import type { Member } from "../wire/generated/rpc.ts";
 import { appliedTermOf, confStateOfStore, MetaKey } from "./apply/state-machine.ts";
 import { type Log, MemoryLog } from "./loop/log.ts";
+import { lastSegmentIn } from "./member-folders.ts";
 import type { MemberDependencies, MemberOptions } from "./member-options.ts";
 import { versionOfServer } from "./member-status.ts";
 import { type Beginning, beginMember } from "./members/bootstrap.ts";
@@ -26,6 +27,11 @@ import { forceNewCluster } from "./members/force-new-cluster.ts";
 import { Membership } from "./members/membership.ts";
 import { noPeerClient, unreachable } from "./no-peers.ts";
 import { adoptEtcdData, LogTakenOver, type Takeover } from "./snapshot/adopt-etcd-data.ts";
+import {
+  etcdDatabasePath,
+  isPlaceholder,
+  lonePlaceholderError,
+} from "./snapshot/db-placeholder.ts";
 import { databasePath, finishInstall, removeUnusedDatabases } from "./snapshot/install-database.ts";
 import { removeLeftovers } from "./snapshot/snapshot-reader.ts";
 
@@ -73,15 +79,11 @@ export async function openState(
     logger,
     databases = new SortedDatabases({}, { clock, logger }),
   } = dependencies;
-  const lastSegment = (await disk.list(folder)).findLast((name) => name.endsWith(".wal"));
+  const lastSegment = await lastSegmentIn(disk, folder);
   const hasLog = lastSegment !== undefined;
   const adoption = { disk, databases, clock, logger };
   // What etcd has left there may still be wanted when it can not be taken over.
-  const takeover = await adoptEtcdData(
-    memberFolder,
-    hasLog ? join(folder, lastSegment) : undefined,
-    adoption,
-  );
+  const takeover = await adoptEtcdData(memberFolder, lastSegment, adoption);
   if (!takeover) {
     await removeLeftovers(disk, join(memberFolder, "snap"));
     return openFiles({ memberFolder, folder, hasLog, databases }, options, dependencies);
@@ -116,6 +118,9 @@ async function openFiles(
     const applied = appliedOf(backend);
     if (!hasLog) {
       refuseWithoutLog(folder, applied.index);
+      if (await isPlaceholder(dependencies.disk, etcdDatabasePath(memberFolder))) {
+        throw lonePlaceholderError(memberFolder, folder);
+      }
       const beginning = await begin(options, dependencies);
       const log = await createLog(folder, beginning, options, dependencies);
       return newState(options, beginning, databases, backend, log);

@@ -14,7 +14,6 @@ import { ServerTls } from "../config/tls.ts";
 import { type Clock, systemClock, type Timer } from "../io/clock.ts";
 import { type Disk, systemDisk } from "../io/disk.ts";
 import { diskWithoutSync } from "../io/disk-without-sync.ts";
-import { lowerEtcdBarrier, raiseEtcdBarrier } from "../io/etcd-barrier.ts";
 import { wakefulClock } from "../io/wakeful-clock.ts";
 import { hasOlderData, refuseOlderMember, watchLogFolder } from "../node/member-folders.ts";
 import type { Discover } from "../node/members/bootstrap.ts";
@@ -113,7 +112,6 @@ export async function startServer(
       }),
       ...parts.network?.dependencies,
     });
-    if (!options.memory) parts.barredDataDir = config.dataDir;
     const { replica } = parts.member;
     warnOfSlowApplies(replica, config, log);
     const failure = failureOf(parts.member);
@@ -140,7 +138,6 @@ export async function startServer(
       registerNetworkMetrics(services.registry, { memberId, metrics, peers });
     }
     parts.listeners = new ClientListeners(config, services, tls, log);
-    if (!options.memory) await raiseEtcdBarrier(config.dataDir);
     const clientUrls = await parts.listeners.open();
     const nativeUrls = await parts.listeners.openNative();
     const advertised = config.advertiseClientUrls.map((url) =>
@@ -152,7 +149,6 @@ export async function startServer(
     parts.upkeep = upkeepOf(replica, config, log, parts);
     parts.upkeep.start();
     if (!options.memory) {
-      await raiseEtcdBarrier(config.dataDir); // where etcd's database lay until now
       parts.logWatch = watchLogFolder(config.dataDir, config.walDir, { disk, clock }, (error) =>
         replica.fail(error),
       );
@@ -175,19 +171,16 @@ interface Parts {
   logWatch?: Timer;
   upkeep?: Upkeep;
   listeners?: ClientListeners;
-  barredDataDir?: string;
   member?: OpenedMember;
   readonly network: PeerNetwork | undefined;
   readonly clock: Clock;
 }
 
 async function closeAll(parts: Parts): Promise<void> {
-  const { logWatch, upkeep, listeners, barredDataDir, member, network } = parts;
+  const { logWatch, upkeep, listeners, member, network } = parts;
   logWatch?.cancel();
   upkeep?.stop();
   await listeners?.close(drainMs);
-  // While the folder is still locked: afterwards the barrier could be the next member's.
-  if (barredDataDir !== undefined) await lowerEtcdBarrier(barredDataDir);
   try {
     await member?.close();
   } finally {

@@ -2,8 +2,9 @@
 // a stop, after kill -9, a log with a part that the database lacks, what etcdutl has restored.
 // Prints "N passed, N failed".
 
-import { execFileSync } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { execFileSync, spawnSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -17,6 +18,7 @@ import { ctl, putLoad, putUsers } from "./support/snapshot-load.mjs";
 const root = mkdtempSync(join(tmpdir(), "portal-takeover-"));
 const checks = createChecks("takeover");
 const command = [fileURLToPath(new URL("../../bin/etcd", import.meta.url))];
+const portal = fileURLToPath(new URL("../../bin/portal", import.meta.url));
 let folders = 0;
 
 try {
@@ -28,6 +30,11 @@ try {
   await checks.check("what etcdutl restored", () => restored({ hasServed: false }));
   await checks.check("what etcdutl restored and etcd served", () => restored({ hasServed: true }));
   await checks.check("without its log it is refused", withoutLog);
+  await checks.check("etcd and etcdutl cannot change Portal's directory", keepsEtcdOut);
+  await checks.check(
+    "a killed etcd's directory is restored, a running one is refused",
+    fromDirectory,
+  );
 } finally {
   rmSync(root, { recursive: true, force: true });
 }
@@ -56,7 +63,7 @@ async function takeOver(end, args = []) {
       wanted = await factsOf(endpoint);
     });
   }
-  same(existsSync(join(place.dataDir, "member/snap/db")), false);
+  same(existsSync(join(place.dataDir, "member/snap/db.adopted")), true);
 }
 
 async function restored({ hasServed }) {
@@ -97,6 +104,82 @@ async function withoutLog() {
   );
   same(failed, true);
   same(existsSync(join(place.dataDir, "member/snap/db")), true);
+}
+
+async function keepsEtcdOut() {
+  const place = await newPlace();
+  const other = await newPlace();
+  const placeholder = join(place.dataDir, "member/snap/db");
+  const dataDir = `--data-dir=${place.dataDir}`;
+  const attempts = [
+    [
+      "etcd",
+      dataDir,
+      `--listen-client-urls=http://127.0.0.1:${other.port}`,
+      `--advertise-client-urls=http://127.0.0.1:${other.port}`,
+      `--listen-peer-urls=http://127.0.0.1:${other.peerPort}`,
+    ],
+    ["etcdutl", "defrag", dataDir],
+    ["etcdutl", "migrate", dataDir, "--target-version=3.6", "--force"],
+    ["etcdutl", "hashkv", placeholder],
+    ["etcdutl", "snapshot", "status", placeholder],
+    [
+      "etcdutl",
+      "snapshot",
+      "restore",
+      placeholder,
+      "--skip-hash-check",
+      `--data-dir=${other.dataDir}`,
+    ],
+  ];
+  const tryAll = (files) => {
+    const before = files().map((file) => [file, sha256Of(file)]);
+    for (const [name, ...args] of attempts) {
+      rmSync(other.dataDir, { recursive: true, force: true });
+      const { status } = spawnSync(binary(name), args, { stdio: "ignore", timeout: 60_000 });
+      same([name, args[0], status > 0], [name, args[0], true]);
+    }
+    same(
+      files().map((file) => [file, sha256Of(file)]),
+      before,
+    );
+  };
+  let wanted;
+  await onPortal(place, async (endpoint) => {
+    await load(endpoint);
+    wanted = await factsOf(endpoint);
+    tryAll(() => [placeholder]);
+  });
+  tryAll(() =>
+    readdirSync(place.dataDir, { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile())
+      .map((entry) => join(entry.parentPath, entry.name)),
+  );
+  await onPortal(place, async (endpoint) => same(await factsOf(endpoint), wanted));
+}
+
+function sha256Of(file) {
+  return createHash("sha256").update(readFileSync(file)).digest("hex");
+}
+
+async function fromDirectory() {
+  const [place, next] = [await newPlace(), await newPlace()];
+  const args = ["--backend-batch-interval=10s"];
+  const etcd = await startEtcd({ ...place, binary: binary("etcd"), args });
+  const words = ["snapshot", "restore", place.dataDir, `--data-dir=${next.dataDir}`];
+  const restore = () => spawnSync(portal, words, { encoding: "utf8" });
+  let wanted;
+  try {
+    await load(etcd.endpoint);
+    wanted = await factsOf(etcd.endpoint);
+    same(restore().stderr.includes("a running member"), true);
+    await etcd.kill();
+  } finally {
+    await etcd.stop();
+  }
+  same(restore().stderr, "");
+  const data = ({ members, ...rest }) => rest;
+  await onPortal(next, async (endpoint) => same(data(await factsOf(endpoint)), data(wanted)));
 }
 
 async function load(endpoint) {

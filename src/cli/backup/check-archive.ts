@@ -11,6 +11,7 @@ import { KeyCounts } from "../../mvcc/key-counts.ts";
 import { MetaKey } from "../../node/apply/state-machine.ts";
 import { Membership } from "../../node/members/membership.ts";
 import { verifyFileHash } from "../../node/snapshot/file-hash.ts";
+import { checkStartRevision } from "../../node/snapshot/revision-limits.ts";
 import type { TableName, Tables } from "../../storage/backend.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
 import { inspectArchive } from "../../storage/sorted/archive.ts";
@@ -28,6 +29,7 @@ export async function checkArchive(disk: Disk, path: string): Promise<ArchiveRep
   try {
     // Blocks first: they tell where the damage is.
     const contents = await inspectArchive({ disk, path }, contentsOf);
+    checkStartRevision(contents.revision);
     const sha256 = await storedHash(disk, path);
     await verifyFileHash(disk, path, false);
     return { sha256, sizeBytes: (await stat(path)).size - SHA256_BYTES, ...contents };

@@ -6,9 +6,16 @@ import { readUint64 } from "../../base/bytes.ts";
 import { StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk.ts";
 import { endsWithHash, verifyFileHash } from "../../node/snapshot/file-hash.ts";
-import { Bucket, decodeRevision, encodeRevision, MetaRow } from "../../node/snapshot/schema.ts";
+import { checkStartRevision } from "../../node/snapshot/revision-limits.ts";
+import {
+  Bucket,
+  decodeRevision,
+  encodeRevision,
+  MetaRow,
+  revisionOfKey,
+} from "../../node/snapshot/schema.ts";
+import { snapshotFormatOf } from "../../node/snapshot/snapshot-format.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
-import { isArchive } from "../../storage/sorted/archive.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { decodeRowKey, encodeRowKey, type RowKey, SHA256_BYTES } from "./increment-format.ts";
 import { BackupError, openBackup } from "./increment-reader.ts";
@@ -43,7 +50,10 @@ export async function readFullBackup(
   path: string,
   options: { readonly verify: boolean },
 ): Promise<FullBackup> {
-  if (await isArchive(disk, path)) {
+  const format = await snapshotFormatOf(disk, path).catch((error: Error) => {
+    throw new BackupError(error.message);
+  });
+  if (format === "archive") {
     throw new BackupError(
       `${path} is an archive, which no increment can follow`,
       "`portal snapshot restore` and `portal snapshot verify` take it; `portal backup full` begins a chain",
@@ -52,8 +62,8 @@ export async function readFullBackup(
   const sha256 = await storedHash(disk, path);
   return onDatabase(disk, path, async (file) => {
     if (options.verify) await verifyFileHash(disk, path, false);
-    const last = await file.lastKey(Bucket.key);
-    const rows = last === undefined ? 0 : readUint64(last, 0);
+    const rows = revisionOfKey(await file.lastKey(Bucket.key));
+    checkStartRevision(rows);
     const scheduled = await mark(file, MetaRow.scheduledCompaction);
     const compactRevision = Math.max(scheduled, await mark(file, MetaRow.finishedCompaction), 0);
     const authRevision = await file.get(Bucket.auth, Buffer.from("authRevision"));

@@ -4,7 +4,7 @@
 import { dirname } from "node:path";
 import { latin1Bytes } from "../../base/bytes.ts";
 import type { Disk } from "../../io/disk.ts";
-import { hashOf } from "../../node/snapshot/file-hash.ts";
+import { appendHash, verifyFileHash } from "../../node/snapshot/file-hash.ts";
 import { Bucket } from "../../node/snapshot/schema.ts";
 import type { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import { type BboltBucket, BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
@@ -41,6 +41,8 @@ export interface MergeRequest {
 export async function mergeBackups(disk: Disk, request: MergeRequest): Promise<MergedBackup> {
   const { chain, path } = request;
   return onDatabase(disk, chain.full.path, async (file) => {
+    // The result gets a new hash, which would vouch for any damage in the full backup.
+    await verifyFileHash(disk, chain.full.path, false);
     await disk.remove(path);
     const writer = await BboltWriter.create({ disk, path });
     try {
@@ -48,6 +50,7 @@ export async function mergeBackups(disk: Disk, request: MergeRequest): Promise<M
       const merged = await merge.run();
       await writer.finish();
       await appendHash(disk, path);
+      await disk.syncFolder(dirname(path));
       return merged;
     } catch (error) {
       await writer.abort();
@@ -186,18 +189,4 @@ function leaseKey(id: bigint): Buffer {
 
 function encodeLease(ID: bigint, TTL: number): Buffer {
   return Buffer.from(Lease.encode({ ID, TTL, RemainingTTL: 0 }).finish());
-}
-
-/** What makes a database file a backup. */
-async function appendHash(disk: Disk, path: string): Promise<void> {
-  const file = await disk.open(path, "read-write");
-  try {
-    const sizeBytes = await file.size();
-    const hash = await hashOf(file, sizeBytes);
-    await file.write(hash, 0, hash.length, sizeBytes);
-    await file.datasync();
-  } finally {
-    await file.close();
-  }
-  await disk.syncFolder(dirname(path));
 }

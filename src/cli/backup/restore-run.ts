@@ -1,7 +1,7 @@
 // portal restore: finds the backups that hold what is wanted, makes one database file of them, and of that a member's
 // data directory, or a backup that etcd's tools restore.
 
-import { dirname, join, resolve } from "node:path";
+import { join } from "node:path";
 import { systemDisk } from "../../io/disk.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { type RestoreFlags, restoreFile, restoreOptions } from "../commands/snapshot-restore.ts";
@@ -47,6 +47,12 @@ export async function restoreBackups(
   if (flags.snapshot !== undefined && flags.dataDir !== undefined) {
     throw badArguments("--snapshot and --data-dir: give one of them");
   }
+  if (flags.snapshot !== undefined && (flags.bumpRevision !== 0 || flags.markCompacted)) {
+    throw badArguments(
+      "--bump-revision and --mark-compacted do not apply to --snapshot",
+      "pass them when you restore that snapshot",
+    );
+  }
   const goal = await tellBackupErrors(async () => {
     const backups = await readBackups(systemDisk, words, { verify: false });
     for (const { error } of backups.damaged) run.cli.note(`warning: ${error.message}`);
@@ -59,16 +65,14 @@ export async function restoreBackups(
     const merged = await merge(run, goal, snapshot);
     return say(run, goal, merged, { snapshot });
   }
-  const options = restoreOptions("", flags);
-  const path = join(dirname(resolve(options.dataDir)), `.portal-restore-${process.pid}.db`);
-  try {
-    const merged = await merge(run, goal, path);
-    const member = await restoreFile(run, { ...options, path });
-    await say(run, goal, merged, { dataDir: options.dataDir, ...member });
-  } finally {
-    await systemDisk.remove(path);
-    await systemDisk.remove(`${path}.part`);
-  }
+  const options = restoreOptions(flags);
+  let merged: MergedBackup | undefined;
+  const member = await restoreFile(run, options, async (scratchFolder) => {
+    const path = join(scratchFolder, "snapshot");
+    merged = await tellBackupErrors(() => mergeBackups(systemDisk, { ...goal, path }));
+    return path;
+  });
+  await say(run, goal, merged as MergedBackup, { dataDir: options.dataDir, ...member });
 }
 
 /** The end of the backups is wanted: less than that only when it is asked for. */
@@ -93,7 +97,7 @@ function chooseGoal(backups: Backups, to: string | undefined): Goal {
     throw new CommandError(
       ExitCode.error,
       "there is no full backup among them",
-      "increments need the full backup that they go on from",
+      "increments need the full backup that they go on from; for a stopped member's data directory, use `portal snapshot restore`",
     );
   }
   if (to === undefined) return goalAt(chains, endRevision(latest));

@@ -1,11 +1,17 @@
 // One state, saved as an archive and in etcd's format: whatever is made of the two must agree.
 
-import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { systemDisk as disk } from "../../io/disk.ts";
+import { metaKeys, uint64 } from "../../mvcc/flush.ts";
+import { appendHash } from "../../node/snapshot/file-hash.ts";
 import { MemberSnapshots } from "../../node/snapshot/member-snapshots.ts";
 import { Portal } from "../../portal.ts";
+import { WriteBatch } from "../../storage/backend.ts";
+import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
 import { SortedDatabases } from "../../storage/sorted/sorted-databases.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../test-io.ts";
@@ -77,6 +83,101 @@ test.each([
   expect(await restored(archive, flags)).toEqual({ ...(await restored(rows, flags)), revision });
 });
 
+const bump = (by: number) => [`--bump-revision=${by}`, "--mark-compacted"];
+const largestBump = 2 ** 52 - 1 - 303;
+
+test("a bump to 2^52 or beyond is refused for every kind of source", async () => {
+  const dataDir = join(folder, "overflow");
+  const restores = [archive, rows, join(folder, "first")].map((one) => [
+    "snapshot",
+    "restore",
+    one,
+  ]);
+  for (const words of [...restores, ["restore", rows]]) {
+    for (const by of [largestBump + 1, 2 ** 53 - 5]) {
+      const { exitCode, err } = await run(...words, `--data-dir=${dataDir}`, ...bump(by));
+      expect(err).toContain(`at most ${largestBump}`);
+      expect([exitCode, existsSync(dataDir)]).toEqual([1, false]);
+    }
+  }
+  const { err } = await run("restore", rows, `--snapshot=${dataDir}`, ...bump(5));
+  expect(err).toContain("do not apply to --snapshot");
+});
+
+test("after the largest bump a store keeps counting, and its backups restore", async () => {
+  const at = (name: string) => join(folder, `bumped-${name}`);
+  await snapshot("restore", archive, `--data-dir=${at("data")}`, ...bump(largestBump));
+  const keysOf = async ({ client }: Portal) =>
+    (await client.getAll({ all: true })).kvs.map((kv) => [
+      kv.keyText,
+      kv.createRevision,
+      kv.modRevision,
+    ]);
+  let wanted: unknown;
+  {
+    await using portal = await Portal.start({ dataDir: at("data") });
+    const endpoints = `--endpoints=${portal.endpoints}`;
+    for (let i = 0; i < 20; i++) {
+      if (i === 10) await run("backup", at("chain"), endpoints);
+      // Old and new keys alternate, so that neighbors in the history differ by 2^52 in age.
+      const { revision } = await portal.client.put(i % 2 ? `new/${i}` : `key/${10 + i}`, "x");
+      expect(revision).toBe(2 ** 52 + i);
+    }
+    wanted = await keysOf(portal);
+    await run("backup", at("chain"), endpoints);
+    await snapshot("save", at("etcd"), endpoints);
+    await snapshot("save", at("archive"), "--archive", endpoints);
+  }
+  for (const name of ["etcd", "archive", "chain"]) {
+    const group = name === "chain" ? [] : ["snapshot"];
+    expect((await run(group[0] ?? "backup", "verify", at(name))).exitCode).toBe(0);
+    const dataDir = at(`from-${name}`);
+    expect((await run(...group, "restore", at(name), `--data-dir=${dataDir}`)).err).toBe("");
+    await using portal = await Portal.start({ dataDir });
+    expect(await keysOf(portal)).toEqual(wanted);
+  }
+});
+
+test("a backup whose revision is close to 2^53 is refused in both formats", async () => {
+  const files = ["high.portal", "high.db", "higher.db"].map((name) => join(folder, name));
+  const backend = await new SortedDatabases().open(join(folder, "high"));
+  const batch = new WriteBatch();
+  batch.put("meta", metaKeys.revision, uint64(2 ** 53 - 5));
+  await backend.commit(batch);
+  const state = backend.snapshot();
+  await state.writeArchive?.(files[0] as string);
+  state.close();
+  await backend.close();
+  for (const [i, revision] of [2n ** 53n - 5n, 2n ** 60n].entries()) {
+    const writer = await BboltWriter.create({ disk, path: files[i + 1] as string });
+    const key = Buffer.alloc(17).fill("_", 8, 9);
+    key.writeBigUInt64BE(revision);
+    writer.bucket("key").add(key, Buffer.alloc(0));
+    await writer.finish();
+  }
+  for (const file of files) {
+    await appendHash(disk, file);
+    for (const words of [["verify"], ["restore", `--data-dir=${file}.data`]]) {
+      expect((await run("snapshot", ...words, file)).err).toContain("too close to 2^53");
+    }
+  }
+});
+
+test("a damaged value in etcd's format fails the status and a point-in-time restore", async () => {
+  const bytes = await readFile(rows);
+  bytes.write("V", bytes.indexOf("value 299"));
+  const [bad, target] = [join(folder, "bad.db"), join(folder, "from-bad")];
+  await writeFile(bad, bytes);
+  for (const words of [
+    ["snapshot", "status", bad],
+    ["restore", bad, `--data-dir=${target}`],
+    ["restore", bad, `--snapshot=${target}`],
+  ]) {
+    expect((await run(...words)).err).toContain("expected sha256");
+    expect(existsSync(target)).toBe(false);
+  }
+});
+
 test("damage is named with its place, and a restore leaves nothing", async () => {
   const sound = await readFile(archive);
   const [bad, dataDir] = [join(folder, "bad.portal"), join(folder, "refused")];
@@ -92,7 +193,7 @@ test("damage is named with its place, and a restore leaves nothing", async () =>
       expect(err).toMatch(/bad.portal is damaged at byte \d+.*take another copy/s);
       expect(exitCode).toBe(1);
     }
-    expect(await readdir(dataDir)).toEqual([]);
+    expect(existsSync(dataDir)).toBe(false);
   }
   await writeFile(bad, flipped(sound.length - 1));
   expect((await run("snapshot", "verify", bad)).err).toContain("expected sha256");

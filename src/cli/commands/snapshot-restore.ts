@@ -11,11 +11,13 @@ import { systemHostNames } from "../../io/host-names.ts";
 import {
   type RestoredMember,
   type RestoreOptions,
+  type RestoreSource,
   restoreMember,
 } from "../../node/snapshot/restore-member.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
 import { SortedDatabases } from "../../storage/sorted/sorted-databases.ts";
 import { parseMemberUrls } from "../../wire/peer-urls.ts";
+import { snapshotDirectory, stoppedMemberAt } from "../backup/directory-source.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { withSpinner } from "../progress-bar.ts";
 import type { CommandRun } from "./command-run.ts";
@@ -32,29 +34,42 @@ export interface RestoreFlags {
   readonly markCompacted?: boolean;
 }
 
+export interface SnapshotRestoreFlags extends RestoreFlags {
+  readonly fromWalDir?: string;
+  readonly skipWal?: boolean;
+}
+
 export async function restoreSnapshot(
   run: CommandRun,
   words: readonly string[],
-  flags: RestoreFlags,
+  flags: SnapshotRestoreFlags,
 ): Promise<void> {
   const [path] = words;
   if (path === undefined || words.length > 1) {
     throw badArguments("snapshot restore requires exactly one argument");
   }
-  const options = restoreOptions(path, flags);
-  const { memberId, clusterId } = await restoreFile(run, options);
+  const options = restoreOptions(flags);
+  const member = await stoppedMemberAt(path, { walDir: flags.fromWalDir, skipWal: flags.skipWal });
+  const source: RestoreSource = member
+    ? (scratchFolder) => snapshotDirectory(run, member, "archive", scratchFolder)
+    : path;
+  const { memberId, clusterId } = await restoreFile(run, options, source);
   await run.cli.print(
     `Snapshot restored to ${options.dataDir}\nMember ${memberId.toString(16)} of cluster ${clusterId.toString(16)}\n`,
   );
 }
 
 /** Makes the data directory. Rejects with a CommandError; then nothing is left of it. */
-export function restoreFile(run: CommandRun, options: RestoreOptions): Promise<RestoredMember> {
-  return withSpinner(run.cli, "restoring", restore(options));
+export function restoreFile(
+  run: CommandRun,
+  options: RestoreOptions,
+  source: RestoreSource,
+): Promise<RestoredMember> {
+  return withSpinner(run.cli, "restoring", restore(options, source));
 }
 
 /** Checks the flags. */
-export function restoreOptions(path: string, flags: RestoreFlags): RestoreOptions {
+export function restoreOptions(flags: RestoreFlags): RestoreOptions {
   const { name, bumpRevision } = flags;
   if (bumpRevision < 0) throw badArguments("--bump-revision can not be negative");
   if (bumpRevision > 0 !== (flags.markCompacted ?? false)) {
@@ -69,7 +84,6 @@ export function restoreOptions(path: string, flags: RestoreFlags): RestoreOption
   }
   const { initialCluster, walDir } = flags;
   return {
-    path,
     name,
     dataDir: flags.dataDir ?? `${name}.etcd`,
     ...(walDir !== undefined && { walDir }),
@@ -90,10 +104,10 @@ function membersOf(text: string): RestoreOptions["initialCluster"] {
   }
 }
 
-async function restore(options: RestoreOptions) {
+async function restore(options: RestoreOptions, source: RestoreSource) {
   const { dataDir, walDir } = options;
   try {
-    const restored = await restoreMember(options, {
+    const restored = await restoreMember(source, options, {
       disk: systemDisk,
       databases: new SortedDatabases(),
       clock: systemClock,

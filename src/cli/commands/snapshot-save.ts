@@ -2,15 +2,21 @@
 // and durable.
 
 import { createHash } from "node:crypto";
+import { mkdir } from "node:fs/promises";
 import { dirname } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import type { Client } from "../../client/client.ts";
 import type { SnapshotPart } from "../../client/maintenance.ts";
 import { type DiskFile, systemDisk } from "../../io/disk.ts";
 import { isArchive } from "../../storage/sorted/archive.ts";
+import {
+  type DirectoryFlags,
+  snapshotDirectory,
+  stoppedMemberAt,
+} from "../backup/directory-source.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { humanBytes } from "../human-bytes.ts";
-import { ProgressBar } from "../progress-bar.ts";
+import { ProgressBar, withSpinner } from "../progress-bar.ts";
 import type { CommandRun } from "./command-run.ts";
 
 const hashBytes = 32;
@@ -21,14 +27,26 @@ export interface SaveFlags {
   readonly archive?: boolean;
 }
 
+export interface SaveCommandFlags extends SaveFlags, DirectoryFlags {
+  readonly dataDir?: string;
+}
+
 export async function saveSnapshot(
   run: CommandRun,
   words: readonly string[],
-  { archive = false }: SaveFlags,
+  flags: SaveCommandFlags,
 ): Promise<void> {
   const [path] = words;
   if (path === undefined || words.length > 1) {
     throw badArguments("snapshot save expects one argument <filename>");
+  }
+  const { archive = false, dataDir } = flags;
+  if (dataDir !== undefined) {
+    await withSpinner(run.cli, "saving", saveDirectory(run, dataDir, path, flags));
+    return run.cli.print(`Snapshot saved at ${path}\n`);
+  }
+  if (flags.walDir !== undefined || flags.skipWal) {
+    throw badArguments("--wal-dir and --skip-wal require --data-dir");
   }
   const { endpoints } = run.globals;
   if (endpoints.length !== 1) {
@@ -44,6 +62,28 @@ export async function saveSnapshot(
   if (archive && !(await isArchive(systemDisk, path))) {
     await run.cli.print("This server has no archive to give: the file is in etcd's format\n");
   }
+}
+
+async function saveDirectory(
+  run: CommandRun,
+  dataDir: string,
+  path: string,
+  flags: SaveCommandFlags,
+): Promise<void> {
+  const member = await stoppedMemberAt(dataDir, flags);
+  if (member === undefined) throw badArguments(`--data-dir: ${dataDir} is not a directory`);
+  const partPath = `${path}.part`;
+  await onDisk(path, async () => {
+    await systemDisk.remove(partPath);
+    await mkdir(partPath, { mode: 0o700 });
+    try {
+      const format = flags.archive ? "archive" : "etcd";
+      await systemDisk.rename(await snapshotDirectory(run, member, format, partPath), path);
+      await systemDisk.syncFolder(dirname(path));
+    } finally {
+      await systemDisk.remove(partPath);
+    }
+  });
 }
 
 /** Saves one member's database to `path`. Returns the storage version that the server says. */

@@ -1,14 +1,21 @@
 // portal snapshot status: checks a database file from end to end and says what it holds, with the numbers that
 // etcdutl gets from it.
 
+import { stat } from "node:fs/promises";
 import { updateCrc32c } from "../../base/crc32c.ts";
 import { StatusError } from "../../base/status.ts";
 import { systemDisk } from "../../io/disk.ts";
+import { endsWithHash, verifyFileHash } from "../../node/snapshot/file-hash.ts";
+import { snapshotFormatOf } from "../../node/snapshot/snapshot-format.ts";
 import { BboltFile, type Entries } from "../../storage/bbolt/bbolt-file.ts";
-import { isArchive } from "../../storage/sorted/archive.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { tellBackupErrors } from "../backup/backup-run.ts";
 import { checkArchive } from "../backup/check-archive.ts";
+import {
+  type DirectoryFlags,
+  stoppedMemberAt,
+  withDirectorySnapshot,
+} from "../backup/directory-source.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import type { SnapshotStatus } from "../output/printer.ts";
 import { withSpinner } from "../progress-bar.ts";
@@ -18,18 +25,31 @@ const revisionBytes = 17;
 /** One Set holds at most 2^24 keys. */
 const keySets = 256;
 
-export async function showStatus(run: CommandRun, words: readonly string[]): Promise<void> {
+export async function showStatus(
+  run: CommandRun,
+  words: readonly string[],
+  flags: DirectoryFlags,
+): Promise<void> {
   const [path] = words;
   if (path === undefined || words.length > 1) {
     throw badArguments("snapshot status requires exactly one argument");
   }
   const printer = await run.printer();
-  const read = (await isArchive(systemDisk, path)) ? readArchiveStatus : readStatus;
-  const status = await withSpinner(run.cli, "reading", read(path)).catch((error) => {
+  const member = await stoppedMemberAt(path, flags);
+  const reading = member ? withDirectorySnapshot(run, member, "etcd", readStatus) : readFile(path);
+  const status = await withSpinner(run.cli, "reading", reading).catch((error) => {
     if (error instanceof StatusError) throw new CommandError(ExitCode.error, error.message);
     throw error;
   });
   await run.cli.print(printer.snapshotStatus(status));
+}
+
+async function readFile(path: string): Promise<SnapshotStatus> {
+  if ((await snapshotFormatOf(systemDisk, path)) === "archive") return readArchiveStatus(path);
+  const status = await readStatus(path);
+  // bbolt's pages have no checksums, so only the SHA-256 reveals a damaged value. A copy of etcd's own file has none.
+  if (endsWithHash((await stat(path)).size)) await verifyFileHash(systemDisk, path, false);
+  return status;
 }
 
 async function readArchiveStatus(path: string): Promise<SnapshotStatus> {

@@ -3,8 +3,17 @@
 import { systemDisk } from "../../io/disk.ts";
 import { isArchive } from "../../storage/sorted/archive.ts";
 import { tellBackupErrors } from "../backup/backup-run.ts";
-import { type ArchiveReport, checkArchive } from "../backup/check-archive.ts";
-import { checkDatabase, type DatabaseReport } from "../backup/check-database.ts";
+import { checkArchive } from "../backup/check-archive.ts";
+import {
+  checkDatabase,
+  type DatabaseReport,
+  type SnapshotContents,
+} from "../backup/check-database.ts";
+import {
+  type DirectoryFlags,
+  stoppedMemberAt,
+  withDirectorySnapshot,
+} from "../backup/directory-source.ts";
 import { readFullBackup } from "../backup/full-backup.ts";
 import { isIncrement } from "../backup/increment-reader.ts";
 import { badArguments } from "../exit-code.ts";
@@ -13,14 +22,26 @@ import { goJson } from "../output/go-json.ts";
 import { withSpinner } from "../progress-bar.ts";
 import type { CommandRun } from "./command-run.ts";
 
-type Report = ArchiveReport | (DatabaseReport & { readonly sha256: string });
+/** A data directory has no SHA-256. */
+type Report = (SnapshotContents | DatabaseReport) & { readonly sha256?: string };
 
-export async function verifySnapshot(run: CommandRun, words: readonly string[]): Promise<void> {
+export async function verifySnapshot(
+  run: CommandRun,
+  words: readonly string[],
+  flags: DirectoryFlags,
+): Promise<void> {
   const [path] = words;
   if (path === undefined || words.length > 1) {
     throw badArguments("snapshot verify needs the file to check");
   }
+  const member = await stoppedMemberAt(path, flags);
   await tellBackupErrors(async () => {
+    if (member) {
+      // An archive includes every block of the database, so every checksum is verified.
+      const checking = withDirectorySnapshot(run, member, "archive", check);
+      const { sha256: _, ...report } = await withSpinner(run.cli, "checking", checking);
+      return say(run, path, report);
+    }
     if (await isIncrement(systemDisk, path)) {
       throw badArguments(
         `${path} is an increment, not a snapshot`,
@@ -65,7 +86,7 @@ function findingsOf(report: Report): string[] {
         ]
       : [`blocks     ${size}`, `revisions  ${span}`];
   return [
-    `hash       SHA-256 ${report.sha256}`,
+    ...(report.sha256 === undefined ? [] : [`hash       SHA-256 ${report.sha256}`]),
     ...ofFormat,
     `keys       ${report.liveKeys}`,
     `others     ${report.leases} leases, ${report.users} users, ${report.roles} roles`,

@@ -22,7 +22,7 @@ import { updateCrc32c } from "../../base/crc32c.ts";
 import { Slabs } from "../../base/slabs.ts";
 import { prefix } from "../../client/key-range.ts";
 import { systemClock } from "../../io/clock.ts";
-import { systemDisk as disk } from "../../io/disk.ts";
+import { type Disk, systemDisk as disk } from "../../io/disk.ts";
 import { Portal } from "../../portal.ts";
 import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
 import { SortedDatabases } from "../../storage/sorted/sorted-databases.ts";
@@ -35,6 +35,7 @@ import type { MemberOptions } from "../member-options.ts";
 import { openState } from "../open-state.ts";
 import { CommandField } from "../replica-types.ts";
 import { adoptEtcdData } from "./adopt-etcd-data.ts";
+import { isPlaceholder } from "./db-placeholder.ts";
 import { databasePath, indexOf } from "./install-database.ts";
 import { encodeNumber } from "./schema.ts";
 
@@ -138,7 +139,7 @@ async function expectServing(): Promise<void> {
     await portal.client.put("again", "x");
     await portal.client.delete("again");
   }
-  expect(await readdir(join(memberFolder, "snap"))).toEqual(["db.adopted"]);
+  expect(await readdir(join(memberFolder, "snap"))).toEqual(["db", "db.adopted"]);
 }
 
 test("the data of an etcd 3.4 are taken over", expectServing);
@@ -199,17 +200,29 @@ test("a member begins where an etcd's first start has failed", async () => {
     await using portal = await Portal.start({ dataDir });
     await portal.client.put("a", "b");
     await portal.close();
-    expect(await readdir(join(memberFolder, "snap"))).toEqual(["db.adopted"]);
+    expect(await readdir(join(memberFolder, "snap"))).toEqual(["db", "db.adopted"]);
   }
 });
 
-test("an etcd can not open its database while a member runs, from the first start on", async () => {
+test("the placeholder replaces etcd's database without a moment in which the file is missing", async () => {
   const path = join(memberFolder, "snap/db");
-  for (let start = 0; start < 2; start++) {
-    await using _ = await Portal.start({ dataDir });
-    await expect(open(path, "a+")).rejects.toMatchObject({ code: "EISDIR" });
-  }
-  await mkdir(path); // as after kill -9
+  const database = await readFile(path);
+  // The first attempt stops between linking db.adopted and renaming the placeholder.
+  let isInterrupted = true;
+  const watched: Disk = {
+    ...disk,
+    async rename(from, to) {
+      if (to === path && isInterrupted) throw new Error("killed");
+      await disk.rename(from, to);
+      expect(await disk.exists(path)).toBe(true);
+    },
+  };
+  await expect((await adopt(watched))?.finish()).rejects.toThrow("killed");
+  expect(await readFile(path)).toEqual(database);
+  isInterrupted = false;
+  await (await adopt(watched))?.finish();
+  expect(await isPlaceholder(disk, path)).toBe(true);
+  expect(await readFile(`${path}.adopted`)).toEqual(database);
   await expectServing();
 });
 
@@ -223,10 +236,10 @@ test("a damaged database is named", async () => {
   await expect(adopt()).rejects.toThrow(path);
 });
 
-function adopt() {
+function adopt(on: Disk = disk) {
   const databases = new SortedDatabases();
   return adoptEtcdData(memberFolder, segment, {
-    ...{ disk, databases, clock: systemClock, logger: undefined },
+    ...{ disk: on, databases, clock: systemClock, logger: undefined },
   });
 }
 

@@ -9,10 +9,12 @@ import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
 import { isLocked } from "../../io/file-locks.ts";
 import { isFolder } from "../../io/folder-access.ts";
+import { tryHardLink } from "../../io/hard-link.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 import type { Log, LogReader, LogSnapshot } from "../loop/log.ts";
 import { buildDatabase } from "./build-database.ts";
+import { etcdDatabasePath, isPlaceholder, replaceWithPlaceholder } from "./db-placeholder.ts";
 import {
   buildNextDatabase,
   databasePath,
@@ -36,8 +38,7 @@ export interface Takeover {
   undo(): Promise<void>;
 }
 
-/** Of etcd's, in its folder; what is left of it when it has been taken over. */
-const etcdName = "db";
+/** The name of etcd's database, in the same directory, after the takeover. */
 const adoptedName = "db.adopted";
 
 /**
@@ -50,12 +51,12 @@ export async function adoptEtcdData(
   lastSegment: string | undefined,
   { disk, databases, clock, logger }: AdoptParts,
 ): Promise<Takeover | undefined> {
-  const folder = join(memberFolder, "snap");
-  const path = join(folder, etcdName);
-  // A folder is what a member that was killed has left to keep etcd away.
-  if (!(await disk.exists(path)) || (await isFolder(path))) return undefined;
-  // In another container only the lock on the log is seen.
-  if ((await isLocked(path)) || (lastSegment !== undefined && (await isLocked(lastSegment)))) {
+  const path = etcdDatabasePath(memberFolder);
+  // Portal 0.1.0 leaves a directory at this path when it is killed.
+  if (!(await disk.exists(path)) || (await isPlaceholder(disk, path)) || (await isFolder(path))) {
+    return undefined;
+  }
+  if (await isUsedByEtcd(memberFolder, lastSegment)) {
     throw new StatusError(
       Status.FAILED_PRECONDITION,
       `Cannot open ${memberFolder}: an etcd is using it, perhaps in another container. Stop it, or choose another --data-dir.`,
@@ -85,9 +86,10 @@ export async function adoptEtcdData(
   let finished: Promise<void> | undefined;
   let isAside = false;
   const putAside = async () => {
-    await disk.rename(path, join(folder, adoptedName));
-    isAside = true;
-    await disk.syncFolder(folder);
+    await replaceWithPlaceholder(disk, memberFolder, async () => {
+      await keepAs(disk, path, join(memberFolder, "snap", adoptedName));
+      isAside = true;
+    });
     log?.info("took over the data of an etcd", { "put-aside": adoptedName });
   };
   return {
@@ -103,6 +105,31 @@ export async function adoptEtcdData(
       if (!isMade && !isAside) await databases.remove(own);
     },
   };
+}
+
+/** If etcd runs in another container, only its lock on the log is visible. */
+export async function isUsedByEtcd(
+  memberFolder: string,
+  lastSegment: string | undefined,
+): Promise<boolean> {
+  if (await isLocked(etcdDatabasePath(memberFolder))) return true;
+  return lastSegment !== undefined && isLocked(lastSegment);
+}
+
+/**
+ * Gives the file a second name, so that the placeholder can replace the first without a moment in which no file has
+ * it. On a file system without hard links the file is renamed instead.
+ */
+async function keepAs(disk: Disk, path: string, keptPath: string): Promise<void> {
+  const draft = `${keptPath}.tmp`;
+  await disk.remove(draft);
+  const isLinked = await tryHardLink(path, draft);
+  try {
+    await disk.rename(isLinked ? draft : path, keptPath);
+  } finally {
+    // The rename does nothing if an interrupted start has linked the two names already.
+    await disk.remove(draft);
+  }
 }
 
 /** Damage is told by page or row; whoever starts a member has to know of which file. */

@@ -1,7 +1,7 @@
 // Makes a database of a member out of an etcd database file, whoever wrote it: a leader's, or a backup. All of it is
 // checked as it is read; damage is a StatusError that says where.
 
-import { latin1Bytes, readUint64 } from "../../base/bytes.ts";
+import { latin1Bytes } from "../../base/bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
@@ -19,6 +19,7 @@ import { confStateOf, encodeConfState } from "../members/conf-state.ts";
 import { Membership } from "../members/membership.ts";
 import { checkAuthRow } from "./auth-rows.ts";
 import { type MemberRows, type Row, readMemberRows } from "./member-rows.ts";
+import { bumpedRevision, checkStartRevision } from "./revision-limits.ts";
 import {
   authTables,
   Bucket,
@@ -29,6 +30,7 @@ import {
   MetaRow,
   memberKey,
   parseConfState,
+  revisionOfKey,
 } from "./schema.ts";
 import type { SnapshotPoint } from "./snapshot-files.ts";
 
@@ -77,10 +79,17 @@ export async function buildDatabase(parts: BuildDatabaseParts): Promise<Snapshot
         remove: (id, key) => leaseKeys.remove(id, key),
       },
     });
+    const lastChange = revisionOfKey(await file.lastKey(Bucket.key));
+    // A follower takes its leader's state at any revision. Refusing it would only cost the cluster a member.
+    if (!parts.point) checkStartRevision(lastChange);
     const { marks, point } = await readMeta(file, parts);
+    const lastRevision = Math.max(lastChange, marks.scheduledCompaction);
+    const bumped = edit?.bumpRevision ? bumpedRevision(lastRevision, edit.bumpRevision) : undefined;
     await importLeases(file, importer, leases, pace);
-    const lastRevision = await importHistory(file, importer, pace);
-    const bumped = await bumpRevision(importer, marks, lastRevision, edit?.bumpRevision ?? 0);
+    await importHistory(file, importer, pace);
+    // A row without a key stands for the new revision, as etcdutl leaves it.
+    if (bumped && importer.add(encodeRevision(bumped), Buffer.alloc(0), 0, 0))
+      await importer.write();
     for (const table of authTables) {
       for await (const [key, value] of rowsOf(file, table)) {
         checkAuthRow(table, key, value);
@@ -101,7 +110,7 @@ export async function buildDatabase(parts: BuildDatabaseParts): Promise<Snapshot
     const confState =
       edit || parts.point ? point.confState : confStateOf(new Membership(members).list());
     await put(MetaKey.confState, encodeConfState(confState));
-    await importer.finish(bumped);
+    await importer.finish({ ...marks, scheduledCompaction: bumped ?? marks.scheduledCompaction });
     return { ...point, confState };
   } finally {
     await file.close();
@@ -145,36 +154,15 @@ async function readMeta(
   return { marks, point };
 }
 
-/** Resolves to the last row's revision, 0 without rows. */
-async function importHistory(
-  file: BboltFile,
-  importer: StoreImporter,
-  pace: Pace,
-): Promise<number> {
-  let last = 0;
+async function importHistory(file: BboltFile, importer: StoreImporter, pace: Pace): Promise<void> {
   for await (const { bytes, bounds, count } of file.scan(Bucket.key)) {
     for (let i = 0; i < 3 * count; i += 3) {
       const keyEnd = bounds[i + 1] as number;
       const key = bytes.subarray(bounds[i], keyEnd);
       if (importer.add(key, bytes, keyEnd, bounds[i + 2] as number)) await importer.write();
     }
-    last = readUint64(bytes, bounds[3 * (count - 1)] as number);
     await pace.rest();
   }
-  return last;
-}
-
-/** A row without a key stands for the new revision, as etcdutl leaves it. */
-async function bumpRevision(
-  importer: StoreImporter,
-  marks: StoreMarks,
-  lastRevision: number,
-  by: number,
-): Promise<StoreMarks> {
-  if (by === 0) return marks;
-  const revision = Math.max(lastRevision, marks.scheduledCompaction, 0) + by;
-  if (importer.add(encodeRevision(revision), Buffer.alloc(0), 0, 0)) await importer.write();
-  return { ...marks, scheduledCompaction: revision };
 }
 
 function membersOf({ members }: DatabaseEdit): Row[] {

@@ -4,8 +4,7 @@ import { createHash } from "node:crypto";
 import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk, DiskFile } from "../../io/disk.ts";
-import { isFolder } from "../../io/folder-access.ts";
-import { readAt } from "../../io/with-file.ts";
+import { readAt, withFile } from "../../io/with-file.ts";
 
 const hashBytes = 32;
 /** A database is a multiple of it, so what is left over tells whether a hash follows. */
@@ -65,7 +64,17 @@ async function whyNoHash(file: DiskFile, path: string, sizeBytes: number): Promi
     : `${path} was cut short, or is no snapshot`;
 }
 
-export async function hashOf(file: DiskFile, end: number): Promise<Buffer> {
+/** Appends the SHA-256 of the file's content and syncs the file. */
+export function appendHash(disk: Disk, path: string): Promise<void> {
+  return withFile(disk, path, "read-write", async (file) => {
+    const sizeBytes = await file.size();
+    const hash = await hashOf(file, sizeBytes);
+    await file.write(hash, 0, hash.length, sizeBytes);
+    await file.datasync();
+  });
+}
+
+async function hashOf(file: DiskFile, end: number): Promise<Buffer> {
   const hash = createHash("sha256");
   const buffer = Buffer.alloc(readBytes);
   for (let at = 0; at < end; ) {
@@ -79,10 +88,6 @@ export async function hashOf(file: DiskFile, end: number): Promise<Buffer> {
 }
 
 async function openFile(disk: Disk, path: string): Promise<DiskFile> {
-  if (await isFolder(path)) {
-    const text = `${path} is a folder, not a snapshot; a folder of backups is restored by \`restore\``;
-    throw new StatusError(Status.INVALID_ARGUMENT, text);
-  }
   try {
     return await disk.open(path, "read");
   } catch (error) {

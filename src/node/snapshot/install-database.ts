@@ -19,6 +19,10 @@ export function databasePath(memberFolder: string): string {
   return join(memberFolder, currentName);
 }
 
+export function nextDatabasePath(memberFolder: string): string {
+  return join(memberFolder, nextName);
+}
+
 /** Fills a new database by `build` and makes it durable, as `db.part`; what had that name is gone. */
 export async function buildDatabasePart<T>(
   files: DatabaseFiles,

@@ -13,6 +13,7 @@ import { MetaKey } from "../apply/state-machine.ts";
 import { encodeConfState } from "../members/conf-state.ts";
 import { Membership } from "../members/membership.ts";
 import type { DatabaseEdit } from "./build-database.ts";
+import { bumpedRevision, checkStartRevision } from "./revision-limits.ts";
 
 /** `backend` is empty. Rejects with a DatabaseDamagedError that names the archive. */
 export async function restoreArchive(
@@ -22,10 +23,16 @@ export async function restoreArchive(
 ): Promise<void> {
   assert(backend.readArchive !== undefined, "an archive needs a database in files");
   await backend.readArchive(path);
+  const { revision, scheduledCompaction } = readMarks(backend);
+  checkStartRevision(revision);
   const batch = new WriteBatch();
   replaceCluster(backend, batch, edit);
   renewLeases(backend, batch);
-  if (edit.bumpRevision > 0) raiseRevision(batch, readMarks(backend).revision + edit.bumpRevision);
+  if (edit.bumpRevision > 0) {
+    // A store is at revision 1 before its first change.
+    const lastRevision = Math.max(revision > 1 ? revision : 0, scheduledCompaction);
+    raiseRevision(batch, bumpedRevision(lastRevision, edit.bumpRevision));
+  }
   await backend.commit(batch);
 }
 

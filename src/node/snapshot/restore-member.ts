@@ -8,20 +8,26 @@ import type { Clock } from "../../io/clock.ts";
 import type { Disk } from "../../io/disk.ts";
 import { EntryType } from "../../raft/types.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
-import { isArchive } from "../../storage/sorted/archive.ts";
 import { Wal, type WalEntry } from "../../wal/wal.ts";
 import { ConfChange, ConfChangeType } from "../../wire/generated/raft.ts";
+import { lockMemberFolders } from "../member-folders.ts";
 import { type Beginning, type FoundingOptions, foundingMembers } from "../members/bootstrap.ts";
 import { confStateOf, encodeConfState } from "../members/conf-state.ts";
 import { buildDatabase, type DatabaseEdit } from "./build-database.ts";
+import { ensurePlaceholder, isPlaceholder } from "./db-placeholder.ts";
 import { verifyFileHash } from "./file-hash.ts";
 import { buildNextDatabase, installNextDatabase } from "./install-database.ts";
 import { restoreArchive } from "./restore-archive.ts";
+import { snapshotFormatOf } from "./snapshot-format.ts";
+
+/**
+ * The path of a snapshot in either format, or a function that writes one into a scratch directory and resolves to its
+ * path. The scratch directory lies in the new data directory, the one place that is known to be writable.
+ */
+export type RestoreSource = string | ((scratchFolder: string) => Promise<string>);
 
 export interface RestoreOptions extends FoundingOptions {
-  /** The database file or archive, with or without a SHA-256 behind it. */
-  readonly path: string;
-  /** Missing or empty. */
+  /** Missing, empty, or holding nothing but a copy of the placeholder. */
   readonly dataDir: string;
   /** Where the log goes; <dataDir>/member/wal when absent. Must not exist. */
   readonly walDir?: string | undefined;
@@ -49,48 +55,78 @@ const firstTerm = 1;
 
 /** Rejects with a StatusError; what was made until then is removed. */
 export async function restoreMember(
+  source: RestoreSource,
   options: RestoreOptions,
   dependencies: RestoreDependencies,
 ): Promise<RestoredMember> {
   const { disk } = dependencies;
   const { dataDir, walDir } = options;
   const beginning = await foundingMembers(options, dependencies.lookUpHost);
-  if ((await disk.list(dataDir)).length > 0) {
+  const hadPlaceholder = await hasOnlyPlaceholder(disk, dataDir);
+  if (hadPlaceholder) {
+    // A running member with its own --wal-dir looks the same until its first flush.
+    await (await lockMemberFolders(dataDir, undefined, dependencies)).release();
+  } else if ((await disk.list(dataDir)).length > 0) {
     throw refusal(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`);
   }
   if (walDir !== undefined && (await disk.exists(walDir))) {
     throw refusal(`wal-dir ${JSON.stringify(walDir)} exists`);
   }
-  await verifyFileHash(disk, options.path, options.skipHashCheck);
+  if (typeof source === "string") {
+    // This goes first because a file that is not a snapshot at all would otherwise be reported as lacking its hash.
+    await snapshotFormatOf(disk, source);
+    await verifyFileHash(disk, source, options.skipHashCheck);
+  }
   const memberFolder = join(dataDir, "member");
   const walFolder = walDir ?? join(memberFolder, "wal");
+  const scratchFolder = join(memberFolder, "restore.tmp");
+  const created = (await disk.exists(dataDir)) ? memberFolder : dataDir;
+  await disk.makeFolder(memberFolder);
   try {
-    await disk.makeFolder(memberFolder);
-    await restoreDatabase(options, dependencies, memberFolder, beginning);
+    // With the placeholder and no log, an interrupted restore cannot be mistaken for a new member.
+    await ensurePlaceholder(disk, memberFolder);
+    await disk.makeFolder(scratchFolder);
+    const path = typeof source === "string" ? source : await source(scratchFolder);
+    await restoreDatabase(path, options, dependencies, beginning);
+    await disk.remove(scratchFolder);
     await writeLog(disk, walFolder, beginning);
     await disk.syncFolder(memberFolder);
     await disk.syncFolder(dataDir);
   } catch (error) {
-    await disk.remove(memberFolder);
+    await disk.remove(created);
     await disk.remove(walFolder);
+    if (hadPlaceholder) await ensurePlaceholder(disk, memberFolder).catch(() => {});
     throw error;
   }
   return { memberId: beginning.memberId, clusterId: beginning.clusterId };
 }
 
+/** This is what remains of an attempt to restore a copy of member/snap/db, by hand or with etcdutl. */
+async function hasOnlyPlaceholder(disk: Disk, dataDir: string): Promise<boolean> {
+  let path = dataDir;
+  for (const name of ["member", "snap", "db"]) {
+    const names = await disk.list(path).catch(() => []);
+    if (names.length !== 1 || names[0] !== name) return false;
+    path = join(path, name);
+  }
+  return isPlaceholder(disk, path);
+}
+
 async function restoreDatabase(
-  { path, bumpRevision }: RestoreOptions,
+  path: string,
+  { dataDir, bumpRevision }: RestoreOptions,
   { disk, databases, clock }: RestoreDependencies,
-  memberFolder: string,
   { founders, members }: Beginning,
 ): Promise<void> {
+  const memberFolder = join(dataDir, "member");
   const edit: DatabaseEdit = {
     point: { index: founders.length, term: firstTerm, confState: confStateOf(members) },
     members,
     bumpRevision,
   };
   await buildNextDatabase(databases, memberFolder, async (backend) => {
-    if (await isArchive(disk, path)) await restoreArchive(backend, path, edit);
+    if ((await snapshotFormatOf(disk, path)) === "archive")
+      await restoreArchive(backend, path, edit);
     else await buildDatabase({ disk, path, backend, clock, edit });
   });
   await installNextDatabase(databases, memberFolder);

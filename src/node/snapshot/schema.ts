@@ -54,6 +54,11 @@ export function encodeRevision(main: number): Buffer {
   return bytes;
 }
 
+/** The revision of a key in the bucket `key`, or 0 without one. It is rounded above 2^53, so check its range. */
+export function revisionOfKey(key: Buffer | undefined): number {
+  return key !== undefined && key.length >= 8 ? Number(key.readBigUInt64BE(0)) : 0;
+}
+
 export function decodeRevision(bytes: Buffer, row: string): number {
   const isWhole = bytes.length >= revisionBytes && bytes[8] === underscore;
   if (!isWhole || bytes.readUInt32BE(0) >= 0x20_0000) throw damagedRow(row);

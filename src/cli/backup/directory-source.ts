@@ -1,0 +1,105 @@
+// Lets the snapshot commands read a stopped member's data directory. The directory is first turned into a temporary
+// snapshot file, so it passes through the same checks as any other snapshot.
+
+import { rmSync } from "node:fs";
+import { mkdtemp } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { basename, dirname, join } from "node:path";
+import { StatusError } from "../../base/status.ts";
+import { systemDisk } from "../../io/disk.ts";
+import { isFolder } from "../../io/folder-access.ts";
+import { isNoSpace } from "../../io/no-space.ts";
+import { etcdDatabasePath, isPlaceholder } from "../../node/snapshot/db-placeholder.ts";
+import type { SnapshotFormat } from "../../node/snapshot/snapshot-reader.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { onInterrupt } from "../interrupt.ts";
+import type { StoppedMember } from "./stopped-member.ts";
+
+export type DirectoryFlags = Omit<StoppedMember, "dataDir">;
+
+/**
+ * Resolves to the member that `path` names: its data directory, its `member` directory, or the placeholder in its
+ * usual place, which scripts written for etcd pass. Resolves to undefined for any other file.
+ */
+export async function stoppedMemberAt(
+  path: string,
+  flags: DirectoryFlags,
+): Promise<StoppedMember | undefined> {
+  const dataDir = await dataDirAt(path);
+  if (dataDir !== undefined) return { dataDir, walDir: flags.walDir, skipWal: flags.skipWal };
+  if (flags.walDir === undefined && !flags.skipWal) return undefined;
+  throw badArguments(`${path} is not a data directory, so it has no log to locate or skip`);
+}
+
+async function dataDirAt(path: string): Promise<string | undefined> {
+  if (await isFolder(path)) {
+    const isMemberFolder = basename(path) === "member" && !(await isFolder(join(path, "member")));
+    return isMemberFolder ? dirname(path) : path;
+  }
+  const dataDir = join(path, "../../..");
+  const isInPlace = etcdDatabasePath(join(dataDir, "member")) === join(path);
+  return isInPlace && (await isPlaceholder(systemDisk, path).catch(() => false))
+    ? dataDir
+    : undefined;
+}
+
+/** Writes the member's snapshot into `scratchFolder` and resolves to its path. Rejects with a CommandError. */
+export async function snapshotDirectory(
+  run: CommandRun,
+  member: StoppedMember,
+  format: SnapshotFormat,
+  scratchFolder: string,
+): Promise<string> {
+  const { snapshotStoppedMember } = await import("./stopped-member.ts");
+  const { path, uncommittedEntries } = await snapshotStoppedMember(
+    member,
+    format,
+    scratchFolder,
+  ).catch((error: unknown) => Promise.reject(explain(error, member, scratchFolder)));
+  if (member.skipWal) {
+    run.cli.note("warning: the log was skipped, so the latest acknowledged writes may be missing");
+  }
+  if (uncommittedEntries > 0) {
+    run.cli.note(
+      `warning: this member had not recorded the commit of its last log entries (${uncommittedEntries}); they are included because clients may have seen them succeed`,
+    );
+  }
+  return path;
+}
+
+function explain(error: unknown, { dataDir }: StoppedMember, scratchFolder: string): unknown {
+  if (!(error instanceof Error)) return error;
+  if (isNoSpace(error) || isNoSpace(error.cause)) {
+    return new CommandError(
+      ExitCode.error,
+      `cannot read ${dataDir}: no space left for a working copy in ${scratchFolder}`,
+      "that disk needs room for the database and its snapshot; `status` and `verify` use TMPDIR",
+    );
+  }
+  if (error instanceof StatusError) return new CommandError(ExitCode.error, error.message);
+  if (!("code" in error)) return error;
+  return new CommandError(ExitCode.error, `cannot read ${dataDir}: ${error.message}`);
+}
+
+/** Calls `use` with a temporary snapshot of the member, which is removed afterwards, also on Ctrl-C. */
+export async function withDirectorySnapshot<Result>(
+  run: CommandRun,
+  member: StoppedMember,
+  format: SnapshotFormat,
+  use: (path: string) => Promise<Result>,
+): Promise<Result> {
+  const folder = await mkdtemp(join(tmpdir(), "portal-snapshot-")).catch((error: unknown) =>
+    Promise.reject(explain(error, member, tmpdir())),
+  );
+  using interruption = onInterrupt();
+  interruption.signal.addEventListener("abort", () => {
+    rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
+    process.kill(process.pid, interruption.signal.reason);
+  });
+  try {
+    return await use(await snapshotDirectory(run, member, format, folder));
+  } finally {
+    await systemDisk.remove(folder);
+  }
+}
