@@ -48,6 +48,21 @@ test("a packed chunk comes back byte for byte, whole or change by change", () =>
   expect(packedChunks).toBeGreaterThan(50);
 });
 
+test("changes keep their exact revisions when old and new keys are more than 2^52 apart", () => {
+  const generation = new Generation({ load: () => undefined });
+  const value = Buffer.from("v");
+  let old = { main: 2, sub: 0, chunkMain: 2, chunkSub: 0, create: 2, version: 1, lease: 0n };
+  for (let main = 2 ** 52 + 100; main < 2 ** 52 + 120; main += 2) {
+    generation.put("old", value, 0, 1, main, 0, 0n, old);
+    generation.put(`new ${main}`, value, 0, 1, main + 1, 0, 0n, undefined);
+    old = { ...old, main, chunkMain: main, version: old.version + 1 };
+  }
+  for (const chunk of generation.chunks()) {
+    const plain = chunk.slab.subarray(chunk.start, chunk.end);
+    expect(unpackChunk(packChunk(plain, chunk.main), chunk.main, target).equals(plain)).toBe(true);
+  }
+});
+
 test("an imported KeyValue with its fields in another order keeps its bytes", () => {
   const keyLast = Buffer.from("1002180220012a01760a016b", "hex");
   const writer = new ChunkWriter();

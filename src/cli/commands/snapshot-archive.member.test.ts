@@ -119,7 +119,6 @@ test("after the largest bump a store keeps counting, and its backups restore", a
     const endpoints = `--endpoints=${portal.endpoints}`;
     for (let i = 0; i < 20; i++) {
       if (i === 10) await run("backup", at("chain"), endpoints);
-      // Old and new keys alternate, so that neighbors in the history differ by 2^52 in age.
       const { revision } = await portal.client.put(i % 2 ? `new/${i}` : `key/${10 + i}`, "x");
       expect(revision).toBe(2 ** 52 + i);
     }
