@@ -20,6 +20,7 @@ import { systemDisk as disk } from "../../io/disk.ts";
 import { diskWithoutSync } from "../../io/disk-without-sync.ts";
 import { isFolder } from "../../io/folder-access.ts";
 import type { FolderLock } from "../../io/folder-lock.ts";
+import { oldHeapBytes } from "../../io/heap-size.ts";
 import { Store } from "../../mvcc/store.ts";
 import { isUnfinished } from "../../node/apply/outcome.ts";
 import { appliedTermOf, MetaKey, StateMachine } from "../../node/apply/state-machine.ts";
@@ -179,16 +180,17 @@ async function openCopy(
   const path = databasePath(copy);
   // The copy has no log of its own. Any name tells the adoption that the missing log is not an error.
   await adoptEtcdData(copy, join(copy, "wal"), { disk, databases, clock, logger: undefined });
+  const storeOptions = { heapBytes: oldHeapBytes() };
   let backend = await databases.open(path, { isDurable: false });
   try {
-    let store = Store.open({}, { backend });
+    let store = Store.open(storeOptions, { backend });
     if (logFolder === undefined) return { store, log: undefined };
     let log = await readLog(logFolder, store);
     if (log.snapshot.index > store.consistentIndex) {
       await backend.close();
       await finishInstall(databases, copy, log.snapshot.index);
       backend = await databases.open(path, { isDurable: false });
-      store = Store.open({}, { backend });
+      store = Store.open(storeOptions, { backend });
       log = await readLog(logFolder, store);
     }
     return { store, log };
@@ -223,6 +225,8 @@ async function replay(store: Store, log: WalRecovered, source: string): Promise<
     changeVoters: () => confStateOf(membership.list()),
     onMembership: () => {},
   });
+  // No client waits for a reply, and that of a large delete can take gigabytes.
+  stateMachine.isAwaited = () => false;
   const commit = log.hardState?.commit ?? 0;
   let index = store.consistentIndex;
   let uncommitted = 0;
@@ -231,7 +235,7 @@ async function replay(store: Store, log: WalRecovered, source: string): Promise<
     const applying = stateMachine.apply(entry, entry.term);
     if (isUnfinished(applying)) finish(applying);
     index = entry.index;
-    if (store.overlayBytes > replayFlushBytes) await store.flush(index);
+    if (store.isBacklogged || store.overlayBytes > replayFlushBytes) await store.flush(index);
   }
   if (index > 0 && !membership.get(log.nodeId) && !membership.isRemoved(log.nodeId)) {
     throw new StatusError(
