@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { byLength } from "../../test/support/length.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
+import { encodeKeyValueHead } from "../wire/key-value.ts";
 import { HistoryExport, readMarks } from "./export.ts";
 import { StoreImporter } from "./import.ts";
 import { StoreModel } from "./model.ts";
@@ -395,4 +396,18 @@ test("a row without a key raises the revision and nothing else", async () => {
   await finishCompaction(store, 5);
   applyTo(store, [{ kind: "put", key: "a", value: "b", lease: 0n }]);
   expect(store.currentRevision).toBe(1_000_001);
+});
+
+test("long keys end a group of rows early, because a group keeps its keys in memory", () => {
+  const options = { pause: turn, leaseKeys: noLeases, groupRows: 50 };
+  const importer = new StoreImporter(new MemoryBackend(), options);
+  const isGroupFull = [2, 3].map((main) => {
+    const revision = Buffer.alloc(17);
+    revision.writeUInt32BE(main, 4);
+    revision.write("_", 8);
+    const numbers = { createRevision: main, modRevision: main, version: 1, lease: 0n };
+    const row = encodeKeyValueHead(String(main).repeat(8000), numbers);
+    return importer.add(revision, row, 0, row.length);
+  });
+  expect(isGroupFull).toEqual([false, true]);
 });

@@ -1,7 +1,7 @@
 // A store that packs its deletes is compared with one that keeps them as objects, on enough keys for many blocks and
 // chunks. The property tests compare both kinds with the model on a few keys.
 
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { latin1Bytes } from "../base/bytes.ts";
 import { finish } from "../base/steps.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
@@ -100,4 +100,20 @@ test("a large delete takes a few bytes per key and leaves its events to be read 
   const pieces = eventsInPieces(store, 4);
   expect(pieces.flat()).toHaveLength(keys.length);
   expect(Math.max(...pieces.map(({ length }) => length))).toBeLessThan(100);
+});
+
+test("a hash during the compaction of a large delete keeps no Set of the dead versions", async () => {
+  const store = await filled(10_000);
+  write(store, (txn) =>
+    txn.deleteRange(latin1Bytes(keys[1] as string), everything.rangeEnd, false),
+  );
+  store.compact(store.currentRevision);
+  await store.flush(2);
+  const add = vi.spyOn(Set.prototype, "add");
+  const during = store.hashKv(0);
+  const additions = add.mock.calls.length;
+  add.mockRestore();
+  expect(additions).toBeLessThan(100);
+  while (store.compactionStep()) await new Promise((resolve) => setImmediate(resolve));
+  expect(store.hashKv(0)).toEqual(during);
 });

@@ -148,7 +148,7 @@ export class KvApplier {
 
   *#run(request: TxnRequest | DeleteRangeRequest, term: number): Steps<Outcome> {
     const txn = this.#store.begin();
-    const run = new TxnRun(this.#store, this.#lessor, txn, this.#needsReply());
+    const run = new TxnRun(this.#store, this.#lessor, txn, this.#needsReply);
     const result = yield* "compare" in request ? run.run(request) : run.deleteRange(request);
     if (!("kind" in result)) {
       txn.end();

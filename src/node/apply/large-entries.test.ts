@@ -156,3 +156,18 @@ test("a new key is refused before it is logged if too many long keys share its f
   await flush();
   await world.put(`${stem}new`, "");
 });
+
+test("a member stops building a reply when the request times out, and still makes the writes", async () => {
+  const world = new MemberWorld(1, { stepKeys: 4, applyPauseMs: 1000 });
+  onTestFinished(() => {
+    vi.restoreAllMocks();
+    return passUntil(world, world.close());
+  });
+  const { store } = await world.open();
+  const scan = vi.spyOn(store, "scan");
+  const success = [...Array.from({ length: 30 }, () => rangeOf(everything)), putOf("last")];
+  const outcome = world.txn({ success }).catch((error: Error) => error.message);
+  while (!store.getCurrentText("last")) await world.pass(500, 500);
+  expect(await outcome).toMatch(/timed out/);
+  expect(scan.mock.calls.length).toBeLessThan(15);
+});

@@ -59,11 +59,12 @@ export class TxnRun {
   #packedBytes = 0;
   #packing: PackedKeyValues | undefined;
   #scan: RangeScan | undefined;
-  readonly #needsReply: boolean;
+  /** It turns false when the client stops waiting, and then stays false. */
+  readonly #needsReply: () => boolean;
   #isSortTooLarge = false;
 
   /** Without `txn` it may only read. Then its steps throw a StatusError when the history that they need is gone. */
-  constructor(store: Store, lessor: Lessor, txn?: WriteTxn, needsReply = true) {
+  constructor(store: Store, lessor: Lessor, txn?: WriteTxn, needsReply = () => true) {
     this.#needsReply = needsReply;
     this.#store = store;
     this.#lessor = lessor;
@@ -78,7 +79,7 @@ export class TxnRun {
 
   /** If this is false, the result is incomplete and must not be encoded. */
   get buildsReply(): boolean {
-    return this.#needsReply && this.overflow === undefined;
+    return this.#needsReply() && this.overflow === undefined;
   }
 
   /** Upper bound of the size of the responses so far. */

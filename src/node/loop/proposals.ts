@@ -168,7 +168,9 @@ export class Proposals {
   /** Whether `take` would find a proposer. */
   has(idPrefix: number, counter: number): boolean {
     if (idPrefix !== this.#ids.prefix || this.#pending === 0) return false;
-    return this.#awaited[this.#search(counter)]?.counter === counter;
+    const at = this.#awaited[this.#next]?.counter === counter ? this.#next : this.#search(counter);
+    const proposal = this.#awaited[at];
+    return proposal?.counter === counter && isAwaited(proposal);
   }
 
   /** Refuses all that began at `startedMs` or before. What still waits will never be applied; the rest may be. */
