@@ -22,6 +22,8 @@ test("calls that require a leader are admitted after its death, and refused if n
   const watch = follower.client.open("watch", options);
   watch.send({ requestUnion: { $case: "createRequest", value: { key } } });
   const pendingHealth = health();
+  // If an earlier assertion fails, stopping the cluster rejects this request.
+  pendingHealth.catch(() => {});
   await Promise.all([read(), expect(watch.next()).resolves.toMatchObject({ created: true })]);
 
   await expect(watch.next()).rejects.toThrow("etcdserver: no leader");

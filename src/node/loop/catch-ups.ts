@@ -21,7 +21,7 @@ import type { ProgressStatus } from "../../raft/ready.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { Log, LogReader } from "./log.ts";
 
-/** As long as the transport waits for a stalled snapshot transfer. */
+/** A silent follower is given as much time as the transport gives a stalled snapshot transfer. */
 const silenceMs = 30_000;
 /** Applies after the transfer, to a follower that answers heartbeats but acknowledges no entries. */
 const stallMs = 120_000;
