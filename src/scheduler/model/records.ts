@@ -66,6 +66,8 @@ export const deploymentRecordSchema = z.object({
   halted: z.enum(["stopped", "waiting"]).optional(),
   /** The generation of each direct and indirect dependency when this deployment began. */
   dependencies: z.record(z.string(), generation).optional(),
+  /** For a service with dependencies: the oldest generation that had instances most recently. Null after a stop. */
+  serving: generation.nullable().optional(),
   /** Of the instance that made it fail, or made the generation fail that it takes back. */
   lastWords: lastWordsSchema.optional(),
   /** How earlier generations ended, the last twenty, oldest first. */

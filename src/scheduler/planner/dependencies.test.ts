@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { byLength } from "../../../test/support/length.ts";
 import { applyWorkers } from "../control/apply-workers.ts";
-import { restartWorker, rollBackWorker } from "../control/worker-changes.ts";
+import { restartWorker, rollBackWorker, stopWorker } from "../control/worker-changes.ts";
 import { keys } from "../model/keys.ts";
 import { PlanWorld, specOf, type TestSpec } from "./testing/plan-world.ts";
 
@@ -52,19 +52,138 @@ test.each(["stop-first", "start-first"] as const)(
   },
 );
 
-test("a blocked generation does not start in place of a lost or drained instance, and can be rolled back", async () => {
-  const world = open(release, web);
+/** Deploys a new generation of the service behind a release job that fails. */
+function block(world: PlanWorld, spec: TestSpec): void {
   world.fates.set("release/2", "crashed");
   world.worker(release);
-  world.worker({ ...web, count: 3, priority: 1 });
-  world.agent("c");
+  world.worker({ ...spec, priority: 1 });
+  world.settle();
+}
+
+function replaceAgents(world: PlanWorld): void {
   world.loseAgent("a");
-  world.put(keys.drain("b"), { since: 0, by: "test" });
-  world.run(2);
+  world.loseAgent("b");
+  world.agent("c");
+}
+
+test.each(["stop-first", "start-first"] as const)(
+  "the old generation replaces lost and drained instances while the update is blocked (%s)",
+  async (order) => {
+    const spec = { ...web, update: { order } };
+    const world = open(release, spec);
+    block(world, spec);
+    replaceAgents(world);
+    world.run(2);
+    expect(world.placed).toEqual(["web/0@c:1", "web/1@c:1"]);
+    world.agent("d");
+    world.put(keys.drain("c"), { since: 0, by: "test" });
+    world.run(4);
+    expect(world.orders).toMatchObject(
+      Array(2).fill({ agent: "d", order: { generation: 1, spec: { priority: 0 } } }),
+    );
+    await restartWorker(world.author, "release");
+    world.run(4);
+    expect(generations(world, "web")).toEqual([2, 2]);
+  },
+);
+
+test("the old generation is kept through further blocked updates, even if it never became healthy", () => {
+  const world = open(release);
+  world.worker(web);
+  world.settle();
+  block(world, web);
+  replaceAgents(world);
+  world.worker({ ...web, count: 3 });
+  world.settle();
+  expect(generations(world, "web")).toEqual([1, 1, 1]);
+});
+
+test("an old instance that its agent gives up is replaced after a delay, unless its restart policy forbids that", () => {
+  const once = { ...web, name: "once", restart: { policy: "never" } } satisfies TestSpec;
+  const world = open(release, web, once);
+  block(world, web);
+  world.worker(once);
+  world.fates.set("web/1/0", "failed").set("once/1/0", "failed");
+  world.settle();
+  world.fates.clear();
   expect(generations(world, "web")).toEqual([1]);
+  replaceAgents(world);
+  world.run(3);
+  expect(world.placed).toEqual(["once/1@c:1", "web/0@c:1", "web/1@c:1"]);
+});
+
+test.each(["blocked", "unchanged"])(
+  "a service that was stopped does not start behind a failed job (%s)",
+  async (state) => {
+    const world = open(release, web);
+    await stopWorker(world.author, "web", true);
+    world.settle();
+    world.fates.set("release/2", "crashed");
+    world.worker(release);
+    if (state === "blocked") world.worker(web, { stopped: true });
+    await stopWorker(world.author, "web", false);
+    world.run(2);
+    expect(world.placed).toEqual([]);
+  },
+);
+
+test("services that lose all instances behind a failed job return in the order of their dependencies", () => {
+  const world = open(release, web, { name: "front", dependsOn: ["web"] });
+  block(world, web);
+  replaceAgents(world);
+  world.fates.set("web", "starting");
+  world.run(2);
+  expect(world.placed).toEqual(["web/0@c:1", "web/1@c:1"]);
+  world.fates.delete("web");
+  world.settle();
+  expect(generations(world, "front")).toEqual([1]);
+});
+
+test("services that came to depend on each other return after losing all instances", () => {
+  const world = open({ name: "api" }, { name: "web", dependsOn: ["api"] });
+  world.worker({ name: "api", dependsOn: ["web"] });
+  world.run(2);
+  replaceAgents(world);
+  world.settle();
+  expect(world.placed).toEqual(["api/0@c:2", "web/0@c:1"]);
+});
+
+test("a service deployed by an earlier planner returns although a job has failed since", () => {
+  const world = open(release, web);
+  const key = keys.deployment("web");
+  world.put(key, { ...world.json<object>(key), serving: undefined, dependencies: undefined });
+  world.fates.set("release/2", "crashed");
+  world.worker(release);
+  world.loseAgent("a");
+  world.loseAgent("b");
+  world.store.commit(
+    [],
+    world.orders.flatMap(({ agent, order: { worker, slot } }) => [
+      { delete: keys.order(agent, worker, slot) },
+      { delete: keys.claim(worker, slot) },
+    ]),
+  );
+  world.agent("c");
+  world.settle();
+  expect(generations(world, "web")).toEqual([1, 1]);
+});
+
+test("a paused update can be rolled back while its dependency has failed", async () => {
+  const spec = { ...web, update: { order: "start-first" } } satisfies TestSpec;
+  const world = open(release, spec);
+  world.fates.set("web/2", "starting");
+  world.worker({ ...spec, priority: 1 });
+  world.settle();
+  world.fates.set("release/2", "crashed");
+  world.worker(release);
+  world.run(2);
+  expect(generations(world, "web")).toEqual([1, 1, 2]);
   await rollBackWorker(world.author, "web");
-  world.run();
-  expect(world.view("web")).toMatchObject({ status: "running", ready: 3, spec: { priority: 0 } });
+  world.run(2);
+  expect(generations(world, "web")).toEqual([1, 1]);
+  replaceAgents(world);
+  world.run(2);
+  expect(world.view("web")).toMatchObject({ status: "running", ready: 2, spec: { priority: 0 } });
 });
 
 test("an update pauses while a dependency is unmet", () => {

@@ -1,13 +1,15 @@
 // Decides whether a worker has to wait for the workers in its `dependsOn`.
 //
-// Invariant: no generation starts, and no instance of an older generation is replaced, unless the *current* generation
+// Invariant: no generation starts, and no instance of an older generation is updated, unless the *current* generation
 // of every direct and indirect dependency is ready or has succeeded. An earlier generation's success does not count.
-// Once a generation has started and has replaced all older instances, it no longer depends on anything.
+// A service's generation that is already serving has passed this check. If it loses all its instances, it waits only for
+// the services that it uses directly, so that a restarted machine brings them up in order.
 //
 // The planner sees changes in the order of their commits. A deploy of several workers is therefore safe as long as each
 // dependency is written before its dependents, which control/apply-workers.ts ensures.
 
 import { isCurrent, type WorkerRecord } from "../model/records.ts";
+import type { WorkerSpec } from "../model/worker-spec.ts";
 import { exitsOf } from "./exits.ts";
 import type { Picture, Result, WorkerPicture } from "./picture.ts";
 import type { Planning } from "./planning.ts";
@@ -38,7 +40,9 @@ export function blockingDependency(
   picture: Picture,
   worker: WorkerPicture,
 ): UnmetDependency | undefined {
-  if (!needsDependencies(worker)) return undefined;
+  const own = worker.record?.value;
+  if (!own || !needsDependencies(worker)) return undefined;
+  if (isServing(worker, own)) return awaitedService(picture, worker, own.spec);
   let first: UnmetDependency | undefined;
   for (const [name, dependent] of dependenciesOf(picture, worker.name)) {
     const dependency = picture.workers.get(name);
@@ -59,6 +63,41 @@ export function blockingDependency(
     first ??= pending(text);
   }
   return first;
+}
+
+/**
+ * Returns the service that a serving generation waits for after it has lost all its instances. Instances of any
+ * generation count, because the dependency's own update may be blocked.
+ */
+export function awaitedService(
+  picture: Picture,
+  worker: WorkerPicture,
+  { dependsOn }: WorkerSpec,
+): UnmetDependency | undefined {
+  if ([...worker.slots.values()].some(({ order }) => order && !order.value.stop)) return undefined;
+  for (const name of dependsOn) {
+    const dependency = picture.workers.get(name);
+    const spec = dependency?.record?.value.spec;
+    if (!dependency || spec?.kind !== "service" || spec.schedule) continue;
+    const finished = [...dependency.setbacks.values()].filter(
+      ({ value }) => value.final?.succeeded,
+    );
+    const ready = [...dependency.slots.values()].filter(isReady).length + finished.length;
+    // The services of a cycle have no order in which they could return.
+    if (ready >= spec.count || cycleThrough(picture, worker.name, name)) continue;
+    const isStopped = dependency.record?.value.stopped;
+    const state = isStopped ? "which is stopped" : `of which ${ready} of ${spec.count} are ready`;
+    return pending(`it depends on ${name}, ${state}`);
+  }
+  return undefined;
+}
+
+/** Whether the current generation has had instances since the last stop. Earlier planners do not write `serving`. */
+function isServing(worker: WorkerPicture, record: WorkerRecord): boolean {
+  const deployment = worker.deployment?.value;
+  if (!deployment || deployment.serving === null) return false;
+  const isDeployed = deployment.state === "succeeded" || deployment.state === "rolled-back";
+  return isCurrent(record, deployment.serving ?? (isDeployed ? deployment.generation : undefined));
 }
 
 /** Returns the generation of each dependency, for the deployment record. Undefined if there are none. */

@@ -15,6 +15,7 @@ import { dependencyGenerations } from "./dependencies.ts";
 import { describeExit } from "./exits.ts";
 import type { Planning } from "./planning.ts";
 import { failedExits, wantedCount } from "./services.ts";
+import { servingGeneration } from "./serving.ts";
 import { describe, isHealthy, isReady, lastWordsIn, type Staff } from "./staff.ts";
 
 /** Restarts without ever having been ready, after which a generation that can be taken back counts as failed. */
@@ -29,6 +30,7 @@ export function reviewDeployment(planning: Planning, staff: Staff): void {
   const deployment = worker.deployment?.value;
   if (deployment?.generation !== record.generation) return begin(planning, staff);
   const { state } = deployment;
+  if (needsServingUpdate(staff, deployment)) return write(planning, staff, deployment);
   if (state === "succeeded" || state === "rolled-back") return;
   const halted = whyHalted(staff);
   if (state === "rolling" && halted !== deployment.halted) {
@@ -58,6 +60,14 @@ export function reviewDeployment(planning: Planning, staff: Staff): void {
   const problem = staff.failure ?? crashing(staff) ?? late(planning, staff, healthy);
   if (problem !== undefined) return fail(planning, staff, problem);
   if (healthy > deployment.healthy) write(planning, staff, { ...deployment, healthy });
+}
+
+/** Whether the record has to be written only to update its `serving` field. */
+function needsServingUpdate(staff: Staff, { state, serving }: DeploymentRecord): boolean {
+  const next = servingGeneration(staff);
+  // `--wait` takes any write of a failed deployment for a new failure, except while it waits for a stop.
+  if (state === "failed" && next !== null) return false;
+  return next !== serving && staff.failure === undefined;
 }
 
 /**
@@ -168,6 +178,7 @@ function rollBack(planning: Planning, staff: Staff, good: RevisionRecord, why: O
   const deployment: DeploymentRecord = {
     ...{ generation, state: "rolling", startedAt: at, progressAt: at, healthy: 0 },
     ...{ goodGeneration: good.generation, takesBack: record.generation, message: why.message },
+    serving: servingGeneration(staff),
     lastWords: why.lastWords,
     history: historyAfter({ ...kept.value, ...why }, at),
   };
@@ -193,8 +204,9 @@ function write(planning: Planning, staff: Staff, record: DeploymentRecord): void
   const { name } = staff.worker;
   const { generation, state, message } = record;
   const progressAt = Math.floor(planning.now.wallMs);
-  const value = JSON.stringify({ ...record, progressAt } satisfies DeploymentRecord);
-  const isNews = state !== "rolling";
+  const serving = servingGeneration(staff);
+  const value = JSON.stringify({ ...record, progressAt, serving } satisfies DeploymentRecord);
+  const isNews = state !== "rolling" && state !== staff.worker.deployment?.value.state;
   const text = `Generation ${generation} of ${name} has ${state === "failed" ? "failed" : "succeeded"}`;
   planning.act({
     // Of a deleted worker nothing is to be left.

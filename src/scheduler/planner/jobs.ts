@@ -3,7 +3,6 @@
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { isCurrent } from "../model/records.ts";
-import { waitsForDependency } from "./dependencies.ts";
 import type { Result } from "./picture.ts";
 import type { Planning } from "./planning.ts";
 import { replace, slotNumber, wantedCount } from "./services.ts";
@@ -14,11 +13,10 @@ import type { Vacancy } from "./vacancies.ts";
 export const resultsKept = 10;
 
 export function reviewJob(planning: Planning, staff: Staff): Vacancy[] {
-  const { worker, record } = staff;
+  const { worker, record, isWaiting } = staff;
   const wanted = wantedCount(staff);
   const done = currentResults(worker, record);
   forgetResults(planning, staff, (result) => done.get(result.slot) === result);
-  const isWaiting = waitsForDependency(planning, worker);
   for (const placed of [...staff.fresh, ...staff.stale]) {
     if (slotNumber(placed) >= wanted) {
       planning.stop(placed, record.stopped ? "the worker is stopped" : "fewer are wanted");

@@ -2,6 +2,7 @@
 // the same plan; whoever carries it out half, or twice, does no harm, and plans again.
 
 import { instanceId } from "../model/names.ts";
+import { waitsForDependency } from "./dependencies.ts";
 import { reviewDeployment } from "./deployments.ts";
 import { exitsOf } from "./exits.ts";
 import { reviewJob } from "./jobs.ts";
@@ -11,6 +12,7 @@ import type { Picture, WorkerPicture } from "./picture.ts";
 import { type Action, type Now, Planning } from "./planning.ts";
 import { reviewSchedule } from "./schedules.ts";
 import { replaceStale, reviewService } from "./services.ts";
+import { staffToPlan } from "./serving.ts";
 import { describe, isReady, type Staff, staffOf, takeStock } from "./staff.ts";
 import { fillVacancies, type Vacancy } from "./vacancies.ts";
 
@@ -36,7 +38,7 @@ export function plan(picture: Picture, now: Now): Plan {
     living: takeStock(planning, worker),
   }));
   const vacancies: Vacancy[] = [];
-  const services: Staff[] = [];
+  const services: { staff: Staff; planned: Staff }[] = [];
   for (const { worker, living } of stock) {
     const record = worker.record?.value;
     if (worker.isUnreadable) {
@@ -47,13 +49,16 @@ export function plan(picture: Picture, now: Now): Plan {
       clearLeftovers(planning, worker, living);
     } else {
       const staff = staffOf(planning, worker, record, living);
-      for (const vacancy of review(planning, staff)) vacancies.push(vacancy);
-      if (isService(staff)) services.push(staff);
+      staff.isWaiting = waitsForDependency(planning, worker);
+      const planned = isService(staff) ? staffToPlan(planning, staff) : staff;
+      if (!planned) continue;
+      for (const vacancy of review(planning, planned)) vacancies.push(vacancy);
+      if (isService(staff)) services.push({ staff, planned });
     }
   }
   fillVacancies(planning, vacancies);
-  for (const staff of services) {
-    replaceStale(planning, staff);
+  for (const { staff, planned } of services) {
+    replaceStale(planning, planned);
     reviewDeployment(planning, staff);
   }
   reviewAccesses(planning);

@@ -6,7 +6,6 @@ import { errorText } from "../../base/error-text.ts";
 import { keys } from "../model/keys.ts";
 import type { ScheduleRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import { waitsForDependency } from "./dependencies.ts";
 import { forgetResults } from "./jobs.ts";
 import type { Planning } from "./planning.ts";
 import { runOf, type Staff } from "./staff.ts";
@@ -49,7 +48,6 @@ export function reviewSchedule(planning: Planning, staff: Staff, schedule: Sched
     }
     return [];
   }
-  staff.isWaiting = waitsForDependency(planning, worker);
   decide(planning, staff, schedule);
   return staff.isWaiting ? [] : vacanciesOf(staff, runs);
 }

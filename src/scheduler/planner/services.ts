@@ -6,7 +6,6 @@ import { backoffDelayMs } from "../../base/backoff.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { isCurrent, type SetbackRecord } from "../model/records.ts";
-import { waitsForDependency } from "./dependencies.ts";
 import { type Exit, recordExits } from "./exits.ts";
 import { needOf } from "./order-facts.ts";
 import { jsonOf, type Placed } from "./picture.ts";
@@ -29,7 +28,6 @@ export function wantedCount({ record, spec }: Staff): number {
 
 /** Ends what is too much or has failed, and says which slots need a place. */
 export function reviewService(planning: Planning, staff: Staff): Vacancy[] {
-  staff.isWaiting = waitsForDependency(planning, staff.worker);
   endFailed(planning, staff);
   endSurplus(planning, staff);
   recordExits(planning, staff.worker, staff.exits);

@@ -1,0 +1,63 @@
+// Keeps a service at its count while its update waits for a dependency.
+//
+// The new generation must not start during the wait, so the planner plans the old one in its place: it replaces lost
+// instances, follows drains and scaling, and honours the old restart policy. The specification comes from the old
+// generation's revision, because the last order disappears with the last instance.
+//
+// Invariant: an old generation is started only if it had instances and the worker has not been stopped since. The
+// deployment record's `serving` field remembers this across lost agents and planners. `goodGeneration` cannot replace
+// that field. It survives a stop, so it would bring back a version that a user has stopped for a migration, and it is
+// missing if the next deploy arrives within `update.healthyMs`.
+
+import { keys } from "../model/keys.ts";
+import { type DeploymentRecord, isCurrent, type WorkerRecord } from "../model/records.ts";
+import { awaitedService } from "./dependencies.ts";
+import type { Planning } from "./planning.ts";
+import { wantedCount } from "./services.ts";
+import { type Staff, staffOf } from "./staff.ts";
+
+/**
+ * Returns the instances to plan: `staff` itself, or the same instances under the serving generation if the update has
+ * to wait. Returns undefined if that generation's revision must be read first.
+ */
+export function staffToPlan(planning: Planning, staff: Staff): Staff | undefined {
+  const { worker, record } = staff;
+  const generation = staff.isWaiting ? servingGeneration(staff) : undefined;
+  if (!generation || isCurrent(record, generation)) return staff;
+  const revision = planning.picture.revision(worker.name, generation);
+  if (revision === "unknown") {
+    planning.needs.add(keys.revision(worker.name, generation));
+    return undefined;
+  }
+  if (revision?.spec.kind !== "service" || revision.spec.schedule) return staff;
+  const spec = { ...revision.spec, count: record.spec.count + surgeOf(staff) };
+  // With `sameAs`, the exits of an update that has paused halfway remain final as well.
+  const old: WorkerRecord = { ...record, spec, generation, sameAs: record.generation };
+  const serving = staffOf(planning, worker, old, [...staff.fresh, ...staff.stale]);
+  // Only a drain moves an instance during the wait, whatever its generation.
+  const living = [...serving.fresh, ...serving.stale];
+  serving.fresh = living.filter((placed) => !planning.machineOf(placed)?.isDrained);
+  serving.stale = living.filter((placed) => planning.machineOf(placed)?.isDrained);
+  serving.isWaiting = awaitedService(planning.picture, worker, spec) !== undefined;
+  return serving;
+}
+
+/** Returns the value for the deployment record's `serving` field. Only services with dependencies need one. */
+export function servingGeneration(staff: Staff): DeploymentRecord["serving"] {
+  const { worker, record, fresh, stale } = staff;
+  if (record.spec.dependsOn.length === 0) return undefined;
+  if (wantedCount(staff) === 0) return null;
+  const deployment = worker.deployment?.value;
+  // An older record may date from before the worker was a job for a while.
+  const isRecent = deployment !== undefined && deployment.generation >= record.generation - 1;
+  const stored = isRecent ? deployment.serving : undefined;
+  if (stored && staff.isWaiting) return stored;
+  const generations = [...fresh, ...stale].flatMap(({ order }) => order?.value.generation ?? []);
+  return generations.length > 0 ? generations.reduce((a, b) => Math.min(a, b)) : stored;
+}
+
+/** Counts the new instances that a paused `start-first` update runs beside their predecessors. */
+function surgeOf({ fresh, stale, spec }: Staff): number {
+  if (spec.update.order !== "start-first") return 0;
+  return Math.max(0, Math.min(fresh.length, fresh.length + stale.length - spec.count));
+}
