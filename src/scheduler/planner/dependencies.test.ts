@@ -216,11 +216,25 @@ test("a schedule starts no run while its dependency is unmet, and then makes up 
   world.worker({ name: "tick", kind: "job", schedule, dependsOn: ["release"] });
   world.run(3, 60_000);
   expect(generations(world, "tick")).toEqual([]);
+  expect(world.view("tick")?.status).toBe("degraded");
   expect(world.plan().lookAgainMs).toBeGreaterThan(world.nowMs + 1_000);
   world.fates.set("release", "done");
   world.worker(release);
   world.settle();
   expect(generations(world, "tick")).toEqual([1]);
+});
+
+test("a schedule that has run continues after its setup job is deleted", () => {
+  const schedule = { cron: "* * * * *" };
+  const tick = { name: "tick", kind: "job", schedule, dependsOn: ["release"] } satisfies TestSpec;
+  const world = open(release, tick);
+  world.run(1, 60_000);
+  world.store.commit([], [{ delete: keys.worker("release") }]);
+  world.run(2, 60_000);
+  expect(world.view("tick")?.runs).toHaveLength(3);
+  world.worker(tick);
+  world.run(2, 60_000);
+  expect(world.view("tick")).toMatchObject({ status: "starting", runs: { length: 3 } });
 });
 
 test("a run of a schedule's earlier generation does not count", () => {

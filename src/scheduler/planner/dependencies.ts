@@ -50,6 +50,7 @@ export function blockingDependency(
     const isDirect = dependent === worker.name;
     // A setup job may be deleted or stopped after its direct dependents have started.
     if (!isDirect && (!record || record.stopped)) continue;
+    if (!record && hasScheduleRun(worker, own)) continue;
     const unmet =
       dependency && record
         ? (rolledBack(worker, record) ?? unmetBy(dependency, record))
@@ -90,6 +91,11 @@ export function awaitedService(
     return pending(`it depends on ${name}, ${state}`);
   }
   return undefined;
+}
+
+function hasScheduleRun({ results }: WorkerPicture, record: WorkerRecord): boolean {
+  if (!record.spec.schedule) return false;
+  return [...results.values()].some(({ generation }) => isCurrent(record, generation));
 }
 
 /** Whether the current generation has had instances since the last stop. Earlier planners do not write `serving`. */

@@ -97,7 +97,7 @@ function viewOf(
       runs: runViews(instances, worker.results.values()).slice(0, runsShown),
     }),
   };
-  const status = statusOf(worker, record, view);
+  const status = statusOf(picture, worker, record, view);
   const lastWords =
     lastWordsIn(worker, generation) ?? deployment?.lastWords ?? lastWordsOfRuns(view);
   // Why a change was taken back is worth knowing, but what runs is as it should be.
@@ -149,6 +149,7 @@ function wantedSlots(worker: WorkerPicture, record: WorkerRecord): string[] {
 }
 
 function statusOf(
+  picture: Picture,
   worker: WorkerPicture,
   record: WorkerRecord,
   view: Omit<WorkerView, "status">,
@@ -157,7 +158,11 @@ function statusOf(
   const isOff = view.stopped || spec.count === 0;
   const placed = instances.filter(({ phase }) => phase !== "waiting").length;
   if (isOff) return placed > 0 ? "stopping" : "stopped";
-  if (spec.schedule && placed === 0) return "scheduled";
+  if (spec.schedule && placed === 0) {
+    const unmet = blockingDependency(picture, worker);
+    if (!unmet) return "scheduled";
+    return unmet.hasFailed ? "degraded" : "starting";
+  }
   if (spec.kind === "job" && !spec.schedule && wanted === 0) {
     const results = [...currentResults(worker, record).values()];
     return results.every(({ succeeded }) => succeeded) ? "done" : "failed";
