@@ -31,6 +31,26 @@ test("an order is followed, reported, and finished by deleting order, claim and 
   expect(world.keysUnder(prefixes.all)).toEqual([keys.agent("one")]);
 });
 
+test("an agent with an empty data directory does not run an order whose final exit is recorded", async () => {
+  const world = new AgentWorld();
+  const once = { ...service, restart: { policy: "never" as const } };
+  const recordExit = (slot: string) => {
+    const setback = { generation: 1, count: 1, agent: "one", at: 0, final: { succeeded: true } };
+    world.store.commit([], [{ put: keys.setback("demo", slot), value: JSON.stringify(setback) }]);
+  };
+  world.order(once, "0");
+  recordExit("0");
+  // These two records belong to an earlier order and to an earlier generation.
+  recordExit("1");
+  world.order(once, "1");
+  world.order(once, "2", "one", { generation: 2 });
+  recordExit("2");
+  await world.start();
+  await world.clock.advance(5_000);
+  expect(world.processes.living.map(({ slot }) => slot).sort()).toEqual(["1", "2"]);
+  expect(world.json(keys.claim("demo", "0"))).toBeUndefined();
+});
+
 test("the claim stands until no process is left", async () => {
   const world = new AgentWorld();
   await world.start();

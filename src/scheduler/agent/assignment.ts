@@ -11,8 +11,11 @@ import type {
   InstanceFacts,
   InstanceOutcome,
 } from "../instance/types.ts";
+import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import type { OrderRecord, StateRecord } from "../model/records.ts";
+import { type OrderRecord, type StateRecord, setbackRecordSchema } from "../model/records.ts";
+import { restartPolicy } from "../model/worker-spec.ts";
+import { recordOf } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
 import type { AgentFolder } from "./agent-folder.ts";
 import { EnvironmentError, resolveEnvironment } from "./environment.ts";
@@ -220,6 +223,10 @@ export class Assignment {
     const instance = await this.#create(order, environment);
     this.#mayLive = true;
     const isAdopted = await instance.adopt();
+    if (!isAdopted && (await this.#hasExitedBefore(order))) {
+      // The order is given back. The planner's record of the exit keeps the slot empty.
+      return this.follow({ ...this.#order, stop: true });
+    }
     if (this.#isLeft) return;
     this.#instance = instance;
     this.#generation = order.generation;
@@ -240,6 +247,18 @@ export class Assignment {
       this.#bell.ring();
     });
     this.#changed();
+  }
+
+  /**
+   * Whether the planner has recorded a final exit of this order. An agent that returns under the same name with an
+   * empty data directory inherits the order, but has no record of its own that the program has already run.
+   */
+  async #hasExitedBefore({ worker, slot, generation, spec }: OrderRecord): Promise<boolean> {
+    if (spec.kind === "job" || restartPolicy(spec) === "always") return false;
+    const [entry] = (await this.#dependencies.store.readKeys([keys.setback(worker, slot)])).entries;
+    if (!entry || entry.modRevision < this.createRevision) return false;
+    const setback = recordOf(setbackRecordSchema, entry);
+    return setback?.final !== undefined && setback.generation === generation;
   }
 
   async #environment(order: OrderRecord): Promise<Record<string, string>> {
