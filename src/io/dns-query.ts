@@ -3,8 +3,9 @@
 // domains to these queries; resolver-config.ts does that.
 
 import type { Resolver } from "node:dns/promises";
+import { anySignal } from "../base/any-signal.ts";
 import { listenForAbort } from "../base/listen-for-abort.ts";
-import type { Clock } from "./clock.ts";
+import type { Clock, Timer } from "./clock.ts";
 import { atMost } from "./delay.ts";
 import { nodeDns } from "./node-modules.ts";
 
@@ -21,10 +22,12 @@ export interface NameServers {
   namesOf(address: string): Promise<readonly string[]>;
 }
 
-/** Some name servers drop AAAA queries. After one family has addresses, the other is given this long. */
-const otherFamilyMs = 500;
-/** A query moves on to the next server after a second. c-ares doubles that with each round. */
-const retries = { timeout: 1_000, tries: 4 };
+/** Some name servers drop AAAA queries. After a name's IPv4 addresses have arrived, the IPv6 ones are given this long. */
+const ipv6GraceMs = 500;
+/** An attempt waits as long as glibc does, but the next attempt starts beside it after `nextAttemptMs`. */
+const attemptOptions = { timeout: 5_000, tries: 1 };
+const nextAttemptMs = 1_000;
+const attemptsMax = 4;
 /**
  * The search continues with the next candidate after `candidateMs`, and straight to the last one after `searchMs`. The last is
  * usually the name as it was given, which must not be lost to search domains that are silent.
@@ -40,9 +43,12 @@ const notFoundCodes: ReadonlySet<string | undefined> = new Set([
 /** `servers` are "address" or "address:port". Default: those of the system. */
 export function createNameServers(clock: Clock, servers?: readonly string[]): NameServers {
   // A new resolver reads the current list of servers, and can be cancelled without affecting other look-ups.
-  const createResolver = (): Resolver => {
-    const resolver = new (nodeDns().promises.Resolver)(retries);
+  const createResolver = (attempt: number): Resolver => {
+    const resolver = new (nodeDns().promises.Resolver)(attemptOptions);
     if (servers) resolver.setServers(servers);
+    const all = resolver.getServers();
+    const first = attempt % all.length;
+    if (first > 0) resolver.setServers(all.slice(first));
     return resolver;
   };
   return {
@@ -51,15 +57,53 @@ export function createNameServers(clock: Clock, servers?: readonly string[]): Na
       const searchEndMs = clock.now() + searchMs;
       for (const [index, candidate] of candidates.entries()) {
         if (index < candidates.length - 1 && clock.now() > searchEndMs) continue;
-        const query = queryBothFamilies(createResolver, candidate, clock, signal);
+        const query = queryServers(createResolver, candidate, clock, signal);
         const answer = (await atMost(clock, candidateMs, query)) ?? "EAI_AGAIN";
         if (typeof answer !== "string") return answer;
         if (answer === "EAI_AGAIN") failure = answer;
       }
       return failure;
     },
-    namesOf: async (address) => createResolver().reverse(address),
+    async namesOf(address) {
+      const resolver = new (nodeDns().promises.Resolver)();
+      if (servers) resolver.setServers(servers);
+      return resolver.reverse(address);
+    },
   };
+}
+
+/**
+ * Asks the servers in turn, and resolves with the first definite answer. Earlier attempts stay open meanwhile. The retries
+ * of c-ares are no substitute: they discard an answer that arrives after the query has been repeated, so a slow server never
+ * succeeds, and they take one server's SERVFAIL or REFUSED as final.
+ */
+function queryServers(
+  createResolver: (attempt: number) => Resolver,
+  name: string,
+  clock: Clock,
+  givenUp: AbortSignal,
+): Promise<Answer> {
+  const answered = new AbortController();
+  const { signal, dispose } = anySignal([givenUp, answered.signal]);
+  let timer: Timer | undefined;
+  let [started, failed] = [0, 0];
+  return new Promise<Answer>((resolve) => {
+    const startNext = (): void => {
+      timer?.cancel();
+      if (started === attemptsMax) return;
+      const attempt = started++;
+      timer = clock.setTimer(nextAttemptMs, startNext);
+      void queryBothFamilies(() => createResolver(attempt), name, clock, signal).then((answer) => {
+        if (answer !== "EAI_AGAIN" || signal.aborted || ++failed === attemptsMax) resolve(answer);
+        else startNext();
+      });
+    };
+    startNext();
+  }).finally(() => {
+    timer?.cancel();
+    answered.abort();
+    dispose();
+  });
 }
 
 async function queryBothFamilies(
@@ -74,13 +118,12 @@ async function queryBothFamilies(
   listenForAbort(signal, cancel);
   try {
     resolver = createResolver();
-    const queries = [resolver.resolve4(name), resolver.resolve6(name)].map(toAnswer);
-    const both = Promise.all(queries);
-    const first = await Promise.race(queries);
-    const answers =
-      typeof first === "string"
-        ? await both
-        : ((await atMost(clock, otherFamilyMs, both)) ?? [first]);
+    const ipv6Query = toAnswer(resolver.resolve6(name));
+    const ipv4 = await toAnswer(resolver.resolve4(name));
+    const ipv6 = await (typeof ipv4 === "string"
+      ? ipv6Query
+      : atMost(clock, ipv6GraceMs, ipv6Query));
+    const answers = [ipv4, ipv6 ?? "EAI_AGAIN"] as const;
     const addresses = answers.flatMap((answer) => (typeof answer === "string" ? [] : answer));
     if (addresses.length > 0) return addresses;
     return answers.includes("EAI_AGAIN") ? "EAI_AGAIN" : "ENOTFOUND";
