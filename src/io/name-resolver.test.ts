@@ -144,6 +144,16 @@ describe.each([withGetent, withoutGetent])("with other sources: %o", (machine) =
   });
 });
 
+test.each(["0", "127.1", "0x7f.0.0.1", "2130706433"])(
+  "the short IPv4 address %s is not sent to DNS",
+  async (name) => {
+    const records = { dns: { [name]: ["10.0.0.1"] }, system: { [name]: ["127.0.0.1"] } };
+    const { outcomeAfter, asked } = imitate({ ...plain, ...records });
+    expect(await outcomeAfter(0, name)).toEqual(["127.0.0.1"]);
+    expect(asked.dns).toEqual([]);
+  },
+);
+
 test("the hosts file is read in both directions", async () => {
   const hosts =
     "# 10.0.0.9 a.b\r\n10.0.0.1\tA.b  alias # c\r\n10.0.0.11 axb a.b.c\nbad a.b\n10.0.0.2 a.b";

@@ -44,13 +44,15 @@ const promptMs = 300;
 const systemGraceMs = 250;
 /** A look-up fails after this time, which is also glibc's default for one name server. */
 const deadlineMs = 10_000;
+/** The forms of an IPv4 address that only inet_aton accepts, such as "0" or "127.1". getaddrinfo converts them without DNS. */
+const shortAddress = /^(?:\d+|0x[\da-f]+)(?:\.(?:\d+|0x[\da-f]+)){0,3}$/i;
 
 export class NameResolver {
   readonly #dependencies: NameResolverDependencies;
   /** Callers that ask for the same name at the same time share one look-up. Nothing is cached afterwards. */
   readonly #forward = new Map<string, Promise<readonly string[]>>();
   readonly #reverse = new Map<string, Promise<readonly string[]>>();
-  /** Each running look-up has a UDP socket. */
+  /** Each running look-up has a UDP socket, or up to four while it gets no answer. */
   readonly #limit = new ConcurrencyLimit({ runningMax: 1_024, waitingMax: 65_536 });
 
   constructor(dependencies: NameResolverDependencies) {
@@ -100,6 +102,7 @@ export class NameResolver {
 
   async #runSteps(name: string, finished: AbortSignal): Promise<Answer> {
     const { clock, readFiles, nameServers, system } = this.#dependencies;
+    if (shortAddress.test(name)) return system.addressesOf(name, { isDnsSilent: false }, finished);
     const files = readFiles();
     const listed = listedAddresses(files, name);
     const direct: Promise<Answer> =
@@ -107,8 +110,8 @@ export class NameResolver {
         ? Promise.resolve(listed)
         : nameServers.addressesOf(searchCandidates(files, name), finished);
     const prompt = await atMost(clock, promptMs, direct);
-    // Even such a system is asked when that is safe and may add something: the order of two families, or a name that is
-    // not one to DNS, such as "127.1".
+    // A system without other sources is still asked after a prompt answer that it may improve on: it orders two address
+    // families, and it may resolve a name that c-ares cannot.
     if (usesOnlyHostsAndDns(files) && (prompt === undefined || isOneFamily(prompt))) return direct;
 
     const bySystem = system.addressesOf(name, { isDnsSilent: prompt === undefined }, finished);
