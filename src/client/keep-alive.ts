@@ -10,11 +10,14 @@ import type {
   LeaseKeepAliveResponse,
 } from "../wire/generated/rpc.ts";
 import type { Caller } from "./caller.ts";
+import type { Lease } from "./lease.ts";
 import { StandingStream } from "./standing-stream.ts";
 
 /** Who is told about one lease. */
 export interface Renewable {
   readonly id: bigint;
+  /** The object that stands for the lease in the program. */
+  readonly handle?: Lease;
   /** `expiresAtMs`: by the clock of the KeepAlive, the lease lasts until then at least. */
   onRenewed(response: LeaseKeepAliveResponse, expiresAtMs: number): void;
   onLost(why: string, cause?: unknown): void;
@@ -75,6 +78,11 @@ export class KeepAlive {
     this.#entries.set(lease.id, entry);
     this.#plan(entry);
     this.#stream.update();
+  }
+
+  /** Returns the object for which the lease with this id is being renewed. */
+  handleOf(id: bigint): Lease | undefined {
+    return this.#entries.get(id)?.lease.handle;
   }
 
   /** Stops renewing. The lease itself lives on until it expires. */

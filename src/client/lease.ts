@@ -70,6 +70,8 @@ export class Lease implements AsyncDisposable {
     },
     dependencies: {
       readonly leases: LeaseCalls;
+      /** The gates of another object for the same lease. */
+      readonly gates?: SeatGates | undefined;
       readonly stopRenewing: () => void;
       /** It is kept alive, and was not renewed in time. */
       readonly isOver: (expiresAtMs: number) => boolean;
@@ -83,6 +85,7 @@ export class Lease implements AsyncDisposable {
     this.header = grant.header;
     this.#expiresAtMs = grant.expiresAtMs;
     this.#leases = dependencies.leases;
+    this.#gates = dependencies.gates;
     this.#stopRenewing = dependencies.stopRenewing;
     this.#isOver = dependencies.isOver;
     this.#sleptMs = dependencies.sleptMs;
@@ -112,7 +115,7 @@ export class Lease implements AsyncDisposable {
 
   /** @internal Orders the tasks that use this lease for the same lock or election. */
   get gates(): SeatGates {
-    this.#gates ??= new SeatGates(this);
+    this.#gates ??= new SeatGates(this.id);
     return this.#gates;
   }
 

@@ -16,6 +16,7 @@ import type { KeepAlive } from "./keep-alive.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { Lease, type LeaseRenewal, type LeaseTimeToLive, renewal } from "./lease.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
+import type { SeatGates } from "./seat-gates.ts";
 
 export interface GrantOptions extends CallOptions {
   /** Default: the server chooses one. */
@@ -101,7 +102,8 @@ export class Leases {
     const first = await this.#keepAliveOnce(id, options, grantRules);
     tell(options.onRenewed, first);
     const grant = { id, grantedTtlSeconds: first.ttlSeconds, header: first.header };
-    return this.#hold(grant, startedMs, options);
+    // Two objects for one lease use the same lock keys, so their tasks must wait at the same gates.
+    return this.#hold(grant, startedMs, options, this.#keepAlive.handleOf(id)?.gates);
   }
 
   /** Renews once. Rejects with "leaseNotFound" when there is no such lease. */
@@ -182,6 +184,7 @@ export class Leases {
     grant: { id: bigint; grantedTtlSeconds: number; header: ResponseHeader },
     askedAtMs: number,
     options: GrantOptions,
+    gates?: SeatGates,
   ): Lease {
     const expiresAtMs = askedAtMs + grant.grantedTtlSeconds * 1000;
     const { keepAlive: isKept = true } = options;
@@ -190,6 +193,7 @@ export class Leases {
       { ...grant, expiresAtMs },
       {
         leases: this,
+        gates,
         stopRenewing: () => this.#keepAlive.remove(grant.id),
         isOver: (endMs) => isKept && clock.now() >= endMs,
         sleptMs: () => Math.max(0, Math.round(clock.now() - this.#caller.clock.now())),
@@ -200,6 +204,7 @@ export class Leases {
       this.#keepAlive.add(
         {
           id: grant.id,
+          handle: lease,
           onRenewed: (response, renewedUntilMs) => {
             lease.noteRenewed(renewedUntilMs);
             tellRenewed(renewal(response, headerOf(response)));

@@ -82,6 +82,19 @@ test("tasks that share a lease hold a lock one at a time, also through different
   expect(revisions.size).toBe(3);
 });
 
+test("tasks that each take over the same lease exclude each other, until it is released", async () => {
+  const granted = await client.lease({ ttlMs });
+  const adopted = await client.leases.keepAlive(granted.id);
+  const first = await client.lock("adopted", { lease: granted });
+  expect(await client.tryLock("adopted", { lease: adopted })).toBeUndefined();
+  const waiting = client.lock("adopted", { lease: adopted });
+  await first.unlock();
+  const second = await waiting;
+  adopted.release();
+  await using resumed = await client.leases.keepAlive(granted.id);
+  expect((await client.lock("adopted", { lease: resumed })).revision).toBe(second.revision);
+});
+
 test("a second candidate on the leader's lease neither leads nor changes the leader's value", async () => {
   await using lease = await client.lease({ ttlMs });
   const election = client.election("one-leader");

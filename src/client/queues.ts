@@ -120,7 +120,7 @@ export class Queues {
     givenUp: AbortSignal,
   ): Promise<TurnParts | undefined> {
     // JavaScript callers can pass any object that has an id as the lease.
-    const gates = lease.gates ?? new SeatGates(lease);
+    const gates = lease.gates ?? new SeatGates(lease.id);
     let gate = "";
     let admitNext: (() => void) | undefined;
     let taken: Seat | undefined;
@@ -141,7 +141,7 @@ export class Queues {
     try {
       gate = latin1(this.#fullName(name));
       if (!waits && gates.isBusy(gate)) return undefined;
-      admitNext = await gates.pass(gate, signal);
+      admitNext = await gates.pass(gate, lease, signal);
       const abandoned = gates.abandoned.get(gate);
       if (abandoned) await leave(this.#store({ signal }), abandoned);
       gates.abandoned.delete(gate);

@@ -23,10 +23,10 @@ export class SeatGates {
   readonly abandoned = new Map<string, Seat>();
   /** Has an entry while a task is past the gate. The set holds the waiting tasks in arrival order. */
   readonly #waiters = new Map<string, Set<Waiter>>();
-  readonly #lease: { readonly id: bigint; readonly held: boolean };
+  readonly #leaseId: bigint;
 
-  constructor(lease: { readonly id: bigint; readonly held: boolean }) {
-    this.#lease = lease;
+  constructor(leaseId: bigint) {
+    this.#leaseId = leaseId;
   }
 
   isBusy(name: string): boolean {
@@ -34,9 +34,14 @@ export class SeatGates {
   }
 
   /** Waits for the earlier tasks, and returns a function that the caller must call once to admit the next one. */
-  async pass(name: string, signal: AbortSignal): Promise<() => void> {
+  async pass(
+    name: string,
+    lease: { readonly held: boolean },
+    signal: AbortSignal,
+  ): Promise<() => void> {
     const waiters = this.#waiters.get(name);
     if (waiters === undefined) this.#waiters.set(name, new Set());
+    else if (!lease.held) throw this.#leaseEnded();
     else await this.#wait(waiters, signal);
     return () => this.#admitNext(name);
   }
@@ -50,7 +55,6 @@ export class SeatGates {
 
   #wait(waiters: Set<Waiter>, signal: AbortSignal): Promise<void> {
     if (signal.aborted) throw cancelled(signal);
-    if (!this.#lease.held) throw this.#leaseEnded();
     if (waiters.size >= waitersMax) {
       const message = `Cannot wait for the lock or election: ${waitersMax} tasks with the same lease are already waiting. Try again later`;
       throw new PortalError(Status.RESOURCE_EXHAUSTED, message, { notExecuted: true });
@@ -75,6 +79,6 @@ export class SeatGates {
   }
 
   #leaseEnded(): LeaseLostError {
-    return new LeaseLostError(this.#lease.id, "it was revoked, released or not renewed in time");
+    return new LeaseLostError(this.#leaseId, "it was revoked, released or not renewed in time");
   }
 }
