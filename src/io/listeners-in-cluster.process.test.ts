@@ -87,3 +87,36 @@ test("workers share only the fixed ports of servers whose address does not ident
     ],
   });
 });
+
+test("the primary hears of exclusive listeners, and a worker that it disconnects exits", async () => {
+  const listening = `
+    import { Portal } from "portal-kv";
+    import { GroupCache } from "portal-kv/groupcache";
+    import { GrpcServer } from "portal-kv/grpc";
+    await Portal.start({ memory: true });
+    await GroupCache.start({ listen: "127.0.0.1:0" });
+    const ports = [];
+    for (let i = 0; i < 12; i++) ports.push((await new GrpcServer().listen({ port: 0 })).port);
+    process.send(ports);
+  `;
+  const disconnecting = `
+    const cluster = require("node:cluster");
+    cluster.setupPrimary({ exec: "unused", execArgv: ["--input-type=module", "--eval", process.argv[1]] });
+    const heard = [];
+    cluster.fork()
+      .on("listening", (address) => heard.push(address))
+      .on("message", (ports) => {
+        console.log(JSON.stringify({ heard, ports }));
+        cluster.disconnect();
+      })
+      .on("exit", (code) => process.exit(code));
+  `;
+  const run = promisify(execFile)(process.execPath, ["-e", disconnecting, listening], { env: {} });
+  onTestFinished(() => void run.child.kill());
+  const { stdout, stderr } = await run;
+  const { heard, ports } = JSON.parse(stdout) as { heard: unknown[]; ports: number[] };
+  expect(heard.slice(-12)).toEqual(
+    ports.map((port) => ({ addressType: 4, address: "127.0.0.1", port })),
+  );
+  expect(stderr).not.toContain("Warning");
+});

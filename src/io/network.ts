@@ -5,6 +5,7 @@
 import net from "node:net";
 import type { Duplex } from "node:stream";
 import type tls from "node:tls";
+import { followClusterWorker } from "./cluster-worker.ts";
 import { keepDescriptorReserve } from "./descriptor-reserve.ts";
 import { dial, reasonOfAbort, tcpKeepAliveMs, wrapOrClose } from "./dial.ts";
 import { addressToBind } from "./host-names.ts";
@@ -131,6 +132,7 @@ export const systemNetwork: Network = {
         front.off("error", reject);
         // Errors of accept (out of file descriptors) must not end the process.
         front.on("error", () => {});
+        if (target.exclusive) followClusterWorker(front);
         resolve(new SocketListener(door, options.path));
       });
     });

@@ -8,6 +8,7 @@ import type { AddressInfo, Socket } from "node:net";
 import type { DetailedPeerCertificate, TLSSocket, TlsOptions } from "node:tls";
 import type { Logger } from "../base/log.ts";
 import { systemClock } from "../io/clock.ts";
+import { followClusterWorker } from "../io/cluster-worker.ts";
 import { keepDescriptorReserve } from "../io/descriptor-reserve.ts";
 import { tcpKeepAliveMs } from "../io/dial.ts";
 import { addressToBind } from "../io/host-names.ts";
@@ -151,6 +152,7 @@ export class PeerListener {
         resolve();
       });
     });
+    followClusterWorker(listener.#http);
     return listener;
   }
 

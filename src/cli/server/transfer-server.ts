@@ -6,6 +6,7 @@ import type { Logger } from "../../base/log.ts";
 import type { Client } from "../../client/client.ts";
 import { dashboardPlugin } from "../../dashboard/index.ts";
 import { systemClock } from "../../io/clock.ts";
+import { followClusterWorker } from "../../io/cluster-worker.ts";
 import { keepDescriptorReserve } from "../../io/descriptor-reserve.ts";
 import { tcpKeepAliveMs } from "../../io/dial.ts";
 import { addressToBind } from "../../io/host-names.ts";
@@ -89,6 +90,7 @@ export async function openTransferServer(
   // Fastify listens on every address of "localhost", provided that it is given the name.
   const address = host === "localhost" ? host : await addressToBind(host);
   const url = await server.listen({ host: address, port, exclusive: port === 0 });
+  if (port === 0) followClusterWorker(server.server);
   server.server.on("error", (error) => log.warn("could not accept a connection", { error }));
   return {
     url,
