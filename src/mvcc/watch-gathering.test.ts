@@ -152,3 +152,24 @@ test("a compaction right after a large revision cancels no watcher that was up t
   while (store.compactionStep()) await new Promise(setImmediate);
   expect(store.finishedCompaction).toBe(4);
 });
+
+test("a watcher that waits behind another watcher's large revision survives a compaction", () => {
+  const store = open();
+  const hub = new WatchHub(store, { responseBytesMax: 1 });
+  store.onEvents = (batch) => hub.publish(batch);
+  const [large, waiting] = [new RecordingSink(), new RecordingSink()];
+  const spec = { key: Buffer.from("c"), rangeEnd: undefined, startRevision: 0 };
+  hub.watch({ ...spec, key: Buffer.from("a"), rangeEnd: spec.key }, large);
+  const watcher = hub.watch(spec, waiting);
+  write(store, ["a", "b"], "v");
+  waiting.full = true;
+  write(store, ["c"], "v");
+  write(store, ["d"], "v");
+  store.compact(4);
+  runHub(hub);
+  expect(large.keys()).toEqual(["a", "b"]);
+  waiting.full = false;
+  watcher.resume();
+  runHub(hub);
+  expect([waiting.events, hub.history.isHeld]).toEqual([["3 put c=v"], false]);
+});

@@ -1,9 +1,10 @@
-// History as the watch hub reads it, with a grace for watchers that the hub itself has made fall behind.
+// History as the watch hub reads it, with a grace period for watchers that the hub itself has made fall behind.
 //
 // A watcher that was up to date when a large revision was committed has to read that revision from history. It must not
 // be cancelled because a compaction follows at once, as one often does after a large delete. So the history from just
 // before that revision is held: compactions are accepted and hide it from clients, but free nothing of it yet.
-// The hold ends when those watchers have caught up. The hub's owner ends it earlier if they take too long.
+// Watchers that fall behind during the hold join it, because they may share a stream with the large revision.
+// The hold ends when all of these watchers have caught up. The hub's owner ends it earlier if they take too long.
 
 import type { EventHistory, HoldableHistory } from "./watch-event.ts";
 import type { Watcher } from "./watcher.ts";
@@ -51,7 +52,7 @@ export class HeldHistory implements EventHistory {
     return this.#history.eventsSince(revision, limitBytes, sub, this.isHeld);
   }
 
-  /** The watcher's next revision is the one that is being published. The one before it has the previous values. */
+  /** Keeps the hold until the watcher has caught up. A new hold starts one revision early, for the previous values. */
   holdFor(watcher: Watcher): void {
     const revision = watcher.nextRevision - 1;
     this.#hold ??= { revision, release: this.#history.hold(revision) };

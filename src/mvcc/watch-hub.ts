@@ -140,7 +140,7 @@ export class WatchHub {
     if (group.watcherCount === 1) this.#prepared?.late.add(group);
     const start = Math.max(0, spec.startRevision);
     const watcher = new Watcher(this, group, start, sink);
-    // A new watcher gets no part of the held history that is compacted: revision 0 is before all of it.
+    // A new watcher must not read history that is compacted but still held. Starting at 0 cancels it as compacted.
     if (start < this.history.announcedCompactRevision) watcher.nextRevision = 0;
     this.#watchers++;
     if (start === 0 || start === this.#revision + 1) this.#join(watcher);
@@ -349,6 +349,8 @@ export class WatchHub {
         this.#liveEvents += count;
       } else if (watcher.state === "synced") {
         this.#block(watcher, run.revisions[0] as number);
+        // Its stream may be busy with another watcher's large revision, which is no fault of the client.
+        if (this.history.isHeld) this.history.holdFor(watcher);
         this.#sweepNeeded = true;
       }
     }
