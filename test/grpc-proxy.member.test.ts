@@ -249,9 +249,9 @@ async function openWatches(url: string, ...watches: Partial<WatchCreateRequest>[
   return () => stream.next() as Promise<WatchResponse>;
 }
 
-/** Nine values of 1 MiB. Their delete is too large for the session that the proxy's clients share. */
+/** Eighteen values of 1 MiB. Their delete is too large for the session that the proxy's clients share. */
 async function fill({ client }: Portal): Promise<void> {
-  for (let i = 0; i < 9; i++) await client.put(`k/${i}`, Buffer.alloc(1 << 20));
+  for (let i = 0; i < 18; i++) await client.put(`k/${i}`, Buffer.alloc(1 << 20));
 }
 
 test("a large revision reaches each watch in the form that it asked for, and nothing comes in between", async () => {
@@ -263,14 +263,14 @@ test("a large revision reaches each watch in the form that it asked for, and not
   const responses: WatchResponse[] = [];
   const eventsOf = (id: number) =>
     responses.flatMap((one) => (one.watchId === id ? one.events : []));
-  while (eventsOf(0).length + eventsOf(1).length < 20) responses.push(await next());
+  while (eventsOf(0).length + eventsOf(1).length < 38) responses.push(await next());
   for (const id of [0, 1]) {
     expect(eventsOf(id).map(({ prevKv }) => prevKv?.value.length)).toEqual([
-      ...Array(9).fill(1 << 20),
+      ...Array(18).fill(1 << 20),
       undefined,
     ]);
   }
-  expect(responses.find(({ watchId }) => watchId === 1)?.events.length).toBeGreaterThanOrEqual(9);
+  expect(responses.find(({ watchId }) => watchId === 1)?.events.length).toBeGreaterThanOrEqual(18);
   const afterFragments = responses.filter((_, i) => responses[i - 1]?.fragment);
   expect(new Set(afterFragments.map(({ watchId }) => watchId))).toEqual(new Set([0]));
   await portal.client.put("k/again", "v");
@@ -285,7 +285,7 @@ test("a response beyond the proxy's limit ends only the watch that allows no fra
   const responses = [await next(), await next()].sort((a, b) => a.watchId - b.watchId);
   expect(responses).toMatchObject([
     { canceled: true, cancelReason: expect.stringContaining("fragment option") },
-    { canceled: false, events: { length: 9 } },
+    { canceled: false, events: { length: 18 } },
   ]);
 });
 
@@ -312,11 +312,11 @@ test("a client that stops reading holds up no one, and misses nothing when it re
   slow.pause();
   const next = await openWatches(url, { ...value, rangeEnd: Buffer.alloc(0), prevKv: false });
   await expect.poll(() => metric("watchers_coalescing_total")).toBe(1);
-  for (let i = 0; i < 20; i++) {
+  for (let i = 0; i < 32; i++) {
     await portal.client.put("k", Buffer.alloc(1 << 20));
     await next();
   }
   expect(await metric("watchers_coalescing_total")).toBe(0);
   slow.resume();
-  await expect.poll(() => versions).toEqual(Array.from({ length: 20 }, (_, i) => i + 1));
+  await expect.poll(() => versions).toEqual(Array.from({ length: 32 }, (_, i) => i + 1));
 });

@@ -268,7 +268,7 @@ export class WatchStream implements RawStreamHandler {
     if (this.#sender.isCongested && !this.#closed) this.#service.unread.hold(this, run.buffer);
   }
 
-  /** As `writeEvents`, in several responses when one would be too large; all but the last say so, and that one too if `hasMore`. */
+  /** Splits the events into responses below the fragment size. The last one is marked as a fragment only if `hasMore`. */
   writeFragments(idField: Buffer, run: EventRun, from: number, to: number, hasMore: boolean): void {
     const header = this.#service.headerField(this.#service.hub.revision);
     const bytesMax = this.#service.fragmentBytes - header.length - idField.length - 2;

@@ -19,7 +19,9 @@ import { noWatchId, type ReceiverStream, WatchReceiver } from "./watch-receiver.
 import type { WatchSession } from "./watch-session.ts";
 
 /** With more than this waiting for the client, its stream takes no events and no requests. */
-const bufferedBytesMax = 4 * 1024 * 1024;
+const bufferedBytesMax = 16 * 1024 * 1024;
+/** A client that reads nothing for this long loses its stream if other clients need the memory of its response. */
+export const stallMs = 2000;
 
 /** The part of WatchProxy that a stream uses. */
 export interface ClientStreamHost {
@@ -28,6 +30,7 @@ export interface ClientStreamHost {
   readonly joinedBytesMax: number;
   join(stream: ClientStream): WatchSession;
   openDedicated(stream: ClientStream): WatchSession;
+  abortStalledStreams(): void;
   leave(stream: ClientStream): void;
 }
 
@@ -42,6 +45,8 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
   /** Answers without events that wait for the end of the reservation: at most two for each watch. */
   readonly #deferred: Uint8Array[] = [];
   #budgetedBytes = 0;
+  /** The unread bytes that `abortIfStalled` saw last, and when it first saw that number. */
+  #unread: { readonly bytes: number; readonly sinceMs: number } | undefined;
   #nextId = 0;
   #wantsProgress = false;
   #isHalfClosed = false;
@@ -103,9 +108,22 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
   }
 
   budget(bytes: number): boolean {
-    if (!this.#proxy.joinBudget.take(bytes)) return false;
+    if (!this.#proxy.joinBudget.take(bytes)) {
+      this.#proxy.abortStalledStreams();
+      if (!this.#proxy.joinBudget.take(bytes)) return false;
+    }
     this.#budgetedBytes += bytes;
     return true;
+  }
+
+  /** Frees the stream's joined response if its client has read nothing since a call at least `stallMs` ago. */
+  abortIfStalled(nowMs: number): void {
+    if (this.#budgetedBytes === 0 || this.#dedicated) return;
+    const bytes = this.call.bufferedBytes;
+    if (this.#unread?.bytes !== bytes) this.#unread = { bytes, sinceMs: nowMs };
+    if (nowMs - this.#unread.sinceMs < stallMs) return;
+    this.#close();
+    this.call.abort("the client reads no watch responses, and other clients need the memory");
   }
 
   sendJoined(parts: readonly Uint8Array[]): void {
@@ -192,6 +210,7 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
   #releaseBudget(): void {
     this.#proxy.joinBudget.give(this.#budgetedBytes);
     this.#budgetedBytes = 0;
+    this.#unread = undefined;
   }
 
   #share(receiver: WatchReceiver): void {

@@ -3,6 +3,7 @@
 import { ByteBudget } from "../base/byte-budget.ts";
 import { Status } from "../base/status.ts";
 import type { GrpcServer } from "../rpc/grpc/server/server.ts";
+import type { RawStreamCall } from "../rpc/grpc/types.ts";
 import type { Namespace } from "./namespace.ts";
 import { passportKey, passportOf, type Upstream } from "./upstream.ts";
 import { ClientStream } from "./watch-client-stream.ts";
@@ -39,11 +40,13 @@ export class WatchProxy {
   }
 
   register(server: GrpcServer): void {
-    server.addRawStream("/etcdserverpb.Watch/Watch", (call) => {
-      const stream = new ClientStream(this, call);
-      this.#streams.add(stream);
-      return stream;
-    });
+    server.addRawStream("/etcdserverpb.Watch/Watch", (call) => this.open(call));
+  }
+
+  open(call: RawStreamCall): ClientStream {
+    const stream = new ClientStream(this, call);
+    this.#streams.add(stream);
+    return stream;
   }
 
   /** How many watches are fed by another client's. */
@@ -99,7 +102,7 @@ export class WatchProxy {
     return session;
   }
 
-  /** For client streams: a session for one large response. The caller closes it. */
+  /** Opens a session for one large response. The caller closes it. */
   openDedicated(stream: ClientStream): WatchSession {
     return new WatchSession({
       ...this.#dependencies,
@@ -109,6 +112,12 @@ export class WatchProxy {
       onIdle: () => {},
       onProgress: () => {},
     });
+  }
+
+  /** Called when the join budget is used up. Refused clients retry, so no timer is needed to check again. */
+  abortStalledStreams(): void {
+    const nowMs = this.#dependencies.upstream.clock.now();
+    for (const stream of this.#streams) stream.abortIfStalled(nowMs);
   }
 
   leave(stream: ClientStream): void {

@@ -36,7 +36,7 @@ export interface ReceiverStream {
 export interface WatchRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
-  /** Not asked for on behalf of others: a previous value that is compacted ends the watch. */
+  /** Only watches with the same setting share a broadcast, because a compacted previous value ends a `prev_kv` watch. */
   readonly prevKv: boolean;
 }
 

@@ -48,8 +48,11 @@ const path = "/etcdserverpb.Watch/Watch";
 const reconnect = { initialMs: 50, maxMs: 2_000 } as const;
 /** A broadcast with so many receivers is left alone: moving them would cost more than the watch. */
 const movedMax = 64;
-/** A shared session joins fragments up to this size. Its watches get a larger response through dedicated sessions. */
-const sharedResponseBytesMax = 4 * 1024 * 1024;
+/**
+ * A shared session joins fragments up to this size. Its watches get a larger response through dedicated sessions, which
+ * read it from history again and therefore lose it to a compaction that follows at once.
+ */
+const sharedResponseBytesMax = 16 * 1024 * 1024;
 
 export class WatchSession {
   readonly #dependencies: WatchSessionDependencies;
