@@ -2,10 +2,14 @@
 
 import { expect, onTestFinished, test } from "vitest";
 import { silentLogger } from "../../base/log.ts";
+import { MemoryDisk } from "../../io/disk-memory.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
-import { MemoryLog } from "../loop/log.ts";
+import { recover } from "../../wal/recover.ts";
+import { Wal } from "../../wal/wal.ts";
+import { type Log, MemoryLog } from "../loop/log.ts";
 import { MemberMetrics } from "../member-metrics.ts";
 import type { MemberOptions } from "../open-member.ts";
+import { LogTakenOver } from "../snapshot/adopt-etcd-data.ts";
 import { bytes, MemberWorld } from "../testing/member-world.ts";
 import { LogRelease } from "./log-release.ts";
 
@@ -58,21 +62,54 @@ test("a restarted member releases old segments without waiting for writes", asyn
   expect(await segmentsAfterSettling(world)).toBe(2);
 });
 
-test("the release waits for an installation and for followers that catch up", async () => {
+function createRelease(log: Log, applied: number) {
+  const [raw, catchUps] = [{ applied }, { retainedIndex: Number.POSITIVE_INFINITY }];
+  const world = { clock: new ManualClock(), metrics: new MemberMetrics(), logger: silentLogger };
+  const release = new LogRelease({ snapshotEntries: 100 }, { ...world, log, raw, catchUps });
+  return { release, raw, catchUps };
+}
+
+const snapshot = { index: 100, term: 1, confState: Buffer.alloc(0) };
+
+test("the release waits for followers that catch up", async () => {
   const released: number[] = [];
   const log = Object.assign(new MemoryLog(), {
     release: async (index: number) => void released.push(index),
   });
-  const [raw, catchUps] = [{ applied: 10 }, { retainedIndex: 50 }];
-  const world = { clock: new ManualClock(), metrics: new MemberMetrics(), logger: silentLogger };
-  const release = new LogRelease({ snapshotEntries: 100 }, { ...world, log, raw, catchUps });
-  const snapshot = { index: 100, term: 1, confState: Buffer.alloc(0) };
-  await release.onFlushed(snapshot);
-  raw.applied = 100;
+  const { release, catchUps } = createRelease(log, 100);
+  catchUps.retainedIndex = 50;
   await release.onFlushed(snapshot);
   expect(release.isDue(100)).toBe(false);
   catchUps.retainedIndex = Number.POSITIVE_INFINITY;
   expect(release.isDue(100)).toBe(true);
   await release.onFlushed(snapshot);
-  expect(released).toEqual([10, 50, 100]);
+  expect(released).toEqual([50, 100]);
+});
+
+test("a flush during a snapshot installation keeps the segments that the old database needs", async () => {
+  const [disk, folder] = [new MemoryDisk(1), "/wal"];
+  const wal = await Wal.create({ folder, nodeId: 1n, clusterId: 1n, segmentBytes: 500 }, { disk });
+  for (let index = 1; index <= 20; index++) {
+    const entry = { term: 1, index, type: 0, data: Buffer.alloc(200) };
+    await wal.append([entry], { term: 1, vote: 0n, commit: index }, true);
+  }
+  // The member has applied entry 20, but its old database was last flushed at entry 5.
+  const { release, raw } = createRelease(wal, 20);
+  await wal.append([], { term: 1, vote: 0n, commit: snapshot.index }, false);
+  await wal.saveSnapshot(snapshot);
+  await release.onFlushed(snapshot);
+  const { recovered } = await recover(disk, folder, { index: 5 });
+  expect(recovered.snapshot.index).toBe(snapshot.index);
+
+  raw.applied = snapshot.index;
+  expect(release.isDue(snapshot.index)).toBe(true);
+  await release.onFlushed(snapshot);
+  expect(wal.segmentCount).toBe(1);
+  await wal.close();
+});
+
+test("the number of entries in etcd's WAL does not finish a takeover", () => {
+  const takeover = { isFinished: false, finish: async () => {}, undo: async () => {} };
+  const { release } = createRelease(new LogTakenOver(new MemoryLog(), takeover), 1_000_000);
+  expect(release.isDue(1_000_000)).toBe(false);
 });

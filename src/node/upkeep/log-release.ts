@@ -31,9 +31,12 @@ export class LogRelease {
     this.#dependencies = dependencies;
   }
 
-  /** Whether a flush up to `index` would be followed by a record or a removal. */
+  /**
+   * Whether the size of the WAL calls for a flush up to `index`, even if the store has no changes. The number of entries
+   * does not: it counts from 0 after a start, and a record would then finish the takeover of etcd's data too early.
+   */
   isDue(index: number): boolean {
-    return this.#needsRecord(index) || this.#limit() > this.#releasedIndex;
+    return this.#isInNewSegment(index) || this.#limit() > this.#releasedIndex;
   }
 
   /** The database durably holds everything up to this entry. Calls must not overlap. */
@@ -42,7 +45,7 @@ export class LogRelease {
     const { index } = snapshot;
     // This comes first because it needs no space: on a full disk it may free the space for the record.
     await this.#release();
-    if (!this.#needsRecord(index)) return;
+    if (index - this.#snapshotIndex < this.#snapshotEntries && !this.#isInNewSegment(index)) return;
     const startedMs = clock.now();
     await log.saveSnapshot(snapshot);
     metrics.snapshotMarkSeconds.observe((clock.now() - startedMs) / 1000);
@@ -51,19 +54,20 @@ export class LogRelease {
     logger.named("node/housekeeping").info("saved snapshot", { "snapshot-index": index });
   }
 
-  #needsRecord(index: number): boolean {
+  #isInNewSegment(index: number): boolean {
     const { log } = this.#dependencies;
-    if (index - this.#snapshotIndex >= this.#snapshotEntries) return true;
     return log.bytesAfter(index) < log.bytesAfter(this.#snapshotIndex);
   }
 
   /**
    * The store is ahead of the core's applied index while a received snapshot is installed. Until that is complete, a
-   * restart would open the old database and need the segments after it.
+   * restart would open the old database and read the WAL from that database's last flush, which can be earlier than
+   * the applied index. Nothing more is therefore released until the core has reached the record.
    */
   #limit(): number {
     const { raw, catchUps } = this.#dependencies;
-    return Math.min(this.#snapshotIndex, raw.applied, catchUps.retainedIndex);
+    if (raw.applied < this.#snapshotIndex) return this.#releasedIndex;
+    return Math.min(this.#snapshotIndex, catchUps.retainedIndex);
   }
 
   async #release(): Promise<void> {
