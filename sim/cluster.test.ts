@@ -1,7 +1,8 @@
 // Whole clusters: the same seed is the same run, and none of the first seeds finds anything. CI runs thousands:
 // `npm run sim -- --ci`.
 
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { EntryReader } from "../src/wal/entry-reader.ts";
 import { byLength, isShort } from "../test/support/length.ts";
 import { runClusterSeed } from "./cluster.ts";
 
@@ -18,6 +19,8 @@ it.skipIf(isShort)("a seed is the same run every time", async () => {
 
 it("clusters keep what they promise, whatever happens to them", async () => {
   const total: Record<string, number> = {};
+  const backlogReads = vi.spyOn(EntryReader.prototype, "read");
+  onTestFinished(() => backlogReads.mockRestore());
   for (let seed = 1; seed <= seedsMax; seed++) {
     const { violation, counts } = await runClusterSeed(seed);
     const text = `${violation?.property}: ${violation?.text}`;
@@ -30,6 +33,7 @@ it("clusters keep what they promise, whatever happens to them", async () => {
   expect(total.terms).toBeGreaterThan(2 * seedsMax);
   expect(total.starts).toBeGreaterThan(4 * seedsMax);
   expect(total.snapshots).toBeGreaterThan(seedsMax / 6);
+  expect(backlogReads.mock.calls.length).toBeGreaterThanOrEqual(Math.floor(seedsMax / 20));
   expect(total.permissionRounds).toBeGreaterThan(seedsMax / 2);
   expect(total.membershipChanges).toBeGreaterThan(seedsMax / 6);
 });

@@ -395,7 +395,7 @@ function drawOptions(random: Random): MachineOptions {
     flushBytes: random.pick([500, 1024 * 1024]),
     snapshotEntries: random.pick([3, 20, 1000]),
     compactionSleepMs: 10,
-    walSegmentBytes: random.pick([8 * 1024, 64 * 1024]),
+    walSegmentBytes: random.pick([2 * 1024, 8 * 1024, 64 * 1024]),
     // So small that the clients' few keys take several steps, between which anything may happen.
     ...(random.chance(0.5) && { stepKeys: random.pick([1, 2]), applyPauseMs: random.pick([1, 3]) }),
   };

@@ -33,6 +33,8 @@ type Parcel = (to: NetworkedMachine) => void;
 export type MessageTap = (message: Message, fate: string) => void;
 
 const snapshotTimeoutMs = 3000;
+/** Clients write during a slow transfer, so the leader must read the follower's backlog from its WAL afterwards. */
+const snapshotTransferMs = [0, 400, 1000];
 const dialMs = 500;
 const noticeMs = 20;
 /** Each time a member looks, of each peer: about one in three seconds for a cluster of three. */
@@ -283,6 +285,11 @@ export class SimulatedTransport implements Transport {
     queue.schedule(snapshotTimeoutMs, () => done(false));
     if (peer === undefined || random.chance(0.05)) return;
     const bytes = Buffer.from(this.#machine.disk.bytesOf(file.path));
+    const transfer = () => this.#transfer(message, peer, bytes, done);
+    queue.schedule(random.pick(snapshotTransferMs), () => this.#life.deliver(transfer));
+  }
+
+  #transfer(message: Message, peer: string, bytes: Buffer, done: (ok: boolean) => void): void {
     const fate = this.#world.send(this.#machine.name, peer, (to) => {
       this.#world
         .transportOf(to.name)
