@@ -29,3 +29,9 @@ test("the set agrees with a model while pages split and empty, and snapshots do 
   }
   for (const [snapshot, expected] of snapshots) expect([...snapshot].join()).toBe(expected);
 });
+
+test("the snapshot of a small lease is a plain array, because a generator doubles the cost of revoking it", () => {
+  const set = new LeaseKeySet();
+  for (const id of [1n, 2n, 3n]) for (const key of ["b", "a"]) set.add(id, key);
+  expect(set.snapshot(2n, 2)).toEqual(["a", "b"]);
+});

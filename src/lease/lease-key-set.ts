@@ -99,6 +99,19 @@ class Page {
   }
 }
 
+/** This is a class because V8 is slow to create a generator function for each snapshot. */
+class KeySnapshot implements Iterable<string> {
+  readonly #parts: readonly (Page | string[])[];
+
+  constructor(parts: readonly (Page | string[])[]) {
+    this.#parts = parts;
+  }
+
+  *[Symbol.iterator](): Iterator<string> {
+    for (const part of this.#parts) yield* part instanceof Page ? part.keys(0, part.count) : part;
+  }
+}
+
 export class LeaseKeySet {
   readonly #pages: Page[] = [];
   /** The entry that was last looked up is #probe[0, #length). It is, or belongs, at position #at of page #pageAt. */
@@ -145,11 +158,8 @@ export class LeaseKeySet {
       if (taken === page.count) page.isShared = true;
       parts.push(taken === page.count ? page : page.keys(from, from + taken));
     }
-    return {
-      *[Symbol.iterator]() {
-        for (const part of parts) yield* part instanceof Page ? part.keys(0, part.count) : part;
-      },
-    };
+    const [first] = parts;
+    return parts.length === 1 && Array.isArray(first) ? first : new KeySnapshot(parts);
   }
 
   /** The lowest key of a lease that is at or above `key`. The lease must have such a key. */
