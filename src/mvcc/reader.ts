@@ -125,10 +125,13 @@ export class Reader implements ValueSource {
     const starts = [
       this.current.startOfLast(span, limit),
       main === undefined ? undefined : this.versions.startOfLast(span, limit),
-      ...this.#changedKeys().map((keys) => keys.sliceDescending(start, end, limit)[limit - 1]),
     ];
     let from = start;
     for (const key of starts) if (key !== undefined && key > from) from = key;
+    // The tables bound a page in bytes. Staying within that bound avoids decoding `limit` very long keys of packed deletes.
+    for (const changed of this.#changedKeys()) {
+      from = changed.sliceDescending(from, end, limit)[limit - 1] ?? from;
+    }
     const { keys, found } = this.page({ start: from, end }, Number.POSITIVE_INFINITY, main);
     const rest = from === start ? undefined : { start, end: from };
     return { keys: keys.reverse(), found: found.reverse(), rest };
