@@ -163,11 +163,15 @@ export class Store {
     return this.#options.heapBytes ?? Number.POSITIVE_INFINITY;
   }
 
+  get backlogBytesMax(): number {
+    return this.heapBytes * backlogHeapShare;
+  }
+
   /** Whether so much is waiting to be flushed that no further command should be applied until a flush has finished. */
   get isBacklogged(): boolean {
     let layers = 0;
     for (const { packed } of this.#state.reader.generations) layers += packed?.layers.length ?? 0;
-    return layers > deleteLayersMax || this.overlayBytes > this.heapBytes * backlogHeapShare;
+    return layers > deleteLayersMax || this.overlayBytes > this.backlogBytesMax;
   }
 
   /** If this is false, `hasRoomFor` is true for every key. */

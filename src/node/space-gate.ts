@@ -74,10 +74,17 @@ export class SpaceGate {
       const keys = keysPutBy(field, message, start, end);
       if (!keys.every((key) => this.#store.hasRoomFor(latin1(key)))) return keyGroupFull;
     }
+    const { disk } = this.#housekeeping;
+    const refusal = disk.isDatabaseFull ? EtcdErrors.noSpace : EtcdErrors.tooManyRequests;
+    // A backlog stops the applier until a flush succeeds, and linearizable reads wait for the applier. While flushes fail,
+    // writes are therefore refused early, with a margin for those in flight.
+    if (disk.hasFlushFailed && this.#store.overlayBytes > this.#store.backlogBytesMax / 2) {
+      return refusal;
+    }
     const excessBytes = this.#store.overlayBytes - this.#overlayBytesMax;
     // One delete of a million keys is no sign that the database falls behind.
     if (excessBytes <= 0 || excessBytes <= this.#store.longCommandBytes) return undefined;
-    return this.#housekeeping.disk.isDatabaseFull ? EtcdErrors.noSpace : EtcdErrors.tooManyRequests;
+    return refusal;
   }
 }
 

@@ -1,8 +1,9 @@
 // The limits that a member derives from the size of its heap, tested with a heap size of a few hundred kilobytes.
 
 import { expect, onTestFinished, test, vi } from "vitest";
-import { Status } from "../../base/status.ts";
+import { Status, StatusError } from "../../base/status.ts";
 import { Store } from "../../mvcc/store.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
 import { DeleteRangeRequest, TxnRequest } from "../../wire/generated/rpc.ts";
 import { CommandField } from "../replica-types.ts";
 import { bytes, type Command, MemberWorld, Outcomes, proposeAll } from "../testing/member-world.ts";
@@ -170,4 +171,23 @@ test("a member stops building a reply when the request times out, and still make
   while (!store.getCurrentText("last")) await world.pass(500, 500);
   expect(await outcome).toMatch(/timed out/);
   expect(scan.mock.calls.length).toBeLessThan(15);
+});
+
+test("a member whose database is full refuses writes before its applier stops, and keeps serving reads", async () => {
+  const world = new MemberWorld(1, { heapBytes: 200_000 });
+  onTestFinished(() => world.crash());
+  await world.open();
+  world.database.commitError = new StatusError(Status.RESOURCE_EXHAUSTED, "full");
+  let refusal: unknown;
+  for (let i = 0; refusal === undefined; i++) {
+    await passUntil(world, world.put(`${i}`, "v".repeat(5000))).catch((error: Error) => {
+      refusal = error.message;
+    });
+    await world.pass(100);
+  }
+  expect(refusal).toBe(EtcdErrors.noSpace.message);
+  expect(world.replica.store.isBacklogged).toBe(false);
+  world.database.commitError = undefined;
+  await world.pass(300);
+  await passUntil(world, world.put("after", ""));
 });
