@@ -7,7 +7,10 @@ import { join } from "node:path";
 import { connect } from "../test/support/etcd-client.mjs";
 import { freePorts } from "../test/support/free-ports.mjs";
 
-/** Plain and TLS on one address, which both servers can do: so that /health needs no certificate. */
+/**
+ * Serves gRPC over TLS on a port of its own, and /health without TLS on another. With both on one port, etcd passes gRPC
+ * through Go's HTTP server, which is about three times slower and which etcd warns against.
+ */
 export async function startWithTls(start) {
   const { makeSelfSigned } = await import("../dist/src/config/self-signed.js");
   const folder = mkdtempSync(join(tmpdir(), "bench-tls-"));
@@ -15,17 +18,18 @@ export async function startWithTls(start) {
   const files = { cert: join(folder, "cert.pem"), key: join(folder, "key.pem") };
   writeFileSync(files.cert, pair.certificate);
   writeFileSync(files.key, pair.key);
-  const [port, peerPort] = await freePorts(2);
-  const urls = `http://127.0.0.1:${port},https://127.0.0.1:${port}`;
+  const [port, peerPort, grpcPort] = await freePorts(3);
+  const endpoint = `127.0.0.1:${grpcPort}`;
   const args = [
-    `--listen-client-urls=${urls}`,
-    `--advertise-client-urls=${urls}`,
+    `--listen-client-urls=https://${endpoint}`,
+    `--advertise-client-urls=https://${endpoint}`,
+    `--listen-client-http-urls=http://127.0.0.1:${port}`,
     `--cert-file=${files.cert}`,
     `--key-file=${files.key}`,
   ];
   const server = await start({ port, peerPort, args });
   const remove = () => rmSync(folder, { recursive: true, force: true });
-  return secured(server, { scheme: "https" }, remove);
+  return { ...secured(server, { scheme: "https" }, remove), endpoint };
 }
 
 /** Authentication is on, and the load comes from root with a token. */
