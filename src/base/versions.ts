@@ -1,5 +1,8 @@
 // What Portal says it is: clients and other members go by etcd's version numbers.
 
+/** The format of the data directories and archives that this program writes. It also opens all earlier formats. */
+export const dataFormat = 2;
+
 /** Of the program. */
 export const serverVersion = "3.7.3";
 /** Of the data format and of a cluster whose members all run this program. */

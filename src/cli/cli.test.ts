@@ -13,7 +13,7 @@ test("version", async () => {
   for (const argv of [["version"], ["--version"]]) {
     const { exitCode, out } = await run(argv);
     expect(exitCode).toBe(0);
-    expect(out).toMatch(/^portal version: \d+\.\d+\.\d+\nAPI version: 3\.7\n$/);
+    expect(out).toMatch(/^portal version: \d+\.\d+\.\d+\nAPI version: 3\.7\nData format: 2\n$/);
   }
 });
 

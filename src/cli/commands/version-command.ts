@@ -1,6 +1,7 @@
 // portal version
 
 import type { Command } from "commander";
+import { dataFormat } from "../../base/versions.ts";
 import { API_VERSION, PORTAL_VERSION } from "../versions.ts";
 import type { Cli } from "./command-run.ts";
 
@@ -8,7 +9,13 @@ export function versionCommand(cli: Cli, program: Command): Command {
   return program
     .command("version")
     .summary("Show the version")
-    .description("Show the version of this command and of the API that it speaks")
+    .description(
+      "Show the version of Portal, of the etcd API that it speaks, and of the data format that it writes",
+    )
     .addHelpText("after", "\nExample:\n  $ portal version")
-    .action(() => cli.print(`portal version: ${PORTAL_VERSION}\nAPI version: ${API_VERSION}\n`));
+    .action(() =>
+      cli.print(
+        `portal version: ${PORTAL_VERSION}\nAPI version: ${API_VERSION}\nData format: ${dataFormat}\n`,
+      ),
+    );
 }

@@ -3,6 +3,7 @@
 
 import { asBuffer } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
+import { dataFormat } from "../../../base/versions.ts";
 import { tableNames } from "../../backend.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import {
@@ -23,7 +24,7 @@ export interface Manifest {
 
 /** Some ten terabytes of files. */
 export const manifestBytesMax = 64 * 1024 * 1024;
-const title = "Portal database 2\n";
+const title = `Portal database ${dataFormat}\n`;
 
 type Stored = Omit<Segment, "firstKey" | "lastKey"> & Record<"firstKey" | "lastKey", string>;
 
