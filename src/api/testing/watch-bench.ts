@@ -86,7 +86,7 @@ export class Client {
     this.stream.onDrain();
   }
 
-  /** What came since the last call, without the ids of the header. */
+  /** Returns the responses since the last call, without the ids in their headers. */
   async received(): Promise<Record<string, unknown>[]> {
     await settle();
     return this.call.messages.splice(0).map((message) => {
