@@ -11,6 +11,7 @@ import { judgeHistory } from "./judge-history.ts";
 
 /** More entries than the leader keeps, so that a member that was away gets a snapshot. */
 const entriesAway = 900;
+const attemptsMax = 20;
 const args = ["--snapshot-count=200", "--snapshot-catchup-entries=100"];
 
 const everywhere: readonly FailpointName[] = [
@@ -50,9 +51,15 @@ test("a member that ends anywhere in taking over a snapshot takes it over afterw
   await withCluster(async (cluster) => {
     for (const name of few(whileTakingSnapshot, "raftBeforeSaveSnap", "raftBeforeApplySnap")) {
       const follower = await cluster.follower();
-      await follower.kill();
-      await write(await cluster.leader(), entriesAway);
-      await follower.start({ wait: false, env: { GOFAIL_FAILPOINTS: `${name}=panic` } });
+      // A leader that still retains its log for the previous round's catch-up sends entries instead of a snapshot.
+      // The follower then serves without reaching the failpoint, and the round is repeated.
+      for (let attempt = 0; attempt < attemptsMax && follower.isRunning; attempt++) {
+        await follower.kill();
+        await write(await cluster.leader(), entriesAway);
+        await follower.start({ env: { GOFAIL_FAILPOINTS: `${name}=panic` } }).catch((error) => {
+          if (follower.isRunning) throw error;
+        });
+      }
       await returnAfterEnd(follower, name);
     }
     await expectEqualHashes(cluster);
