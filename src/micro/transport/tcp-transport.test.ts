@@ -124,7 +124,9 @@ test("a server that is silent for long is asked, and given up when it does not a
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const { port } = server.address() as { port: number };
   // A minute takes a second.
-  const clock = fastClock(60);
+  const fast = fastClock(60);
+  // The readings are coarse, so the call is sent at the same clock time at which the server's hello arrives.
+  const clock = { ...fast, now: () => Math.ceil(fast.now() / 5_000) * 5_000 };
   const options = { connectTimeoutMs: 600_000 };
   const connection = new TcpTransport(systemNetwork, clock).dial(`127.0.0.1:${port}`, options);
   closers.push(

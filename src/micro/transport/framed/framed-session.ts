@@ -187,7 +187,8 @@ export class FramedSession implements Session, CallFramesOwner {
   #look(): void {
     const frames = this.#frames;
     const nowMs = this.#host.clock.now();
-    if (frames.sentMs <= frames.link.receivedMs || nowMs - frames.link.receivedMs < silenceMs)
+    // With equal times, the last frame may have been sent after the last one was received.
+    if (frames.sentMs < frames.link.receivedMs || nowMs - frames.link.receivedMs < silenceMs)
       return;
     if (this.#pingedMs < frames.link.receivedMs) {
       this.#pingedMs = nowMs;
