@@ -3,8 +3,8 @@
 // before the permission and after it the user's put must not happen, in between nobody may say that it is denied.
 
 import { Random } from "../src/base/random.ts";
-import type { MemberReplica } from "../src/node/replica.ts";
-import { CommandField } from "../src/node/replica-types.ts";
+import type { MemberReplica } from "../src/store/member/replica.ts";
+import { CommandField } from "../src/store/member/replica-types.ts";
 import { EtcdErrors } from "../src/wire/errors.ts";
 import { Permission_Type } from "../src/wire/generated/auth.ts";
 import {

@@ -2,7 +2,7 @@
 // gives up, and writes down what it asked and what it was told. Who gives up does not know what has happened.
 
 import type { Random } from "../src/base/random.ts";
-import type { MemberReplica } from "../src/node/replica.ts";
+import type { MemberReplica } from "../src/store/member/replica.ts";
 import {
   type Action,
   type Call,
@@ -128,7 +128,7 @@ export class Caller {
   }
 }
 
-/** What the services in src/api do with a request. */
+/** What the services in src/store/api do with a request. */
 function perform(
   replica: MemberReplica,
   action: Action,

@@ -2,7 +2,7 @@
 // `npm run sim -- --ci`.
 
 import { expect, it, onTestFinished, vi } from "vitest";
-import { EntryReader } from "../src/wal/entry-reader.ts";
+import { EntryReader } from "../src/store/wal/entry-reader.ts";
 import { byLength, isShort } from "../test/support/length.ts";
 import { runClusterSeed } from "./cluster.ts";
 

@@ -3,8 +3,8 @@
 // agree within a stated time; then what the clients saw is judged.
 
 import { Random } from "../src/base/random.ts";
-import type { MemberReplica } from "../src/node/replica.ts";
-import type { Message } from "../src/raft/message.ts";
+import type { MemberReplica } from "../src/store/member/replica.ts";
+import type { Message } from "../src/store/raft/message.ts";
 import { Administrator } from "./administrator.ts";
 import type { EventSeen, Report, Violation } from "./checkers/history.ts";
 import { LeaseRules } from "./checkers/lease-rules.ts";

@@ -3,16 +3,16 @@
 
 import type { Random } from "../src/base/random.ts";
 import { MemoryDisk } from "../src/io/disk-memory.ts";
-import type { NamedMember } from "../src/node/members/bootstrap.ts";
+import type { NamedMember } from "../src/store/member/members/bootstrap.ts";
 import {
   type MemberDependencies,
   type MemberOptions,
   type OpenedMember,
   openMember,
-} from "../src/node/open-member.ts";
-import type { MemberReplica } from "../src/node/replica.ts";
-import { SortedDatabases } from "../src/storage/sorted/sorted-databases.ts";
-import { tinyTuning } from "../src/storage/testing/tiny-tuning.ts";
+} from "../src/store/member/open-member.ts";
+import type { MemberReplica } from "../src/store/member/replica.ts";
+import { SortedDatabases } from "../src/store/storage/lsm/sorted-databases.ts";
+import { tinyTuning } from "../src/store/storage/testing/tiny-tuning.ts";
 import type { Story } from "./story.ts";
 import type { EventQueue } from "./world/event-queue.ts";
 import { MemberClock } from "./world/member-clock.ts";

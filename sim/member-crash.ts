@@ -6,8 +6,7 @@ import assert from "node:assert/strict";
 import { updateCrc32c } from "../src/base/crc32c.ts";
 import { Random } from "../src/base/random.ts";
 import { systemError } from "../src/io/disk-memory.ts";
-import { type ModelKeyValue, type ModelOperation, StoreModel } from "../src/mvcc/model.ts";
-import { CommandField } from "../src/node/replica-types.ts";
+import { CommandField } from "../src/store/member/replica-types.ts";
 import {
   bytes,
   type Command,
@@ -19,7 +18,8 @@ import {
   putCommand,
   revokeCommand,
   turns,
-} from "../src/node/testing/member-world.ts";
+} from "../src/store/member/testing/member-world.ts";
+import { type ModelKeyValue, type ModelOperation, StoreModel } from "../src/store/mvcc/model.ts";
 import { EtcdErrors } from "../src/wire/errors.ts";
 import { KeyValue } from "../src/wire/generated/kv.ts";
 import {

@@ -2,7 +2,7 @@
 // removes, replaces, moves the leadership. One change at a time, as an operator would; refusals are no failure.
 
 import type { Random } from "../src/base/random.ts";
-import type { MemberReplica } from "../src/node/replica.ts";
+import type { MemberReplica } from "../src/store/member/replica.ts";
 import type { Machine } from "./machine.ts";
 import type { Story } from "./story.ts";
 import type { EventQueue } from "./world/event-queue.ts";

@@ -1,9 +1,9 @@
 // Looks at every member after every moment of a simulation, from outside: what it has applied, whether it leads,
 // which leases it has. Feeds the checkers that compare members with each other.
 
-import type { MemberReplica } from "../src/node/replica.ts";
-import type { Message } from "../src/raft/message.ts";
-import { MessageType } from "../src/raft/message.ts";
+import type { MemberReplica } from "../src/store/member/replica.ts";
+import type { Message } from "../src/store/raft/message.ts";
+import { MessageType } from "../src/store/raft/message.ts";
 import { describeAuth } from "./administrator.ts";
 import { EqualState } from "./checkers/equal-state.ts";
 import type { EventSeen, Report } from "./checkers/history.ts";

@@ -1,8 +1,8 @@
 // Calls of clients, between the plain words of histories and the bytes that a member takes and gives.
 
 import { asBuffer } from "../src/base/bytes.ts";
-import type { MemberReplica } from "../src/node/replica.ts";
-import { CommandField } from "../src/node/replica-types.ts";
+import type { MemberReplica } from "../src/store/member/replica.ts";
+import { CommandField } from "../src/store/member/replica-types.ts";
 import { EtcdErrors } from "../src/wire/errors.ts";
 import { Event, KeyValue } from "../src/wire/generated/kv.ts";
 import {

@@ -8,11 +8,11 @@ import { Random } from "../src/base/random.ts";
 import { StatusError } from "../src/base/status.ts";
 import type { Clock } from "../src/io/clock.ts";
 import { MemoryDisk, systemError } from "../src/io/disk-memory.ts";
-import { type BackendSnapshot, type ScanRange, WriteBatch } from "../src/storage/backend.ts";
-import { allRuns, filesOf } from "../src/storage/sorted/format/version.ts";
-import type { SortedBackend } from "../src/storage/sorted/sorted-backend.ts";
-import { SortedDatabases } from "../src/storage/sorted/sorted-databases.ts";
-import { tinyTuning } from "../src/storage/testing/tiny-tuning.ts";
+import { type BackendSnapshot, type ScanRange, WriteBatch } from "../src/store/storage/backend.ts";
+import { allRuns, filesOf } from "../src/store/storage/lsm/format/version.ts";
+import type { SortedBackend } from "../src/store/storage/lsm/sorted-backend.ts";
+import { SortedDatabases } from "../src/store/storage/lsm/sorted-databases.ts";
+import { tinyTuning } from "../src/store/storage/testing/tiny-tuning.ts";
 
 const tables = ["current", "history", "meta"] as const;
 type Table = (typeof tables)[number];

@@ -2,9 +2,9 @@
 // from where it was at another one when that member is gone. Sometimes it does not read for a while.
 
 import type { Random } from "../src/base/random.ts";
-import type { EventRun } from "../src/mvcc/watch-run.ts";
-import type { Watcher, WatchSink } from "../src/mvcc/watcher.ts";
-import type { MemberReplica } from "../src/node/replica.ts";
+import type { MemberReplica } from "../src/store/member/replica.ts";
+import type { EventRun } from "../src/store/mvcc/watch-run.ts";
+import type { Watcher, WatchSink } from "../src/store/mvcc/watcher.ts";
 import type { EventSeen, WatchSeen } from "./checkers/history.ts";
 import type { ClientWorld } from "./clients.ts";
 import { bytes, decodeWatchEvent } from "./requests.ts";

@@ -5,11 +5,11 @@
 export type { Logger } from "./base/log.ts";
 export { Status, type StatusCode, StatusError } from "./base/status.ts";
 export * from "./client/index.ts";
-export { ConfigError } from "./config/config-error.ts";
-export type { FlagName } from "./config/flag-table.ts";
-export { NativeClient, type NativeClientOptions } from "./native/native-client.ts";
-export type { NativeWatch } from "./native/native-watch.ts";
 export { Portal, type PortalOptions } from "./portal.ts";
+export { NativeClient, type NativeClientOptions } from "./rpc/native/native-client.ts";
+export type { NativeWatch } from "./rpc/native/native-watch.ts";
+export { ConfigError } from "./store/config/config-error.ts";
+export type { FlagName } from "./store/config/flag-table.ts";
 export type * as Native from "./wire/generated/portal.ts";
 
 // For those who build on it: loggers, clocks and sources of keys of their own, and the parts of the types above

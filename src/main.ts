@@ -3,11 +3,11 @@
 
 import type { ServerEnd, ServerIo, StartServer } from "./cli/server/server-command.ts";
 import { toolName } from "./cli/tool-name.ts";
-import type { Program } from "./config/server-config.ts";
 import { ignoresHangups, letGoOfClosedTerminals } from "./io/hangup.ts";
 import { installation } from "./io/installation.ts";
 import { nameProcess } from "./io/process-name.ts";
 import type { ServerInterceptor } from "./rpc/grpc/types.ts";
+import type { Program } from "./store/config/server-config.ts";
 
 const [command, ...rest] = process.argv.slice(2);
 
@@ -37,7 +37,7 @@ async function main(): Promise<void> {
 async function serve(program: Program, argv: readonly string[]): Promise<void> {
   const [{ runServer }, { startServer }] = await Promise.all([
     import("./cli/server/server-command.ts"),
-    import("./server/start-server.ts"),
+    import("./store/server/start-server.ts"),
   ]);
   const { GOFAIL_HTTP, GOFAIL_FAILPOINTS } = process.env;
   if (GOFAIL_HTTP || GOFAIL_FAILPOINTS) {
@@ -55,7 +55,7 @@ async function serve(program: Program, argv: readonly string[]): Promise<void> {
 
 async function headerTraces(): Promise<readonly ServerInterceptor[]> {
   if (process.env.GODEBUG === undefined) return [];
-  const { asksForHeaderTrace, headerTrace } = await import("./api/header-trace.ts");
+  const { asksForHeaderTrace, headerTrace } = await import("./store/api/header-trace.ts");
   if (!asksForHeaderTrace(process.env.GODEBUG)) return [];
   return [headerTrace((line) => process.stderr.write(line))];
 }

@@ -4,10 +4,10 @@ import { hint, LenientRules } from "./base/lenient-rules.ts";
 import { type Logger, silentLogger } from "./base/log.ts";
 import { Kind } from "./base/option-rules.ts";
 import { Client } from "./client/client.ts";
-import type { FlagTexts } from "./config/arguments.ts";
-import { ConfigError } from "./config/config-error.ts";
-import type { FlagName } from "./config/flag-table.ts";
-import type { RunningServer } from "./server/start-server.ts";
+import type { FlagTexts } from "./store/config/arguments.ts";
+import { ConfigError } from "./store/config/config-error.ts";
+import type { FlagName } from "./store/config/flag-table.ts";
+import type { RunningServer } from "./store/server/start-server.ts";
 
 export interface PortalOptions {
   /** Where the data lives. Default "./portal-data". */
@@ -85,10 +85,10 @@ export class Portal implements AsyncDisposable {
     // Loaded here: who imports the client alone does not wait for the server.
     const [{ buildServerConfig }, { startServer }, { unknownFlag }, { isFlagName }] =
       await Promise.all([
-        import("./config/server-config.ts"),
-        import("./server/start-server.ts"),
-        import("./config/arguments.ts"),
-        import("./config/flag-table.ts"),
+        import("./store/config/server-config.ts"),
+        import("./store/server/start-server.ts"),
+        import("./store/config/arguments.ts"),
+        import("./store/config/flag-table.ts"),
       ]);
     for (const [flag, text] of Object.entries(options.flags ?? {})) {
       if (!isFlagName(flag)) process.emitWarning(unknownFlag(flag).message);

@@ -2,10 +2,10 @@
 
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { Client, prefix } from "../src/index.ts";
-import { NativeClient } from "../src/native/native-client.ts";
-import { NativeWatch } from "../src/native/native-watch.ts";
 import { Portal } from "../src/portal.ts";
-import { watchFrameBytesMax } from "../src/server/native/native-watches.ts";
+import { NativeClient } from "../src/rpc/native/native-client.ts";
+import { NativeWatch } from "../src/rpc/native/native-watch.ts";
+import { watchFrameBytesMax } from "../src/store/server/native/native-watches.ts";
 import { connect } from "./support/etcd-client.mjs";
 
 const [count, valueBytes] = [18, 1024 * 1024];

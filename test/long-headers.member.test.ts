@@ -6,9 +6,9 @@ import tls from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { silentLogger as log } from "../src/base/log.ts";
 import { openTransferServer } from "../src/cli/server/transfer-server.ts";
-import { TestAuthority } from "../src/config/testing/authority.ts";
-import { PeerListener } from "../src/peer/peer-listener.ts";
 import { Portal } from "../src/portal.ts";
+import { TestAuthority } from "../src/store/config/testing/authority.ts";
+import { PeerListener } from "../src/store/peer/peer-listener.ts";
 
 const host = "127.0.0.1";
 const authority = await TestAuthority.create("authority");

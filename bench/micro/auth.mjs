@@ -3,14 +3,14 @@
 const dist = process.env.PORTAL_DIST ?? "../../dist";
 const load = (path) => import(`${dist}/src/${path}.js`);
 const { Slabs } = await load("base/slabs");
-const { AuthInfo } = await load("auth/auth-info");
-const { AuthStore } = await load("auth/auth-store");
-const changes = await load("auth/auth-changes");
-const { AuthGate } = await load("node/apply/auth-gate");
-const { Askers } = await load("node/apply/askers");
-const { encodeCommand, CommandView } = await load("node/apply/command");
+const { AuthInfo } = await load("store/auth/auth-info");
+const { AuthStore } = await load("store/auth/auth-store");
+const changes = await load("store/auth/auth-changes");
+const { AuthGate } = await load("store/member/apply/auth-gate");
+const { Askers } = await load("store/member/apply/askers");
+const { encodeCommand, CommandView } = await load("store/member/apply/command");
 const { Lessor } = await load("lease/lessor");
-const { MemoryBackend } = await load("storage/memory-backend");
+const { MemoryBackend } = await load("store/storage/memory-backend");
 
 const rounds = 2_000_000;
 const bytes = (text) => Buffer.from(text);

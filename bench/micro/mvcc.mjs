@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 const dist = process.env.PORTAL_DIST ?? "../../dist";
-const { SortedDatabases } = await import(`${dist}/src/storage/sorted/sorted-databases.js`);
-const { Store } = await import(`${dist}/src/mvcc/store.js`);
+const { SortedDatabases } = await import(`${dist}/src/store/storage/lsm/sorted-databases.js`);
+const { Store } = await import(`${dist}/src/store/mvcc/store.js`);
 
 const total = Number(process.env.KEYS ?? 1_000_000);
 const flushChanges = Number(process.env.FLUSH_CHANGES ?? 10_000);

@@ -4,9 +4,9 @@
 
 const dist = process.env.PORTAL_DIST ?? "../../dist";
 const { Random } = await import(`${dist}/src/base/random.js`);
-const { LogStorage } = await import(`${dist}/src/raft/log-storage.js`);
-const { MessageType } = await import(`${dist}/src/raft/message.js`);
-const { RawNode } = await import(`${dist}/src/raft/raw-node.js`);
+const { LogStorage } = await import(`${dist}/src/store/raft/log-storage.js`);
+const { MessageType } = await import(`${dist}/src/store/raft/message.js`);
+const { RawNode } = await import(`${dist}/src/store/raft/raw-node.js`);
 
 const data = new Uint8Array(300);
 /** What a member keeps in memory for followers that lag. */

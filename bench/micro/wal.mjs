@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { systemDisk as disk } from "../../dist/src/io/disk.js";
-import { RecordEncoder } from "../../dist/src/wal/record-encoder.js";
-import { Wal } from "../../dist/src/wal/wal.js";
+import { RecordEncoder } from "../../dist/src/store/wal/record-encoder.js";
+import { Wal } from "../../dist/src/store/wal/wal.js";
 
 const root = mkdtempSync(join(tmpdir(), "portal-wal-bench-"));
 const data = Buffer.alloc(300, 7);

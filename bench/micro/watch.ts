@@ -1,14 +1,14 @@
 // How many events a second leave the watch hub towards 1,000 watchers, encoded and framed, with the network
 // replaced by a counter. Build with the rest, then: node dist/bench/micro/watch.js
 
-import { anyCaller } from "../../src/api/auth/caller.ts";
-import { WatchService } from "../../src/api/watch.ts";
-import { AuthStore } from "../../src/auth/auth-store.ts";
 import { systemClock } from "../../src/io/clock.ts";
-import type { WatchableBatch } from "../../src/mvcc/watch-event.ts";
-import { WatchHub } from "../../src/mvcc/watch-hub.ts";
-import { ArrayHistory } from "../../src/mvcc/watch-testing.ts";
 import type { RawStreamCall } from "../../src/rpc/grpc/types.ts";
+import { anyCaller } from "../../src/store/api/auth/caller.ts";
+import { WatchService } from "../../src/store/api/watch.ts";
+import { AuthStore } from "../../src/store/auth/auth-store.ts";
+import type { WatchableBatch } from "../../src/store/mvcc/watch-event.ts";
+import { WatchHub } from "../../src/store/mvcc/watch-hub.ts";
+import { ArrayHistory } from "../../src/store/mvcc/watch-testing.ts";
 import { WatchRequest } from "../../src/wire/generated/rpc.ts";
 
 const auth = new AuthStore({ stage: () => {} });

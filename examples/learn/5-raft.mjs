@@ -3,9 +3,9 @@
 //
 //   node examples/learn/5-raft.mjs
 import { Random } from "../../dist/src/base/random.js";
-import { LogStorage } from "../../dist/src/raft/log-storage.js";
-import { MessageType } from "../../dist/src/raft/message.js";
-import { RawNode } from "../../dist/src/raft/raw-node.js";
+import { LogStorage } from "../../dist/src/store/raft/log-storage.js";
+import { MessageType } from "../../dist/src/store/raft/message.js";
+import { RawNode } from "../../dist/src/store/raft/raw-node.js";
 
 const ids = [1n, 2n, 3n];
 const nobody = { learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };

@@ -4,14 +4,14 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { WatchHub } from "../../dist/src/mvcc/watch-hub.js";
-import { WriteTxn } from "../../dist/src/mvcc/write-txn.js";
-import { StateMachine } from "../../dist/src/node/apply/state-machine.js";
-import { MemberReplica } from "../../dist/src/node/replica.js";
 import { Portal } from "../../dist/src/portal.js";
-import { RawNode } from "../../dist/src/raft/raw-node.js";
 import { ServerUnaryCall } from "../../dist/src/rpc/grpc/server/server-unary-call.js";
-import { Wal } from "../../dist/src/wal/wal.js";
+import { StateMachine } from "../../dist/src/store/member/apply/state-machine.js";
+import { MemberReplica } from "../../dist/src/store/member/replica.js";
+import { WatchHub } from "../../dist/src/store/mvcc/watch-hub.js";
+import { WriteTxn } from "../../dist/src/store/mvcc/write-txn.js";
+import { RawNode } from "../../dist/src/store/raft/raw-node.js";
+import { Wal } from "../../dist/src/store/wal/wal.js";
 
 let isFollowing = false;
 

@@ -2,21 +2,21 @@
 // other, in methods of their parts that are replaced while the run lasts. Each must be found within a stated number
 // of seeds.
 
-import { AuthStore } from "../../src/auth/auth-store.ts";
-import { Lessor, RenewResult } from "../../src/lease/lessor.ts";
-import { metaKeys } from "../../src/mvcc/flush.ts";
-import { WatchHub } from "../../src/mvcc/watch-hub.ts";
-import { WriteTxn } from "../../src/mvcc/write-txn.ts";
-import { AppliedPoll } from "../../src/node/loop/applied-poll.ts";
-import { Proposals } from "../../src/node/loop/proposals.ts";
-import { ReadRounds } from "../../src/node/loop/read-rounds.ts";
-import type { MemberDependencies } from "../../src/node/open-member.ts";
-import { MemberReplica } from "../../src/node/replica.ts";
-import { MemberSnapshots } from "../../src/node/snapshot/member-snapshots.ts";
-import { type Message, MessageType } from "../../src/raft/message.ts";
-import { RawNode } from "../../src/raft/raw-node.ts";
-import { WriteBatch } from "../../src/storage/backend.ts";
-import { Wal } from "../../src/wal/wal.ts";
+import { AuthStore } from "../../src/store/auth/auth-store.ts";
+import { Lessor, RenewResult } from "../../src/store/lease/lessor.ts";
+import { AppliedPoll } from "../../src/store/member/loop/applied-poll.ts";
+import { Proposals } from "../../src/store/member/loop/proposals.ts";
+import { ReadRounds } from "../../src/store/member/loop/read-rounds.ts";
+import type { MemberDependencies } from "../../src/store/member/open-member.ts";
+import { MemberReplica } from "../../src/store/member/replica.ts";
+import { MemberSnapshots } from "../../src/store/member/snapshot/member-snapshots.ts";
+import { metaKeys } from "../../src/store/mvcc/flush.ts";
+import { WatchHub } from "../../src/store/mvcc/watch-hub.ts";
+import { WriteTxn } from "../../src/store/mvcc/write-txn.ts";
+import { type Message, MessageType } from "../../src/store/raft/message.ts";
+import { RawNode } from "../../src/store/raft/raw-node.ts";
+import { WriteBatch } from "../../src/store/storage/backend.ts";
+import { Wal } from "../../src/store/wal/wal.ts";
 import type { ClusterSeedOptions } from "../cluster.ts";
 import type { Hiding } from "./find-seed.ts";
 import { replaceMethod } from "./patch.ts";

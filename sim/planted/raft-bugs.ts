@@ -1,12 +1,12 @@
 // Bugs planted in groups of bare raft cores: in what surrounds the core by overriding the member's methods, in the
 // core by replacing methods of its classes. Each must be found within a stated number of seeds.
 
-import type { Message, Snapshot } from "../../src/raft/message.ts";
-import { MessageType } from "../../src/raft/message.ts";
-import { RaftLog } from "../../src/raft/raft-log.ts";
-import { ReadOnly } from "../../src/raft/read-only.ts";
-import { Tracker } from "../../src/raft/tracker/tracker.ts";
-import type { Entry } from "../../src/raft/types.ts";
+import type { Message, Snapshot } from "../../src/store/raft/message.ts";
+import { MessageType } from "../../src/store/raft/message.ts";
+import { RaftLog } from "../../src/store/raft/raft-log.ts";
+import { ReadOnly } from "../../src/store/raft/read-only.ts";
+import { Tracker } from "../../src/store/raft/tracker/tracker.ts";
+import type { Entry } from "../../src/store/raft/types.ts";
 import { type Durable, RaftMember } from "../raft/raft-member.ts";
 import type { RaftMemberClass } from "../raft/raft-world.ts";
 import type { Hiding } from "./find-seed.ts";

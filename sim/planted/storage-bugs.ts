@@ -1,13 +1,13 @@
 // Bugs in merge, manifest and cache that sim/storage.ts has to find. Each plants itself, and returns what takes it out.
 
 import { MemoryDisk } from "../../src/io/disk-memory.ts";
-import { ManifestEncoder } from "../../src/storage/sorted/format/manifest.ts";
-import { versionOf } from "../../src/storage/sorted/format/version.ts";
-import { Merge } from "../../src/storage/sorted/merge/merge-runs.ts";
-import { BlockCache } from "../../src/storage/sorted/read/block-cache.ts";
-import { MergedRows } from "../../src/storage/sorted/read/merged-rows.ts";
-import { SegmentFilter } from "../../src/storage/sorted/read/segment-filter.ts";
-import { VersionSet } from "../../src/storage/sorted/version-set.ts";
+import { ManifestEncoder } from "../../src/store/storage/lsm/format/manifest.ts";
+import { versionOf } from "../../src/store/storage/lsm/format/version.ts";
+import { Merge } from "../../src/store/storage/lsm/merge/merge-runs.ts";
+import { BlockCache } from "../../src/store/storage/lsm/read/block-cache.ts";
+import { MergedRows } from "../../src/store/storage/lsm/read/merged-rows.ts";
+import { SegmentFilter } from "../../src/store/storage/lsm/read/segment-filter.ts";
+import { VersionSet } from "../../src/store/storage/lsm/version-set.ts";
 import { replaceMethod } from "./patch.ts";
 
 export const storageBugs: Readonly<Record<string, () => () => void>> = {

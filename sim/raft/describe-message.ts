@@ -1,6 +1,6 @@
 // A raft message in a few words, for stories.
 
-import { type Message, MessageType } from "../../src/raft/message.ts";
+import { type Message, MessageType } from "../../src/store/raft/message.ts";
 
 const names = new Map<number, string>(
   Object.entries(MessageType).map(([name, number]) => [number, name]),

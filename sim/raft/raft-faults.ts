@@ -2,7 +2,7 @@
 // In a storm, leaders last hardly long enough to send something, and who votes may have crashed a moment later.
 
 import type { Random } from "../../src/base/random.ts";
-import { type Message, MessageType } from "../../src/raft/message.ts";
+import { type Message, MessageType } from "../../src/store/raft/message.ts";
 import type { Violation } from "../checkers/history.ts";
 import type { Story } from "../story.ts";
 import type { EventQueue } from "../world/event-queue.ts";

@@ -3,17 +3,17 @@
 // are planted by overriding its methods.
 
 import type { Random } from "../../src/base/random.ts";
-import { decodeMembershipChange } from "../../src/raft/confchange/conf-change.ts";
-import { LogStorage } from "../../src/raft/log-storage.ts";
+import { decodeMembershipChange } from "../../src/store/raft/confchange/conf-change.ts";
+import { LogStorage } from "../../src/store/raft/log-storage.ts";
 import {
   type ConfState,
   localAppendThread,
   localApplyThread,
   type Message,
   type Snapshot,
-} from "../../src/raft/message.ts";
-import { RawNode } from "../../src/raft/raw-node.ts";
-import { type Entry, EntryType, type HardState } from "../../src/raft/types.ts";
+} from "../../src/store/raft/message.ts";
+import { RawNode } from "../../src/store/raft/raw-node.ts";
+import { type Entry, EntryType, type HardState } from "../../src/store/raft/types.ts";
 import { ConfChange, ConfChangeV2 } from "../../src/wire/generated/raft.ts";
 import type { EventQueue } from "../world/event-queue.ts";
 import { ProcessLife } from "../world/process-life.ts";

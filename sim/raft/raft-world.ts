@@ -3,8 +3,8 @@
 // group has to make progress.
 
 import { Random } from "../../src/base/random.ts";
-import { type Message, MessageType, type Snapshot } from "../../src/raft/message.ts";
-import { type Entry, EntryType } from "../../src/raft/types.ts";
+import { type Message, MessageType, type Snapshot } from "../../src/store/raft/message.ts";
+import { type Entry, EntryType } from "../../src/store/raft/types.ts";
 import { ConfChange, ConfChangeTransition, ConfChangeV2 } from "../../src/wire/generated/raft.ts";
 import type { Violation } from "../checkers/history.ts";
 import { CommittedLog, ElectionSafety, LogMatching } from "../checkers/raft-properties.ts";

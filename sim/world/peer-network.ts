@@ -4,15 +4,15 @@
 import { Random } from "../../src/base/random.ts";
 import { Status, StatusError } from "../../src/base/status.ts";
 import type { MemoryDisk } from "../../src/io/disk-memory.ts";
-import type { MemberReplica } from "../../src/node/replica.ts";
-import type { PeerClient } from "../../src/peer/peer-client.ts";
+import type { MemberReplica } from "../../src/store/member/replica.ts";
+import type { PeerClient } from "../../src/store/peer/peer-client.ts";
 import type {
   PeerHealth,
   SnapshotFile,
   Transport,
   TransportHandler,
-} from "../../src/peer/types.ts";
-import { type Message, MessageType } from "../../src/raft/message.ts";
+} from "../../src/store/peer/types.ts";
+import { type Message, MessageType } from "../../src/store/raft/message.ts";
 import { EtcdErrors, toStatusError } from "../../src/wire/errors.ts";
 import type { EventQueue } from "./event-queue.ts";
 import { Network } from "./network.ts";

@@ -3,11 +3,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { silentLogger } from "../base/log.ts";
-import type { FlagName } from "../config/flag-table.ts";
-import { buildServerConfig } from "../config/server-config.ts";
-import { TestAuthority } from "../config/testing/authority.ts";
-import { fetchMetrics } from "../proxy/fetch-page.ts";
-import { startServer } from "../server/start-server.ts";
+import type { FlagName } from "../store/config/flag-table.ts";
+import { buildServerConfig } from "../store/config/server-config.ts";
+import { TestAuthority } from "../store/config/testing/authority.ts";
+import { fetchMetrics } from "../store/proxy/fetch-page.ts";
+import { startServer } from "../store/server/start-server.ts";
 import { runCommandLine } from "./cli.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-cli-tls-"));

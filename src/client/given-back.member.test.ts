@@ -2,8 +2,8 @@
 // when a rejection is left unhandled, which would end the process.
 
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { NativeClient } from "../native/native-client.ts";
 import { Portal } from "../portal.ts";
+import { NativeClient } from "../rpc/native/native-client.ts";
 import { KeptKeys } from "./kept-keys.ts";
 
 let portal: Portal;

@@ -1,4 +1,4 @@
-// How the client reaches the queues that locks and elections are (src/recipes/key-queue.ts), and takes a seat in one: with a
+// How the client reaches the queues that locks and elections are (src/wire/key-queue.ts), and takes a seat in one: with a
 // lease, for as long as the caller wants to wait, and so that nothing is left behind by who does not get its turn.
 
 import { anySignal } from "../base/any-signal.ts";
@@ -13,7 +13,7 @@ import {
   type QueueStore,
   type Seat,
   sessionTtlSeconds,
-} from "../recipes/key-queue.ts";
+} from "../wire/key-queue.ts";
 import { toBytes } from "./bytes.ts";
 import type { CallOptions } from "./call-options.ts";
 import { ClientRules, callKinds } from "./call-options.ts";

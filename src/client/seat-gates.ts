@@ -9,7 +9,7 @@
 
 import { listenForAbort } from "../base/listen-for-abort.ts";
 import { Status } from "../base/status.ts";
-import type { Seat } from "../recipes/key-queue.ts";
+import type { Seat } from "../wire/key-queue.ts";
 import { cancelled, LeaseLostError, PortalError } from "./errors.ts";
 
 const waitersMax = 100_000;

@@ -7,12 +7,12 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { silentLogger } from "../../src/base/log.ts";
 import { Client } from "../../src/client/client.ts";
-import type { FlagName } from "../../src/config/flag-table.ts";
-import { buildServerConfig } from "../../src/config/server-config.ts";
 import { systemDisk } from "../../src/io/disk.ts";
 import { systemError } from "../../src/io/disk-memory.ts";
-import { NativeClient } from "../../src/native/native-client.ts";
-import { startServer } from "../../src/server/start-server.ts";
+import { NativeClient } from "../../src/rpc/native/native-client.ts";
+import type { FlagName } from "../../src/store/config/flag-table.ts";
+import { buildServerConfig } from "../../src/store/config/server-config.ts";
+import { startServer } from "../../src/store/server/start-server.ts";
 import { freePorts } from "../support/free-ports.mjs";
 
 const message = "etcdserver: mvcc: database space exceeded";

@@ -6,10 +6,10 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { MemoryDisk } from "../../src/io/disk-memory.ts";
-import { type Backend, backendKeyBytesMax, WriteBatch } from "../../src/storage/backend.ts";
-import { MemoryBackend } from "../../src/storage/memory-backend.ts";
-import { SortedDatabases } from "../../src/storage/sorted/sorted-databases.ts";
-import { tinyTuning } from "../../src/storage/testing/tiny-tuning.ts";
+import { type Backend, backendKeyBytesMax, WriteBatch } from "../../src/store/storage/backend.ts";
+import { SortedDatabases } from "../../src/store/storage/lsm/sorted-databases.ts";
+import { MemoryBackend } from "../../src/store/storage/memory-backend.ts";
+import { tinyTuning } from "../../src/store/storage/testing/tiny-tuning.ts";
 import { byLength } from "../support/length.ts";
 
 const bytes = (text: string) => Buffer.from(text, "latin1");

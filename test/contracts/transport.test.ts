@@ -3,7 +3,6 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { Status } from "../../src/base/status.ts";
 import { patience } from "../../src/base/testing/patience.ts";
-import { TestAuthority } from "../../src/config/testing/authority.ts";
 import { type Network, systemNetwork } from "../../src/io/network.ts";
 import { GrpcTransport } from "../../src/micro/transport/grpc-transport.ts";
 import { HttpTransport } from "../../src/micro/transport/http-transport.ts";
@@ -17,6 +16,7 @@ import type {
   TransportListener,
   TransportTls,
 } from "../../src/micro/transport/transport.ts";
+import { TestAuthority } from "../../src/store/config/testing/authority.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
 import {
   allOf,

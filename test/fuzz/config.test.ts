@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, expect, test } from "vitest";
-import { ConfigError } from "../../src/config/config-error.ts";
-import { flagNames } from "../../src/config/flag-table.ts";
-import { parseServerConfig } from "../../src/config/server-config.ts";
+import { ConfigError } from "../../src/store/config/config-error.ts";
+import { flagNames } from "../../src/store/config/flag-table.ts";
+import { parseServerConfig } from "../../src/store/config/server-config.ts";
 import { fuzzing, fuzzTimeoutMs } from "./runs.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-fuzz-"));

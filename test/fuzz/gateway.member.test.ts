@@ -2,10 +2,10 @@
 // etcd's gateway has too, nothing is our own fault, and the member goes on.
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { routes } from "../../src/api/gateway/routes.ts";
 import { createLogger } from "../../src/base/log.ts";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 import { Portal } from "../../src/index.ts";
+import { routes } from "../../src/store/api/gateway/routes.ts";
 import { fuzzing, fuzzTimeoutMs } from "./runs.ts";
 
 const lines: string[] = [];

@@ -7,7 +7,7 @@ import { createChecks } from "../support/checks.mjs";
 import { binary } from "./binaries.mjs";
 import { goModuleFolder } from "./support/go.mjs";
 
-const built = (name) => import(`../../dist/src/config/${name}.js`);
+const built = (name) => import(`../../dist/src/store/config/${name}.js`);
 const { flags } = await built("flag-table");
 const { environmentName } = await built("arguments");
 const { parseServerConfig, buildServerConfig } = await built("server-config");

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { systemDisk as disk } from "../../dist/src/io/disk.js";
-import { Wal } from "../../dist/src/wal/wal.js";
+import { Wal } from "../../dist/src/store/wal/wal.js";
 import { binary } from "./binaries.mjs";
 
 const walcheck = binary("walcheck");

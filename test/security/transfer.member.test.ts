@@ -5,10 +5,10 @@ import { join } from "node:path";
 import fastify from "fastify";
 import { expect, test } from "vitest";
 import { Client } from "../../src/client/index.ts";
-import { TestAuthority } from "../../src/config/testing/authority.ts";
 import { ClientStore } from "../../src/scheduler/store/client-store.ts";
 import { transferRoutes } from "../../src/scheduler/transfer/routes.ts";
-import { AuthWorld } from "../../src/server/testing/auth-world.ts";
+import { TestAuthority } from "../../src/store/config/testing/authority.ts";
+import { AuthWorld } from "../../src/store/server/testing/auth-world.ts";
 
 test("the name in Transfer's certificate is no name for those who have none", async () => {
   const authority = await TestAuthority.create("authority");

@@ -14,7 +14,7 @@ const kindOfImport = new Map([
   ["portal-kv", "member"],
   ["src/index.ts", "member"],
   ["src/portal.ts", "member"],
-  ["src/server/start-server.ts", "member"],
+  ["src/store/server/start-server.ts", "member"],
 ]);
 
 /** Of the tests that need Node alone. */

@@ -15,8 +15,8 @@ export const usage = `npm test -- [PATH...] [options] [options of vitest]
 
 /** What always runs, beside the pure tests. */
 export const tellingTests = [
-  "src/server/member-auth.",
-  "src/server/native/native-client.",
+  "src/store/server/member-auth.",
+  "src/store/server/native/native-client.",
   "src/scheduler/transfer/routes.member.",
   "src/dashboard/server/key-routes.",
   "test/cluster/kill.", // a member as a process

@@ -46,7 +46,7 @@ test("only tests import the length, or the rest would miss them", () => {
 });
 
 test.each([
-  ["src/wal/wal.ts", "test/cluster/damage.process.test.ts"],
+  ["src/store/wal/wal.ts", "test/cluster/damage.process.test.ts"],
   ["src/scheduler/agent/guard-process.ts", "test/cluster/agent.process.test.ts"],
   ["src/groupcache/local-group.ts", "test/store-examples.process.test.ts"],
   ["src/dashboard/page/gone.css", "test/dashboard/page.process.test.ts"],
@@ -76,7 +76,7 @@ test("paths choose tests of any kind, and other options are vitest's", () => {
 });
 
 test("what can not be meant is refused", () => {
-  expect(() => plan(["src/wal", "src/wall"])).toThrow('no test file has "src/wall"');
+  expect(() => plan(["src/store/wal", "src/wall"])).toThrow('no test file has "src/wall"');
   expect(() => plan(["--length=brief"])).toThrow("short, full, long");
   expect(() => plan(["--since=nowhere"])).toThrow('commit "nowhere"');
 });

@@ -48,9 +48,9 @@ export const typeExceptions = {
 /** Files that a folder may use although the table does not give it their folder. */
 export const fileExceptions = {
   // The interface of the backend and its batch: plain data, no I/O.
-  mvcc: ["src/storage/backend.ts"],
+  mvcc: ["src/store/storage/backend.ts"],
   // The messages' shape and numbers: plain data.
-  peer: ["src/raft/message.ts"],
+  peer: ["src/store/raft/message.ts"],
   // Where the threads for passwords find bcrypt.
   api: ["src/io/installation.ts"],
 };

@@ -11,14 +11,16 @@ const messages = (path, body) => checkFile(path, header + body).map((problem) =>
 
 describe("imports", () => {
   it("lets a folder import what the table says", () => {
-    expect(messages("src/wal/wal.ts", 'import { a } from "../io/disk.ts";\n')).toEqual([]);
-    expect(messages("src/raft/raft.ts", 'import { a } from "../base/assert.ts";\n')).toEqual([]);
+    expect(messages("src/store/wal/wal.ts", 'import { a } from "../io/disk.ts";\n')).toEqual([]);
+    expect(messages("src/store/raft/raft.ts", 'import { a } from "../base/assert.ts";\n')).toEqual(
+      [],
+    );
     expect(messages("src/main.ts", 'import { a } from "./api/kv.ts";\n')).toEqual([]);
   });
 
   it("refuses an import upward and says what may be imported", () => {
-    const [message] = messages("src/wal/wal.ts", 'import { a } from "../node/replica.ts";\n');
-    expect(message).toContain("src/wal may not import src/node");
+    const [message] = messages("src/store/wal/wal.ts", 'import { a } from "../node/replica.ts";\n');
+    expect(message).toContain("src/store/wal may not import src/store/member");
     expect(message).toContain("base, wire, io");
   });
 
@@ -30,34 +32,40 @@ describe("imports", () => {
       'import "../node/replica.ts";\n',
       'const a = await import("../node/replica.ts");\n',
     ];
-    for (const body of upward) expect(messages("src/wal/wal.ts", body)).toHaveLength(1);
+    for (const body of upward) expect(messages("src/store/wal/wal.ts", body)).toHaveLength(1);
   });
 
   it("lets types come from wherever the table reaches through other folders", () => {
-    expect(messages("src/api/kv.ts", 'import type { S } from "../mvcc/store.ts";\n')).toEqual([]);
-    expect(messages("src/api/kv.ts", 'import { type S } from "../mvcc/store.ts";\n')).toEqual([]);
-    expect(
-      messages("src/api/kv.ts", 'import { type S, t } from "../mvcc/store.ts";\n'),
-    ).toHaveLength(1);
-    expect(messages("src/mvcc/a.ts", 'import type { S } from "../storage/backend.ts";\n')).toEqual(
+    expect(messages("src/store/api/kv.ts", 'import type { S } from "../mvcc/store.ts";\n')).toEqual(
+      [],
+    );
+    expect(messages("src/store/api/kv.ts", 'import { type S } from "../mvcc/store.ts";\n')).toEqual(
       [],
     );
     expect(
-      messages("src/mvcc/a.ts", 'import { S } from "../storage/memory-backend.ts";\n'),
+      messages("src/store/api/kv.ts", 'import { type S, t } from "../mvcc/store.ts";\n'),
+    ).toHaveLength(1);
+    expect(
+      messages("src/store/mvcc/a.ts", 'import type { S } from "../storage/backend.ts";\n'),
+    ).toEqual([]);
+    expect(
+      messages("src/store/mvcc/a.ts", 'import { S } from "../storage/memory-backend.ts";\n'),
     ).toHaveLength(1);
     expect(messages("src/io/disk.ts", 'import type { S } from "../node/a.ts";\n')).toHaveLength(1);
   });
 
   it("keeps packages and parts of Node to their owners", () => {
-    expect(messages("src/config/file.ts", 'import { parse } from "yaml";\n')).toEqual([]);
-    expect(messages("src/mvcc/store.ts", 'import { parse } from "yaml";\n')).toHaveLength(1);
-    expect(messages("src/api/kv.ts", 'import grpc from "@grpc/grpc-js";\n')).toHaveLength(1);
+    expect(messages("src/store/config/file.ts", 'import { parse } from "yaml";\n')).toEqual([]);
+    expect(messages("src/store/mvcc/store.ts", 'import { parse } from "yaml";\n')).toHaveLength(1);
+    expect(messages("src/store/api/kv.ts", 'import grpc from "@grpc/grpc-js";\n')).toHaveLength(1);
     expect(messages("src/rpc/http2/a.ts", 'import { connect } from "node:http2";\n')).toHaveLength(
       1,
     );
     expect(messages("src/rpc/http2/a.ts", 'import { connect } from "node:net";\n')).toHaveLength(1);
     expect(messages("src/rpc/http2/a.ts", 'import type { Socket } from "node:net";\n')).toEqual([]);
-    expect(messages("src/raft/a.ts", 'import { hash } from "node:crypto";\n')).toHaveLength(1);
+    expect(messages("src/store/raft/a.ts", 'import { hash } from "node:crypto";\n')).toHaveLength(
+      1,
+    );
   });
 
   it("refuses a folder that the table does not know", () => {
@@ -65,9 +73,9 @@ describe("imports", () => {
   });
 
   it("leaves tests free", () => {
-    expect(messages("src/mvcc/a.test.ts", 'import { S } from "../storage/memory.ts";\n')).toEqual(
-      [],
-    );
+    expect(
+      messages("src/store/mvcc/a.test.ts", 'import { S } from "../storage/memory.ts";\n'),
+    ).toEqual([]);
   });
 });
 
@@ -80,27 +88,27 @@ describe("purity", () => {
       "const e = process.env.X;\n",
       "const t = performance.now();\n",
     ]) {
-      expect(messages("src/raft/a.ts", body)).toHaveLength(1);
-      expect(messages("src/node/a.ts", body)).toEqual([]);
+      expect(messages("src/store/raft/a.ts", body)).toHaveLength(1);
+      expect(messages("src/store/member/a.ts", body)).toEqual([]);
     }
   });
 
   it("does not mind the words in comments and strings", () => {
     const body =
       '// No Date here, nor setTimeout.\nconst s = "Math.random()";\nconst t = `Date`;\n';
-    expect(messages("src/raft/a.ts", body)).toEqual([]);
+    expect(messages("src/store/raft/a.ts", body)).toEqual([]);
   });
 
   it("looks into template expressions", () => {
     expect(
-      messages("src/raft/a.ts", "const s = `at ${Date.now()} ms`;\n".replace("$ {", "${")),
+      messages("src/store/raft/a.ts", "const s = `at ${Date.now()} ms`;\n".replace("$ {", "${")),
     ).toHaveLength(1);
   });
 });
 
 describe("files", () => {
   it("wants a header", () => {
-    expect(checkFile("src/raft/a.ts", "export const a = 1;\n")).toHaveLength(1);
+    expect(checkFile("src/store/raft/a.ts", "export const a = 1;\n")).toHaveLength(1);
     expect(checkFile("tools/a.mjs", `#!/usr/bin/env node\n${header}`)).toEqual([]);
   });
 
@@ -116,13 +124,13 @@ describe("files", () => {
 
   it("refuses marks of unfinished work and paths of one machine", () => {
     const mark = "TO" + "DO";
-    expect(messages("src/raft/a.ts", `// ${mark}: later\n`)).toHaveLength(1);
+    expect(messages("src/store/raft/a.ts", `// ${mark}: later\n`)).toHaveLength(1);
     expect(checkFile("README.md", `see /${"ro"}${"ot"}/thing`)).toHaveLength(1);
     expect(checkFile("README.md", "POST /v3/kv/put")).toEqual([]);
   });
 
   it("names the line", () => {
-    const [problem] = checkFile("src/raft/a.ts", `${header}\n\nconst now = Date.now();\n`);
+    const [problem] = checkFile("src/store/raft/a.ts", `${header}\n\nconst now = Date.now();\n`);
     expect(problem.line).toBe(4);
   });
 });

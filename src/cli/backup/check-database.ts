@@ -3,8 +3,8 @@
 
 import { StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk.ts";
-import { Bucket, decodeRevision, MetaRow } from "../../node/snapshot/schema.ts";
-import type { BboltFile, Entries } from "../../storage/bbolt/bbolt-file.ts";
+import { Bucket, decodeRevision, MetaRow } from "../../store/member/snapshot/schema.ts";
+import type { BboltFile, Entries } from "../../store/storage/bbolt/bbolt-file.ts";
 import { Permission, Role, User } from "../../wire/generated/auth.ts";
 import { Lease } from "../../wire/generated/lease.ts";
 import { KeyValueView } from "../../wire/key-value.ts";

@@ -5,17 +5,17 @@ import { stat } from "node:fs/promises";
 import { readUint64 } from "../../base/bytes.ts";
 import { StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk.ts";
-import { endsWithHash, verifyFileHash } from "../../node/snapshot/file-hash.ts";
-import { checkStartRevision } from "../../node/snapshot/revision-limits.ts";
+import { endsWithHash, verifyFileHash } from "../../store/member/snapshot/file-hash.ts";
+import { checkStartRevision } from "../../store/member/snapshot/revision-limits.ts";
 import {
   Bucket,
   decodeRevision,
   encodeRevision,
   MetaRow,
   revisionOfKey,
-} from "../../node/snapshot/schema.ts";
-import { snapshotFormatOf } from "../../node/snapshot/snapshot-format.ts";
-import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
+} from "../../store/member/snapshot/schema.ts";
+import { snapshotFormatOf } from "../../store/member/snapshot/snapshot-format.ts";
+import { BboltFile } from "../../store/storage/bbolt/bbolt-file.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { decodeRowKey, encodeRowKey, type RowKey, SHA256_BYTES } from "./increment-format.ts";
 import { BackupError, openBackup } from "./increment-reader.ts";

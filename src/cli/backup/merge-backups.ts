@@ -4,10 +4,10 @@
 import { dirname } from "node:path";
 import { latin1Bytes } from "../../base/bytes.ts";
 import type { Disk } from "../../io/disk.ts";
-import { appendHash, verifyFileHash } from "../../node/snapshot/file-hash.ts";
-import { Bucket } from "../../node/snapshot/schema.ts";
-import type { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
-import { type BboltBucket, BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
+import { appendHash, verifyFileHash } from "../../store/member/snapshot/file-hash.ts";
+import { Bucket } from "../../store/member/snapshot/schema.ts";
+import type { BboltFile } from "../../store/storage/bbolt/bbolt-file.ts";
+import { type BboltBucket, BboltWriter } from "../../store/storage/bbolt/bbolt-writer.ts";
 import { Lease } from "../../wire/generated/lease.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { Chain } from "./chain.ts";

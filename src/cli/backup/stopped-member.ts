@@ -12,7 +12,6 @@
 import { constants } from "node:fs";
 import { copyFile, symlink } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { AuthStore } from "../../auth/auth-store.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { finish } from "../../base/steps.ts";
 import { systemClock as clock } from "../../io/clock.ts";
@@ -21,32 +20,37 @@ import { diskWithoutSync } from "../../io/disk-without-sync.ts";
 import { isFolder } from "../../io/folder-access.ts";
 import type { FolderLock } from "../../io/folder-lock.ts";
 import { oldHeapBytes } from "../../io/heap-size.ts";
-import { Store } from "../../mvcc/store.ts";
-import { isUnfinished } from "../../node/apply/outcome.ts";
-import { appliedTermOf, MetaKey, StateMachine } from "../../node/apply/state-machine.ts";
-import { lastSegmentIn, lockMemberFolders, refuseOlderMember } from "../../node/member-folders.ts";
-import { MemberMetrics } from "../../node/member-metrics.ts";
-import { confStateOf } from "../../node/members/conf-state.ts";
-import { Membership } from "../../node/members/membership.ts";
-import { openLessor } from "../../node/open-member.ts";
-import { adoptEtcdData, isUsedByEtcd } from "../../node/snapshot/adopt-etcd-data.ts";
+import { AuthStore } from "../../store/auth/auth-store.ts";
+import { isUnfinished } from "../../store/member/apply/outcome.ts";
+import { appliedTermOf, MetaKey, StateMachine } from "../../store/member/apply/state-machine.ts";
+import {
+  lastSegmentIn,
+  lockMemberFolders,
+  refuseOlderMember,
+} from "../../store/member/member-folders.ts";
+import { MemberMetrics } from "../../store/member/member-metrics.ts";
+import { confStateOf } from "../../store/member/members/conf-state.ts";
+import { Membership } from "../../store/member/members/membership.ts";
+import { openLessor } from "../../store/member/open-member.ts";
+import { adoptEtcdData, isUsedByEtcd } from "../../store/member/snapshot/adopt-etcd-data.ts";
 import {
   etcdDatabasePath,
   isPlaceholder,
   lonePlaceholderError,
-} from "../../node/snapshot/db-placeholder.ts";
-import { appendHash } from "../../node/snapshot/file-hash.ts";
+} from "../../store/member/snapshot/db-placeholder.ts";
+import { appendHash } from "../../store/member/snapshot/file-hash.ts";
 import {
   databasePath,
   finishInstall,
   nextDatabasePath,
-} from "../../node/snapshot/install-database.ts";
-import type { SnapshotFormat } from "../../node/snapshot/snapshot-reader.ts";
-import { snapshotWriters } from "../../node/snapshot/write-database-file.ts";
-import { SortedDatabases } from "../../storage/sorted/sorted-databases.ts";
-import { tablesFolderOf } from "../../storage/sorted/version-set.ts";
-import { WalCorruptError } from "../../wal/errors.ts";
-import { recover, type WalRecovered } from "../../wal/recover.ts";
+} from "../../store/member/snapshot/install-database.ts";
+import type { SnapshotFormat } from "../../store/member/snapshot/snapshot-reader.ts";
+import { snapshotWriters } from "../../store/member/snapshot/write-database-file.ts";
+import { Store } from "../../store/mvcc/store.ts";
+import { SortedDatabases } from "../../store/storage/lsm/sorted-databases.ts";
+import { tablesFolderOf } from "../../store/storage/lsm/version-set.ts";
+import { WalCorruptError } from "../../store/wal/errors.ts";
+import { recover, type WalRecovered } from "../../store/wal/recover.ts";
 
 export interface StoppedMember {
   readonly dataDir: string;

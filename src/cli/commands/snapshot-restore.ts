@@ -3,19 +3,19 @@
 import { symlink } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { StatusError } from "../../base/status.ts";
-import { ConfigError } from "../../config/config-error.ts";
-import { parseInitialCluster } from "../../config/initial-cluster.ts";
 import { systemClock } from "../../io/clock.ts";
 import { systemDisk } from "../../io/disk.ts";
 import { systemHostNames } from "../../io/host-names.ts";
+import { ConfigError } from "../../store/config/config-error.ts";
+import { parseInitialCluster } from "../../store/config/initial-cluster.ts";
 import {
   type RestoredMember,
   type RestoreOptions,
   type RestoreSource,
   restoreMember,
-} from "../../node/snapshot/restore-member.ts";
-import { DatabaseDamagedError } from "../../storage/errors.ts";
-import { SortedDatabases } from "../../storage/sorted/sorted-databases.ts";
+} from "../../store/member/snapshot/restore-member.ts";
+import { DatabaseDamagedError } from "../../store/storage/errors.ts";
+import { SortedDatabases } from "../../store/storage/lsm/sorted-databases.ts";
 import { parseMemberUrls } from "../../wire/peer-urls.ts";
 import { snapshotDirectory, stoppedMemberAt } from "../backup/directory-source.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";

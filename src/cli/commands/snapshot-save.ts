@@ -8,7 +8,7 @@ import { errorText } from "../../base/error-text.ts";
 import type { Client } from "../../client/client.ts";
 import type { SnapshotPart } from "../../client/maintenance.ts";
 import { type DiskFile, systemDisk } from "../../io/disk.ts";
-import { isArchive } from "../../storage/sorted/archive.ts";
+import { isArchive } from "../../store/storage/lsm/archive.ts";
 import {
   type DirectoryFlags,
   snapshotDirectory,

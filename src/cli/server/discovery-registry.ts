@@ -1,9 +1,9 @@
 // The cluster where members of a new one find each other, reached by Portal's own client.
 
 import { Client, type ClientOptions } from "../../client/client.ts";
-import type { DiscoverySettings } from "../../config/discovery-settings.ts";
-import { readTlsFiles } from "../../config/pem-files.ts";
-import type { Registry } from "../../node/members/discovery.ts";
+import type { DiscoverySettings } from "../../store/config/discovery-settings.ts";
+import { readTlsFiles } from "../../store/config/pem-files.ts";
+import type { Registry } from "../../store/member/members/discovery.ts";
 
 export async function openRegistry(settings: DiscoverySettings): Promise<Registry> {
   const { endpoints, user, dialTimeoutMs, requestTimeoutMs } = settings;

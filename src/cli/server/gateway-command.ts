@@ -1,13 +1,13 @@
 // `gateway start`: a plain TCP forwarder to the members of a cluster, with etcd's flags.
 
-import { ConfigError } from "../../config/config-error.ts";
-import { boolean, duration, list, text } from "../../config/flag.ts";
 import { systemClock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
 import { systemHostNames } from "../../io/host-names.ts";
 import { systemNetwork } from "../../io/network.ts";
-import type { GatewayEndpoint } from "../../proxy/endpoint-picker.ts";
-import { addressOf, TcpGateway } from "../../proxy/tcp-gateway.ts";
+import { ConfigError } from "../../store/config/config-error.ts";
+import { boolean, duration, list, text } from "../../store/config/flag.ts";
+import type { GatewayEndpoint } from "../../store/proxy/endpoint-picker.ts";
+import { addressOf, TcpGateway } from "../../store/proxy/tcp-gateway.ts";
 import { addressOfFlag, discover, parseListenAddress, runProxyCommand } from "./proxy-command.ts";
 import type { ServerEnd, ServerIo } from "./server-command.ts";
 

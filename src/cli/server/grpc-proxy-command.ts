@@ -3,12 +3,12 @@
 import { X509Certificate } from "node:crypto";
 import { formatAddress } from "../../base/address.ts";
 import type { Logger } from "../../base/log.ts";
-import { ConfigError } from "../../config/config-error.ts";
-import { parseListenUrls } from "../../config/listen-url.ts";
-import { readTlsFiles } from "../../config/pem-files.ts";
-import { ServerTls } from "../../config/tls.ts";
-import { GrpcProxy, type GrpcProxyOptions } from "../../proxy/grpc-proxy.ts";
 import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
+import { ConfigError } from "../../store/config/config-error.ts";
+import { parseListenUrls } from "../../store/config/listen-url.ts";
+import { readTlsFiles } from "../../store/config/pem-files.ts";
+import { ServerTls } from "../../store/config/tls.ts";
+import { GrpcProxy, type GrpcProxyOptions } from "../../store/proxy/grpc-proxy.ts";
 import { grpcProxyFlags } from "./grpc-proxy-flags.ts";
 import { discover, parseListenAddress, runProxyCommand } from "./proxy-command.ts";
 import type { FlagValues } from "./proxy-flags.ts";

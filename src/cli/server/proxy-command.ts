@@ -4,9 +4,9 @@
 import { parseAddress } from "../../base/address.ts";
 import type { Logger } from "../../base/log.ts";
 import { StatusError } from "../../base/status.ts";
-import { ConfigError } from "../../config/config-error.ts";
 import { ServiceNotices } from "../../io/service-notices.ts";
 import { lookUpClients, type SrvRecord } from "../../io/srv-lookup.ts";
+import { ConfigError } from "../../store/config/config-error.ts";
 import { describeFlags, type FlagTable, type FlagValues, parseProxyFlags } from "./proxy-flags.ts";
 import type { ServerEnd, ServerIo } from "./server-command.ts";
 import { openServerLog } from "./server-log.ts";

@@ -1,8 +1,8 @@
 // Reads the command lines of `gateway start` and `grpc-proxy start`: flags stand before or behind the word `start`, as
 // --name=value, --name value or, for what is on or off, --name.
 
-import { ConfigError, nearest } from "../../config/config-error.ts";
-import { type Flag, FlagValueError } from "../../config/flag.ts";
+import { ConfigError, nearest } from "../../store/config/config-error.ts";
+import { type Flag, FlagValueError } from "../../store/config/flag.ts";
 
 export type FlagTable = Readonly<Record<string, Flag<unknown>>>;
 

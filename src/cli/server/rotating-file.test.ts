@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { LogRotation } from "../../config/log-settings.ts";
+import type { LogRotation } from "../../store/config/log-settings.ts";
 import { RotatingFile } from "./rotating-file.ts";
 
 vi.mock("node:fs", async (original) => {

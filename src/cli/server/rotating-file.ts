@@ -19,7 +19,7 @@ import { readdir, rm } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
-import type { LogRotation } from "../../config/log-settings.ts";
+import type { LogRotation } from "../../store/config/log-settings.ts";
 
 const dayMs = 24 * 3_600_000;
 const stampPattern = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}$/;

@@ -1,6 +1,6 @@
 // What a person sees when a server is ready: what it is, where it listens, what to type next.
 
-import type { ServerConfig } from "../../config/server-config.ts";
+import type { ServerConfig } from "../../store/config/server-config.ts";
 import { shellWord } from "../tool-name.ts";
 
 export interface BannerFacts {

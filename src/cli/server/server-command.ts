@@ -4,17 +4,17 @@
 
 import type { Logger } from "../../base/log.ts";
 import { serverVersion } from "../../base/versions.ts";
-import { ConfigError } from "../../config/config-error.ts";
+import { ServiceNotices } from "../../io/service-notices.ts";
+import { ConfigError } from "../../store/config/config-error.ts";
 import {
   type ParsedConfig,
   type Program,
   parseServerConfig,
   type ServerConfig,
-} from "../../config/server-config.ts";
-import { loggableArguments } from "../../config/setting-facts.ts";
-import { ServiceNotices } from "../../io/service-notices.ts";
-import { MemberRemovedError } from "../../server/member-removed.ts";
-import type { RunningServer, StartOptions } from "../../server/start-server.ts";
+} from "../../store/config/server-config.ts";
+import { loggableArguments } from "../../store/config/setting-facts.ts";
+import { MemberRemovedError } from "../../store/server/member-removed.ts";
+import type { RunningServer, StartOptions } from "../../store/server/start-server.ts";
 import { spellCommands } from "../tool-name.ts";
 import { openServerLog } from "./server-log.ts";
 

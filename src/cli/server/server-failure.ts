@@ -2,8 +2,8 @@
 
 import { AssertionError } from "../../base/assert.ts";
 import { StatusError } from "../../base/status.ts";
-import { ConfigError } from "../../config/config-error.ts";
 import { isNoSpace } from "../../io/no-space.ts";
+import { ConfigError } from "../../store/config/config-error.ts";
 
 export interface Explanation {
   readonly message: string;

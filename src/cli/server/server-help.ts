@@ -1,7 +1,7 @@
 // What `portal server --help` and `etcd --help` print, made from the table of flags.
 
-import { type FlagName, flagGroups, flags } from "../../config/flag-table.ts";
-import type { Program } from "../../config/server-config.ts";
+import { type FlagName, flagGroups, flags } from "../../store/config/flag-table.ts";
+import type { Program } from "../../store/config/server-config.ts";
 
 /** The release whose flags, files and calls this server stands in for. */
 const etcdVersion = "3.7.3";

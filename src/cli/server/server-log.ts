@@ -3,9 +3,9 @@
 import { openSync, writeSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
 import { createLogger, type Logger } from "../../base/log.ts";
-import { ConfigError } from "../../config/config-error.ts";
-import type { LogSettings } from "../../config/log-settings.ts";
 import { fineWallClock } from "../../io/clock.ts";
+import { ConfigError } from "../../store/config/config-error.ts";
+import type { LogSettings } from "../../store/config/log-settings.ts";
 import { RotatingFile } from "./rotating-file.ts";
 
 export interface LogStreams {

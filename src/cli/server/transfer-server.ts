@@ -13,9 +13,9 @@ import { addressToBind } from "../../io/host-names.ts";
 import { guardHeads, headBytesMax } from "../../io/http-heads.ts";
 import { RejectionLog } from "../../io/rejection-log.ts";
 import { trustIntermediates } from "../../io/tls-trust.ts";
-import { fetchPage } from "../../proxy/fetch-page.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { transferRoutes } from "../../scheduler/transfer/routes.ts";
+import { fetchPage } from "../../store/proxy/fetch-page.ts";
 import { limitBodies } from "./request-bodies.ts";
 
 export interface TransferServerOptions {

@@ -25,7 +25,7 @@ import { Status } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { systemNetwork } from "../../io/network.ts";
 import { fastClock } from "../../io/testing/fast-clock.ts";
-import { encodeHead, FrameKind, protocolName, windowBytes } from "./framed/frames.ts";
+import { encodeHead, FrameKind, protocolName, windowBytes } from "./compat/frames.ts";
 import { TcpTransport } from "./tcp-transport.ts";
 import type { TransportListener } from "./transport.ts";
 

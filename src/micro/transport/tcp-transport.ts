@@ -6,9 +6,9 @@ import { type Network, systemNetwork } from "../../io/network.ts";
 import { listenPlaceOf, placeOf, tlsFor } from "./calls/address.ts";
 import { wasNotExecuted } from "./calls/call-error.ts";
 import { type Session, SharedConnection } from "./calls/shared-connection.ts";
-import { FramedCallers } from "./framed/framed-callers.ts";
-import { FramedSession } from "./framed/framed-session.ts";
-import { hearGreeting } from "./framed/greeting.ts";
+import { FramedCallers } from "./compat/framed-callers.ts";
+import { FramedSession } from "./compat/framed-session.ts";
+import { hearGreeting } from "./compat/greeting.ts";
 import { HttpListener } from "./http/http-listener.ts";
 import { HttpSession } from "./http/http-session.ts";
 import type {

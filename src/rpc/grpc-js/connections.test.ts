@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { makeCertificate } from "../../peer/testing/certificates.ts";
+import { makeCertificate } from "../../store/peer/testing/certificates.ts";
 import type { Untyped } from "./definitions.ts";
 import type { experimental, Server } from "./names.ts";
 import {

@@ -4,7 +4,7 @@ import net from "node:net";
 import grpc from "@grpc/grpc-js";
 import { expect, it, onTestFinished } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
-import { makeCertificate } from "../../peer/testing/certificates.ts";
+import { makeCertificate } from "../../store/peer/testing/certificates.ts";
 import type { ChannelOptions } from "./client/channel.ts";
 import { RpcError } from "./rpc-error.ts";
 import { statusHeaders } from "./server/status-headers.ts";

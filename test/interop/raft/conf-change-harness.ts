@@ -6,9 +6,9 @@ import {
   changeSimply,
   enterJoint,
   leaveJoint,
-} from "../../../src/raft/confchange/changer.ts";
-import type { MemberChange } from "../../../src/raft/confchange/conf-change.ts";
-import { Tracker } from "../../../src/raft/tracker/tracker.ts";
+} from "../../../src/store/raft/confchange/changer.ts";
+import type { MemberChange } from "../../../src/store/raft/confchange/conf-change.ts";
+import { Tracker } from "../../../src/store/raft/tracker/tracker.ts";
 import { describeConfig, describeProgress } from "./describe.ts";
 import type { Command } from "./transcript.ts";
 

@@ -1,6 +1,6 @@
 // What the transcripts print of messages, entries, states and configurations, in their format.
 
-import { decodeMembershipChange } from "../../../src/raft/confchange/conf-change.ts";
+import { decodeMembershipChange } from "../../../src/store/raft/confchange/conf-change.ts";
 import {
   type ConfState,
   localAppendThread,
@@ -8,9 +8,9 @@ import {
   type Message,
   MessageType,
   type Snapshot,
-} from "../../../src/raft/message.ts";
-import type { ProgressStatus, Ready, Role } from "../../../src/raft/ready.ts";
-import { type Entry, EntryType, type HardState } from "../../../src/raft/types.ts";
+} from "../../../src/store/raft/message.ts";
+import type { ProgressStatus, Ready, Role } from "../../../src/store/raft/ready.ts";
+import { type Entry, EntryType, type HardState } from "../../../src/store/raft/types.ts";
 
 export function describeReady(ready: Ready): string {
   const { softState, hardState, readStates, entries, snapshot, committedEntries } = ready;

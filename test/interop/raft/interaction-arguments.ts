@@ -1,6 +1,6 @@
 // The arguments of interaction commands: what a member is made with, and what is proposed.
 
-import { EntryType, type Proposal } from "../../../src/raft/types.ts";
+import { EntryType, type Proposal } from "../../../src/store/raft/types.ts";
 import { parseChanges } from "./conf-change-harness.ts";
 import type { MemberOptions } from "./member.ts";
 import type { Argument, Command } from "./transcript.ts";

@@ -8,8 +8,8 @@ import {
   type Message,
   MessageType,
   type Snapshot,
-} from "../../../src/raft/message.ts";
-import { EntryType, type Proposal } from "../../../src/raft/types.ts";
+} from "../../../src/store/raft/message.ts";
+import { EntryType, type Proposal } from "../../../src/store/raft/types.ts";
 import {
   describeEntries,
   describeMessage,

@@ -3,11 +3,11 @@
 // remembers each state as a snapshot.
 
 import { Random } from "../../../src/base/random.ts";
-import { emptyConfState } from "../../../src/raft/confchange/changer.ts";
-import { LogStorage } from "../../../src/raft/log-storage.ts";
-import type { ConfState, Message, Snapshot } from "../../../src/raft/message.ts";
-import { type RaftConfig, RawNode } from "../../../src/raft/raw-node.ts";
-import { type Entry, EntryType, type HardState } from "../../../src/raft/types.ts";
+import { emptyConfState } from "../../../src/store/raft/confchange/changer.ts";
+import { LogStorage } from "../../../src/store/raft/log-storage.ts";
+import type { ConfState, Message, Snapshot } from "../../../src/store/raft/message.ts";
+import { type RaftConfig, RawNode } from "../../../src/store/raft/raw-node.ts";
+import { type Entry, EntryType, type HardState } from "../../../src/store/raft/types.ts";
 import { ConfChange, ConfChangeV2 } from "../../../src/wire/generated/raft.ts";
 import { isEmptyHardState, isSnapshot } from "./describe.ts";
 

@@ -6,7 +6,7 @@ import {
   jointVote,
   majorityIndex,
   majorityVote,
-} from "../../../src/raft/quorum/quorum.ts";
+} from "../../../src/store/raft/quorum/quorum.ts";
 import type { Command } from "./transcript.ts";
 
 type Indexes = ReadonlyMap<bigint, number>;

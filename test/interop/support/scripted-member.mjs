@@ -7,8 +7,8 @@ import { createLogger, silentLogger } from "../../../dist/src/base/log.js";
 import { Random } from "../../../dist/src/base/random.js";
 import { systemClock } from "../../../dist/src/io/clock.js";
 import { systemDisk } from "../../../dist/src/io/disk.js";
-import { PeerListener, PeerServer, PeerTransport } from "../../../dist/src/peer/index.js";
-import { MessageType } from "../../../dist/src/raft/message.js";
+import { PeerListener, PeerServer, PeerTransport } from "../../../dist/src/store/peer/index.js";
+import { MessageType } from "../../../dist/src/store/raft/message.js";
 
 const clock = systemClock;
 

@@ -6,7 +6,7 @@ import net from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { makeCertificate } from "../../../peer/testing/certificates.ts";
+import { makeCertificate } from "../../../store/peer/testing/certificates.ts";
 import { listenOnLoopback, serveText } from "../testing/loopback.ts";
 
 const program = `

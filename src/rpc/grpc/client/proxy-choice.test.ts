@@ -1,7 +1,7 @@
 import http from "node:http";
 import net from "node:net";
 import { expect, it } from "vitest";
-import { makeCertificate } from "../../../peer/testing/certificates.ts";
+import { makeCertificate } from "../../../store/peer/testing/certificates.ts";
 import { type Endpoint, parseTargets } from "../target.ts";
 import { listenOnLoopback, never, openText, serveText } from "../testing/loopback.ts";
 import { ProxyChoice } from "./proxy-choice.ts";

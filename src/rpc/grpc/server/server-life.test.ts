@@ -5,7 +5,7 @@ import { Status } from "../../../base/status.ts";
 import { patience } from "../../../base/testing/patience.ts";
 import { fastClock } from "../../../io/testing/fast-clock.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
-import { makeCertificate } from "../../../peer/testing/certificates.ts";
+import { makeCertificate } from "../../../store/peer/testing/certificates.ts";
 import { HealthDefinition } from "../../../wire/generated/health.ts";
 import { Channel, type ChannelOptions } from "../client/channel.ts";
 import { createClient } from "../client/client.ts";

@@ -1,0 +1,43 @@
+// Getting a connection within a time, and what to tell somebody for whom there is none.
+
+import { formatAddress, type HostPort } from "../../base/address.ts";
+import { anySignal } from "../../base/any-signal.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import { systemClock } from "../../io/clock.ts";
+import { type Connection, type NetworkConnectOptions, systemNetwork } from "../../io/network.ts";
+
+/** What a newcomer meets, with what to do about it. */
+const advice: Readonly<Record<string, string>> = {
+  EADDRINUSE: "another program listens there. Stop it, or choose another port",
+  EADDRNOTAVAIL: "this machine has no such address",
+  EACCES: "this needs privileges. Choose a port above 1023",
+  ECONNREFUSED: "nobody listens there. Start the server first",
+  ENOTFOUND: "there is no host of this name",
+  ERR_SOCKET_BAD_PORT: "a port is a number up to 65535",
+};
+
+/** Rejects with UNAVAILABLE, whose cause is the system's error. */
+export async function dial(
+  options: NetworkConnectOptions & HostPort,
+  timeoutMs = Number.POSITIVE_INFINITY,
+): Promise<Connection> {
+  const late = new AbortController();
+  const timer = systemClock.setTimer(Math.max(0, timeoutMs), () =>
+    late.abort(new Error(`there was no answer within ${timeoutMs} ms`)),
+  );
+  const either = anySignal([late.signal, options.signal]);
+  try {
+    return await systemNetwork.connect({ ...options, signal: either.signal });
+  } catch (error) {
+    throw explained("Cannot connect to", options, late.signal.reason ?? error);
+  } finally {
+    timer.cancel();
+    either.dispose();
+  }
+}
+
+export function explained(action: string, { host, port }: HostPort, cause: unknown): StatusError {
+  const { code = "", message = String(cause) } = cause as NodeJS.ErrnoException;
+  const text = `${action} ${formatAddress(host, port)}: ${advice[code] ?? message}`;
+  return new StatusError(Status.UNAVAILABLE, text, { cause, notExecuted: true });
+}

@@ -1,0 +1,160 @@
+// Finds the frames in what a socket brings. A frame that lies whole in one chunk is shown in place; only one that is cut
+// by the end of a chunk is copied, into memory that grows with what has come and never with what was promised.
+// A frame that is too long is skipped as it comes, so that the connection stays usable.
+
+import type { ByteBudget } from "../../base/byte-budget.ts";
+import { readUint32 } from "../../base/bytes.ts";
+
+/** Type and length, 4 bytes each, big-endian. */
+export const frameHeaderBytes = 8;
+const leastHeldBytes = 4096;
+/** What each may hold besides the budget: who begins many long requests and never ends them holds up no short ones. */
+const ownBytes = 32 * 1024;
+
+/**
+ * What `next` found: a frame; one whose payload is skipped; nothing until more has come; or that there is no memory for
+ * the frame that has begun, which ends the connection.
+ */
+export type Found = "frame" | "too long" | "no memory" | "nothing";
+
+export class FrameReader {
+  type = 0;
+  /** Of the payload, also where it is skipped. */
+  length = 0;
+  /** The payload is source[start, end). The bytes are never overwritten. */
+  source: Buffer = noBytes;
+  start = 0;
+  end = 0;
+  readonly #payloadBytesMax: number;
+  readonly #budget: ByteBudget;
+  #chunk: Buffer = noBytes;
+  #at = 0;
+  /** The beginning of a frame whose rest has not come. */
+  #held: Buffer = noBytes;
+  #heldBytes = 0;
+  #skipBytes = 0;
+
+  /** `budget`: what the unfinished frames of all connections may hold together. */
+  constructor(payloadBytesMax: number, budget: ByteBudget) {
+    this.#payloadBytesMax = payloadBytesMax;
+    this.#budget = budget;
+  }
+
+  /** A frame has begun and not ended. */
+  get isMidFrame(): boolean {
+    return this.#heldBytes > 0 || this.#skipBytes > 0;
+  }
+
+  /** Takes what came; it must not change any more. */
+  push(chunk: Buffer): void {
+    const isRead = this.#at === this.#chunk.length;
+    this.#chunk = isRead ? chunk : Buffer.concat([this.#chunk.subarray(this.#at), chunk]);
+    this.#at = 0;
+  }
+
+  next(): Found {
+    if (this.#skipBytes > 0 && !this.#skip()) return "nothing";
+    if (this.#heldBytes > 0) return this.#nextHeld();
+    const chunk = this.#chunk;
+    const at = this.#at;
+    const available = chunk.length - at;
+    if (available < frameHeaderBytes) return available === 0 ? "nothing" : this.#hold(available);
+    this.type = readUint32(chunk, at);
+    const length = readUint32(chunk, at + 4);
+    this.length = length;
+    if (length > this.#payloadBytesMax) return this.#skipFrame(frameHeaderBytes, "too long");
+    if (available - frameHeaderBytes < length) return this.#hold(available);
+    this.source = chunk;
+    this.start = at + frameHeaderBytes;
+    this.end = this.start + length;
+    this.#at = this.end;
+    return "frame";
+  }
+
+  /** Lets go of everything. */
+  release(): void {
+    this.#drop();
+    this.#chunk = noBytes;
+    this.#at = 0;
+  }
+
+  #nextHeld(): Found {
+    if (this.#heldBytes < frameHeaderBytes) {
+      if (!this.#take(frameHeaderBytes)) return this.#giveUp();
+      if (this.#heldBytes < frameHeaderBytes) return "nothing";
+    }
+    this.type = readUint32(this.#held, 0);
+    this.length = readUint32(this.#held, 4);
+    if (this.length > this.#payloadBytesMax) {
+      this.#drop();
+      return this.#skipFrame(0, "too long");
+    }
+    const frameBytes = frameHeaderBytes + this.length;
+    if (!this.#take(frameBytes)) return this.#giveUp();
+    if (this.#heldBytes < frameBytes) return "nothing";
+    this.source = this.#held;
+    this.start = frameHeaderBytes;
+    this.end = frameBytes;
+    this.#drop();
+    return "frame";
+  }
+
+  #hold(available: number): Found {
+    if (!this.#take(available)) return this.#giveUp();
+    return "nothing";
+  }
+
+  /** Moves bytes of the chunk behind the held ones until there are `bytes`. False: no memory. */
+  #take(bytes: number): boolean {
+    const from = this.#at;
+    const count = Math.min(bytes - this.#heldBytes, this.#chunk.length - from);
+    const needed = this.#heldBytes + count;
+    if (needed > this.#held.length && !this.#grow(needed)) return false;
+    this.#chunk.copy(this.#held, this.#heldBytes, from, from + count);
+    this.#heldBytes = needed;
+    this.#at = from + count;
+    return true;
+  }
+
+  #grow(needed: number): boolean {
+    const frameBytesMax = frameHeaderBytes + this.#payloadBytesMax;
+    const size = Math.min(Math.max(2 * needed, leastHeldBytes), Math.max(frameBytesMax, needed));
+    if (!this.#budget.take(countedBytes(size) - countedBytes(this.#held.length))) return false;
+    const grown = Buffer.allocUnsafeSlow(size);
+    this.#held.copy(grown, 0, 0, this.#heldBytes);
+    this.#held = grown;
+    return true;
+  }
+
+  #giveUp(): Found {
+    this.release();
+    return "no memory";
+  }
+
+  #skipFrame(headerBytes: number, found: Found): Found {
+    this.#at += headerBytes;
+    this.#skipBytes = this.length;
+    this.#skip();
+    return found;
+  }
+
+  /** False while there is more to skip than has come. */
+  #skip(): boolean {
+    const count = Math.min(this.#skipBytes, this.#chunk.length - this.#at);
+    this.#at += count;
+    this.#skipBytes -= count;
+    return this.#skipBytes === 0;
+  }
+
+  #drop(): void {
+    this.#budget.give(countedBytes(this.#held.length));
+    this.#held = noBytes;
+    this.#heldBytes = 0;
+  }
+}
+
+function countedBytes(heldBytes: number): number {
+  return Math.max(0, heldBytes - ownBytes);
+}
+
+const noBytes = Buffer.alloc(0);

@@ -1,0 +1,29 @@
+// Writes frames straight into a connection's output: `| type 4 B | length 4 B | payload |`, big-endian.
+
+import { copyRange, writeUint32 } from "../../base/bytes.ts";
+import { frameHeaderBytes } from "./frame-reader.ts";
+
+/** Where frames are written: bytes[length, ...) after `reserve`. */
+export interface FrameTarget {
+  bytes: Buffer;
+  length: number;
+  reserve(bytes: number): number;
+}
+
+/** A frame whose payload is source[start, end). */
+export function writeFrame(
+  target: FrameTarget,
+  type: number,
+  source: Uint8Array,
+  start: number,
+  end: number,
+): void {
+  const at = target.reserve(frameHeaderBytes + end - start);
+  const from = writeHeader(target.bytes, at, type, end - start);
+  target.length = copyRange(source, start, end, target.bytes, from);
+}
+
+/** Returns where the payload begins. */
+export function writeHeader(bytes: Buffer, at: number, type: number, length: number): number {
+  return writeUint32(bytes, writeUint32(bytes, at, type), length);
+}

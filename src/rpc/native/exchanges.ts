@@ -1,0 +1,51 @@
+// What a client of the native protocol can ask: the type of each request's frame, and the messages there and back.
+
+import * as portal from "../../wire/generated/portal.ts";
+
+export interface Exchange<Request, Reply> {
+  readonly type: number;
+  readonly requests: portal.MessageFns<Request>;
+  readonly replies: portal.MessageFns<Reply>;
+}
+
+const Type = portal.MessageType;
+
+export const exchanges = {
+  set: exchange(Type.MsgSetReq, portal.SetRequest, portal.SetResponse),
+  get: exchange(Type.MsgGetReq, portal.GetRequest, portal.GetResponse),
+  delete: exchange(Type.MsgDeleteReq, portal.DeleteRequest, portal.DeleteResponse),
+  range: exchange(Type.MsgRangeReq, portal.RangeRequest, portal.RangeResponse),
+  txn: exchange(Type.MsgTxnReq, portal.TxnRequest, portal.TxnResponse),
+  watch: exchange(Type.MsgWatchCreateReq, portal.WatchCreateRequest, portal.WatchCreateResponse),
+  cancelWatch: exchange(
+    Type.MsgWatchCancelReq,
+    portal.WatchCancelRequest,
+    portal.WatchCancelResponse,
+  ),
+  grantLease: exchange(Type.MsgLeaseGrantReq, portal.LeaseGrantRequest, portal.LeaseGrantResponse),
+  keepLeaseAlive: exchange(
+    Type.MsgLeaseKeepAliveReq,
+    portal.LeaseKeepAliveRequest,
+    portal.LeaseKeepAliveResponse,
+  ),
+  revokeLease: exchange(
+    Type.MsgLeaseRevokeReq,
+    portal.LeaseRevokeRequest,
+    portal.LeaseRevokeResponse,
+  ),
+  leaseTimeToLive: exchange(
+    Type.MsgLeaseTimeToLiveReq,
+    portal.LeaseTimeToLiveRequest,
+    portal.LeaseTimeToLiveResponse,
+  ),
+  authenticate: exchange(Type.MsgAuthReq, portal.AuthRequest, portal.AuthResponse),
+  hello: exchange(Type.MsgHelloReq, portal.HelloRequest, portal.HelloResponse),
+} as const;
+
+function exchange<Request, Reply>(
+  type: number,
+  requests: portal.MessageFns<Request>,
+  replies: portal.MessageFns<Reply>,
+): Exchange<Request, Reply> {
+  return { type, requests, replies };
+}

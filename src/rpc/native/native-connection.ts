@@ -1,0 +1,217 @@
+// One client's connection: frames in, calls to whoever serves them, replies out, one socket write for all that one turn of the
+// event loop has answered. While too much is under way, or the client does not read its replies, nothing more is read.
+
+import { AssertionError } from "../../base/assert.ts";
+import { Status, type StatusCode, StatusError } from "../../base/status.ts";
+import type { Connection } from "../../io/network.ts";
+import type { Output } from "../../io/output.ts";
+import { MessageType } from "../../wire/generated/portal.ts";
+import { FrameLink, type FrameLinkOwner, type FrameLinkParts } from "../frames/frame-link.ts";
+import { hasRoom, outputBytesMax } from "../frames/output-room.ts";
+import type { FrameTarget } from "../frames/write-frame.ts";
+import { type CallOwner, HeldFrame, NativeCall } from "./native-call.ts";
+import type { NativeSession, OpenSession } from "./native-session.ts";
+import { OrderedCalls } from "./ordered-calls.ts";
+import { writeError } from "./replies.ts";
+import { RequestView } from "./request-view.ts";
+
+/** Calls of one connection that are under way at a time. More wait in the socket. */
+const callsMax = 4096;
+/** The same for the bytes of their requests; one longer request is let in when it is alone. */
+const requestBytesMax = 16 * 1024 * 1024;
+
+const requestTypes: ReadonlySet<number> = new Set(
+  Object.entries(MessageType)
+    .filter(([name]) => name.endsWith("Req"))
+    .map(([, type]) => type as number),
+);
+
+export interface ConnectionParts extends FrameLinkParts {
+  readonly open: OpenSession;
+  readonly onClose: (connection: NativeConnection) => void;
+}
+
+export class NativeConnection implements FrameLinkOwner, CallOwner {
+  readonly link: FrameLink;
+  readonly output: Output;
+  readonly #parts: ConnectionParts;
+  readonly #view = new RequestView();
+  readonly #session: NativeSession;
+  readonly #ordered: OrderedCalls;
+  #calls = 0;
+  #requestBytes = 0;
+  #isSettling = false;
+  /** No more requests come: those that are here are answered, then it ends. */
+  #isLast = false;
+
+  constructor(connection: Connection, parts: ConnectionParts) {
+    this.#parts = parts;
+    this.link = new FrameLink(connection, this, parts);
+    this.output = this.link.output;
+    this.#session = parts.open({
+      remoteAddress: connection.remoteAddress,
+      secure: connection.secure,
+      certificate: connection.peerCertificate(),
+      output: this.output,
+    });
+    this.#ordered = new OrderedCalls(callsMax, {
+      readsAtOnce: () => this.#session.readsAtOnce,
+      hasRoom: () => hasRoom(this.output),
+      begin: (call) => this.#begin(call),
+      send: (frame) => {
+        const at = this.output.reserve(frame.length);
+        this.output.bytes.set(frame, at);
+        this.output.length = at + frame.length;
+      },
+    });
+  }
+
+  get isClosed(): boolean {
+    return this.link.isClosed;
+  }
+
+  onFrame(type: number, source: Buffer, start: number, end: number): void {
+    this.#take(type, source, start, end);
+    if (this.#isFull) this.link.pause();
+  }
+
+  onTooLong(type: number, length: number): void {
+    if (!requestTypes.has(type)) {
+      // Another protocol: what follows can not be frames.
+      const what = "these are no frames of Portal's native protocol";
+      this.refuse(Status.INVALID_ARGUMENT, `portal: ${what}; gRPC and HTTP have another port`);
+      return;
+    }
+    const limit = this.#parts.payloadBytesMax;
+    const text = `portal: request is too large: ${length} bytes, at most ${limit} (see --max-request-bytes)`;
+    this.#failUnread(type, Status.INVALID_ARGUMENT, text);
+    if (this.#isFull) this.link.pause();
+  }
+
+  onNoMemory(): void {
+    this.refuse(Status.RESOURCE_EXHAUSTED, "portal: too many unfinished requests: try again later");
+  }
+
+  onWritable(): void {
+    // A connection that always has replies to send, as a busy one has with TLS, is never drained completely.
+    if (this.output.pendingBytes < outputBytesMax) this.#session.onDrained();
+    if (this.output.writing) return;
+    this.#ordered.onDrained();
+    this.#settleSoon();
+  }
+
+  onEnd(): void {
+    this.shutdown();
+  }
+
+  onClose(): void {
+    this.#session.close();
+    this.#parts.onClose(this);
+  }
+
+  /** Takes no more requests; ends when those under way have their answers. */
+  shutdown(): void {
+    this.#isLast = true;
+    this.link.stopListening();
+    this.#settleSoon();
+  }
+
+  /** Says why, then ends. */
+  refuse(code: StatusCode, message: string): void {
+    if (this.link.isClosing) return;
+    const type = this.link.lastType;
+    writeError(this.output, { type, source: noBytes, end: 0, idEnd: 0 }, code, message);
+    this.link.close();
+  }
+
+  targetOf(call: NativeCall): FrameTarget {
+    if (call.place === "free" || this.#ordered.isNext(call)) return this.output;
+    call.held = new HeldFrame();
+    return call.held;
+  }
+
+  causeOf(message: string): string | undefined {
+    return this.#session.causeOf?.(message);
+  }
+
+  onAnswered(call: NativeCall): void {
+    this.#calls--;
+    this.#requestBytes -= call.idEnd - call.start;
+    if (call.isCounted) this.#session.onAnswered(call);
+    if (call.place !== "free") this.#ordered.onAnswered(call);
+    if (this.link.isPaused || this.#isLast) this.#settleSoon();
+  }
+
+  get #isFull(): boolean {
+    return (
+      this.#calls >= callsMax ||
+      this.#ordered.isFull ||
+      this.#requestBytes >= requestBytesMax ||
+      this.output.pendingBytes >= outputBytesMax
+    );
+  }
+
+  /** Answers come in the middle of other work, which goes first. */
+  #settleSoon(): void {
+    if (this.#isSettling) return;
+    this.#isSettling = true;
+    process.nextTick(settleConnection, this);
+  }
+
+  /** Reads on where there is room again, and ends where nothing is left to do. */
+  settle(): void {
+    this.#isSettling = false;
+    if (this.link.isClosing) return;
+    if (!this.#isFull) this.link.resume();
+    if (this.#isLast && !this.link.isPaused && this.#calls === 0) this.link.close();
+  }
+
+  #take(type: number, source: Buffer, start: number, end: number): void {
+    if (!requestTypes.has(type)) {
+      this.#failUnread(type, Status.UNIMPLEMENTED, `portal: unknown message type ${type}`);
+      return;
+    }
+    const view = this.#view;
+    try {
+      view.read(source, start, end);
+    } catch (error) {
+      if (!(error instanceof StatusError)) throw error;
+      this.#failUnread(type, error.code, `portal: ${error.message}`);
+      return;
+    }
+    const call = new NativeCall(this, type, view);
+    this.#calls++;
+    this.#requestBytes += call.idEnd - call.start;
+    if (call.hasId) this.#begin(call);
+    else this.#ordered.add(call);
+  }
+
+  /** A request that has no call: its error keeps its place among the answers. */
+  #failUnread(type: number, code: StatusCode, message: string): void {
+    const call = new NativeCall(this, type, this.#view.read(noBytes, 0, 0));
+    call.refusal = { code, message };
+    this.#calls++;
+    this.#ordered.add(call);
+  }
+
+  #begin(call: NativeCall): void {
+    const session = this.#session;
+    try {
+      if (this.isClosed) call.fail(Status.CANCELLED, "the connection is gone");
+      else if (call.refusal !== undefined) call.fail(call.refusal.code, call.refusal.message);
+      else if (call.type === MessageType.MsgSetReq) session.set(call);
+      else if (call.type === MessageType.MsgGetReq) session.get(call);
+      else session.request(call);
+    } catch (error) {
+      if (error instanceof AssertionError) throw error;
+      if (error instanceof StatusError) call.fail(error.code, error.message);
+      else call.fail(Status.INTERNAL, "internal error");
+    }
+  }
+}
+
+const noBytes = Buffer.alloc(0);
+
+function settleConnection(connection: NativeConnection): void {
+  connection.settle();
+}

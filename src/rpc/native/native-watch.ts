@@ -1,0 +1,88 @@
+// The events of one watch, for one reader: an async iterator that keeps what has come and not been read, and says when that is
+// too much.
+
+import { Status, StatusError } from "../../base/status.ts";
+import { Wakeup } from "../../base/wakeup.ts";
+import type { Event, WatchEvent } from "../../wire/generated/portal.ts";
+
+export interface NativeWatchParts {
+  /** True: take nothing more from the server; false: go on. */
+  onFull(isFull: boolean): void;
+  cancel(): Promise<void>;
+}
+
+const waitingEventsMax = 10_000;
+
+export class NativeWatch implements AsyncIterableIterator<Event> {
+  readonly #parts: NativeWatchParts;
+  #events: Event[] = [];
+  #at = 0;
+  #isFull = false;
+  #hasEnded = false;
+  #failure: Error | undefined;
+  readonly #news = new Wakeup();
+
+  /** @internal */
+  constructor(parts: NativeWatchParts) {
+    this.#parts = parts;
+  }
+
+  /** @internal From the server. */
+  push(event: WatchEvent): void {
+    if (this.#hasEnded) return;
+    for (const one of event.events) this.#events.push(one);
+    if (event.canceled) {
+      const { compactRevision, cancelReason } = event;
+      const text =
+        compactRevision > 0
+          ? `the revisions before ${compactRevision} are compacted: begin again from there`
+          : cancelReason || "the server has ended the watch";
+      this.end(new StatusError(compactRevision > 0 ? Status.OUT_OF_RANGE : Status.CANCELLED, text));
+    } else if (!this.#isFull && this.#events.length - this.#at > waitingEventsMax) {
+      this.#isFull = true;
+      this.#parts.onFull(true);
+    }
+    this.#news.wake();
+  }
+
+  /** @internal What has come is still read; then the loop ends, or throws. */
+  end(failure: Error | undefined): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.#failure = failure;
+    this.#goOn();
+    this.#news.wake();
+  }
+
+  async next(): Promise<IteratorResult<Event, undefined>> {
+    while (this.#at === this.#events.length) {
+      this.#events = [];
+      this.#at = 0;
+      if (this.#hasEnded) {
+        if (this.#failure === undefined) return { done: true, value: undefined };
+        throw this.#failure;
+      }
+      this.#goOn();
+      await this.#news.wait();
+    }
+    return { done: false, value: this.#events[this.#at++] as Event };
+  }
+
+  async return(): Promise<IteratorResult<Event, undefined>> {
+    this.end(undefined);
+    this.#events = [];
+    this.#at = 0;
+    await this.#parts.cancel();
+    return { done: true, value: undefined };
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  #goOn(): void {
+    if (!this.#isFull) return;
+    this.#isFull = false;
+    this.#parts.onFull(false);
+  }
+}

@@ -1,0 +1,130 @@
+// Whatever the order in which things get done, who sends without ids sees a store that does one thing after the other.
+
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { MessageType } from "../../wire/generated/portal.ts";
+import { HeldFrame, NativeCall } from "./native-call.ts";
+import { OrderedCalls } from "./ordered-calls.ts";
+import { RequestView } from "./request-view.ts";
+
+const { MsgSetReq, MsgGetReq, MsgDeleteReq } = MessageType;
+
+/** A store of one number: a Set counts it up, a Get reads it, a Delete makes it 0. Things end when the test says so. */
+class World {
+  readonly replies: string[] = [];
+  #value = 0;
+  #proposed: NativeCall[] = [];
+  #reading: NativeCall[] = [];
+  #hasRoom = true;
+  readonly #ordered: OrderedCalls;
+
+  constructor(readsAtOnce: boolean) {
+    const owner = {
+      isClosed: true,
+      targetOf: () => new HeldFrame(),
+      onAnswered: (call: NativeCall) => this.#ordered.onAnswered(call),
+    };
+    this.#ordered = new OrderedCalls(1000, {
+      readsAtOnce: () => readsAtOnce,
+      hasRoom: () => this.#hasRoom,
+      begin: (call) => {
+        if (call.type !== MsgGetReq) this.#proposed.push(call);
+        else if (readsAtOnce) this.#read(call);
+        else this.#reading.push(call);
+      },
+      send: (frame) => this.replies.push(Buffer.from(frame).toString()),
+    });
+    this.request = (type) => {
+      const view = new RequestView().read(Buffer.alloc(0), 0, 0);
+      this.#ordered.add(new NativeCall(owner, type, view));
+    };
+  }
+
+  readonly request: (type: number) => void;
+
+  /** Applies the oldest command, as the log has it. */
+  apply(): void {
+    const call = this.#proposed.shift();
+    if (call === undefined) return;
+    this.#value = call.type === MsgDeleteReq ? 0 : this.#value + 1;
+    this.#answer(call, call.type === MsgDeleteReq ? "deleted" : "set");
+  }
+
+  /** A round of reads is confirmed. */
+  confirm(): void {
+    const reading = this.#reading;
+    this.#reading = [];
+    for (const call of reading) this.#read(call);
+  }
+
+  /** The client stops reading, or has read everything. */
+  setRoom(hasRoom: boolean): void {
+    this.#hasRoom = hasRoom;
+    if (hasRoom) this.#ordered.onDrained();
+  }
+
+  get isIdle(): boolean {
+    return this.#proposed.length + this.#reading.length === 0;
+  }
+
+  #read(call: NativeCall): void {
+    this.#answer(call, String(this.#value));
+  }
+
+  /** As a connection does it: at once when it is the call's turn, else kept. */
+  #answer(call: NativeCall, text: string): void {
+    if (this.#ordered.isNext(call)) this.replies.push(text);
+    else {
+      call.held = new HeldFrame();
+      call.held.reserve(text.length);
+      call.held.length = call.held.bytes.write(text);
+    }
+    call.fail(3, "");
+  }
+}
+
+test("replies come in the order of the requests, and each sees all before it and nothing behind it", () => {
+  const step = fc.constantFrom(
+    "set",
+    "get",
+    "get",
+    "delete",
+    "apply",
+    "apply",
+    "confirm",
+    "full",
+    "read",
+  );
+  fc.assert(
+    fc.property(fc.boolean(), fc.array(step, { maxLength: 80 }), (readsAtOnce, steps) => {
+      const world = new World(readsAtOnce);
+      const expected: string[] = [];
+      let value = 0;
+      for (const one of steps) {
+        if (one === "apply") world.apply();
+        else if (one === "confirm") world.confirm();
+        else if (one === "full" || one === "read") world.setRoom(one === "read");
+        else if (one === "set") {
+          value++;
+          expected.push("set");
+          world.request(MsgSetReq);
+        } else if (one === "get") {
+          expected.push(String(value));
+          world.request(MsgGetReq);
+        } else {
+          value = 0;
+          expected.push("deleted");
+          world.request(MsgDeleteReq);
+        }
+        expect(world.replies).toEqual(expected.slice(0, world.replies.length));
+      }
+      world.setRoom(true);
+      while (!world.isIdle) {
+        world.apply();
+        world.confirm();
+      }
+      expect(world.replies).toEqual(expected);
+    }),
+    { numRuns: 1000 },
+  );
+});

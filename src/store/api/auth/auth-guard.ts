@@ -1,0 +1,212 @@
+// Stands before every method: waits for a token that may become known in a moment, and lets in only who may call.
+// What depends on keys is looked at by the service itself (or when its command is applied); which methods do so is
+// written down here, and a method that is not written down can not be registered.
+
+import { statusOfError } from "../../../rpc/grpc/rpc-error.ts";
+import type {
+  MethodInfo,
+  RawStreamCall,
+  RawStreamHandler,
+  RawStreamOpener,
+  RawUnaryCall,
+  RawUnaryHandler,
+  ServerCall,
+  ServerInterceptor,
+} from "../../../rpc/grpc/types.ts";
+import { decodeRequest } from "../../../wire/decode-request.ts";
+import {
+  AlarmRequest_AlarmAction as AlarmAction,
+  AlarmRequest,
+} from "../../../wire/generated/rpc.ts";
+import type { Callers } from "./caller.ts";
+
+/**
+ * "open": for everybody. "service": the service asks who it is. "known": whoever has a valid token or certificate.
+ * "admin": who has the role root. "alarm": to look is for the known, to change for admins.
+ */
+type Rule = "open" | "service" | "known" | "admin" | "alarm";
+
+const rulesByService: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
+  "etcdserverpb.KV": {
+    Range: "service",
+    RangeStream: "service",
+    Put: "service",
+    DeleteRange: "service",
+    Txn: "service",
+    Compact: "admin",
+  },
+  "etcdserverpb.Watch": { Watch: "service" },
+  "etcdserverpb.Lease": {
+    LeaseGrant: "known",
+    LeaseRevoke: "known",
+    LeaseKeepAlive: "service",
+    LeaseTimeToLive: "known",
+    LeaseLeases: "known",
+  },
+  "etcdserverpb.Cluster": {
+    MemberAdd: "service",
+    MemberRemove: "admin",
+    MemberUpdate: "admin",
+    MemberList: "service",
+    MemberPromote: "admin",
+  },
+  "etcdserverpb.Maintenance": {
+    Alarm: "alarm",
+    Status: "known",
+    Defragment: "admin",
+    Hash: "admin",
+    HashKV: "admin",
+    Snapshot: "admin",
+    MoveLeader: "admin",
+    Downgrade: "admin",
+  },
+  "etcdserverpb.Auth": {
+    AuthEnable: "service",
+    AuthDisable: "service",
+    AuthStatus: "service",
+    Authenticate: "open",
+    UserAdd: "service",
+    UserGet: "service",
+    UserList: "service",
+    UserDelete: "service",
+    UserChangePassword: "service",
+    UserGrantRole: "service",
+    UserRevokeRole: "service",
+    RoleAdd: "service",
+    RoleGet: "service",
+    RoleList: "service",
+    RoleDelete: "service",
+    RoleGrantPermission: "service",
+    RoleRevokePermission: "service",
+  },
+  "v3lockpb.Lock": { Lock: "service", Unlock: "service" },
+  "v3electionpb.Election": {
+    Campaign: "service",
+    Proclaim: "service",
+    Leader: "service",
+    Observe: "service",
+    Resign: "service",
+  },
+  "grpc.health.v1.Health": { Check: "open", List: "open", Watch: "open" },
+};
+
+export class AuthGuard implements ServerInterceptor {
+  readonly #callers: Callers;
+
+  constructor(callers: Callers) {
+    this.#callers = callers;
+  }
+
+  readonly wrapUnary = (method: MethodInfo, handler: RawUnaryHandler): RawUnaryHandler => {
+    const rule = ruleOf(method);
+    if (rule === "open") return handler;
+    const callers = this.#callers;
+    const serve: RawUnaryHandler = (call, message, start, end) => {
+      this.#check(rule, call, message, start, end);
+      handler(call, message, start, end);
+    };
+    return (call, message, start, end) => {
+      if (callers.isUndecided(call)) this.#serveLater(call, serve, message, start, end);
+      else if (rule === "service") handler(call, message, start, end);
+      else serve(call, message, start, end);
+    };
+  };
+
+  readonly wrapStream = (method: MethodInfo, opener: RawStreamOpener): RawStreamOpener => {
+    const rule = ruleOf(method);
+    if (rule === "open") return opener;
+    const open: RawStreamOpener = (call) => {
+      this.#check(rule, call, noBytes, 0, 0);
+      return opener(call);
+    };
+    return (call) => {
+      if (!this.#callers.isUndecided(call)) return open(call);
+      return new HeldStream(call, open, this.#callers.whenDecided(call));
+    };
+  };
+
+  #check(rule: Rule, call: ServerCall, message: Buffer, start: number, end: number): void {
+    switch (rule) {
+      case "known":
+        this.#callers.known(call);
+        break;
+      case "admin":
+        this.#callers.admin(call);
+        break;
+      case "alarm":
+        if (isQuestion(message, start, end)) this.#callers.known(call);
+        else this.#callers.admin(call);
+        break;
+      default:
+    }
+  }
+
+  #serveLater(
+    call: RawUnaryCall,
+    serve: RawUnaryHandler,
+    message: Buffer,
+    start: number,
+    end: number,
+  ): void {
+    this.#callers
+      .whenDecided(call)
+      .then(() => {
+        if (!call.cancelled) serve(call, message, start, end);
+      })
+      .catch((error: unknown) => {
+        const status = statusOfError(error);
+        call.fail(status.code, status.message, status.metadata);
+      });
+  }
+}
+
+/** A stream that begins when it is known whose it is. Nothing is read meanwhile. */
+class HeldStream implements RawStreamHandler {
+  #handler: RawStreamHandler | undefined;
+  #isOver = false;
+
+  constructor(call: RawStreamCall, open: RawStreamOpener, decided: Promise<void>) {
+    call.pause();
+    decided
+      .then(() => {
+        if (this.#isOver) return;
+        this.#handler = open(call);
+        call.resume();
+      })
+      .catch((error: unknown) => {
+        const status = statusOfError(error);
+        call.end(status.code, status.message, status.metadata);
+      });
+  }
+
+  onMessage(message: Buffer, start: number, end: number): void {
+    this.#handler?.onMessage(message, start, end);
+  }
+
+  onHalfClose(): void {
+    this.#handler?.onHalfClose();
+  }
+
+  onCancel(): void {
+    this.#isOver = true;
+    this.#handler?.onCancel();
+  }
+
+  onDrain(): void {
+    this.#handler?.onDrain();
+  }
+}
+
+const noBytes = Buffer.alloc(0);
+
+function ruleOf({ path, service, name }: MethodInfo): Rule {
+  const rules = rulesByService[service];
+  const rule = rules && Object.hasOwn(rules, name) ? rules[name] : undefined;
+  if (rule === undefined)
+    throw new Error(`Cannot register ${path}: auth-guard.ts has no rule for it`);
+  return rule;
+}
+
+function isQuestion(message: Buffer, start: number, end: number): boolean {
+  return decodeRequest(AlarmRequest, message, start, end).action === AlarmAction.GET;
+}

@@ -1,0 +1,253 @@
+// The Auth service: users, roles and logins. All of it goes through the log, where it is decided who may; passwords
+// become hashes before, and are compared before. Neither a password nor a token is logged or put into an entry.
+
+import type { Logger } from "../../../base/log.ts";
+import { Status, StatusError } from "../../../base/status.ts";
+import type { CallContext, MessageType, ServiceHandlers } from "../../../rpc/grpc/types.ts";
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import { InternalAuthenticateRequest } from "../../../wire/generated/raft_internal.ts";
+import * as rpc from "../../../wire/generated/rpc.ts";
+import type { AuthInfo } from "../../auth/auth-info.ts";
+import { CommandField, type Replica } from "../../member/replica-types.ts";
+import type { CallerSource } from "./caller.ts";
+import { senderOf } from "./fair-queue.ts";
+import type { PasswordAsker, PasswordWorkers } from "./password-workers.ts";
+import type { RareLog } from "./rare-log.ts";
+import type { TokenKind } from "./token-kind.ts";
+
+type Handlers = ServiceHandlers<typeof rpc.AuthDefinition>;
+
+export type AuthReplica = Pick<Replica, "auth" | "header" | "proposeAsync" | "readIndexAsync">;
+
+export interface AuthServiceOptions {
+  readonly bcryptCost: number;
+}
+
+export interface AuthServiceParts {
+  readonly replica: AuthReplica;
+  readonly callers: CallerSource;
+  readonly passwords: Pick<PasswordWorkers, "hash" | "isMatch">;
+  readonly tokens: Pick<TokenKind, "newSeed" | "issue">;
+  readonly log: Pick<Logger, "warn"> | RareLog;
+}
+
+/** Not one of etcd's known statuses: the text of an error that its server passes on as it is. */
+const noPasswordUser = "auth: authentication failed, password was given for no password user";
+/** In practice the first is enough: it takes a change of users during a login for a second. */
+const attemptsMax = 10;
+
+export class AuthService implements Handlers {
+  readonly #options: AuthServiceOptions;
+  readonly #parts: AuthServiceParts;
+  /** Compared where there is no user, so that the time does not tell. */
+  #hashOfNobody: Promise<string> | undefined;
+
+  constructor(options: AuthServiceOptions, parts: AuthServiceParts) {
+    this.#options = options;
+    this.#parts = parts;
+  }
+
+  readonly authStatus: NonNullable<Handlers["authStatus"]> = async (_request, call) => {
+    const { replica, callers } = this.#parts;
+    callers.of(call);
+    await replica.readIndexAsync();
+    const { enabled, revision: authRevision } = replica.auth;
+    return { header: replica.header(), enabled, authRevision };
+  };
+
+  readonly authenticate: NonNullable<Handlers["authenticate"]> = async (request, call) => {
+    const { replica, log } = this.#parts;
+    await replica.readIndexAsync();
+    try {
+      return await this.#logIn(request, askerOf(call));
+    } catch (error) {
+      if (error instanceof StatusError && error.message !== EtcdErrors.authNotEnabled.message) {
+        log.warn("invalid authentication was requested", { user: request.name, error });
+      }
+      throw error;
+    }
+  };
+
+  readonly authEnable: NonNullable<Handlers["authEnable"]> = (request, call) =>
+    this.#propose("authEnable", rpc.AuthEnableRequest, rpc.AuthEnableResponse, request, call);
+
+  readonly authDisable: NonNullable<Handlers["authDisable"]> = (request, call) =>
+    this.#propose("authDisable", rpc.AuthDisableRequest, rpc.AuthDisableResponse, request, call);
+
+  readonly userAdd: NonNullable<Handlers["userAdd"]> = async (request, call) => {
+    const hashed = request.options?.noPassword ? request : await this.#hashed(request, call);
+    return this.#propose(
+      "authUserAdd",
+      rpc.AuthUserAddRequest,
+      rpc.AuthUserAddResponse,
+      hashed,
+      call,
+    );
+  };
+
+  readonly userChangePassword: NonNullable<Handlers["userChangePassword"]> = async (
+    request,
+    call,
+  ) => {
+    const hashed = request.password === "" ? request : await this.#hashed(request, call);
+    const reply = rpc.AuthUserChangePasswordResponse;
+    return this.#propose(
+      "authUserChangePassword",
+      rpc.AuthUserChangePasswordRequest,
+      reply,
+      hashed,
+      call,
+    );
+  };
+
+  readonly userGet: NonNullable<Handlers["userGet"]> = (request, call) =>
+    this.#propose("authUserGet", rpc.AuthUserGetRequest, rpc.AuthUserGetResponse, request, call);
+
+  readonly userList: NonNullable<Handlers["userList"]> = (request, call) =>
+    this.#propose("authUserList", rpc.AuthUserListRequest, rpc.AuthUserListResponse, request, call);
+
+  readonly userDelete: NonNullable<Handlers["userDelete"]> = (request, call) =>
+    this.#propose(
+      "authUserDelete",
+      rpc.AuthUserDeleteRequest,
+      rpc.AuthUserDeleteResponse,
+      request,
+      call,
+    );
+
+  readonly userGrantRole: NonNullable<Handlers["userGrantRole"]> = (request, call) =>
+    this.#propose(
+      "authUserGrantRole",
+      rpc.AuthUserGrantRoleRequest,
+      rpc.AuthUserGrantRoleResponse,
+      request,
+      call,
+    );
+
+  readonly userRevokeRole: NonNullable<Handlers["userRevokeRole"]> = (request, call) =>
+    this.#propose(
+      "authUserRevokeRole",
+      rpc.AuthUserRevokeRoleRequest,
+      rpc.AuthUserRevokeRoleResponse,
+      request,
+      call,
+    );
+
+  readonly roleAdd: NonNullable<Handlers["roleAdd"]> = (request, call) =>
+    this.#propose("authRoleAdd", rpc.AuthRoleAddRequest, rpc.AuthRoleAddResponse, request, call);
+
+  readonly roleGet: NonNullable<Handlers["roleGet"]> = (request, call) =>
+    this.#propose("authRoleGet", rpc.AuthRoleGetRequest, rpc.AuthRoleGetResponse, request, call);
+
+  readonly roleList: NonNullable<Handlers["roleList"]> = (request, call) =>
+    this.#propose("authRoleList", rpc.AuthRoleListRequest, rpc.AuthRoleListResponse, request, call);
+
+  readonly roleDelete: NonNullable<Handlers["roleDelete"]> = (request, call) =>
+    this.#propose(
+      "authRoleDelete",
+      rpc.AuthRoleDeleteRequest,
+      rpc.AuthRoleDeleteResponse,
+      request,
+      call,
+    );
+
+  readonly roleGrantPermission: NonNullable<Handlers["roleGrantPermission"]> = (request, call) =>
+    this.#propose(
+      "authRoleGrantPermission",
+      rpc.AuthRoleGrantPermissionRequest,
+      rpc.AuthRoleGrantPermissionResponse,
+      request,
+      call,
+    );
+
+  readonly roleRevokePermission: NonNullable<Handlers["roleRevokePermission"]> = (request, call) =>
+    this.#propose(
+      "authRoleRevokePermission",
+      rpc.AuthRoleRevokePermissionRequest,
+      rpc.AuthRoleRevokePermissionResponse,
+      request,
+      call,
+    );
+
+  async #propose<Request, Response>(
+    field: keyof typeof CommandField,
+    requestType: Pick<MessageType<Request>, "encode">,
+    responseType: Pick<MessageType<Response>, "decode">,
+    request: Request,
+    call: CallContext,
+  ): Promise<Response> {
+    const message = requestType.encode(request).finish();
+    const asker = this.#parts.callers.of(call);
+    return responseType.decode(await this.#proposeAs(field, message, asker));
+  }
+
+  #proposeAs(
+    field: keyof typeof CommandField,
+    message: Uint8Array,
+    asker: AuthInfo | undefined,
+  ): Promise<Uint8Array> {
+    return this.#parts.replica.proposeAsync(CommandField[field], message, asker);
+  }
+
+  /** The request with a hash in the place of its password. */
+  async #hashed<Request extends { readonly password: string }>(
+    request: Request,
+    call: CallContext,
+  ): Promise<Request> {
+    // Whoever has no valid token costs no hash.
+    this.#parts.callers.of(call);
+    const { bcryptCost } = this.#options;
+    const hash = await this.#parts.passwords.hash(request.password, bcryptCost, askerOf(call));
+    return { ...request, password: "", hashedPassword: Buffer.from(hash).toString("base64") };
+  }
+
+  /** Again when users or roles were changed meanwhile: the password may have been. */
+  async #logIn(
+    { name, password }: rpc.AuthenticateRequest,
+    asker: PasswordAsker,
+  ): Promise<rpc.AuthenticateResponse> {
+    const { replica, tokens } = this.#parts;
+    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+      const checkedRevision = await this.#checkPassword(name, password, asker);
+      const simpleToken = tokens.newSeed();
+      const entry = InternalAuthenticateRequest.encode({
+        name,
+        password: "",
+        simpleToken,
+      }).finish();
+      const reply = await this.#proposeAs("authenticate", entry, undefined);
+      if (checkedRevision !== replica.auth.revision) continue;
+      const response = rpc.AuthenticateResponse.decode(reply);
+      return { ...response, token: await tokens.issue(name, response.token) };
+    }
+    throw toStatusError(EtcdErrors.authOldRevision);
+  }
+
+  /** The revision at which the password was right; throws when it is not. */
+  async #checkPassword(name: string, password: string, asker: PasswordAsker): Promise<number> {
+    const { auth } = this.#parts.replica;
+    if (!auth.enabled) throw toStatusError(EtcdErrors.authNotEnabled);
+    const user = auth.user(name);
+    if (user?.noPassword) throw new StatusError(Status.UNKNOWN, noPasswordUser);
+    const { revision } = auth;
+    const hash = user?.passwordHash ?? (await this.#nobodysHash(asker));
+    const isRight = await this.#parts.passwords.isMatch(password, hash, asker);
+    if (!isRight || user === undefined) throw toStatusError(EtcdErrors.authFailed);
+    return revision;
+  }
+
+  async #nobodysHash(asker: PasswordAsker): Promise<string> {
+    const { passwords } = this.#parts;
+    this.#hashOfNobody ??= passwords.hash("", this.#options.bcryptCost, { sender: asker.sender });
+    try {
+      return await this.#hashOfNobody;
+    } catch (error) {
+      this.#hashOfNobody = undefined;
+      throw error;
+    }
+  }
+}
+
+function askerOf(call: CallContext): PasswordAsker {
+  return { sender: senderOf(call.peer.address), isWanted: () => !call.cancelled };
+}

@@ -1,0 +1,166 @@
+// Hashes passwords and compares them, with bcrypt, in threads of their own: neither the main loop nor the threads that
+// write the log feel it. A job takes tens of milliseconds by intention, so who asks waits in a fair queue.
+// Passwords and hashes go to the worker and nowhere else.
+
+import { availableParallelism } from "node:os";
+import { Worker } from "node:worker_threads";
+import { Status, StatusError } from "../../../base/status.ts";
+import { installation } from "../../../io/installation.ts";
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import { FairQueue } from "./fair-queue.ts";
+import { VerifiedPasswords } from "./verified-passwords.ts";
+
+/** What bcrypt looks at of a password. */
+const passwordBytesMax = 72;
+const waitingPerSenderMax = 256;
+const waitingMax = 4096;
+const workersMax = 4;
+
+type Question =
+  | { readonly kind: "hash"; readonly password: Uint8Array; readonly cost: number }
+  | { readonly kind: "compare"; readonly password: Uint8Array; readonly hash: string };
+
+interface Answer {
+  readonly result?: string | boolean;
+  readonly error?: string;
+}
+
+export interface PasswordAsker {
+  /** Whose turn it takes; see senderOf. */
+  readonly sender: string;
+  /** False once nobody waits for the answer. */
+  readonly isWanted?: () => boolean;
+}
+
+export class PasswordWorkers {
+  readonly #queue: FairQueue;
+  readonly #idle: BcryptWorker[] = [];
+  readonly #all = new Set<BcryptWorker>();
+  readonly #verified = new VerifiedPasswords();
+  #closed = false;
+
+  constructor() {
+    const atOnce = Math.min(workersMax, Math.max(1, availableParallelism() - 1));
+    this.#queue = new FairQueue({ atOnce, waitingPerSenderMax, waitingMax });
+  }
+
+  /** Rejects as etcd does when the password is too long. */
+  async hash(password: string, cost: number, asker: PasswordAsker): Promise<string> {
+    const bytes = Buffer.from(password);
+    if (bytes.length > passwordBytesMax) {
+      throw new StatusError(Status.UNKNOWN, "bcrypt: password length exceeds 72 bytes");
+    }
+    return String(await this.#ask({ kind: "hash", password: bytes, cost }, asker));
+  }
+
+  /** False also for what is no hash. What was right before is known without asking bcrypt again. */
+  async isMatch(password: string, hash: string, asker: PasswordAsker): Promise<boolean> {
+    if (this.#verified.has(hash, password)) return true;
+    const bytes = Buffer.from(password).subarray(0, passwordBytesMax);
+    const isRight = (await this.#ask({ kind: "compare", password: bytes, hash }, asker)) === true;
+    if (isRight) this.#verified.add(hash, password);
+    return isRight;
+  }
+
+  /** Nothing may be asked afterwards. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    await Promise.all([...this.#all].map((worker) => worker.stop()));
+  }
+
+  #ask(question: Question, asker: PasswordAsker): Promise<string | boolean> {
+    const isWanted = () => !this.#closed && (asker.isWanted?.() ?? true);
+    return this.#queue.run(asker.sender, () => this.#run(question), isWanted);
+  }
+
+  async #run(question: Question): Promise<string | boolean> {
+    const worker = this.#idle.pop() ?? this.#startWorker();
+    const answer = await worker.ask(question);
+    if (worker.isAlive) this.#idle.push(worker);
+    else this.#all.delete(worker);
+    if (answer.result === undefined) {
+      if (this.#closed) throw toStatusError(EtcdErrors.stopped);
+      throw new StatusError(Status.INTERNAL, "the password could not be looked at");
+    }
+    return answer.result;
+  }
+
+  #startWorker(): BcryptWorker {
+    const worker = new BcryptWorker();
+    this.#all.add(worker);
+    return worker;
+  }
+}
+
+/** One thread, one question at a time. */
+class BcryptWorker {
+  isAlive = true;
+  readonly #worker: Worker;
+  #onAnswer: ((answer: Answer) => void) | undefined;
+
+  constructor() {
+    const niceness = availableParallelism() > 1 ? 1 : 5;
+    const library = installation.lendAddon("@node-rs/bcrypt");
+    // As text, since the same code runs from TypeScript and from JavaScript. The thread sees no environment.
+    this.#worker = new Worker(workerCode, {
+      eval: true,
+      env: {},
+      workerData: { library: library.path, niceness },
+    });
+    this.#worker.unref();
+    this.#worker.once("message", library.release).once("exit", library.release);
+    this.#worker.on("message", (answer: Answer) => this.#answer(answer));
+    this.#worker.on("error", () => this.#end());
+    this.#worker.on("exit", () => this.#end());
+  }
+
+  ask(question: Question): Promise<Answer> {
+    return new Promise((resolve) => {
+      if (!this.isAlive) {
+        resolve({});
+        return;
+      }
+      this.#onAnswer = resolve;
+      this.#worker.ref();
+      this.#worker.postMessage(question);
+    });
+  }
+
+  async stop(): Promise<void> {
+    await this.#worker.terminate();
+  }
+
+  #answer(answer: Answer): void {
+    const onAnswer = this.#onAnswer;
+    this.#onAnswer = undefined;
+    this.#worker.unref();
+    onAnswer?.(answer);
+  }
+
+  #end(): void {
+    this.isAlive = false;
+    this.#answer({});
+  }
+}
+
+// On Linux a priority of process 0 is that of the calling thread: this one yields to those that serve. Not by much where
+// they have a core of their own: on a machine that others keep busy, logins would hardly get a turn.
+const workerCode = `
+"use strict";
+const { parentPort, workerData } = require("node:worker_threads");
+const os = require("node:os");
+const bcrypt = require(workerData.library);
+if (process.platform === "linux") {
+  try { os.setPriority(0, workerData.niceness); } catch {}
+}
+parentPort.on("message", (question) => {
+  try {
+    const result = question.kind === "hash"
+      ? bcrypt.hashSync(question.password, question.cost)
+      : bcrypt.verifySync(question.password, question.hash);
+    parentPort.postMessage({ result });
+  } catch {
+    parentPort.postMessage({});
+  }
+});
+`;

@@ -1,0 +1,78 @@
+// Refuses the calls that a member cannot serve in its current state. A learner serves only a few methods. A call
+// with the metadata `hasleader: true` is refused while the member has no leader, and an open stream with that
+// metadata is ended if this lasts. A stopping member refuses new watch and keep-alive streams.
+
+import { repeat } from "../../base/repeat.ts";
+import type { Clock, Timer } from "../../io/clock.ts";
+import { ServerCallBase } from "../../rpc/grpc/server/server-call.ts";
+import type { CallObserver, ServerCall, ServerInterceptor } from "../../rpc/grpc/types.ts";
+import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
+import type { Replica } from "../member/replica-types.ts";
+
+export interface ClusterGuardParts {
+  readonly clock: Clock;
+  readonly electionTimeoutMs: number;
+  readonly replica: () => Pick<Replica, "isLearner" | "leaderlessSinceMs">;
+}
+
+/** What a learner answers all the same. Range looks at each request: serializable ones are served. */
+const learnerMethods: ReadonlySet<string> = new Set([
+  "/etcdserverpb.Maintenance/Status",
+  "/etcdserverpb.Maintenance/Snapshot",
+  "/etcdserverpb.KV/Range",
+]);
+
+/**
+ * Streams are costly to reopen, so they outlive a short time without a leader. etcd checks once per election timeout
+ * and ends them at the third failed check in a row, which comes at least two timeouts after the loss.
+ */
+const electionsToWait = 2;
+
+export class ClusterGuard implements ServerInterceptor {
+  readonly #parts: ClusterGuardParts;
+  /** Open streams that want a leader. */
+  readonly #streams = new Set<ServerCallBase>();
+  readonly #timer: Timer;
+  #isClosed = false;
+
+  constructor(parts: ClusterGuardParts) {
+    this.#parts = parts;
+    const { clock, electionTimeoutMs } = parts;
+    this.#timer = repeat(clock, electionTimeoutMs, () => this.#cutOff());
+  }
+
+  readonly begin = (call: ServerCall): CallObserver | undefined => {
+    const { isLearner, leaderlessSinceMs } = this.#parts.replica();
+    if (isLearner && !learnerMethods.has(call.method.path)) {
+      throw toStatusError(EtcdErrors.notSupportedForLearner);
+    }
+    const isUnary = call.method.kind === "unary";
+    // Metadata are read only where they matter: most calls are unary and there is a leader.
+    if (isUnary && leaderlessSinceMs === undefined) return undefined;
+    // A client may reopen a stream before it reads the GOAWAY. That stream would delay the stop until it is cut.
+    if (this.#isClosed && call.method.kind === "bidi") throw toStatusError(EtcdErrors.stopped);
+    if (call.metadata.get("hasleader") !== "true") return undefined;
+    if (leaderlessSinceMs !== undefined) throw toStatusError(EtcdErrors.noLeader);
+    return this.#watch(call);
+  };
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer.cancel();
+  }
+
+  #watch(call: ServerCall): CallObserver | undefined {
+    if (!(call instanceof ServerCallBase)) return undefined;
+    this.#streams.add(call);
+    return { onEnd: () => this.#streams.delete(call) };
+  }
+
+  #cutOff(): void {
+    const { clock, electionTimeoutMs, replica } = this.#parts;
+    const sinceMs = replica().leaderlessSinceMs;
+    if (sinceMs === undefined || clock.now() - sinceMs < electionsToWait * electionTimeoutMs)
+      return;
+    const { code, message } = EtcdErrors.noLeader;
+    for (const call of this.#streams) call.failCall(code, message);
+  }
+}

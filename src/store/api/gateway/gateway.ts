@@ -1,0 +1,115 @@
+// The JSON gateway: every gRPC call as a POST under /v3/, with etcd's paths, spelling and errors. It knows no
+// service: a request becomes the bytes of the call's message, goes through the same door as gRPC's own calls, and
+// what comes back becomes JSON. Bodies are bounded by the listener, replies by how fast they are read.
+
+import { Status, StatusError } from "../../../base/status.ts";
+import { finish, type Steps } from "../../../base/steps.ts";
+import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
+import type { HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
+import { metadataOf } from "./gateway-metadata.ts";
+import { sendStatus } from "./gateway-status.ts";
+import { JsonReply, Replies } from "./json-reply.ts";
+import { JsonRequests } from "./json-requests.ts";
+import { JsonError, stepBytes } from "./json-scan.ts";
+import { LocalCall, LocalSession } from "./local-call.ts";
+import { type Route, routes } from "./routes.ts";
+
+type Headers = Readonly<Record<string, string>>;
+
+const prefix = "/v3/";
+/** The prefix of etcd 3.3. */
+const olderPrefix = "/v3beta/";
+/** What no body at all means. */
+const withoutFields = Buffer.alloc(0);
+const messagesPerStep = 64;
+/** With more of its answers unread, a stream's further requests wait. */
+const unreadBytesMax = 1 << 20;
+
+export class Gateway {
+  readonly #server: Pick<GrpcServer, "onStream">;
+  readonly #replies = new Replies();
+
+  constructor(server: Pick<GrpcServer, "onStream">) {
+    this.#server = server;
+  }
+
+  /** Whether a path belongs to the gateway. */
+  static owns(path: string): boolean {
+    return path.startsWith(prefix) || path.startsWith(olderPrefix);
+  }
+
+  /** Answers one request, and resolves when its body is needed no more. `common` goes with every reply. */
+  async handle(
+    path: string,
+    request: HttpRequest,
+    reply: HttpReply,
+    common: Headers,
+  ): Promise<void> {
+    const known = path.startsWith(olderPrefix) ? prefix + path.slice(olderPrefix.length) : path;
+    const route = routes.get(known);
+    if (route === undefined) return sendStatus(reply, common, Status.NOT_FOUND, "Not Found");
+    if (request.method !== "POST" || isOverridden(request)) {
+      return sendStatus(reply, common, Status.UNIMPLEMENTED, "Method Not Allowed");
+    }
+    try {
+      const metadata = metadataOf(request.headers);
+      const requests = new JsonRequests(route.request, request.body);
+      const isLong = request.body.length > stepBytes;
+      const first = isLong
+        ? await this.#replies.turns.run(requests.next())
+        : finish(requests.next());
+      if (isLong && request.signal.aborted) return;
+      const answer = new JsonReply(route, reply, common, this.#replies);
+      const call = this.#begin(route, metadata, request, answer);
+      reply.onGone = () => {
+        answer.abandon();
+        call.cancel("the client has gone");
+      };
+      // What stands behind the first value is passed over.
+      if (!route.streamsIn) return call.write(first ?? withoutFields, true);
+      if (first !== undefined) call.write(first, false);
+      const rest = writeRest(requests, call);
+      if (!isLong) return finish(rest);
+      while (!(await this.#replies.turns.call(() => rest.next())).done) {
+        if (call.bufferedBytes > unreadBytesMax) await answer.written;
+      }
+    } catch (error) {
+      if (error instanceof StatusError) return sendStatus(reply, common, error.code, error.message);
+      if (!(error instanceof JsonError)) throw error;
+      const lead = route.streamsIn ? "Failed to decode request: " : "";
+      sendStatus(reply, common, Status.INVALID_ARGUMENT, lead + error.message);
+    }
+  }
+
+  #begin(route: Route, metadata: string[], request: HttpRequest, answer: JsonReply): LocalCall {
+    const { remoteAddress, secure } = request;
+    const session = new LocalSession(remoteAddress, secure, undefined, this.#replies);
+    const call = new LocalCall(this.#server, { path: route.method, metadata, session }, answer);
+    answer.onBuffered = (bytes) => {
+      call.bufferedBytes = bytes;
+    };
+    return call;
+  }
+}
+
+/** A broken message ends the list. */
+function* writeRest(requests: JsonRequests, call: LocalCall): Steps {
+  try {
+    for (let count = 1; !call.ended; count++) {
+      const message = yield* requests.next();
+      if (message === undefined) break;
+      call.write(message, false);
+      if (count % messagesPerStep === 0 || message.length > stepBytes / messagesPerStep) yield;
+    }
+  } catch (error) {
+    if (!(error instanceof JsonError)) throw error;
+  }
+  call.halfClose();
+}
+
+/** Forms may name another method; none but POST leads anywhere. */
+function isOverridden({ headers }: HttpRequest): boolean {
+  const override = headers["x-http-method-override"];
+  const isForm = headers["content-type"] === "application/x-www-form-urlencoded";
+  return isForm && override !== undefined && override !== "" && override.toUpperCase() !== "POST";
+}

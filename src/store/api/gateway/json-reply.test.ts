@@ -1,0 +1,118 @@
+import fc from "fast-check";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { Status } from "../../../base/status.ts";
+import type { HttpReply } from "../../../rpc/http2/http-handler.ts";
+import { TxnResponse } from "../../../wire/generated/rpc.ts";
+import { JsonReply, Replies } from "./json-reply.ts";
+import { JsonRequests } from "./json-requests.ts";
+import { stepBytes } from "./json-scan.ts";
+import { JsonStream, pieceBytes } from "./json-stream.ts";
+import { jsonOfMessage } from "./message-to-json.ts";
+import { type Route, routes } from "./routes.ts";
+
+const route = routes.get("/v3/kv/txn") as Route;
+
+/** A range for each list, with values of these sizes. */
+function responseOf(sizes: number[][]): Buffer {
+  const responses = sizes.map((list) => {
+    const kvs = list.map((size) => ({ value: Buffer.alloc(size, size), lease: BigInt(-size) }));
+    return { response: { $case: "responseRange" as const, value: { kvs, count: kvs.length } } };
+  });
+  return Buffer.from(TxnResponse.encode(TxnResponse.fromPartial({ responses })).finish());
+}
+
+const long = responseOf([Array(5000).fill(200)]);
+
+/** A long reply to a reader that takes nothing until told. */
+function slowReader(all: Replies) {
+  const sent: (string | number)[] = [];
+  let read = () => {};
+  const reading = new Promise<void>((resolve) => {
+    read = resolve;
+  });
+  const reply: HttpReply = {
+    send: () => sent.push("cut"),
+    head: () => {},
+    write: (chunk) => {
+      sent.push(chunk.length);
+      return reading;
+    },
+    end: () => sent.push("end"),
+  };
+  const answer = new JsonReply(route, reply, {}, all);
+  answer.onMessage(long, 0, long.length);
+  return { answer, sent, read };
+}
+
+test("however the bytes arrive, the text is that of the whole messages", () => {
+  const list = fc.array(fc.oneof(fc.nat(3), fc.nat(2 * pieceBytes)), { maxLength: 4 });
+  const cuts = fc.infiniteStream(fc.oneof(fc.nat(9), fc.nat(pieceBytes)));
+  const holds = fc.property(fc.array(list, { maxLength: 3 }), cuts, (sizes, lengths) => {
+    const message = responseOf(sizes);
+    const header = Buffer.alloc(5);
+    header.writeUInt32BE(message.length, 1);
+    const bytes = Buffer.concat([header, message, header, message]);
+    const stream = new JsonStream(route.response, ["<", ">"]);
+    let text = "";
+    for (let at = 0, end = 0; at < bytes.length; at = end) {
+      end = Math.min(bytes.length, at + lengths.next().value);
+      stream.add(bytes, at, end);
+      for (let piece = stream.next(); piece !== ""; piece = stream.next()) text += piece;
+    }
+    return text === `<${jsonOfMessage(route.response, message, 0, message.length)}>`.repeat(2);
+  });
+  fc.assert(holds, { seed: 1 });
+});
+
+test("a long reply is made in small pieces as it is read, and counts until then", async () => {
+  const all = new Replies();
+  const { answer, sent, read } = slowReader(all);
+  answer.onEnd(Status.OK, "");
+  await expect.poll(() => sent.length).toBe(1);
+  expect(all.unreadBytes).toBeGreaterThan(long.length);
+  read();
+  await expect.poll(() => sent.at(-1)).toBe("end");
+  expect(Math.max(...(sent.slice(0, -1) as number[]))).toBeLessThan(2 * pieceBytes);
+  expect(all.unreadBytes).toBe(0);
+});
+
+test("a call that fails half way is cut off, not ended", async () => {
+  const { answer, sent, read } = slowReader(new Replies());
+  answer.onEnd(Status.OUT_OF_RANGE, "compacted");
+  read();
+  await answer.written;
+  expect(sent).toEqual(["cut"]);
+});
+
+test("too much that is unread closes the door, and who reads nothing is cut off", async () => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const all = new Replies();
+  const readers = Array.from({ length: 300 }, () => slowReader(all));
+  expect(all.isFull).toBe(true);
+  vi.advanceTimersByTime(60_000);
+  expect(readers.every(({ sent }) => sent.at(-1) === "cut")).toBe(true);
+  await Promise.all(readers.map(({ answer }) => answer.written));
+  expect(all.unreadBytes).toBe(0);
+});
+
+test.each(["success", "unknown"])("a long list in the field %s is read in steps", (name) => {
+  const body = Buffer.from(JSON.stringify({ [name]: Array(60_000).fill({}) }));
+  const steps = [...new JsonRequests(route.request, body).next()];
+  // Once to find its end, once to read it.
+  expect(steps.length).toBeGreaterThanOrEqual(2 * Math.floor(body.length / stepBytes));
+});
+
+test("a stream that ends in the middle of a message is cut off, so that half a line is never ended", async () => {
+  const calls: string[] = [];
+  const reply: HttpReply = {
+    send: () => calls.push("cut"),
+    head: () => {},
+    write: async () => {},
+    end: () => calls.push("end"),
+  };
+  const answer = new JsonReply(routes.get("/v3/watch") as Route, reply, {}, new Replies());
+  answer.onFrames(Buffer.from([0, 0, 0, 1, 0]), 0, 5);
+  answer.onEnd(Status.INTERNAL, "the call was reset");
+  await expect.poll(() => calls).toEqual(["cut"]);
+});

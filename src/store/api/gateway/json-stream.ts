@@ -1,0 +1,121 @@
+// JSON of framed messages while their bytes arrive, a bounded piece at a time. Only a single value is ever needed whole,
+// so a list of any length takes neither memory nor a long turn of the main thread.
+
+import { FieldReader, WireType } from "../../../base/varint.ts";
+import { frameHeaderBytes } from "../../../rpc/grpc/message-reader.ts";
+import { type MessageTable, messageTable } from "./message-table.ts";
+import { JsonObject } from "./message-to-json.ts";
+
+/** Of protobuf; about a millisecond's work where the fields are small. */
+export const pieceBytes = 32 * 1024;
+/** A tag and a number. */
+const fieldHeadBytesMax = 15;
+
+interface OpenMessage {
+  readonly object: JsonObject;
+  leftBytes: number;
+}
+
+export class JsonStream {
+  readonly #table: MessageTable;
+  readonly #around: readonly [before: string, after: string];
+  /** From the outside in. */
+  readonly #open: OpenMessage[] = [];
+  readonly #later: Uint8Array[] = [];
+  #source: Buffer = Buffer.alloc(0);
+  #at = 0;
+  #waitingBytes = 0;
+
+  /** `around`: what stands on both sides of each message. */
+  constructor(table: MessageTable, around: readonly [before: string, after: string]) {
+    this.#table = table;
+    this.#around = around;
+  }
+
+  get waitingBytes(): number {
+    return this.#waitingBytes;
+  }
+
+  get isMidMessage(): boolean {
+    return this.#open.length > 0;
+  }
+
+  /** The bytes must not change afterwards. */
+  add(source: Uint8Array, start: number, end: number): void {
+    for (let at = start; at < end; at += pieceBytes) {
+      this.#later.push(source.subarray(at, Math.min(end, at + pieceBytes)));
+    }
+    this.#waitingBytes += end - start;
+  }
+
+  /** The next piece of text; "" when more bytes are needed. */
+  next(): string {
+    const enough = this.#waitingBytes - pieceBytes;
+    let text = "";
+    while (this.#waitingBytes > enough || text === "") {
+      const part = this.#step();
+      if (part === undefined) break;
+      text += part;
+    }
+    return text;
+  }
+
+  #step(): string | undefined {
+    const message = this.#open.at(-1);
+    if (message === undefined) {
+      if (!this.#has(frameHeaderBytes)) return undefined;
+      const length = this.#source.readUInt32BE(this.#at + 1);
+      return this.#around[0] + this.#enter(this.#table, frameHeaderBytes, length);
+    }
+    if (message.leftBytes > 0) return this.#field(message);
+    this.#open.pop();
+    return message.object.end() + (this.#open.length === 0 ? this.#around[1] : "");
+  }
+
+  #field(message: OpenMessage): string | undefined {
+    if (!this.#has(Math.min(message.leftBytes, fieldHeadBytesMax))) return undefined;
+    const { object } = message;
+    const start = this.#at;
+    // The reader looks at no more than the field's head, so the message's end may lie beyond what has come.
+    const reader = new FieldReader(this.#source, start, start + message.leftBytes);
+    reader.next();
+    const size = reader.position - start;
+    const field = object.table.byNumber[reader.field];
+    if (size > pieceBytes && field?.kind === "message" && reader.wireType === WireType.bytes) {
+      message.leftBytes -= size;
+      const head = reader.valueStart - start;
+      return object.lead(field) + this.#enter(messageTable(field.messageName), head, size - head);
+    }
+    if (!this.#has(size)) return undefined;
+    reader.reset(this.#source, this.#at, this.#at + size).next();
+    message.leftBytes -= size;
+    this.#pass(size);
+    return object.field(this.#source, reader);
+  }
+
+  #enter(table: MessageTable, headBytes: number, leftBytes: number): string {
+    this.#pass(headBytes);
+    this.#open.push({ object: new JsonObject(table), leftBytes });
+    return "{";
+  }
+
+  #pass(bytes: number): void {
+    this.#at += bytes;
+    this.#waitingBytes -= bytes;
+  }
+
+  /** Whether so many bytes have come; then they lie in one piece in the source. */
+  #has(bytes: number): boolean {
+    let length = this.#source.length - this.#at;
+    if (length >= bytes) return true;
+    if (this.#waitingBytes < bytes) return false;
+    let count = 0;
+    while (length < bytes) length += (this.#later[count++] as Uint8Array).length;
+    this.#source = Buffer.concat([
+      this.#source.subarray(this.#at),
+      ...this.#later.splice(0, count),
+    ]);
+    this.#at = 0;
+    return true;
+  }
+}

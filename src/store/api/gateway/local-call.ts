@@ -1,0 +1,257 @@
+// Calls a registered method from within the process, as if it had come over a connection of its own: the same
+// interceptors, deadlines, limits, metadata and counters. It is an HTTP/2 stream without HTTP/2: what the server
+// writes to it is taken apart and handed over at once.
+
+import type { PeerCertificate } from "node:tls";
+import { ByteBudget } from "../../../base/byte-budget.ts";
+import { Status, type StatusCode } from "../../../base/status.ts";
+import { causeTrailer } from "../../../rpc/grpc/failure-cause.ts";
+import {
+  frameHeaderBytes,
+  MessageReader,
+  writeFrameHeader,
+} from "../../../rpc/grpc/message-reader.ts";
+import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
+import { decodeStatusMessage, parseStatusCode } from "../../../rpc/grpc/status-text.ts";
+import { ignoringReceiver } from "../../../rpc/http2/stream.ts";
+import {
+  ErrorCode,
+  type HeaderList,
+  type Http2Session,
+  type Http2Stream,
+  type PreparedHeaders,
+  type StreamReceiver,
+} from "../../../rpc/http2/types.ts";
+
+export interface LocalCallOptions {
+  /** "/package.Service/Method". */
+  readonly path: string;
+  /** name, value, name, value ... in lower case; with `grpc-timeout` for a deadline. */
+  readonly metadata: HeaderList;
+  /** On whose behalf. All calls of one session count as one connection. */
+  readonly session: LocalSession;
+}
+
+/** Everything comes synchronously while the service writes; `onEnd` once and last. */
+export interface LocalCallListener {
+  /** Response headers, before the first message. */
+  onHeaders?(headers: HeaderList): void;
+  /** source[start, end) is only valid during the call. */
+  onMessage(source: Buffer, start: number, end: number): void;
+  /** Who has this gets what the service frames by itself as it comes, and may keep all bytes. */
+  onFrames?(source: Uint8Array, start: number, end: number): void;
+  onEnd(code: StatusCode, message: string, cause?: string): void;
+}
+
+/** What a service sees of whoever calls. */
+export class LocalSession implements Http2Session {
+  readonly isServer = true;
+  readonly remoteAddress: string;
+  readonly localAddress = "local:";
+  readonly secure: boolean;
+  context: unknown = undefined;
+  readonly activeStreams = 0;
+  readonly streamsStarted = 0;
+  readonly streamsSucceeded = 0;
+  lastStreamMs = 0;
+  messagesSent = 0;
+  messagesReceived = 0;
+  readonly bufferedBytes = 0;
+  readonly keepsOutput: boolean;
+  readonly lastReceivedMs = 0;
+  readonly framesSent = 0;
+  readonly closed = false;
+  readonly peerHeaderListBytesMax = Number.POSITIVE_INFINITY;
+  readonly draining = false;
+  readonly whenClosed: Promise<void> = new Promise(() => {});
+
+  readonly #certificate: PeerCertificate | undefined;
+  readonly #replies: { readonly isFull: boolean } | undefined;
+
+  /** `replies`: what has been answered and not read yet; while it is full, calls are refused. */
+  constructor(
+    remoteAddress: string,
+    secure: boolean,
+    certificate?: PeerCertificate,
+    replies?: { readonly isFull: boolean; readonly arePaced?: boolean },
+  ) {
+    this.remoteAddress = remoteAddress;
+    this.secure = secure;
+    this.#certificate = certificate;
+    this.#replies = replies;
+    this.keepsOutput = replies?.arePaced !== true;
+  }
+
+  get overLimit(): boolean {
+    return this.#replies?.isFull ?? false;
+  }
+
+  /** None for the gateway: as in etcd, who comes that way is not known by a certificate. */
+  peerCertificate(): PeerCertificate | undefined {
+    return this.#certificate;
+  }
+
+  ping(): Promise<number> {
+    return Promise.resolve(0);
+  }
+
+  shutdown(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  goAway(): void {}
+
+  destroy(): void {}
+}
+
+/** Messages of our own services are as long as they are; each is held once. */
+const replyBytesMax = 0x7fffffff;
+
+export class LocalCall implements Http2Stream {
+  readonly id = 1;
+  readonly session: LocalSession;
+  receiver: StreamReceiver;
+  context: unknown = undefined;
+  /** Told once, after the listener, however the call ends. */
+  whenEnded: (() => void) | undefined = undefined;
+  readonly #listener: LocalCallListener;
+  /** Only for output that comes as raw bytes; made when first needed. */
+  #reader: MessageReader | undefined;
+  #inputEnded = false;
+  #ended = false;
+  #bufferedBytes = 0;
+
+  /** Begins the call. Unknown paths and refusals end it within the constructor. */
+  constructor(
+    server: Pick<GrpcServer, "onStream">,
+    options: LocalCallOptions,
+    listener: LocalCallListener,
+  ) {
+    this.session = options.session;
+    this.#listener = listener;
+    this.receiver = ignoringReceiver;
+    const headers = [":method", "POST", ":path", options.path, "content-type", "application/grpc"];
+    for (const part of options.metadata) headers.push(part);
+    this.receiver = server.onStream(this, headers, false);
+  }
+
+  get writeEnded(): boolean {
+    return this.#ended;
+  }
+
+  /** What the listener has taken and not yet got rid of. */
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
+  }
+
+  /** The listener's own count of what waits; going down to nothing lets the service write on. */
+  set bufferedBytes(bytes: number) {
+    const before = this.#bufferedBytes;
+    this.#bufferedBytes = bytes;
+    if (bytes === 0 && before > 0 && !this.#ended) this.receiver.onWritable();
+  }
+
+  get ended(): boolean {
+    return this.#ended;
+  }
+
+  /** Sends one message; with `last` nothing follows. */
+  write(message: Uint8Array, last: boolean): void {
+    if (this.#inputEnded || this.#ended) return;
+    this.#inputEnded = last;
+    const frame = Buffer.allocUnsafe(frameHeaderBytes + message.length);
+    writeFrameHeader(frame, false, message.length);
+    frame.set(message, frameHeaderBytes);
+    this.receiver.onData(frame, 0, frame.length, last);
+  }
+
+  halfClose(): void {
+    if (this.#inputEnded || this.#ended) return;
+    this.#inputEnded = true;
+    this.receiver.onData(noBytes, 0, 0, true);
+  }
+
+  /** Ends the call for both sides; the listener hears nothing more. */
+  cancel(reason: string): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    this.#reader?.release();
+    this.receiver.onReset(ErrorCode.CANCEL, reason);
+    this.whenEnded?.();
+  }
+
+  sendHeaders(headers: HeaderList | PreparedHeaders, endStream: boolean): void {
+    if (this.#ended) return;
+    const list = listOf(headers);
+    if (endStream) this.#end(list);
+    else this.#listener.onHeaders?.(list);
+  }
+
+  sendData(source: Uint8Array, start: number, end: number): void {
+    if (this.#ended) return;
+    if (this.#listener.onFrames) return this.#listener.onFrames(source, start, end);
+    this.#reader ??= new MessageReader(replyBytesMax, new ByteBudget(replyBytesMax));
+    const reader = this.#reader;
+    reader.push(bufferOf(source), start, end);
+    while (!this.#ended && reader.next()) {
+      this.#listener.onMessage(reader.message, reader.start, reader.end);
+    }
+  }
+
+  sendMessage(source: Uint8Array, start: number, end: number): void {
+    if (!this.#ended) this.#listener.onMessage(bufferOf(source), start, end);
+  }
+
+  sendUnary(
+    headers: PreparedHeaders,
+    source: Uint8Array,
+    start: number,
+    end: number,
+    trailers: PreparedHeaders,
+  ): void {
+    this.sendHeaders(headers, false);
+    this.sendMessage(source, start, end);
+    this.sendTrailers(trailers);
+  }
+
+  sendTrailers(headers: HeaderList | PreparedHeaders): void {
+    if (!this.#ended) this.#end(listOf(headers));
+  }
+
+  reset(): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    this.#listener.onEnd(Status.INTERNAL, "the call was reset");
+    this.whenEnded?.();
+  }
+
+  consume(): void {}
+
+  #end(trailers: HeaderList): void {
+    this.#ended = true;
+    this.#reader?.release();
+    let code: StatusCode = Status.UNKNOWN;
+    let message = "";
+    let cause: string | undefined;
+    for (let i = 0; i + 1 < trailers.length; i += 2) {
+      const value = trailers[i + 1] as string;
+      if (trailers[i] === "grpc-status") code = parseStatusCode(value);
+      else if (trailers[i] === "grpc-message") message = decodeStatusMessage(value);
+      else if (trailers[i] === causeTrailer) cause = value;
+    }
+    this.#listener.onEnd(code, message, cause);
+    this.whenEnded?.();
+  }
+}
+
+const noBytes = Buffer.alloc(0);
+
+function listOf(headers: HeaderList | PreparedHeaders): HeaderList {
+  return "list" in headers ? headers.list : headers;
+}
+
+function bufferOf(source: Uint8Array): Buffer {
+  return Buffer.isBuffer(source)
+    ? source
+    : Buffer.from(source.buffer, source.byteOffset, source.byteLength);
+}

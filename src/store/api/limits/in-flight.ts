@@ -1,0 +1,138 @@
+// Limits on what is under way: calls and the bytes of their requests, and watchers, of each client and of all. Counting is
+// a few additions per call; a limit of 0 is none. A client is everybody behind one address (see client-of.ts).
+
+import type { CallAccount, CallAdmission } from "../../../rpc/grpc/types.ts";
+import type { Http2Session } from "../../../rpc/http2/types.ts";
+import { tooMuch } from "../../../wire/errors.ts";
+import { clientOf } from "./client-of.ts";
+
+export interface InFlightLimits {
+  readonly calls: number;
+  readonly clientCalls: number;
+  readonly bytes: number;
+  readonly clientBytes: number;
+  readonly watchers: number;
+  readonly clientWatchers: number;
+}
+
+/** Accounts kept for clients that have nothing under way, so that coming and going costs nothing. */
+const idleAccountsMax = 10_000;
+
+export class InFlight implements CallAdmission {
+  readonly limits: InFlightLimits;
+  calls = 0;
+  bytes = 0;
+  watchers = 0;
+  /** How often a limit refused something. */
+  refusals = 0;
+  readonly #accounts = new Map<string, ClientAccount>();
+  #accountsMax = idleAccountsMax;
+
+  constructor(limits: InFlightLimits) {
+    const orNone = (limit: number): number => (limit > 0 ? limit : Number.POSITIVE_INFINITY);
+    this.limits = {
+      calls: orNone(limits.calls),
+      clientCalls: orNone(limits.clientCalls),
+      bytes: orNone(limits.bytes),
+      clientBytes: orNone(limits.clientBytes),
+      watchers: orNone(limits.watchers),
+      clientWatchers: orNone(limits.clientWatchers),
+    };
+  }
+
+  accountOf(session: Pick<Http2Session, "remoteAddress">): ClientAccount {
+    const client = clientOf(session.remoteAddress);
+    let account = this.#accounts.get(client);
+    if (account === undefined) {
+      if (this.#accounts.size >= this.#accountsMax) this.#forgetIdle();
+      account = new ClientAccount(this);
+      this.#accounts.set(client, account);
+    }
+    return account;
+  }
+
+  #forgetIdle(): void {
+    for (const [client, account] of this.#accounts) {
+      if (account.isIdle) this.#accounts.delete(client);
+    }
+    this.#accountsMax = Math.max(idleAccountsMax, 2 * this.#accounts.size);
+  }
+}
+
+/** What one client has under way. */
+export class ClientAccount implements CallAccount {
+  readonly #all: InFlight;
+  #calls = 0;
+  #bytes = 0;
+  #watchers = 0;
+
+  constructor(all: InFlight) {
+    this.#all = all;
+  }
+
+  get isIdle(): boolean {
+    return this.#calls === 0 && this.#watchers === 0;
+  }
+
+  enter(): string | undefined {
+    const all = this.#all;
+    const { limits } = all;
+    if (this.#calls >= limits.clientCalls) {
+      return this.#refuse(`this client has ${this.#calls} calls under way`, "--limit-client-calls");
+    }
+    if (all.calls >= limits.calls) {
+      return this.#refuse(`${all.calls} calls are under way`, "--limit-calls");
+    }
+    this.#calls++;
+    all.calls++;
+    return undefined;
+  }
+
+  receive(bytes: number): string | undefined {
+    const all = this.#all;
+    const { limits } = all;
+    if (this.#bytes + bytes > limits.clientBytes) {
+      const what = `this client has ${this.#bytes} bytes of requests under way`;
+      return this.#refuse(what, "--limit-client-bytes");
+    }
+    if (all.bytes + bytes > limits.bytes) {
+      return this.#refuse(`${all.bytes} bytes of requests are under way`, "--limit-bytes");
+    }
+    this.#bytes += bytes;
+    all.bytes += bytes;
+    return undefined;
+  }
+
+  leave(bytes: number): void {
+    this.#calls--;
+    this.#bytes -= bytes;
+    const all = this.#all;
+    all.calls--;
+    all.bytes -= bytes;
+  }
+
+  addWatcher(): string | undefined {
+    const all = this.#all;
+    const { limits } = all;
+    if (this.#watchers >= limits.clientWatchers) {
+      const what = `this client has ${this.#watchers} watchers`;
+      return this.#refuse(what, "--limit-client-watchers");
+    }
+    if (all.watchers >= limits.watchers) {
+      return this.#refuse(`there are ${all.watchers} watchers`, "--limit-watchers");
+    }
+    this.#watchers++;
+    all.watchers++;
+    return undefined;
+  }
+
+  removeWatchers(count: number): void {
+    this.#watchers -= count;
+    this.#all.watchers -= count;
+  }
+
+  #refuse(what: string, flag: string): string {
+    this.#all.refusals++;
+    return tooMuch(what, flag).message;
+  }
+}

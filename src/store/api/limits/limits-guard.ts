@@ -1,0 +1,145 @@
+// Applies the rates and key quotas of the limits file to KV calls before their handlers run. A quota is checked against
+// the keys that exist when a call arrives, so writes that are in flight at that moment can exceed it.
+
+import type { LimitRules, QuotaRule } from "../../../base/limit-rules.ts";
+import type {
+  MethodInfo,
+  RawStreamOpener,
+  RawUnaryHandler,
+  ServerCall,
+  ServerInterceptor,
+} from "../../../rpc/grpc/types.ts";
+import { decodeRequest } from "../../../wire/decode-request.ts";
+import { type EtcdError, tooMuch } from "../../../wire/errors.ts";
+import { DeleteRangeRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
+import { PutView, RangeView } from "../../../wire/kv-requests.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { CallerSource } from "../auth/caller.ts";
+import { clientOf } from "./client-of.ts";
+import { type KeyUses, touches, usesOfDelete, usesOfTxn, worstCaseCount } from "./key-uses.ts";
+import { RateLimits } from "./rate-limits.ts";
+
+export interface LimitsGuardParts {
+  readonly callers: CallerSource;
+  readonly store: () => Pick<Store, "range" | "getCurrent">;
+  /** Milliseconds. */
+  readonly now: () => number;
+}
+
+const service = "/etcdserverpb.KV/";
+
+export class LimitsGuard implements ServerInterceptor {
+  readonly #parts: LimitsGuardParts;
+  readonly #put = new PutView();
+  readonly #range = new RangeView();
+  #rates: RateLimits;
+  #quotas: readonly QuotaRule[];
+
+  constructor(rules: LimitRules, parts: LimitsGuardParts) {
+    this.#parts = parts;
+    this.#rates = new RateLimits(rules.rates);
+    this.#quotas = rules.quotas;
+  }
+
+  /** Replaces the rules. Every token bucket starts full again. */
+  setRules(rules: LimitRules): void {
+    this.#rates = new RateLimits(rules.rates);
+    this.#quotas = rules.quotas;
+  }
+
+  readonly wrapUnary = (method: MethodInfo, handler: RawUnaryHandler): RawUnaryHandler => {
+    const read = method.path.startsWith(service) ? this.#reader(method.name) : undefined;
+    if (read === undefined) return handler;
+    return (call, message, start, end) => {
+      const refusal = this.check(call, read(message, start, end));
+      if (refusal === undefined) handler(call, message, start, end);
+      else call.fail(refusal.code, refusal.message);
+    };
+  };
+
+  readonly wrapStream = (method: MethodInfo, opener: RawStreamOpener): RawStreamOpener => {
+    const read = method.path === `${service}RangeStream` ? this.#reader("Range") : undefined;
+    if (read === undefined) return opener;
+    return (call) => {
+      const handler = opener(call);
+      return {
+        onMessage: (message, start, end) => {
+          const refusal = this.check(call, read(message, start, end));
+          if (refusal === undefined) handler.onMessage(message, start, end);
+          else call.end(refusal.code, refusal.message);
+        },
+        onHalfClose: () => handler.onHalfClose(),
+        onCancel: () => handler.onCancel(),
+        onDrain: () => handler.onDrain(),
+      };
+    };
+  };
+
+  /** Returns a function that extracts the key uses from a request of this method. */
+  #reader(name: string): ((message: Buffer, start: number, end: number) => KeyUses) | undefined {
+    switch (name) {
+      case "Put":
+        return (message, start, end) => {
+          const { keyStart, keyEnd } = this.#put.read(message, start, end);
+          return [{ isWrite: true, key: message.latin1Slice(keyStart, keyEnd), end: "" }];
+        };
+      case "Range":
+        return (message, start, end) => {
+          const range = this.#range.read(message, start, end);
+          const key = message.latin1Slice(range.keyStart, range.keyEnd);
+          const rangeEnd = message.latin1Slice(range.rangeEndStart, range.rangeEndEnd);
+          return [{ isWrite: false, key, end: rangeEnd }];
+        };
+      case "DeleteRange":
+        return (message, start, end) =>
+          usesOfDelete(decodeRequest(DeleteRangeRequest, message, start, end));
+      case "Txn":
+        return (message, start, end) => usesOfTxn(decodeRequest(TxnRequest, message, start, end));
+      default:
+        return undefined;
+    }
+  }
+
+  /** Charges the call to its rates, or returns the error that refuses it. */
+  check(call: Pick<ServerCall, "headers" | "peer">, uses: KeyUses): EtcdError | undefined {
+    const client = clientOf(call.peer.address);
+    const user = this.#parts.callers.of(call)?.user ?? "";
+    return this.#checkQuotas(uses) ?? this.#rates.take(uses, user, client, this.#parts.now());
+  }
+
+  #checkQuotas(uses: KeyUses): EtcdError | undefined {
+    for (const { prefix, keys } of this.#quotas) {
+      const store = this.#parts.store();
+      // A valid transaction puts no key twice, so each put of an absent key adds one key.
+      const added = worstCaseCount(
+        uses,
+        (use) =>
+          use.isWrite &&
+          use.end === "" &&
+          touches(use, prefix) &&
+          store.getCurrent(Buffer.from(use.key, "latin1")) === undefined,
+      );
+      if (added === 0) continue;
+      const counted = store.range({ ...rangeOf(prefix), countOnly: true });
+      if (!("error" in counted) && counted.count + added > keys) {
+        const what = `the quota of ${keys} keys under ${JSON.stringify(prefix)} is used up`;
+        return tooMuch(what, "--limits-file");
+      }
+    }
+    return undefined;
+  }
+}
+
+/** All keys that begin with a prefix of latin1 text. */
+function rangeOf(prefix: string): { key: Buffer; rangeEnd: Buffer } {
+  if (prefix === "") return { key: Buffer.alloc(1), rangeEnd: Buffer.alloc(1) };
+  const key = Buffer.from(prefix, "latin1");
+  for (let at = key.length - 1; at >= 0; at--) {
+    const byte = key[at] as number;
+    if (byte === 0xff) continue;
+    const rangeEnd = Buffer.from(key.subarray(0, at + 1));
+    rangeEnd[at] = byte + 1;
+    return { key, rangeEnd };
+  }
+  return { key, rangeEnd: Buffer.alloc(1) };
+}

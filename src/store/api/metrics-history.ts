@@ -1,0 +1,65 @@
+// A day of a member's main figures, one sample a minute, so that plots are full for whoever comes to look after the
+// trouble. Kept in memory: a restart begins it anew.
+
+import {
+  HISTORY_STEP_MS,
+  HISTORY_STEPS,
+  type KeptSample,
+  type Reading,
+  readMetrics,
+  sampleBetween,
+  sampledFamilies,
+} from "../../base/metric-samples.ts";
+import type { Clock, Timer } from "../../io/clock.ts";
+import { getOnly, type Page, reply } from "./http-page.ts";
+import type { MetricRegistry } from "./metrics.ts";
+
+export class MetricsHistory {
+  readonly #registry: MetricRegistry;
+  readonly #clock: Clock;
+  readonly #samples: KeptSample[] = [];
+  #reading: Reading | undefined;
+  #timer: Timer;
+
+  constructor(dependencies: { readonly registry: MetricRegistry; readonly clock: Clock }) {
+    this.#registry = dependencies.registry;
+    this.#clock = dependencies.clock;
+    this.#timer = this.#schedule();
+  }
+
+  /** Oldest first. */
+  get samples(): readonly KeptSample[] {
+    return this.#samples;
+  }
+
+  readonly page: Page = getOnly(() =>
+    reply(200, JSON.stringify({ samples: this.#samples }), "application/json"),
+  );
+
+  close(): void {
+    this.#timer.cancel();
+  }
+
+  /** On the full minute, so that the samples of all members can be added up. A timer may come a little early. */
+  #schedule(): Timer {
+    const leftMs = HISTORY_STEP_MS - (this.#clock.wallNow() % HISTORY_STEP_MS);
+    const delayMs = leftMs < 1_000 ? leftMs + HISTORY_STEP_MS : leftMs;
+    return this.#clock.setTimer(delayMs, () => this.#sample(), { unref: true });
+  }
+
+  #sample(): void {
+    this.#timer = this.#schedule();
+    const before = this.#reading;
+    try {
+      this.#reading = readMetrics(this.#registry.expose(sampledFamilies), this.#clock.now());
+    } catch {
+      // The process's own figures need a descriptor. Without one this minute is a gap, and no reason to end.
+      return;
+    }
+    const at = Math.round(this.#clock.wallNow() / HISTORY_STEP_MS) * HISTORY_STEP_MS;
+    // The clock may have been set back.
+    while ((this.#samples.at(-1)?.at ?? -1) >= at) this.#samples.pop();
+    this.#samples.push({ at, ...sampleBetween(before, this.#reading) });
+    if (this.#samples.length > HISTORY_STEPS) this.#samples.shift();
+  }
+}

@@ -1,0 +1,27 @@
+// The line for a unary call that took long: who asked what, how long it took. What was asked is not in it: keys and
+// values are the clients' own.
+
+import { formatDuration } from "../../base/durations.ts";
+import type { Logger } from "../../base/log.ts";
+import type { SlowCallOptions } from "../../rpc/grpc/server/slow-calls.ts";
+
+export function slowCallLog(
+  thresholdMs: number,
+  log: Logger,
+  wallNow: () => number,
+  observe: NonNullable<SlowCallOptions["observe"]>,
+): SlowCallOptions {
+  const lines = log.named("v3rpc/interceptor");
+  return {
+    thresholdMs,
+    observe,
+    report: (call, tookMs, code) =>
+      lines.warn("request stats", {
+        "start time": new Date(wallNow() - tookMs).toISOString(),
+        "time spent": formatDuration(tookMs),
+        remote: call.peer.address,
+        "response type": call.method.path,
+        "status code": code,
+      }),
+  };
+}

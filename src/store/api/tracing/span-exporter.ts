@@ -1,0 +1,113 @@
+// Brings finished spans to the collector: in batches, from a bounded queue. A collector that is away or slow costs
+// spans, never memory and never a client's time.
+
+import { errorText } from "../../../base/error-text.ts";
+import type { Logger } from "../../../base/log.ts";
+import type { Clock, Timer } from "../../../io/clock.ts";
+import type { ExportTraceServiceRequest, KeyValue, Span } from "../../../wire/generated/otlp.ts";
+
+/** As OpenTelemetry's own batches are. */
+const queueSpansMax = 2048;
+const batchSpansMax = 512;
+const delayMs = 5000;
+/** One line in the log for so long a time of failures. */
+const complaintMs = 60_000;
+
+export interface SpanExporterOptions {
+  readonly serviceName: string;
+  /** "" for none. */
+  readonly instanceId: string;
+  readonly version: string;
+}
+
+export interface SpanExporterParts {
+  readonly clock: Pick<Clock, "now" | "setTimer">;
+  readonly log: Logger;
+  /** Rejects when the collector did not take it. */
+  readonly send: (request: ExportTraceServiceRequest) => Promise<unknown>;
+}
+
+export class SpanExporter {
+  readonly #options: SpanExporterOptions;
+  readonly #parts: SpanExporterParts;
+  #queue: Span[] = [];
+  #timer: Timer | undefined;
+  #sending: Promise<void> | undefined;
+  #closed = false;
+  #complainedMs = Number.NEGATIVE_INFINITY;
+  /** Spans that found no room, or that the collector did not take. */
+  dropped = 0;
+  exported = 0;
+
+  constructor(options: SpanExporterOptions, parts: SpanExporterParts) {
+    this.#options = options;
+    this.#parts = parts;
+  }
+
+  add(span: Span): void {
+    if (this.#closed || this.#queue.length >= queueSpansMax) {
+      this.dropped++;
+      return;
+    }
+    this.#queue.push(span);
+    if (this.#sending !== undefined) return;
+    if (this.#queue.length >= batchSpansMax) this.#start();
+    else this.#timer ??= this.#parts.clock.setTimer(delayMs, () => this.#start(), { unref: true });
+  }
+
+  /** Sends what waits; at most one batch after the one under way. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    await this.#sending;
+    if (this.#queue.length > 0) this.#start();
+    await this.#sending;
+  }
+
+  #start(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    if (this.#sending !== undefined) return;
+    this.#sending = this.#send().finally(() => {
+      this.#sending = undefined;
+      if (this.#closed || this.#queue.length === 0) return;
+      if (this.#queue.length >= batchSpansMax) this.#start();
+      else this.#timer = this.#parts.clock.setTimer(delayMs, () => this.#start(), { unref: true });
+    });
+  }
+
+  async #send(): Promise<void> {
+    const spans = this.#queue.slice(0, batchSpansMax);
+    this.#queue = this.#queue.slice(batchSpansMax);
+    try {
+      await this.#parts.send(this.#requestOf(spans));
+      this.exported += spans.length;
+    } catch (error) {
+      this.dropped += spans.length;
+      this.#complain(error);
+    }
+  }
+
+  #requestOf(spans: Span[]): ExportTraceServiceRequest {
+    const { serviceName, instanceId, version } = this.#options;
+    const attributes = [textAttribute("service.name", serviceName)];
+    if (instanceId !== "") attributes.push(textAttribute("service.instance.id", instanceId));
+    const scope = { name: "portal/api/tracing", version };
+    return { resourceSpans: [{ resource: { attributes }, scopeSpans: [{ scope, spans }] }] };
+  }
+
+  #complain(error: unknown): void {
+    const { clock, log } = this.#parts;
+    if (clock.now() - this.#complainedMs < complaintMs) return;
+    this.#complainedMs = clock.now();
+    const reason = errorText(error);
+    log.warn("traces could not be sent to the collector", { reason, dropped: this.dropped });
+  }
+}
+
+export function textAttribute(key: string, value: string): KeyValue {
+  return { key, value: { value: { $case: "stringValue", value } } };
+}
+
+export function numberAttribute(key: string, value: number): KeyValue {
+  return { key, value: { value: { $case: "intValue", value: BigInt(value) } } };
+}

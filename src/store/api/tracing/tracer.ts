@@ -1,0 +1,103 @@
+// One span for each call that is traced: those whose caller traces them, and a share of the others. It comes before
+// all other interceptors, so that refused calls show as well. Without --enable-distributed-tracing there is none.
+
+import { randomFillSync } from "node:crypto";
+import { Status, type StatusCode } from "../../../base/status.ts";
+import type { CallObserver, ServerCall, ServerInterceptor } from "../../../rpc/grpc/types.ts";
+import type { Span } from "../../../wire/generated/otlp.ts";
+import { clientOf } from "../limits/client-of.ts";
+import { numberAttribute, textAttribute } from "./span-exporter.ts";
+import { type TraceContext, traceContextOf } from "./trace-context.ts";
+
+const serverKind = 2;
+const errorCode = 2;
+
+/** Statuses that are a failure of this server, by OpenTelemetry's rules for gRPC. */
+const serverFailures: ReadonlySet<StatusCode> = new Set([
+  Status.UNKNOWN,
+  Status.DEADLINE_EXCEEDED,
+  Status.UNIMPLEMENTED,
+  Status.INTERNAL,
+  Status.UNAVAILABLE,
+  Status.DATA_LOSS,
+]);
+
+export interface TracerParts {
+  /** Of a million calls that nobody traces yet, so many are. */
+  readonly perMillion: number;
+  readonly add: (span: Span) => void;
+  /** Nanoseconds since 1970. */
+  readonly nowNanos: () => bigint;
+}
+
+export class Tracer implements ServerInterceptor {
+  readonly #parts: TracerParts;
+  readonly #random = Buffer.alloc(4096);
+  #randomAt = 4096;
+
+  constructor(parts: TracerParts) {
+    this.#parts = parts;
+  }
+
+  readonly begin = (call: ServerCall): CallObserver | undefined => {
+    const context = traceContextOf(call.headers) ?? this.#newContext();
+    if (context === undefined || !context.sampled) return undefined;
+    const startNanos = this.#parts.nowNanos();
+    return {
+      onEnd: (code, message) =>
+        this.#parts.add(this.#spanOf(call, context, startNanos, code, message)),
+    };
+  };
+
+  /** Undefined for most calls. */
+  #newContext(): TraceContext | undefined {
+    const { perMillion } = this.#parts;
+    if (perMillion === 0) return undefined;
+    const traceId = this.#randomBytes(16);
+    // The share is taken of the id, so that others who sample by it decide alike.
+    if (traceId.readUIntBE(10, 6) / 2 ** 48 >= perMillion / 1e6) return undefined;
+    return { traceId, parentSpanId: noBytes, sampled: true, traceState: "" };
+  }
+
+  #spanOf(
+    call: ServerCall,
+    context: TraceContext,
+    startNanos: bigint,
+    code: StatusCode,
+    message: string,
+  ): Span {
+    const { path, service, name } = call.method;
+    const { address } = call.peer;
+    const failed = serverFailures.has(code);
+    return {
+      traceId: context.traceId,
+      spanId: this.#randomBytes(8),
+      parentSpanId: context.parentSpanId,
+      traceState: context.traceState,
+      name: path.slice(1),
+      kind: serverKind,
+      startTimeUnixNano: startNanos,
+      endTimeUnixNano: this.#parts.nowNanos(),
+      attributes: [
+        textAttribute("rpc.system", "grpc"),
+        textAttribute("rpc.service", service),
+        textAttribute("rpc.method", name),
+        numberAttribute("rpc.grpc.status_code", code),
+        textAttribute("network.peer.address", clientOf(address)),
+      ],
+      status: failed ? { code: errorCode, message } : undefined,
+      flags: 1,
+    };
+  }
+
+  #randomBytes(length: number): Buffer {
+    if (this.#randomAt + length > this.#random.length) {
+      randomFillSync(this.#random);
+      this.#randomAt = 0;
+    }
+    this.#randomAt += length;
+    return Buffer.from(this.#random.subarray(this.#randomAt - length, this.#randomAt));
+  }
+}
+
+const noBytes = Buffer.alloc(0);

@@ -1,0 +1,211 @@
+// What the logged commands on users and roles do, in etcd's order of checks. Each returns why it was refused, and has
+// changed nothing then; whether the caller may ask for it at all is not looked at here.
+
+import { compareBytes, equalBytes } from "../../base/bytes.ts";
+import { Status } from "../../base/status.ts";
+import type { Steps } from "../../base/steps.ts";
+import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
+import type { Permission } from "../../wire/generated/auth.ts";
+import type {
+  AuthRoleAddRequest,
+  AuthRoleDeleteRequest,
+  AuthRoleGrantPermissionRequest,
+  AuthRoleRevokePermissionRequest,
+  AuthUserAddRequest,
+  AuthUserChangePasswordRequest,
+  AuthUserDeleteRequest,
+  AuthUserGrantRoleRequest,
+  AuthUserRevokeRoleRequest,
+} from "../../wire/generated/rpc.ts";
+import { compareNames, nameBytesMax, withoutRole } from "./auth-rows.ts";
+import { type AuthStore, rootUser } from "./auth-store.ts";
+import { rootRole } from "./user-permissions.ts";
+
+type Refusal = EtcdError | undefined;
+
+/** Not one of etcd's known statuses: the text of an error that its server passes on as it is. */
+export const badPasswordHash: EtcdError = Object.freeze({
+  code: Status.UNKNOWN,
+  message: "auth: authentication failed, password was given for no password user",
+});
+
+/** Longer than a row can be named; etcd's limit is its own file's, and its member ends at it. */
+export const nameTooLong: EtcdError = Object.freeze({
+  code: Status.INVALID_ARGUMENT,
+  message: `etcdserver: the name is longer than ${nameBytesMax} bytes`,
+});
+
+export function enableAuth(store: AuthStore): Refusal {
+  if (store.enabled) return undefined;
+  const root = store.user(rootUser);
+  if (root === undefined) return EtcdErrors.rootUserNotFound;
+  if (!root.roles.includes(rootRole)) return EtcdErrors.rootRoleNotFound;
+  store.setEnabled(true);
+  store.changed({ type: "enabled" });
+  return undefined;
+}
+
+export function disableAuth(store: AuthStore): void {
+  if (!store.enabled) return;
+  store.setEnabled(false);
+  store.raiseRevision();
+  store.changed({ type: "disabled" });
+}
+
+export function addUser(store: AuthStore, request: AuthUserAddRequest): Refusal {
+  const { name, options } = request;
+  if (name === "") return EtcdErrors.userEmpty;
+  if (store.user(name)) return EtcdErrors.userExists;
+  if (isTooLong(name)) return nameTooLong;
+  const noPassword = options?.noPassword ?? false;
+  const passwordHash = noPassword ? "" : hashIn(request);
+  if (passwordHash === undefined) return badPasswordHash;
+  store.putUser({ name, passwordHash, roles: [], noPassword, hasOptions: true });
+  return done(store, name);
+}
+
+export function deleteUser(store: AuthStore, { name }: AuthUserDeleteRequest): Refusal {
+  if (store.enabled && name === rootUser) return EtcdErrors.invalidAuthMgmt;
+  if (!store.user(name)) return EtcdErrors.userNotFound;
+  store.deleteUser(name);
+  store.raiseRevision();
+  store.changed({ type: "userDeleted", user: name });
+  return undefined;
+}
+
+export function changePassword(store: AuthStore, request: AuthUserChangePasswordRequest): Refusal {
+  const user = store.user(request.name);
+  if (!user) return EtcdErrors.userNotFound;
+  const passwordHash = user.noPassword ? "" : hashIn(request);
+  if (passwordHash === undefined) return badPasswordHash;
+  store.putUser({ ...user, passwordHash });
+  store.raiseRevision();
+  store.changed({ type: "passwordChanged", user: user.name });
+  return undefined;
+}
+
+export function grantRole(store: AuthStore, request: AuthUserGrantRoleRequest): Refusal {
+  const user = store.user(request.user);
+  if (!user) return EtcdErrors.userNotFound;
+  const { role } = request;
+  if (role !== rootRole && !store.role(role)) return EtcdErrors.roleNotFound;
+  if (user.roles.includes(role)) return undefined;
+  store.putUser({ ...user, roles: [...user.roles, role].sort(compareNames) });
+  return done(store, user.name);
+}
+
+export function revokeRole(store: AuthStore, request: AuthUserRevokeRoleRequest): Refusal {
+  const { name, role } = request;
+  if (store.enabled && name === rootUser && role === rootRole) return EtcdErrors.invalidAuthMgmt;
+  const user = store.user(name);
+  if (!user) return EtcdErrors.userNotFound;
+  if (!user.roles.includes(role)) return EtcdErrors.roleNotGranted;
+  store.putUser(withoutRole(user, role));
+  return done(store, name);
+}
+
+export function addRole(store: AuthStore, { name }: AuthRoleAddRequest): Refusal {
+  if (name === "") return EtcdErrors.roleEmpty;
+  if (store.role(name)) return EtcdErrors.roleExists;
+  if (isTooLong(name)) return nameTooLong;
+  store.putRole({ name, permissions: [] });
+  return done(store);
+}
+
+export function* deleteRole(
+  store: AuthStore,
+  { role: name }: AuthRoleDeleteRequest,
+): Steps<Refusal> {
+  if (store.enabled && name === rootRole) return EtcdErrors.invalidAuthMgmt;
+  if (!store.role(name)) return EtcdErrors.roleNotFound;
+  yield* store.deleteRole(name);
+  return done(store);
+}
+
+export function grantPermission(
+  store: AuthStore,
+  { name, perm }: AuthRoleGrantPermissionRequest,
+): Refusal {
+  if (!perm) return EtcdErrors.permissionNotGiven;
+  if (!isValidRange(perm)) return EtcdErrors.invalidAuthMgmt;
+  const role = store.role(name);
+  if (!role) return EtcdErrors.roleNotFound;
+  const permissions = [...role.permissions];
+  const at = firstAtOrAbove(permissions, perm.key);
+  // Only the first one of this key is compared, as in etcd: a range that begins where another does may stand twice.
+  const known = permissions[at];
+  if (known && isSameRange(known, perm)) {
+    permissions[at] = { ...known, permType: perm.permType };
+  } else {
+    let behind = at;
+    while (behind < permissions.length && isSameKey(permissions[behind], perm)) behind++;
+    permissions.splice(behind, 0, ownCopy(perm));
+  }
+  store.putRole({ name, permissions });
+  return done(store);
+}
+
+export function revokePermission(
+  store: AuthStore,
+  { role: name, key, rangeEnd }: AuthRoleRevokePermissionRequest,
+): Refusal {
+  const role = store.role(name);
+  if (!role) return EtcdErrors.roleNotFound;
+  const permissions = role.permissions.filter((one) => !isSameRange(one, { key, rangeEnd }));
+  if (permissions.length === role.permissions.length) return EtcdErrors.permissionNotGranted;
+  store.putRole({ name, permissions });
+  return done(store);
+}
+
+function done(store: AuthStore, user?: string): undefined {
+  store.raiseRevision();
+  store.changed(user === undefined ? { type: "other" } : { type: "other", user });
+}
+
+/**
+ * The hash that a command brings, from base64; undefined when it can not be read. A clear password comes from members
+ * of before etcd 3.5 only, each of which hashed it anew as it applied it; it is refused.
+ */
+function hashIn(request: { readonly password: string; readonly hashedPassword: string }) {
+  const { password, hashedPassword } = request;
+  if (password !== "" && hashedPassword === "") return undefined;
+  const text = hashedPassword.replace(/[\r\n]/g, "");
+  const isBase64 = text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text);
+  return isBase64 ? Buffer.from(text, "base64").toString("latin1") : undefined;
+}
+
+function isTooLong(name: string): boolean {
+  return Buffer.byteLength(name) > nameBytesMax;
+}
+
+/** The position of the first permission whose key is not below `key`. */
+function firstAtOrAbove(sorted: readonly Permission[], key: Uint8Array): number {
+  let low = 0;
+  let high = sorted.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (compareBytes((sorted[middle] as Permission).key, key) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** What was decoded from a command would keep all of its entry in memory. */
+function ownCopy({ permType, key, rangeEnd }: Permission): Permission {
+  return { permType, key: Uint8Array.from(key), rangeEnd: Uint8Array.from(rangeEnd) };
+}
+
+function isSameKey(a: Permission | undefined, b: Permission): boolean {
+  return a !== undefined && equalBytes(a.key, b.key);
+}
+
+function isSameRange(a: Pick<Permission, "key" | "rangeEnd">, b: typeof a): boolean {
+  return equalBytes(a.key, b.key) && equalBytes(a.rangeEnd, b.rangeEnd);
+}
+
+/** One key, from one key to a later one, or to the last key. */
+function isValidRange({ key, rangeEnd }: Permission): boolean {
+  if (key.length === 0) return false;
+  if (rangeEnd.length === 0 || compareBytes(key, rangeEnd) < 0) return true;
+  return rangeEnd.length === 1 && rangeEnd[0] === 0;
+}

@@ -1,0 +1,87 @@
+// What one user may do, worked out once from the user's roles and kept until any user or role changes.
+
+import { asBuffer } from "../../base/bytes.ts";
+import { type Permission, Permission_Type } from "../../wire/generated/auth.ts";
+import type { AuthRole, AuthUser } from "./auth-rows.ts";
+import { KeyRanges, keyAfter } from "./key-ranges.ts";
+import type { KeyRange } from "./range-tree.ts";
+
+/** The role that may do everything, whatever is stored for it. */
+export const rootRole = "root";
+
+export interface UserPermissions {
+  /** Stands for the state of the store for which this was worked out; compared by identity. */
+  readonly state: object;
+  readonly exists: boolean;
+  readonly isRoot: boolean;
+  readonly reads: KeyRanges;
+  readonly writes: KeyRanges;
+}
+
+const nothing = new KeyRanges([]);
+
+type Granted = Pick<UserPermissions, "reads" | "writes">;
+type Roles = readonly (AuthRole | undefined)[];
+
+/** Beyond so many sets of roles all are forgotten. */
+const roleSetsMax = 4096;
+
+/**
+ * Users with the same roles share their ranges, and those outlast changes of other users and roles: else every change
+ * would have each user's next request sort all the keys of its roles again.
+ */
+export class PermissionCompiler {
+  readonly #known = new Map<string, { readonly roles: Roles; readonly granted: Granted }>();
+
+  /** A role that has changed must be another object. */
+  compile(
+    state: object,
+    user: AuthUser | undefined,
+    all: ReadonlyMap<string, AuthRole>,
+  ): UserPermissions {
+    if (user === undefined || user.roles.includes(rootRole)) {
+      const exists = user !== undefined;
+      return { state, exists, isRoot: exists, reads: nothing, writes: nothing };
+    }
+    const name = JSON.stringify(user.roles);
+    const roles = user.roles.map((role) => all.get(role));
+    let known = this.#known.get(name);
+    if (!known?.roles.every((role, i) => role === roles[i])) {
+      if (this.#known.size >= roleSetsMax) this.#known.clear();
+      known = { roles, granted: grantedBy(roles) };
+      this.#known.set(name, known);
+    }
+    const { reads, writes } = known.granted;
+    return { state, exists: true, isRoot: false, reads, writes };
+  }
+}
+
+function grantedBy(roles: Roles): Granted {
+  const reads: KeyRange[] = [];
+  const writes: KeyRange[] = [];
+  for (const role of roles) {
+    for (const permission of role?.permissions ?? []) {
+      const range = rangeOf(permission);
+      const { permType } = permission;
+      const isBoth = permType === Permission_Type.READWRITE;
+      if (isBoth || permType === Permission_Type.READ) reads.push(range);
+      if (isBoth || permType === Permission_Type.WRITE) writes.push(range);
+    }
+  }
+  return { reads: new KeyRanges(reads), writes: new KeyRanges(writes) };
+}
+
+function rangeOf(permission: Permission): KeyRange {
+  const start = keyText(permission.key);
+  const end = keyText(permission.rangeEnd);
+  return { start, end: end === "" ? keyAfter(start) : endOf(end) };
+}
+
+/** An end of one zero byte means: to the last key. */
+export function endOf(end: string): string {
+  return end === "\0" ? "" : end;
+}
+
+export function keyText(bytes: Uint8Array): string {
+  return asBuffer(bytes).latin1Slice(0, bytes.length);
+}

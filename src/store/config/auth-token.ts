@@ -1,0 +1,144 @@
+// --auth-token and what belongs to it: the kind of token, and for JSON web tokens the method, the keys and how long
+// they hold. Keys are read once, at start. Errors have etcd's words, and never what a file holds.
+
+import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { parseDuration } from "../../base/durations.ts";
+import { tidyPem } from "../../io/pem.ts";
+import { ConfigError } from "./config-error.ts";
+
+/** What --auth-token says, before any file is read. */
+export interface AuthTokenSettings {
+  /** "none": nobody can get a token. */
+  readonly kind: "simple" | "jwt" | "none";
+  readonly options: ReadonlyMap<string, string>;
+}
+
+/** Ready to sign and verify. */
+export interface JwtKeys {
+  readonly method: string;
+  readonly signKey: KeyObject | undefined;
+  readonly verifyKey: KeyObject;
+  readonly ttlMs: number;
+}
+
+const defaultTtlMs = 5 * 60_000;
+const methods = /^(?:(?:RS|PS|ES|HS)(?:256|384|512)|EdDSA)$/;
+const curves: Readonly<Record<string, string>> = {
+  ES256: "prime256v1",
+  ES384: "secp384r1",
+  ES512: "secp521r1",
+};
+const jwtOptionNames: readonly string[] = ["sign-method", "pub-key", "priv-key", "ttl"];
+
+/** Taken instead of a cost that bcrypt does not know. */
+export const defaultBcryptCost = 10;
+
+export function isBcryptCost(cost: number): boolean {
+  return cost >= 4 && cost <= 31;
+}
+
+/** Throws a ConfigError for what etcd refuses to start with. */
+export function parseAuthToken(text: string): AuthTokenSettings {
+  const [kind = "", ...pairs] = text.split(",");
+  const options = new Map<string, string>();
+  for (const pair of pairs) {
+    const [name = "", value, ...more] = pair.split("=");
+    if (value === undefined || more.length > 0 || options.has(name)) throw invalidOptions();
+    options.set(name, value);
+  }
+  if (kind === "simple") return { kind, options };
+  if (kind === "jwt") return { kind, options };
+  if (kind === "") return { kind: "none", options };
+  throw invalidOptions(`The kind of token is "simple" or "jwt", not "${kind}".`);
+}
+
+/** What to tell the operator of settings that are taken all the same. */
+export function authWarnings(token: AuthTokenSettings, bcryptCost: number): string[] {
+  const warnings: string[] = [];
+  if (!isBcryptCost(bcryptCost)) {
+    warnings.push(
+      `--bcrypt-cost=${bcryptCost} is not between 4 and 31: ${defaultBcryptCost} is used instead`,
+    );
+  }
+  const unknown = [...token.options.keys()].filter((name) => !jwtOptionNames.includes(name));
+  if (token.kind === "jwt" && unknown.length > 0) {
+    warnings.push(`unknown JWT options in --auth-token: ${unknown.join(", ")}`);
+  }
+  return warnings;
+}
+
+/** Reads the keys. Throws a ConfigError. */
+export function readJwtKeys(options: ReadonlyMap<string, string>): JwtKeys {
+  const ttlText = options.get("ttl") ?? "";
+  const ttlMs = ttlText === "" ? defaultTtlMs : parseDuration(ttlText);
+  if (ttlMs === undefined) throw invalidOptions(`ttl=${ttlText} is no duration.`);
+  const publicPem = readKeyFile(options.get("pub-key") ?? "");
+  const privatePem = readKeyFile(options.get("priv-key") ?? "");
+  const method = options.get("sign-method") ?? "";
+  if (!methods.test(method)) {
+    throw invalidOptions("sign-method is one of RS, PS, ES, HS with 256, 384 or 512, or EdDSA.");
+  }
+  if (method.startsWith("HS")) {
+    if (privatePem === undefined) throw missingKey();
+    const key = createSecretKey(privatePem);
+    return { method, signKey: key, verifyKey: key, ttlMs };
+  }
+  const signKey =
+    privatePem && readKey(method, "priv-key", () => createPrivateKey(tidyPem(privatePem)));
+  const publicKey =
+    publicPem && readKey(method, "pub-key", () => createPublicKey(tidyPem(publicPem)));
+  const verifyKey = signKey ? createPublicKey(signKey) : publicKey;
+  if (verifyKey === undefined) throw missingKey();
+  if (publicKey !== undefined && !publicKey.equals(verifyKey)) {
+    throw new ConfigError("auth: public and private keys don't match", {
+      hint: "pub-key= and priv-key= of --auth-token belong to different keys.",
+    });
+  }
+  return { method, signKey, verifyKey, ttlMs };
+}
+
+function readKeyFile(path: string): Buffer | undefined {
+  if (path === "") return undefined;
+  try {
+    const bytes = readFileSync(path);
+    return bytes.length === 0 ? undefined : bytes;
+  } catch (error) {
+    throw invalidOptions(`${path} can not be read: ${(error as NodeJS.ErrnoException).code}.`);
+  }
+}
+
+function readKey(method: string, option: string, read: () => KeyObject): KeyObject {
+  let key: KeyObject;
+  try {
+    key = read();
+  } catch {
+    throw new ConfigError(
+      `--auth-token: ${option} is no ${option === "pub-key" ? "public" : "private"} key in PEM`,
+      {
+        hint: "Encrypted keys can not be used.",
+      },
+    );
+  }
+  const type = key.asymmetricKeyType;
+  const isFit =
+    method === "EdDSA"
+      ? type === "ed25519"
+      : method.startsWith("ES")
+        ? type === "ec" && key.asymmetricKeyDetails?.namedCurve === curves[method]
+        : type === "rsa";
+  if (isFit) return key;
+  throw new ConfigError(`--auth-token: ${option} is no key for sign-method=${method}`, {
+    hint: "RS and PS take RSA keys, ES256, ES384 and ES512 keys of the curves P-256, P-384 and P-521, EdDSA Ed25519 keys.",
+  });
+}
+
+function invalidOptions(hint = ""): ConfigError {
+  return new ConfigError("auth: invalid auth options", { hint });
+}
+
+function missingKey(): ConfigError {
+  return new ConfigError("auth: missing key data", {
+    hint: "Name a key file with priv-key= or, to verify only, pub-key= in --auth-token.",
+  });
+}

@@ -1,0 +1,83 @@
+import { mkdtempSync, renameSync, rmSync, symlinkSync, utimesSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { createLogger } from "../../base/log.ts";
+import type { Clock } from "../../io/clock.ts";
+import { CertificateWatch, fingerprintOf } from "./certificate-watch.ts";
+
+let folder: string;
+const lines: string[] = [];
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), "portal-watch-"));
+  lines.length = 0;
+});
+
+afterEach(() => rmSync(folder, { recursive: true }));
+
+function start(file: string) {
+  const timers: (() => void)[] = [];
+  const clock = {
+    setTimer(_: number, callback: () => void) {
+      timers.push(callback);
+      return { cancel: () => undefined };
+    },
+  } as unknown as Clock;
+  const write = (line: string): void => void lines.push(line);
+  const log = createLogger({ level: "info", format: "json", write, now: () => 0 });
+  const loads: string[] = [];
+  const applied: string[] = [];
+  const load = () => {
+    const fingerprint = fingerprintOf([file]);
+    loads.push(fingerprint);
+    if (loads.length === 2) throw new Error("half written");
+    return { files: [file], fingerprint };
+  };
+  const loaded = load();
+  const apply = (one: { fingerprint: string }): void => void applied.push(one.fingerprint);
+  const watch = new CertificateWatch(loaded, load, apply, clock, log);
+  return { watch, loads, applied, tick: () => timers.at(-1)?.() };
+}
+
+test("changed files are loaded once; ones that can not be used change nothing and are told once", () => {
+  const file = join(folder, "cert.pem");
+  writeFileSync(file, "1");
+  const { watch, loads, applied, tick } = start(file);
+  tick();
+  expect(loads).toHaveLength(1);
+  writeFileSync(file, "22");
+  for (let i = 0; i < 3; i++) watch.check();
+  expect(loads).toHaveLength(2);
+  expect(applied).toEqual([]);
+  expect(lines.filter((line) => line.includes("kept the old certificates"))).toHaveLength(1);
+  writeFileSync(file, "333");
+  tick();
+  tick();
+  expect(loads).toHaveLength(3);
+  expect(applied).toEqual([fingerprintOf([file])]);
+  watch.close();
+  writeFileSync(file, "4444");
+  watch.check();
+  expect(loads).toHaveLength(3);
+});
+
+test("a file of the same size and time is another one when it was replaced, or a link leads elsewhere", () => {
+  const file = join(folder, "cert.pem");
+  const at = new Date(1_000_000);
+  for (const name of ["cert.pem", "next", "other"]) {
+    writeFileSync(join(folder, name), "same");
+    utimesSync(join(folder, name), at, at);
+  }
+  const { applied, watch } = start(file);
+  renameSync(join(folder, "next"), file);
+  watch.check(); // this load fails
+  const link = join(folder, "link");
+  symlinkSync(join(folder, "other"), link);
+  renameSync(link, file);
+  watch.check();
+  expect(applied).toHaveLength(1);
+  rmSync(file);
+  expect(fingerprintOf([file])).toBe("ENOENT");
+  watch.close();
+});

@@ -1,0 +1,97 @@
+// What the flags say about the log: how much, in which form, where to, and when a file is put aside.
+
+import type { LogLevel } from "../../base/log.ts";
+import { ConfigError } from "./config-error.ts";
+import type { FlagValues } from "./flag-table.ts";
+
+/** When a log file is put aside, and what becomes of it then. */
+export interface LogRotation {
+  readonly bytesMax: number;
+  /** 0: any age. */
+  readonly ageMaxDays: number;
+  /** 0: any number. */
+  readonly backupsMax: number;
+  /** Times in names are local ones. */
+  readonly isLocalTime: boolean;
+  readonly isCompressed: boolean;
+}
+
+export interface LogSettings {
+  readonly level: LogLevel;
+  readonly format: "json" | "console";
+  /** "default", "stderr", "stdout", "systemd/journal", or a file's path. */
+  readonly outputs: readonly string[];
+  /** Of the one file among the outputs. */
+  readonly rotation?: LogRotation | undefined;
+  /** Lines for machines: bin/etcd, or any of the log flags given. Else Portal talks to a person. */
+  readonly isExplicit: boolean;
+}
+
+const mebibyte = 1024 * 1024;
+const sizeDefaultMiB = 100;
+const notFiles: readonly string[] = ["default", "stderr", "stdout", "systemd/journal"];
+
+/** Throws ConfigError for outputs that do not go together, or a rotation that can not be read. */
+export function logSettingsFrom(values: FlagValues, isExplicit: boolean): LogSettings {
+  const given = values["log-outputs"];
+  const outputs = given.length === 0 ? ["default"] : given;
+  for (const alone of ["default", "systemd/journal"]) {
+    if (outputs.length > 1 && outputs.includes(alone)) {
+      throw new ConfigError(`multi logoutput for "${alone}" is not supported yet`, {
+        hint: `Leave ${alone} out of --log-outputs, or name stderr instead.`,
+      });
+    }
+  }
+  const rotation = values["enable-log-rotation"]
+    ? rotationFrom(values["log-rotation-config-json"], outputs)
+    : undefined;
+  return {
+    level: values["log-level"],
+    format: values["log-format"],
+    // Who names /dev/null wants nothing to be written.
+    outputs: outputs.includes("/dev/null") ? ["/dev/null"] : outputs,
+    rotation,
+    isExplicit,
+  };
+}
+
+function rotationFrom(text: string, outputs: readonly string[]): LogRotation {
+  const files = outputs.filter((output) => !notFiles.includes(output));
+  if (files.length !== 1) {
+    throw new ConfigError(
+      "--log-outputs requires a single file path when --log-rotate-config-json is defined",
+      { hint: "Name one file with --log-outputs, besides stderr or stdout." },
+    );
+  }
+  let plain: unknown;
+  try {
+    plain = JSON.parse(text);
+  } catch (error) {
+    throw new ConfigError(`improperly formatted log rotation config: ${(error as Error).message}`);
+  }
+  if (typeof plain !== "object" || plain === null || Array.isArray(plain)) {
+    throw new ConfigError("invalid log rotation config: it must be a JSON object");
+  }
+  // Go's JSON does not mind how the names are spelled.
+  const settings = new Map(Object.entries(plain).map(([key, value]) => [key.toLowerCase(), value]));
+  const size = count(settings, "maxsize");
+  return {
+    bytesMax: (size || sizeDefaultMiB) * mebibyte,
+    ageMaxDays: count(settings, "maxage"),
+    backupsMax: count(settings, "maxbackups"),
+    isLocalTime: flag(settings, "localtime"),
+    isCompressed: flag(settings, "compress"),
+  };
+}
+
+function count(settings: ReadonlyMap<string, unknown>, key: string): number {
+  const value = settings.get(key) ?? 0;
+  if (typeof value === "number" && Number.isSafeInteger(value) && value >= 0) return value;
+  throw new ConfigError(`invalid log rotation config: ${key} must be a whole number`);
+}
+
+function flag(settings: ReadonlyMap<string, unknown>, key: string): boolean {
+  const value = settings.get(key) ?? false;
+  if (typeof value === "boolean") return value;
+  throw new ConfigError(`invalid log rotation config: ${key} must be true or false`);
+}

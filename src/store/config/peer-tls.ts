@@ -1,0 +1,174 @@
+// TLS between members: what the peer addresses listen with, what other members are dialled with, and
+// which members are let in and talked to.
+
+import { X509Certificate } from "node:crypto";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import type {
+  ConnectionOptions,
+  DetailedPeerCertificate,
+  PeerCertificate,
+  TlsOptions,
+} from "node:tls";
+import { firstMatch } from "../../base/first-match.ts";
+import { verifyServerName } from "../../io/tls-door.ts";
+import { type CertificateRules, matchesName, refusal } from "./certificate-names.ts";
+import { fingerprintOf } from "./certificate-watch.ts";
+import { isWildcard } from "./listen-url.ts";
+import { passesForSelfSigned, readPair } from "./pem-files.ts";
+import type { PeerTlsSettings, ServerConfig } from "./server-settings.ts";
+import {
+  authorities,
+  checkContext,
+  readRules,
+  readServerOptions,
+  versionsAndCiphers,
+} from "./tls.ts";
+
+/** Names behind an address, and addresses behind a name. */
+export interface NameLookup {
+  addressesOf(name: string): Promise<readonly string[]>;
+  namesOf(address: string): Promise<readonly string[]>;
+}
+
+/** Where the certificate comes from: given or self-made. Without either, both names are empty. */
+interface PeerTlsSource {
+  readonly settings: PeerTlsSettings;
+  readonly certFile: string;
+  readonly keyFile: string;
+  readonly isSelfMade: boolean;
+}
+
+/** As the files were at one moment. */
+export class PeerTls {
+  /** Undefined when the members of this cluster talk without TLS. */
+  readonly server: TlsOptions | undefined;
+  readonly client: ConnectionOptions;
+  readonly files: readonly string[];
+  readonly fingerprint: string;
+  /** Set when --peer-auto-tls made a certificate just now. */
+  readonly madeCertificate: string | undefined;
+  /** Set when other members will not take the certificate, though an authority has signed it. */
+  readonly unusableCertificate: string | undefined;
+  readonly #source: PeerTlsSource;
+  readonly #rules: CertificateRules;
+
+  private constructor(source: PeerTlsSource, madeCertificate: string | undefined) {
+    const { settings, certFile, keyFile } = source;
+    const { trustedCaFile, crlFile, clientCertFile, clientKeyFile } = settings;
+    const all = [certFile, keyFile, trustedCaFile, crlFile, clientCertFile, clientKeyFile];
+    this.files = all.filter((file) => file !== "");
+    this.fingerprint = fingerprintOf(this.files);
+    this.#source = source;
+    this.#rules = readRules(settings, "--peer-crl-file");
+    this.server = certFile === "" ? undefined : readServerOptions(source, "peer-");
+    this.client = readClientOptions(source, this.#rules);
+    this.madeCertificate = madeCertificate;
+    const { cert } = this.client;
+    const isUnusable = Buffer.isBuffer(cert) && passesForSelfSigned(cert);
+    this.unusableCertificate = isUnusable ? clientCertFile || certFile : undefined;
+  }
+
+  /** Throws ConfigError. */
+  static async load(config: ServerConfig): Promise<PeerTls> {
+    const { peerTls: settings } = config;
+    const isSelfMade = settings.certFile === "" && settings.autoTls;
+    const made = isSelfMade ? await ensurePeerCertificate(config) : undefined;
+    const { certFile, keyFile } = made ?? settings;
+    const isNew = made?.isNew ? certFile : undefined;
+    return new PeerTls({ settings, certFile, keyFile, isSelfMade }, isNew);
+  }
+
+  /** The same from the files as they are now. Throws ConfigError. */
+  reload(): PeerTls {
+    return new PeerTls(this.#source, undefined);
+  }
+
+  /**
+   * Why a member with this (verified) certificate may not connect from `address`; undefined lets it in. Its names must
+   * be among those allowed, if any are given, and lead to where it comes from.
+   */
+  async refuses(
+    certificate: DetailedPeerCertificate | undefined,
+    address: string,
+    lookup: NameLookup,
+  ): Promise<string | undefined> {
+    const refused = refusal(certificate, this.#rules);
+    if (refused !== undefined) return refused;
+    if (certificate?.raw === undefined || this.#source.settings.skipAddressCheck) return undefined;
+    const parsed = new X509Certificate(certificate.raw);
+    if (await leadsTo(parsed, address, lookup)) return undefined;
+    const names = parsed.subjectAltName ?? "";
+    if (names.includes("DNS:")) return `tls: "${address}" does not match any of DNSNames`;
+    const valid = [...names.matchAll(/IP Address:([^,\s]+)/g)].map((match) => match[1]);
+    return `x509: certificate is valid for ${valid.join(", ")}, not ${address}`;
+  }
+}
+
+/** A certificate without names may come from anywhere. */
+async function leadsTo(
+  certificate: X509Certificate,
+  address: string,
+  lookup: NameLookup,
+): Promise<boolean> {
+  const names = certificate.subjectAltName ?? "";
+  // A unix socket has no address, and whoever reaches it is on this machine.
+  if (address === "" || certificate.checkIP(address) !== undefined) return true;
+  const dnsNames = [...names.matchAll(/DNS:([^,\s]+)/g)].map((match) => match[1] as string);
+  if (dnsNames.length === 0) return !names.includes("IP Address:");
+  const isNamed = (name: string) => matchesName(certificate, name.replace(/\.$/, ""));
+  const checks = [
+    async () => (await lookup.namesOf(address)).some(isNamed),
+    ...dnsNames
+      .filter((name) => !name.startsWith("*."))
+      .map((name) => async () => (await lookup.addressesOf(name)).includes(address)),
+  ];
+  // Members often share a certificate that lists all their names. A dead member's name must not delay the others.
+  return (await firstMatch(checks, (check) => check())) !== undefined;
+}
+
+function readClientOptions(source: PeerTlsSource, rules: CertificateRules): ConnectionOptions {
+  const { settings, certFile, keyFile, isSelfMade } = source;
+  const { clientCertFile, clientKeyFile } = settings;
+  const options: ConnectionOptions = {
+    ...versionsAndCiphers(settings),
+    ...(certFile === "" && settings.trustedCaFile === ""
+      ? {}
+      : authorities(settings.trustedCaFile, "--peer-trusted-ca-file")),
+    // etcd looks at the names here too; revoked members are not talked to either.
+    checkServerIdentity: (host, certificate) => checkServer(host, certificate, rules),
+  };
+  if (clientCertFile !== "") {
+    Object.assign(options, readPair(clientCertFile, clientKeyFile, "peer-client-"));
+  } else if (certFile !== "") {
+    Object.assign(options, readPair(certFile, keyFile, "peer-"));
+  }
+  // Each member made its own certificate: they can not know each other's, only encrypt.
+  if (isSelfMade) options.rejectUnauthorized = false;
+  const file = clientCertFile || certFile || settings.trustedCaFile;
+  // Without a file there is nothing to check, and a context would have each start load Node's own authorities.
+  if (file !== "") checkContext(options, file);
+  return options;
+}
+
+function checkServer(
+  host: string,
+  certificate: PeerCertificate,
+  rules: CertificateRules,
+): Error | undefined {
+  const mismatch = verifyServerName(host, certificate);
+  if (mismatch !== undefined) return mismatch;
+  const refused = refusal(certificate as DetailedPeerCertificate, rules);
+  return refused === undefined ? undefined : new Error(refused);
+}
+
+async function ensurePeerCertificate(config: ServerConfig) {
+  const { ensureSelfSigned } = await import("./self-signed.ts");
+  const hosts = ["localhost", "127.0.0.1", "::1"];
+  for (const listen of config.listenPeerUrls) {
+    if (isWildcard(listen)) hosts.push(hostname());
+    else if (listen.target.kind === "tcp") hosts.push(listen.target.host);
+  }
+  const folder = join(config.dataDir, "fixtures", "peer");
+  return ensureSelfSigned(folder, hosts, config.peerTls.selfSignedValidityYears);
+}

@@ -1,0 +1,51 @@
+// Says what is in a file that should have held a certificate or a key: kinds and public names, never a key's bytes.
+
+import { X509Certificate } from "node:crypto";
+import { type PemBlock, pemBlocks } from "../../io/pem.ts";
+
+const namedMax = 3;
+
+export function isCertificate({ label }: PemBlock): boolean {
+  return /^(TRUSTED |X509 )?CERTIFICATE$/.test(label);
+}
+
+export function isPrivateKey({ label }: PemBlock): boolean {
+  return label.endsWith("PRIVATE KEY");
+}
+
+/** To follow "it": "is empty", "has a private key". */
+export function describeContents(bytes: Buffer): string {
+  const blocks = pemBlocks(bytes);
+  if (blocks.length > 0) {
+    const more = blocks.length > namedMax ? ` and ${blocks.length - namedMax} more` : "";
+    return `has ${blocks.slice(0, namedMax).map(describeBlock).join(", ")}${more}`;
+  }
+  const text = bytes.toString("latin1").trim();
+  if (text === "") return "is empty";
+  if (/^0[\x80-\x84]/.test(text)) return "is binary (DER or PKCS #12); openssl converts it to PEM";
+  if (text.startsWith(btoa("-----BEGI"))) return "is PEM in base64; `base64 -d` unpacks it";
+  return `has ${bytes.length} bytes without a line "-----BEGIN"`;
+}
+
+/** Undefined while it is valid. */
+export function describeLapse({ validFrom, validTo }: X509Certificate): string | undefined {
+  const [from, to, now] = [new Date(validFrom), new Date(validTo), new Date()];
+  if (now > to) return `expired at ${to.toISOString()}`;
+  return now < from ? `is not valid before ${from.toISOString()}` : undefined;
+}
+
+function describeBlock(block: PemBlock): string {
+  const { label, text } = block;
+  const kind = isPrivateKey(block) ? "private key" : label.toLowerCase();
+  if (text === undefined) return `a ${kind} that is cut off`;
+  if (/ENCRYPTED\s/.test(text)) return `a ${kind} with a passphrase; \`openssl pkey\` decrypts it`;
+  if (!isCertificate(block)) return kind.endsWith("s") ? kind : `a ${kind}`;
+  try {
+    const certificate = new X509Certificate(text);
+    const lapse = describeLapse(certificate);
+    const name = JSON.stringify((certificate.subject ?? "").replaceAll("\n", ", "));
+    return `the certificate ${name}${lapse === undefined ? "" : ` (${lapse})`}`;
+  } catch {
+    return "a damaged certificate";
+  }
+}

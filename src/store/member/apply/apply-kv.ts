@@ -1,0 +1,198 @@
+// Applies the key-value commands: put, delete, transaction, compaction. Each leaves its encoded reply
+// in the writer, or returns why it failed; a command that fails changes nothing.
+
+import { failpoints } from "../../../base/failpoint.ts";
+import { Status } from "../../../base/status.ts";
+import type { Steps } from "../../../base/steps.ts";
+import { decodeRequest, UnreadableRequest } from "../../../wire/decode-request.ts";
+import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
+import { FlatTxnView } from "../../../wire/flat-txn.ts";
+import { CompactionRequest, DeleteRangeRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
+import { KeyValueView } from "../../../wire/key-value.ts";
+import { PutView } from "../../../wire/kv-requests.ts";
+import {
+  bytesFieldSize,
+  type HeaderEncoder,
+  type ReplyWriter,
+} from "../../../wire/reply-writer.ts";
+import type { Lessor } from "../../lease/lessor.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { WriteTxn } from "../../mvcc/write-txn.ts";
+import type { AuthGate } from "./auth-gate.ts";
+import { decodeTxn, promptTxnBytes } from "./decode-txn.ts";
+import { runFlatTxn } from "./flat-txn-run.ts";
+import { type Applying, afterCheck, isUnfinished, type Outcome } from "./outcome.ts";
+import { type ReplyOverflow, TxnRun } from "./txn.ts";
+import { writeResponse } from "./txn-result.ts";
+
+const appliedWithoutReply: Readonly<Record<ReplyOverflow, EtcdError>> = {
+  size: {
+    code: Status.RESOURCE_EXHAUSTED,
+    message: "portal: the request was carried out, but its reply is over 2 GiB and can not be sent",
+  },
+  sort: {
+    code: Status.RESOURCE_EXHAUSTED,
+    message:
+      "portal: the request was carried out, but one of its ranges is too large to sort; give that range a limit",
+  },
+};
+
+export class KvApplier {
+  readonly #store: Store;
+  readonly #lessor: Lessor;
+  readonly #gate: AuthGate;
+  readonly #header: HeaderEncoder;
+  readonly #writer: ReplyWriter;
+  readonly #needsReply: () => boolean;
+  readonly #put = new PutView();
+  readonly #flatTxn = new FlatTxnView();
+  readonly #kv = new KeyValueView();
+
+  constructor(
+    store: Store,
+    lessor: Lessor,
+    gate: AuthGate,
+    header: HeaderEncoder,
+    writer: ReplyWriter,
+    needsReply: () => boolean,
+  ) {
+    this.#store = store;
+    this.#lessor = lessor;
+    this.#gate = gate;
+    this.#header = header;
+    this.#writer = writer;
+    this.#needsReply = needsReply;
+  }
+
+  put(source: Buffer, start: number, end: number, term: number): Applying {
+    const request = this.#put.read(source, start, end);
+    const key = source.latin1Slice(request.keyStart, request.keyEnd);
+    const check = this.#gate.put(key, request.lease, request.prevKv);
+    if (!isUnfinished(check)) return check ?? this.#putPermitted(source, key, term);
+    return afterCheck(this.#store, check, this.#putPermitted.bind(this, source, key, term));
+  }
+
+  /** Of the request that `#put` has read. */
+  #putPermitted(source: Buffer, key: string, term: number): Outcome {
+    const request = this.#put;
+    const { prevKv } = request;
+    if (request.lease !== 0n && !this.#lessor.has(request.lease)) return EtcdErrors.leaseNotFound;
+    let { lease, valueStart, valueEnd } = request;
+    let values: Uint8Array = source;
+    if (request.ignoreValue || request.ignoreLease) {
+      const current = this.#store.getCurrent(source.subarray(request.keyStart, request.keyEnd));
+      if (!current) return EtcdErrors.keyNotFound;
+      const old = this.#kv.read(current);
+      if (request.ignoreValue) {
+        values = current;
+        ({ valueStart, valueEnd } = old);
+      }
+      if (request.ignoreLease) lease = old.lease;
+    }
+    const txn = this.#store.begin();
+    const previous = txn.putRange(key, values, valueStart, valueEnd, lease, prevKv);
+    const revision = endTxn(txn);
+    if (request.lease !== 0n) this.#gate.afterPut(request.lease);
+    this.#writePutResponse(revision, term, previous);
+    return undefined;
+  }
+
+  deleteRange(source: Buffer, start: number, end: number, term: number): Applying {
+    const request = decodeRequest(DeleteRangeRequest, source, start, end);
+    return this.#gate.deleteRange(request) ?? this.#run(request, term);
+  }
+
+  txn(source: Buffer, start: number, end: number, term: number): Applying {
+    if (end - start > promptTxnBytes) return this.#largeTxn(decodeTxn(source, start, end), term);
+    if (this.#gate.isOpen && this.#flatTxn.read(source, start, end)) {
+      const store = this.#store;
+      const txn = store.begin();
+      const result = runFlatTxn(this.#flatTxn, source, txn, this.#lessor, store.stepKeys);
+      if (result) {
+        // Without KeyValues there is nothing to copy in steps.
+        writeResponse(this.#writer, this.#header, txn.revision, term, result);
+        return this.#end(txn);
+      }
+      txn.end();
+    }
+    return this.#runIfPermitted(decodeRequest(TxnRequest, source, start, end), term);
+  }
+
+  compact(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
+    const request = decodeRequest(CompactionRequest, source, start, end);
+    const result = this.#store.compact(request.revision);
+    if (result.error === "compacted") return EtcdErrors.compacted;
+    if (result.error === "future") return EtcdErrors.futureRevision;
+    const revision = this.#store.currentRevision;
+    this.#writer.begin(this.#header.size(revision, term));
+    this.#header.write(this.#writer, revision, term);
+    return undefined;
+  }
+
+  *#largeTxn(decoding: Steps<TxnRequest>, term: number): Steps<Outcome> {
+    const txn = this.#store.begin();
+    let request: TxnRequest;
+    try {
+      request = yield* decoding;
+    } catch (error) {
+      if (!(error instanceof UnreadableRequest)) throw error;
+      return error;
+    } finally {
+      txn.end();
+    }
+    return yield* this.#runIfPermitted(request, term);
+  }
+
+  #runIfPermitted(request: TxnRequest, term: number): Steps<Outcome> {
+    const check = this.#gate.txn(request);
+    return check
+      ? afterCheck(this.#store, check, () => this.#run(request, term))
+      : this.#run(request, term);
+  }
+
+  *#run(request: TxnRequest | DeleteRangeRequest, term: number): Steps<Outcome> {
+    const txn = this.#store.begin();
+    const run = new TxnRun(this.#store, this.#lessor, txn, this.#needsReply);
+    const result = yield* "compare" in request ? run.run(request) : run.deleteRange(request);
+    if (!("kind" in result)) {
+      txn.end();
+      return result;
+    }
+    const copying =
+      run.buildsReply && writeResponse(this.#writer, this.#header, txn.revision, term, result);
+    if (copying) yield* copying;
+    const ending = this.#end(txn);
+    if (ending) yield* ending;
+    return run.overflow && appliedWithoutReply[run.overflow];
+  }
+
+  /** In steps where watchers have much to prepare. */
+  #end(txn: WriteTxn): Steps<undefined> | undefined {
+    const announcing = this.#store.announce();
+    if (announcing) return endAfter(announcing, txn);
+    endTxn(txn);
+    return undefined;
+  }
+
+  #writePutResponse(revision: number, term: number, previous: Uint8Array | undefined): void {
+    const writer = this.#writer;
+    const size = this.#header.size(revision, term);
+    writer.begin(previous ? size + bytesFieldSize(previous.length) : size);
+    this.#header.write(writer, revision, term);
+    if (previous) writer.bytesField(0x12, previous);
+  }
+}
+
+function* endAfter(steps: Steps, txn: WriteTxn): Steps<undefined> {
+  yield* steps;
+  endTxn(txn);
+  return undefined;
+}
+
+/** The moment at which a command's changes become visible to readers. Returns the revision. */
+function endTxn(txn: WriteTxn): number {
+  failpoints.beforeWritebackBuf?.reachNow();
+  const revision = txn.end();
+  failpoints.afterWritebackBuf?.reachNow();
+  return revision;
+}

@@ -1,0 +1,147 @@
+// Applies the lease commands: grant, revoke (which deletes the lease's keys in one transaction),
+// checkpoint. Each leaves its encoded reply in the writer, or returns why it failed.
+
+import type { Steps } from "../../../base/steps.ts";
+import { FieldReader, varintSizeBig } from "../../../base/varint.ts";
+import { decodeRequest } from "../../../wire/decode-request.ts";
+import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
+import {
+  LeaseCheckpointRequest,
+  LeaseGrantRequest,
+  LeaseRevokeRequest,
+} from "../../../wire/generated/rpc.ts";
+import {
+  type HeaderEncoder,
+  numberFieldSize,
+  type ReplyWriter,
+} from "../../../wire/reply-writer.ts";
+import type { Lessor } from "../../lease/lessor.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { AuthGate } from "./auth-gate.ts";
+import { type Applying, afterCheck, isUnfinished } from "./outcome.ts";
+
+export class LeaseApplier {
+  readonly #store: Store;
+  readonly #lessor: Lessor;
+  readonly #gate: AuthGate;
+  readonly #header: HeaderEncoder;
+  readonly #writer: ReplyWriter;
+  readonly #now: () => number;
+  /** Granted last, in seconds. */
+  lastTtl = 0;
+
+  /** `now` is monotonic, in milliseconds; it only sets when this member would let a lease expire. */
+  constructor(
+    store: Store,
+    lessor: Lessor,
+    gate: AuthGate,
+    header: HeaderEncoder,
+    writer: ReplyWriter,
+    now: () => number,
+  ) {
+    this.#store = store;
+    this.#lessor = lessor;
+    this.#gate = gate;
+    this.#header = header;
+    this.#writer = writer;
+    this.#now = now;
+  }
+
+  grant(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
+    const request = decodeRequest(LeaseGrantRequest, source, start, end);
+    const result = this.#lessor.grant(request.ID, request.TTL, this.#timeOf(source, start, end));
+    if ("error" in result) {
+      if (result.error === "exists") return EtcdErrors.leaseExists;
+      return result.error === "ttlTooLarge"
+        ? EtcdErrors.leaseTTLTooLarge
+        : EtcdErrors.leaseNotFound;
+    }
+    this.lastTtl = result.ttl;
+    const writer = this.#writer;
+    const revision = this.#store.currentRevision;
+    const size = 1 + varintSizeBig(request.ID) + numberFieldSize(result.ttl);
+    writer.begin(this.#header.size(revision, term) + size);
+    this.#header.write(writer, revision, term);
+    writer.byte(0x10);
+    writer.varintBig(request.ID);
+    writer.byte(0x18);
+    writer.varint(result.ttl);
+    return undefined;
+  }
+
+  revoke(source: Buffer, start: number, end: number, term: number): Applying {
+    const ID = revokedId(source, start, end);
+    if (!this.#lessor.has(ID)) return EtcdErrors.leaseNotFound;
+    const check = this.#gate.leaseRevoke(ID);
+    if (isUnfinished(check)) return afterCheck(this.#store, check, () => this.#revoke(ID, term));
+    if (check) return check;
+    return this.#lessor.keyCount(ID) > 1 ? this.#revoke(ID, term) : this.#revokeAtOnce(ID, term);
+  }
+
+  /** For the first entry of a term. */
+  *beginTerm(): Steps<undefined> {
+    const txn = this.#store.begin();
+    yield* this.#lessor.beginTerm(this.#now());
+    txn.end();
+  }
+
+  pledge(): void {
+    this.#lessor.pledge();
+  }
+
+  checkpoint(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
+    const request = decodeRequest(LeaseCheckpointRequest, source, start, end);
+    const nowMs = this.#timeOf(source, start, end);
+    for (const { ID, remainingTTL } of request.checkpoints) {
+      this.#lessor.checkpoint(ID, remainingTTL, nowMs);
+    }
+    this.#writeHeaderOnly(term);
+    return undefined;
+  }
+
+  /** From when a grant or renewal counts here: never from before the client asked. */
+  #timeOf(source: Buffer, start: number, end: number): number {
+    return this.#lessor.proposedAtMs(source, start, end) ?? this.#now();
+  }
+
+  /** Most leases have one key, and many thousands may end together. */
+  #revokeAtOnce(id: bigint, term: number): undefined {
+    const txn = this.#store.begin();
+    const keys = this.#lessor.keysOf(id);
+    this.#lessor.revoke(id);
+    for (const key of keys) txn.deleteKey(key);
+    txn.end();
+    this.#writeHeaderOnly(term);
+  }
+
+  *#revoke(id: bigint, term: number): Steps<undefined> {
+    const store = this.#store;
+    const txn = store.begin();
+    yield* txn.deleteKeysInSteps(this.#lessor.keysOf(id));
+    const announcing = store.announce();
+    if (announcing) yield* announcing;
+    this.#lessor.revoke(id);
+    txn.end();
+    this.#writeHeaderOnly(term);
+  }
+
+  #writeHeaderOnly(term: number): void {
+    const revision = this.#store.currentRevision;
+    this.#writer.begin(this.#header.size(revision, term));
+    this.#header.write(this.#writer, revision, term);
+  }
+}
+
+/** The usual request, a positive id and nothing else, needs no decoder: making one is a tenth of a lease's end. */
+function revokedId(source: Buffer, start: number, end: number): bigint {
+  if (
+    end - start >= 2 &&
+    end - start <= 10 &&
+    source[start] === 0x08 &&
+    (source[end - 1] as number) < 0x80
+  ) {
+    const reader = new FieldReader(source, start, end);
+    if (reader.next() && reader.position === end) return reader.uint64Big();
+  }
+  return decodeRequest(LeaseRevokeRequest, source, start, end).ID;
+}

@@ -1,0 +1,47 @@
+// Who asks for a logged command, from the bytes in its header. A few users ask for most commands: the last ones are
+// known again by their bytes, so that a command costs no string and no lookup by name.
+
+import { FieldReader, WireType } from "../../../base/varint.ts";
+import { AuthInfo, nobody } from "../../auth/auth-info.ts";
+
+/** A power of two. Users whose bytes fall on the same place drive each other out, which costs some time only. */
+const places = 4096;
+const userField = 2;
+const revisionField = 3;
+
+export class Askers {
+  readonly #known: (AuthInfo | undefined)[] = new Array(places).fill(undefined);
+
+  /** source[start, end) are the header's fields that say who asks, as CommandView finds them. */
+  read(source: Uint8Array, start: number, end: number): AuthInfo {
+    if (start === end) return nobody;
+    let hash = 0;
+    for (let at = start; at < end; at++) hash = (hash * 31 + (source[at] as number)) | 0;
+    const place = (hash ^ (hash >>> 16)) & (places - 1);
+    const known = this.#known[place];
+    if (known !== undefined && isSame(known.headerBytes, source, start, end)) return known;
+    const asker = parse(source, start, end);
+    this.#known[place] = asker;
+    return asker;
+  }
+}
+
+function isSame(bytes: Uint8Array, source: Uint8Array, start: number, end: number): boolean {
+  if (bytes.length !== end - start) return false;
+  for (let i = 0; i < bytes.length; i++) if (bytes[i] !== source[start + i]) return false;
+  return true;
+}
+
+function parse(source: Uint8Array, start: number, end: number): AuthInfo {
+  let user = "";
+  let revision = 0;
+  const reader = new FieldReader(source, start, end);
+  while (reader.next()) {
+    if (reader.field === userField && reader.wireType === WireType.bytes) {
+      user = Buffer.from(reader.viewBytes()).toString();
+    } else if (reader.field === revisionField && reader.wireType === WireType.varint) {
+      revision = reader.uint64();
+    }
+  }
+  return new AuthInfo(user, revision);
+}

@@ -1,0 +1,53 @@
+// Runs a flat transaction (src/wire/flat-txn.ts) at once, from its bytes, when the branch that it takes only writes.
+// The decoded request and the steps of `TxnRun` are garbage enough to push the changes that wait for a flush into the old heap.
+// Invariant: changes and result are those of `TxnRun`, so members may differ in which of the two they use.
+
+import type { FlatCompare, FlatTxnView } from "../../../wire/flat-txn.ts";
+import type { Lessor } from "../../lease/lessor.ts";
+import type { WriteTxn } from "../../mvcc/write-txn.ts";
+import { outcomeHolds } from "./compare.ts";
+import { keysPerOperation } from "./txn.ts";
+import type { OperationResult } from "./txn-result.ts";
+
+/** Undefined, and nothing has changed, when it is for `TxnRun`: it reads, is refused, or is more than a step. */
+export function runFlatTxn(
+  request: FlatTxnView,
+  source: Buffer,
+  txn: WriteTxn,
+  lessor: Lessor,
+  stepKeys: number,
+): OperationResult | undefined {
+  const { compares } = request;
+  const most = compares.length + Math.max(request.success.length, request.failure.length);
+  if (most * keysPerOperation > stepKeys) return undefined;
+  let succeeded = true;
+  for (let i = 0; succeeded && i < compares.length; i++)
+    succeeded = holds(compares.at(i), source, txn);
+  const operations = succeeded ? request.success : request.failure;
+  for (let i = 0; i < operations.length; i++) {
+    const { kind, lease } = operations.at(i);
+    if (kind === "get" || (lease !== 0n && !lessor.has(lease))) return undefined;
+  }
+  const responses = new Array<OperationResult>(operations.length);
+  for (let i = 0; i < operations.length; i++) {
+    const { kind, keyStart, keyEnd, valueStart, valueEnd, lease } = operations.at(i);
+    const key = source.latin1Slice(keyStart, keyEnd);
+    if (kind === "put") {
+      txn.putRange(key, source, valueStart, valueEnd, lease, false);
+      responses[i] = { kind, revision: txn.revision, previous: undefined };
+    } else {
+      const deleted = txn.deleteKey(key);
+      responses[i] = { kind: "delete", revision: txn.revision, deleted, previous: undefined };
+    }
+  }
+  return { kind: "txn", succeeded, responses };
+}
+
+function holds(compare: FlatCompare, source: Buffer, txn: WriteTxn): boolean {
+  const { keyStart, keyEnd, target, result, wanted } = compare;
+  const meta = txn.meta(source.latin1Slice(keyStart, keyEnd));
+  // A missing key counts as one with zeros.
+  let actual = 0;
+  if (meta) actual = target === 0 ? meta.version : target === 1 ? meta.create : meta.main;
+  return outcomeHolds(result, actual - wanted);
+}

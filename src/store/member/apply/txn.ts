@@ -1,0 +1,272 @@
+// Runs one transaction, in steps: evaluates the compares of every level against the state before the whole
+// transaction, checks the operations of the branches that will run, then runs them. What is refused is
+// refused before anything changed. One that only reads sees the state at its start, whatever is written meanwhile.
+//
+// The writes never depend on the reply. When no client waits for the reply, or once it has outgrown a limit, the
+// remaining ranges and previous values are skipped and the writes continue. Members therefore reach the same state
+// although their limits differ.
+
+import { assert } from "../../../base/assert.ts";
+import { asBuffer } from "../../../base/bytes.ts";
+import type { Steps } from "../../../base/steps.ts";
+import { type EtcdError, EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import type {
+  Compare,
+  DeleteRangeRequest,
+  PutRequest,
+  RangeRequest,
+  RequestOp,
+  TxnRequest,
+} from "../../../wire/generated/rpc.ts";
+import { KeyValueView } from "../../../wire/key-value.ts";
+import type { Lessor } from "../../lease/lessor.ts";
+import type { RangeFailure, RangeOptions, ReadPoint } from "../../mvcc/range.ts";
+import type { RangeScan } from "../../mvcc/range-scan.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { WriteTxn } from "../../mvcc/write-txn.ts";
+import { holdsFor, holdsForMissing, needsValue } from "./compare.ts";
+import { KeyValuesTag, PackedKeyValues, replyBytesMax } from "./packed-key-values.ts";
+import { rangeEndOf, rangeErrorOf, rangeOptionsOf } from "./range-options.ts";
+import type { OperationResult } from "./txn-result.ts";
+
+/** The branch that a transaction takes, and those of the transactions nested in it. */
+interface Plan {
+  readonly succeeded: boolean;
+  readonly operations: readonly RequestOp[];
+  /** By position in `operations`. */
+  readonly nested: readonly (Plan | undefined)[];
+}
+
+/** An operation costs about as much as passing so many keys of a range, and one more for so many bytes. */
+export const keysPerOperation = 4;
+const bytesPerKey = 512;
+/** Upper bound of what one operation adds to a reply beside its KeyValues. */
+const responseOverheadBytes = 48;
+/** Sorting by anything but the key keeps the rows on the heap. */
+const sortHeapShare = 1 / 4;
+
+/** The limit that a reply has outgrown: its size, or the memory for sorting one of its ranges. */
+export type ReplyOverflow = "size" | "sort";
+
+export class TxnRun {
+  readonly #store: Store;
+  readonly #lessor: Lessor;
+  readonly #txn: WriteTxn | undefined;
+  readonly #start: ReadPoint;
+  /** Since the last step ended, in keys. */
+  #work = 0;
+  /** Of the answers before `#packing`. */
+  #packedBytes = 0;
+  #packing: PackedKeyValues | undefined;
+  #scan: RangeScan | undefined;
+  /** It turns false when the client stops waiting, and then stays false. */
+  readonly #needsReply: () => boolean;
+  #isSortTooLarge = false;
+
+  /** Without `txn` it may only read. Then its steps throw a StatusError when the history that they need is gone. */
+  constructor(store: Store, lessor: Lessor, txn?: WriteTxn, needsReply = () => true) {
+    this.#needsReply = needsReply;
+    this.#store = store;
+    this.#lessor = lessor;
+    this.#txn = txn;
+    this.#start = store.point;
+  }
+
+  get overflow(): ReplyOverflow | undefined {
+    if (this.#isSortTooLarge) return "sort";
+    return this.replyBytes > replyBytesMax ? "size" : undefined;
+  }
+
+  /** If this is false, the result is incomplete and must not be encoded. */
+  get buildsReply(): boolean {
+    return this.#needsReply() && this.overflow === undefined;
+  }
+
+  /** Upper bound of the size of the responses so far. */
+  get replyBytes(): number {
+    return this.#packedBytes + (this.#packing?.bytes ?? 0);
+  }
+
+  /** Memory in use, about. */
+  get heldBytes(): number {
+    return this.replyBytes + (this.#scan?.heldBytes ?? 0);
+  }
+
+  *run(request: TxnRequest): Steps<OperationResult | EtcdError> {
+    const plan = yield* this.#plan(request);
+    return this.#check(plan) ?? (yield* this.#execute(plan));
+  }
+
+  *deleteRange({ key, rangeEnd, prevKv }: DeleteRangeRequest): Steps<OperationResult> {
+    const txn = this.#txn as WriteTxn;
+    const previous = prevKv && this.buildsReply ? this.#pack(KeyValuesTag.deleted) : undefined;
+    const deleted = yield* txn.deleteInSteps(asBuffer(key), rangeEndOf(rangeEnd), previous?.add);
+    this.#work += deleted + (previous?.bytes ?? 0) / bytesPerKey;
+    return { kind: "delete", revision: txn.revision, deleted, previous };
+  }
+
+  *#plan(request: TxnRequest): Steps<Plan> {
+    let succeeded = true;
+    for (let i = 0; succeeded && i < request.compare.length; i++) {
+      const compare = request.compare[i] as Compare;
+      const isNewest = this.#store.currentRevision === this.#start.revision;
+      const isPlain = isNewest && compare.rangeEnd.length === 0;
+      succeeded = isPlain ? this.#holdsNow(compare) : yield* this.#holdsForAll(compare);
+      if (this.#endsStep()) yield;
+    }
+    const operations = succeeded ? request.success : request.failure;
+    const nested: Plan[] = [];
+    for (let i = 0; i < operations.length; i++) {
+      const operation = (operations[i] as RequestOp).request;
+      if (operation?.$case !== "requestTxn") continue;
+      nested[i] = yield* this.#plan(operation.value);
+      if (this.#endsStep()) yield;
+    }
+    return { succeeded, operations, nested };
+  }
+
+  #holdsNow(compare: Compare): boolean {
+    const current = this.#store.getCurrent(asBuffer(compare.key));
+    if (!current) return holdsForMissing(compare);
+    this.#work += current.length / bytesPerKey;
+    return holdsFor(compare, new KeyValueView().read(current), current);
+  }
+
+  *#holdsForAll(compare: Compare): Steps<boolean> {
+    const [key, rangeEnd] = [asBuffer(compare.key), asBuffer(compare.rangeEnd)];
+    const scan = this.#scanOf({ key, rangeEnd, keysOnly: !needsValue(compare) }, this.#start);
+    const view = new KeyValueView();
+    let holds = true;
+    const steps = scan.read((source, start, end) => {
+      this.#work += 1 + (end - start) / bytesPerKey;
+      holds &&= holdsFor(compare, view.read(source, start, end), source);
+    });
+    for (let step = steps.next(); holds; step = steps.next()) {
+      throwOn(step.value);
+      if (step.done) return scan.count > 0 || holdsForMissing(compare);
+      yield;
+    }
+    return false;
+  }
+
+  #check({ operations, nested }: Plan): EtcdError | undefined {
+    for (let i = 0; i < operations.length; i++) {
+      const { request } = operations[i] as RequestOp;
+      let error: EtcdError | undefined;
+      if (request?.$case === "requestTxn") error = this.#check(nested[i] as Plan);
+      else if (request?.$case === "requestRange") error = this.#checkRange(request.value);
+      else if (request?.$case === "requestPut") error = this.#checkPut(request.value);
+      // The API lets none in; but an entry that ends a member would end it again at every start.
+      else if (!request) error = EtcdErrors.keyNotFound;
+      if (error) return error;
+    }
+    return undefined;
+  }
+
+  #checkRange({ revision }: RangeRequest): EtcdError | undefined {
+    if (revision === 0) return undefined;
+    if (revision > this.#start.revision) return EtcdErrors.futureRevision;
+    return revision < this.#start.compactRevision ? EtcdErrors.compacted : undefined;
+  }
+
+  #checkPut({ key, lease, ignoreValue, ignoreLease }: PutRequest): EtcdError | undefined {
+    if (lease !== 0n && !this.#lessor.has(lease)) return EtcdErrors.leaseNotFound;
+    if (!ignoreValue && !ignoreLease) return undefined;
+    return this.#txn?.has(asBuffer(key)) ? undefined : EtcdErrors.keyNotFound;
+  }
+
+  *#execute({ succeeded, operations, nested }: Plan): Steps<OperationResult> {
+    const responses: OperationResult[] = [];
+    for (let i = 0; i < operations.length; i++) {
+      const { request } = operations[i] as RequestOp;
+      this.#packedBytes += responseOverheadBytes;
+      switch (request?.$case) {
+        case "requestPut":
+          responses.push(this.#put(request.value));
+          break;
+        case "requestDeleteRange":
+          responses.push(yield* this.deleteRange(request.value));
+          break;
+        case "requestRange":
+          if (this.buildsReply) responses.push(yield* this.#range(request.value));
+          break;
+        default:
+          responses.push(yield* this.#execute(nested[i] as Plan));
+      }
+      if (this.#endsStep()) yield;
+    }
+    return { kind: "txn", succeeded, responses };
+  }
+
+  #put(request: PutRequest): OperationResult {
+    const txn = this.#txn as WriteTxn;
+    const previous = runPut(txn, request, request.prevKv && this.buildsReply);
+    // It has read a value, of whatever size.
+    if (request.ignoreValue || request.ignoreLease) this.#work += this.#store.stepKeys;
+    if (previous) {
+      this.#packedBytes += previous.length;
+      this.#work += previous.length / bytesPerKey;
+    }
+    return { kind: "put", revision: txn.revision, previous };
+  }
+
+  *#range(request: RangeRequest): Steps<OperationResult> {
+    const point = this.#txn ? this.#store.point : this.#start;
+    const scan = this.#scanOf(rangeOptionsOf(request), point);
+    const kvs = this.#pack(KeyValuesTag.range);
+    const steps = scan.read(kvs.add);
+    while (this.buildsReply) {
+      const step = steps.next();
+      throwOn(step.value);
+      if (step.done) break;
+      this.#isSortTooLarge = scan.heldBytes > this.#store.heapBytes * sortHeapShare;
+      yield;
+    }
+    this.#work += scan.count + kvs.bytes / bytesPerKey;
+    return { kind: "range", revision: point.revision, kvs, more: scan.more, count: scan.count };
+  }
+
+  #scanOf(options: RangeOptions, point: ReadPoint): RangeScan {
+    const scan = this.#store.scan(options, point);
+    assert(!("error" in scan), "a checked range failed");
+    this.#scan = scan;
+    return scan;
+  }
+
+  #pack(tag: number): PackedKeyValues {
+    this.#packedBytes = this.replyBytes;
+    this.#packing = new PackedKeyValues(tag, replyBytesMax - this.#packedBytes);
+    return this.#packing;
+  }
+
+  /** Counts one operation. */
+  #endsStep(): boolean {
+    this.#work += keysPerOperation;
+    if (this.#work < this.#store.stepKeys) return false;
+    this.#work = 0;
+    return true;
+  }
+}
+
+function throwOn(failure: RangeFailure | undefined): void {
+  if (failure) throw toStatusError(rangeErrorOf(failure));
+}
+
+function runPut(
+  txn: WriteTxn,
+  request: PutRequest,
+  needsPrevious: boolean,
+): Uint8Array | undefined {
+  const key = asBuffer(request.key);
+  let { value, lease } = request;
+  if (request.ignoreValue || request.ignoreLease) {
+    // Checked before: the key exists, or an earlier operation of this transaction deleted it.
+    const current = txn.get(key);
+    if (current) {
+      const old = new KeyValueView().read(current);
+      if (request.ignoreValue) value = current.subarray(old.valueStart, old.valueEnd);
+      if (request.ignoreLease) lease = old.lease;
+    }
+  }
+  return txn.put(key, value, lease, needsPrevious);
+}

@@ -1,0 +1,103 @@
+// What one member says of a disk that is full or fails, and that it takes it back without anybody's help.
+
+import { constants } from "node:os";
+import { expect, onTestFinished, test } from "vitest";
+import { createLogger } from "../../base/log.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import { systemError } from "../../io/disk-memory.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
+import { DiskTroubles } from "./disk-troubles.ts";
+import type { MemberOptions } from "./open-member.ts";
+import { MemberWorld } from "./testing/member-world.ts";
+
+const logFull = "the disk is full: no space left for the log";
+const databaseFull = "the disk is full: no space left for the database";
+const unnamedQuota = Object.assign(systemError("UNKNOWN", "file"), {
+  errno: -constants.errno.EDQUOT,
+});
+
+async function openWorld(options: Partial<MemberOptions> = {}) {
+  const world = new MemberWorld(1, options);
+  const lines: string[] = [];
+  const write = (line: string) => void lines.push(JSON.parse(line).msg);
+  world.logger = createLogger({ level: "warn", format: "json", write, now: () => 0 });
+  await world.open();
+  onTestFinished(() => world.crash());
+  return { world, lines };
+}
+
+test.each([systemError("ENOSPC", "file"), unnamedQuota])(
+  "a full log ($code) is told until there is room",
+  async (error) => {
+    const { world, lines } = await openWorld();
+    world.disk.fault = (operation, path) =>
+      operation === "write" && path.endsWith(".tmp") ? error : undefined;
+    await world.put("fills the segment", "x".repeat(70_000));
+    await expect(world.put("refused", "1")).rejects.toThrow(EtcdErrors.noSpace.message);
+    await world.pass(3000);
+    expect(world.replica.status().errors).toEqual([expect.stringContaining("NOSPACE"), logFull]);
+    world.disk.fault = () => undefined;
+    await world.pass(1500);
+    expect(world.replica.status().errors).toEqual([]);
+    expect(lines).toEqual([logFull, "the log can be written again"]);
+  },
+);
+
+test.each([
+  [new StatusError(Status.RESOURCE_EXHAUSTED, "full"), databaseFull],
+  [unnamedQuota, databaseFull],
+  [systemError("EIO", "db"), undefined],
+])("a flush that fails (%s) is told once, and so is its end", async (error, fullDisk) => {
+  const { world, lines } = await openWorld();
+  world.database.commitError = error;
+  await world.put("a", "1");
+  await world.pass(3000);
+  expect(world.replica.fullDisk).toBe(fullDisk);
+  expect(world.replica.alarms()).toEqual([]);
+  world.database.commitError = undefined;
+  await world.pass(300);
+  expect(world.replica.fullDisk).toBeUndefined();
+  expect(lines).toEqual([
+    fullDisk ?? "the database can not be written",
+    "the database can be written again",
+  ]);
+});
+
+test("without a descriptor for the log writes wait, and nobody speaks of a full disk", async () => {
+  const { world, lines } = await openWorld();
+  world.disk.fault = (operation, path) =>
+    operation === "open" ? systemError("EMFILE", path) : undefined;
+  await world.put("fills the segment", "x".repeat(70_000));
+  const first = world.put("first", "1");
+  await world.pass(1000);
+  const second = world.put("second", "1");
+  expect(world.replica.fullDisk).toBeUndefined();
+  world.disk.fault = () => undefined;
+  await world.pass(1500);
+  await Promise.all([first, second]);
+  expect(lines).toEqual([
+    expect.stringContaining("too many open files"),
+    "the log can be written again",
+  ]);
+  await world.reopen();
+  expect(world.all()).toHaveLength(3);
+});
+
+test("no room for a snapshot is told until one is saved, or none comes any more", async () => {
+  const clock = new ManualClock();
+  const logger = createLogger({ level: "warn", format: "json", write() {}, now: () => 0 });
+  const troubles = new DiskTroubles({ clock, logger });
+  troubles.onSnapshotFailed(new Error("unexpected EOF"));
+  expect(troubles.fullDisk).toBeUndefined();
+  troubles.onSnapshotFailed(systemError("ENOSPC", "file"));
+  troubles.tick();
+  expect(troubles.fullDisk).toBe("the disk is full: no space left for a snapshot");
+  troubles.onSnapshotSaved();
+  expect(troubles.fullDisk).toBeUndefined();
+  troubles.onSnapshotFailed(new Error("cannot build", { cause: unnamedQuota }));
+  expect(troubles.fullDisk).toBeDefined();
+  await clock.advance(60_000);
+  troubles.tick();
+  expect(troubles.fullDisk).toBeUndefined();
+});

@@ -1,0 +1,195 @@
+// What a member does beside commands, in bounded pieces between them: flushing the store and letting
+// go of the log behind it, compaction steps, ending leases.
+
+import type { Clock } from "../../io/clock.ts";
+import { Pace } from "../../io/pace.ts";
+import { AlarmRequest } from "../../wire/generated/rpc.ts";
+import type { Store } from "../mvcc/store.ts";
+import { WalRefusedError } from "../wal/errors.ts";
+import { AlarmType } from "./apply/alarm-set.ts";
+import type { StateMachine } from "./apply/state-machine.ts";
+import { DiskTroubles } from "./disk-troubles.ts";
+import type { MemberMetrics } from "./member-metrics.ts";
+import { encodeConfState } from "./members/conf-state.ts";
+import type { ReplicaOptions, ReplicaParts } from "./replica-options.ts";
+import { CommandField, type Replica } from "./replica-types.ts";
+import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
+import { CompactionPacer } from "./upkeep/compaction-pacer.ts";
+import { LeaseRush } from "./upkeep/lease-rush.ts";
+import { LeaseUpkeep } from "./upkeep/lease-upkeep.ts";
+import { LogRelease } from "./upkeep/log-release.ts";
+
+/** About 6 ms of work for the main thread. */
+const flushKeysMax = 4000;
+
+/** What housekeeping needs of the replica that it serves. */
+type HousekeptReplica = Pick<Replica, "memberId" | "propose" | "proposeAsync"> & {
+  readonly appliedIndex: number;
+};
+
+export class Housekeeping {
+  readonly disk: DiskTroubles;
+  readonly #replica: HousekeptReplica;
+  readonly #options: ReplicaOptions;
+  readonly #clock: Clock;
+  readonly #logRelease: LogRelease;
+  readonly #snapshots: SnapshotExchange;
+  readonly #store: Store;
+  readonly #leases: LeaseUpkeep;
+  readonly #rush: LeaseRush;
+  readonly #delivery: ReplicaParts["delivery"];
+  readonly #metrics: MemberMetrics;
+  readonly #stateMachine: StateMachine;
+  #flushing: Promise<void> | undefined;
+  /** One was due in the middle of a long command. */
+  #isFlushOwed = false;
+  #flushedMs = Number.NEGATIVE_INFINITY;
+  #compactRevision: number;
+  readonly #compaction: CompactionPacer;
+  #noSpaceRaised = false;
+  #stopped = false;
+
+  constructor(replica: HousekeptReplica, options: ReplicaOptions, parts: ReplicaParts) {
+    this.disk = new DiskTroubles(parts);
+    this.#replica = replica;
+    this.#options = options;
+    this.#clock = parts.clock;
+    this.#logRelease = new LogRelease(options, parts);
+    this.#snapshots = parts.snapshots;
+    this.#store = parts.store;
+    this.#compactRevision = parts.store.compactRevision;
+    this.#leases = new LeaseUpkeep(replica, parts);
+    this.#rush = new LeaseRush(options, parts);
+    this.#delivery = parts.delivery;
+    this.#metrics = parts.metrics;
+    this.#stateMachine = parts.stateMachine;
+    this.#compaction = new CompactionPacer(options, parts);
+    this.#store.runSteps = (steps) => new Pace(parts.clock).run(steps);
+  }
+
+  start(): void {
+    this.#compaction.begin();
+  }
+
+  /** Called after every batch of applied commands. */
+  afterApply(): void {
+    this.#leases.run();
+    this.#rush.afterApply();
+    // A flush that failed is tried again by the tick: not at once, and not for every batch.
+    const isDue = this.#isMuchToFlush() && !this.disk.hasFlushFailed;
+    const isAwaited = this.#store.isBacklogged && !this.disk.hasFlushFailed;
+    if (this.#isFlushOwed || isAwaited || (isDue && !this.#rush.holdsFlush)) this.#flush();
+    if (this.#store.compactRevision !== this.#compactRevision) {
+      this.#compactRevision = this.#store.compactRevision;
+      this.#compaction.begin();
+      // It begins when the database knows of it, and until it has ended members' hashes of its revision differ.
+      this.#flush();
+    }
+  }
+
+  /** Called every flush interval. */
+  tick(): void {
+    const hasWork = this.#store.dirty || this.#logRelease.isDue(this.#replica.appliedIndex);
+    const isDue = (hasWork && this.#isFlushDue()) || this.#isLogLong();
+    if ((isDue && !this.#rush.holdsFlush) || this.disk.hasFlushFailed) this.#flush();
+    this.disk.tick();
+    this.#snapshots.removeObsolete();
+    this.#leases.run();
+  }
+
+  /**
+   * The log makes changes durable, so a flush may wait: for enough changes to pack together, or for
+   * some intervals. Each one costs syncs that the log's own writes would have to wait for.
+   */
+  #isFlushDue(): boolean {
+    if (this.#isMuchToFlush()) return true;
+    const sinceMs = this.#clock.now() - this.#flushedMs;
+    return sinceMs >= this.#options.flushDelayMs;
+  }
+
+  #isMuchToFlush(): boolean {
+    const { pendingChanges, pendingKeys, overlayBytes } = this.#store;
+    const { flushChanges, flushBytes } = this.#options;
+    return (
+      pendingKeys >= flushKeysMax || pendingChanges >= flushChanges || overlayBytes > flushBytes
+    );
+  }
+
+  /** Flushes what is left; nothing is done afterwards. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#compaction.stop();
+    this.#delivery.stop();
+    await this.#flushing;
+    if (!this.#store.dirty || this.#store.openTxn) return;
+    // A database that fails does not keep the member from closing: the log holds it all.
+    try {
+      await this.#store.flush(this.#replica.appliedIndex);
+    } catch (error) {
+      this.disk.onFlushFailed(error);
+    }
+  }
+
+  /** Commands that change nothing leave nothing to flush, but the log must not grow with them for ever. */
+  #isLogLong(): boolean {
+    const { appliedIndex } = this.#replica;
+    return appliedIndex - this.#store.consistentIndex >= this.#options.snapshotEntries;
+  }
+
+  /** The quota is used up: tells the cluster, once. */
+  raiseNoSpace(): void {
+    if (this.#noSpaceRaised) return;
+    this.#noSpaceRaised = true;
+    const request = AlarmRequest.fromPartial({
+      action: 1,
+      memberID: this.#replica.memberId,
+      alarm: AlarmType.noSpace,
+    });
+    const done = () => {
+      this.#noSpaceRaised = false;
+    };
+    this.#replica
+      .proposeAsync(CommandField.alarm, AlarmRequest.encode(request).finish())
+      .then(done, done);
+  }
+
+  #flush(): void {
+    this.#isFlushOwed = this.#store.openTxn !== undefined;
+    if (this.#flushing || this.#stopped || this.#isFlushOwed) return;
+    this.#flushing = this.#flushNow().finally(() => {
+      this.#flushing = undefined;
+    });
+  }
+
+  async #flushNow(): Promise<void> {
+    const { appliedTerm: term, confState } = this.#stateMachine;
+    const index = this.#replica.appliedIndex;
+    const startedMs = this.#clock.now();
+    this.#flushedMs = startedMs;
+    try {
+      await this.#store.flush(index);
+      this.#metrics.backendCommitSeconds.observe((this.#clock.now() - startedMs) / 1000);
+      await this.#logRelease.onFlushed({ index, term, confState: encodeConfState(confState) });
+    } catch (error) {
+      if (!(error instanceof WalRefusedError)) {
+        // Nothing is lost: the log holds it all, the overlay stays, the next tick tries again.
+        this.disk.onFlushFailed(error);
+        return;
+      }
+      this.disk.onLogRefused(error);
+    }
+    this.disk.onFlushed();
+  }
+
+  /** Resolves when the compactions asked for so far are done and flushed. */
+  async whenCompacted(): Promise<void> {
+    if (this.#compaction.isUnderWay) {
+      // It begins when the database knows of it.
+      this.#flush();
+      await this.#compaction.whenDone();
+    }
+    await this.#flushing;
+    this.#flush();
+    await this.#flushing;
+  }
+}

@@ -1,0 +1,194 @@
+// Who leads, since when, and what this member's own leadership starts and ends: the clock of leases, the
+// check of the cluster's version. It also knows why a request that ran out of time may have done so.
+
+import type { Clock } from "../../../io/clock.ts";
+import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
+import type { Lessor } from "../../lease/lessor.ts";
+import type { PeerHealth } from "../../peer/types.ts";
+import type { Role, SoftState } from "../../raft/ready.ts";
+import type { MemberMetrics } from "../member-metrics.ts";
+import type { Membership } from "../members/membership.ts";
+
+export interface KnownLeaderParts {
+  readonly memberId: bigint;
+  readonly electionTimeoutMs: number;
+  readonly heartbeatMs: number;
+  readonly clock: Clock;
+  readonly lessor: Lessor;
+  readonly membership: Membership;
+  readonly metrics: MemberMetrics;
+  peers(): readonly PeerHealth[];
+}
+
+/** In election timeouts: the mean time for which an etcd follower still names a leader that has died. */
+const failoverGrace = 1.5;
+/** In election timeouts: enough for a starting member to connect to its peers and to elect a leader with them. */
+const startGrace = 3;
+
+export class KnownLeader {
+  readonly #parts: KnownLeaderParts;
+  #leader = 0n;
+  #role: Role = "follower";
+  #electedMs = Number.NEGATIVE_INFINITY;
+  /** When the grace period that began with the loss of the last leader ends. */
+  #graceEndMs: number;
+  #hasTimedOut = false;
+  #tickedMs = Number.POSITIVE_INFINITY;
+  readonly #listeners = new Set<() => void>();
+  readonly #begun = deferred();
+
+  constructor(parts: KnownLeaderParts) {
+    this.#parts = parts;
+    this.#graceEndMs = parts.clock.now() + startGrace * parts.electionTimeoutMs;
+  }
+
+  /** 0n while none is known. */
+  get leader(): bigint {
+    return this.#leader;
+  }
+
+  get role(): Role {
+    return this.#role;
+  }
+
+  /**
+   * The time since which clients are told that this member has no leader; undefined while they are not.
+   *
+   * etcd's Go client treats "no leader" as final for a watch, and it moves its watches to another member exactly
+   * when their member dies or restarts. That works on etcd because a follower names a dead leader until its
+   * election timer expires, and because a starting member accepts no client until it has a leader. Portal forgets
+   * a dead leader within milliseconds and listens from the start, so it allows a grace period in both cases, and
+   * during an election that another member began. A member whose own timer expired has already waited as long as
+   * etcd would, and gets no grace period.
+   *
+   * The grace period only admits calls. They still wait for a real leader, so safety does not depend on it.
+   */
+  get leaderlessSinceMs(): number | undefined {
+    const isLeaderless = this.#leader === 0n && this.#parts.clock.now() >= this.#graceEndMs;
+    return isLeaderless ? this.#graceEndMs : undefined;
+  }
+
+  peers(): readonly PeerHealth[] {
+    return this.#parts.peers();
+  }
+
+  /** Takes the core's word. Returns true when the leader is another one than before. */
+  onSoftState(state: SoftState): boolean {
+    const { clock, metrics, lessor, electionTimeoutMs } = this.#parts;
+    const isChange = state.leader !== this.#leader;
+    const nowMs = clock.now();
+    if (isChange) {
+      if (state.leader === 0n) {
+        this.#graceEndMs = nowMs + (this.#hasTimedOut ? 0 : failoverGrace * electionTimeoutMs);
+      } else {
+        this.#electedMs = nowMs;
+        metrics.leaderChanges.value += 1;
+      }
+    }
+    if (this.#role === "leader" && state.role !== "leader") lessor.demote();
+    this.#leader = state.leader;
+    this.#role = state.role;
+    this.#hasTimedOut = false;
+    if (isChange) for (const listener of this.#listeners) listener();
+    return isChange;
+  }
+
+  /**
+   * Called after each tick of the core, before its heartbeats are sent. `hasTimedOut` is true if the tick ended a
+   * leadership: a follower's election timer expired, or this leader found no quorum.
+   */
+  onTick(hasTimedOut: boolean): void {
+    this.#hasTimedOut ||= hasTimedOut;
+    const { clock, heartbeatMs, metrics } = this.#parts;
+    const nowMs = clock.now();
+    if (this.#role === "leader" && nowMs - this.#tickedMs > 2 * heartbeatMs) {
+      metrics.lateHeartbeats.value += this.#parts.peers().length;
+    }
+    this.#tickedMs = nowMs;
+  }
+
+  /**
+   * The first entry of this leader's term is applied, and so everything that any leader before has acknowledged: it
+   * lets leases run from now on.
+   */
+  begin(): void {
+    this.#parts.lessor.promote(this.#parts.clock.now());
+    this.#begun.resolve();
+  }
+
+  /** Resolves when this member has begun to lead for the first time; rejects when it can not go on. */
+  whenBegun(): Promise<void> {
+    return this.#begun.promise;
+  }
+
+  /** The member can not go on. */
+  fail(error: Error): void {
+    this.#begun.reject(error);
+  }
+
+  /** Resolves at the next change of leader, or after `timeoutMs`. */
+  changed(timeoutMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = () => {
+        timer.cancel();
+        stop();
+        resolve();
+      };
+      const timer = this.#parts.clock.setTimer(timeoutMs, wake, { unref: true });
+      const stop = this.onChange(wake);
+    });
+  }
+
+  /** Calls `listener` at each change of leader, until the result is called. */
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** What to say to a request that began at `startedMs` and got no outcome in time: as etcd says it. */
+  refusalOfTimeout(startedMs: number): EtcdError {
+    const { electionTimeoutMs, memberId } = this.#parts;
+    if (startedMs > this.#electedMs - 2 * electionTimeoutMs && startedMs < this.#electedMs) {
+      return EtcdErrors.timeoutDueToLeaderFail;
+    }
+    if (this.#leader === 0n) return EtcdErrors.timeout;
+    const isConnected =
+      this.#leader === memberId
+        ? this.#reachesQuorumSince(startedMs)
+        : this.#reachesSince(this.#leader, startedMs);
+    return isConnected ? EtcdErrors.timeout : EtcdErrors.timeoutDueToConnectionLost;
+  }
+
+  #reachesSince(id: bigint, sinceMs: number): boolean {
+    return this.#parts.peers().some((peer) => peer.id === id && isActive(peer, sinceMs));
+  }
+
+  #reachesQuorumSince(sinceMs: number): boolean {
+    const { membership, memberId } = this.#parts;
+    const voters = membership.voters().map((member) => member.ID);
+    const active = new Set(
+      this.#parts
+        .peers()
+        .filter((peer) => isActive(peer, sinceMs))
+        .map((peer) => peer.id),
+    );
+    const reached = voters.filter((id) => id === memberId || active.has(id)).length;
+    return reached > Math.floor(voters.length / 2);
+  }
+}
+
+function isActive(peer: PeerHealth, sinceMs: number): boolean {
+  return peer.activeSinceMs !== undefined && peer.activeSinceMs <= sinceMs;
+}
+
+function deferred() {
+  let resolve!: () => void;
+  let reject!: (error: Error) => void;
+  const promise = new Promise<void>((yes, no) => {
+    resolve = yes;
+    reject = no;
+  });
+  // Nobody may be waiting.
+  promise.catch(() => {});
+  return { promise, resolve, reject };
+}

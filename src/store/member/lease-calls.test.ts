@@ -1,0 +1,68 @@
+import { expect, test } from "vitest";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
+import type { Lessor } from "../lease/lessor.ts";
+import { KnownLeader, type KnownLeaderParts } from "./leadership/known-leader.ts";
+import { LeaseCalls, type LeaseCallsParts } from "./lease-calls.ts";
+import { MemberMetrics } from "./member-metrics.ts";
+import { Membership } from "./members/membership.ts";
+import { noPeerCalls } from "./no-peers.ts";
+
+function open(clock: ManualClock, parts: Partial<LeaseCallsParts> = {}): LeaseCalls {
+  return new LeaseCalls({
+    clock,
+    lessor: { renew: () => 10 } as unknown as Lessor,
+    store: { openTxn: undefined, whenWritten: async () => {} },
+    membership: new Membership(undefined),
+    leadership: { role: "leader", leader: 1n } as KnownLeader,
+    metrics: new MemberMetrics(),
+    calls: noPeerCalls,
+    replica: {
+      raftTerm: 1,
+      fullDisk: undefined,
+      canReadNow: () => false,
+      proposeAsync: () => new Promise(() => {}),
+      readIndexAsync: () => new Promise(() => {}),
+    },
+    requestTimeoutMs: 7000,
+    confirmMs: 2000,
+    ...parts,
+  });
+}
+
+test("a leader that nobody confirms sends its clients away long before a request times out", async () => {
+  const clock = new ManualClock();
+  const calls = open(clock);
+  const outcomes: string[] = [];
+  for (const asked of [calls.renew(1n), calls.times(1n, false)]) {
+    void asked.catch((error: Error) => outcomes.push(error.message));
+  }
+  clock.advance(1999);
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(outcomes).toEqual([]);
+  clock.advance(1);
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(outcomes).toEqual([EtcdErrors.timeout.message, EtcdErrors.timeout.message]);
+});
+
+test("a renewal that a hanging leader keeps goes to its successor", async () => {
+  const clock = new ManualClock();
+  const leadership = new KnownLeader({
+    clock,
+    metrics: new MemberMetrics(),
+  } as unknown as KnownLeaderParts);
+  const calls = open(clock, {
+    leadership,
+    membership: { get: (id: bigint) => ({ peerURLs: [`member ${id}`] }) } as Membership,
+    calls: {
+      ...noPeerCalls,
+      renewLease: ([url]) => (url === "member 2" ? new Promise(() => {}) : Promise.resolve(10)),
+    },
+  });
+  leadership.onSoftState({ leader: 2n, role: "follower" });
+  const renewing = calls.renew(1n);
+  leadership.onSoftState({ leader: 3n, role: "follower" });
+  await new Promise((resolve) => setImmediate(resolve));
+  clock.advance(50);
+  expect(await renewing).toBe(10);
+});

@@ -1,0 +1,173 @@
+// Leases live by the leader's clock. What a client asks of another member about their time is asked of the
+// leader; the leader itself first makes sure that it still is one. It puts renewals in the log, many in one entry, so
+// that the next leader knows of them.
+
+import { StatusError } from "../../base/status.ts";
+import type { Clock } from "../../io/clock.ts";
+import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
+import { LeaseCheckpointRequest } from "../../wire/generated/rpc.ts";
+import { type LeaseTimes, type Lessor, RenewResult } from "../lease/lessor.ts";
+import type { Store } from "../mvcc/store.ts";
+import type { KnownLeader } from "./leadership/known-leader.ts";
+import type { MemberMetrics } from "./member-metrics.ts";
+import type { Membership } from "./members/membership.ts";
+import type { PeerCalls } from "./members/peer-calls.ts";
+import { CommandField, type Replica } from "./replica-types.ts";
+
+export interface LeaseCallsParts {
+  readonly clock: Clock;
+  readonly lessor: Lessor;
+  readonly store: Pick<Store, "openTxn" | "whenWritten">;
+  readonly membership: Membership;
+  readonly leadership: KnownLeader;
+  readonly metrics: MemberMetrics;
+  readonly calls: PeerCalls;
+  readonly replica: Pick<
+    Replica,
+    "proposeAsync" | "readIndexAsync" | "canReadNow" | "raftTerm" | "fullDisk"
+  >;
+  readonly requestTimeoutMs: number;
+  /** A leader that no majority confirms for so long may have been replaced: its clients had better go elsewhere. */
+  readonly confirmMs: number;
+}
+
+const retryMs = 50;
+const renewalsPerEntry = 256;
+
+export class LeaseCalls {
+  readonly #parts: LeaseCallsParts;
+  /** The renewals of this turn of the event loop. */
+  #gathering: { readonly ids: Set<bigint>; readonly logged: Promise<void> } | undefined;
+
+  constructor(parts: LeaseCallsParts) {
+    this.#parts = parts;
+  }
+
+  /** Starts a lease's time anew; its TTL in seconds. Rejects when there is no such lease. */
+  renew(id: bigint): Promise<number> {
+    return this.#atLeader(
+      () => this.#renewHere(id),
+      (urls, timeoutMs) => this.#parts.calls.renewLease(urls, id, timeoutMs),
+    );
+  }
+
+  times(id: bigint, withKeys: boolean): Promise<LeaseTimes | undefined> {
+    return this.#atLeader(
+      () => this.#timesHere(id, withKeys),
+      (urls, timeoutMs) => this.#parts.calls.leaseTimes(urls, id, withKeys, timeoutMs),
+    );
+  }
+
+  async #timesHere(id: bigint, withKeys: boolean): Promise<LeaseTimes | undefined> {
+    const { lessor, store, clock, replica } = this.#parts;
+    await this.#confirmedBy(replica.readIndexAsync());
+    // A command that is half applied has moved half of its keys.
+    while (withKeys && store.openTxn) await store.whenWritten();
+    if (!lessor.isPrimary) throw toStatusError(EtcdErrors.leaderChanged);
+    const times = lessor.timeToLive(id, clock.now());
+    if (!times || !withKeys) return times;
+    return { ...times, keys: lessor.keysOf(id) };
+  }
+
+  async #renewHere(id: bigint): Promise<number> {
+    const { lessor, clock, metrics, replica } = this.#parts;
+    let result = lessor.renew(id, clock.now());
+    if (result !== RenewResult.needsCheckpoint) {
+      await this.#confirmedBy(replica.readIndexAsync());
+      result = lessor.renew(id, clock.now());
+    }
+    const term = replica.raftTerm;
+    if (result === RenewResult.needsCheckpoint) await this.#log(id);
+    else if (result === RenewResult.expired) {
+      const isGone = await new Promise<boolean>((resolve) => lessor.whenRevoked(id, resolve));
+      throw toStatusError(isGone ? EtcdErrors.leaseNotFound : EtcdErrors.leaderChanged);
+    }
+    // An entry that another leader has taken may come too late for it.
+    if (!lessor.isPrimary || replica.raftTerm !== term)
+      throw toStatusError(EtcdErrors.leaderChanged);
+    const times = lessor.timeToLive(id, clock.now());
+    if (!times) throw toStatusError(EtcdErrors.leaseNotFound);
+    metrics.leasesRenewed.value += 1;
+    return times.grantedTtl;
+  }
+
+  /** A leader that has been replaced without knowing must not promise time that another one does not give. */
+  #confirmedBy(round: Promise<unknown>): Promise<unknown> {
+    const { clock, replica, confirmMs } = this.#parts;
+    if (replica.canReadNow()) return round;
+    return new Promise((resolve, reject) => {
+      const timer = clock.setTimer(confirmMs, () => reject(toStatusError(EtcdErrors.timeout)));
+      round.then(resolve, reject).finally(() => timer.cancel());
+    });
+  }
+
+  #log(id: bigint): Promise<void> {
+    if (!this.#gathering || this.#gathering.ids.size === renewalsPerEntry) {
+      const ids = new Set<bigint>();
+      this.#gathering = { ids, logged: this.#logAll(ids) };
+    }
+    this.#gathering.ids.add(id);
+    return this.#gathering.logged;
+  }
+
+  /** As checkpoints of 0, which is how etcd says that a lease has its whole time again. */
+  async #logAll(ids: ReadonlySet<bigint>): Promise<void> {
+    const { lessor, clock, replica } = this.#parts;
+    await new Promise((resolve) => setImmediate(resolve));
+    if (this.#gathering?.ids === ids) this.#gathering = undefined;
+    const checkpoints = Array.from(ids, (ID) => ({ ID, remainingTTL: 0 }));
+    const proposedMs = clock.now();
+    const message = lessor.stamp(LeaseCheckpointRequest.encode({ checkpoints }).finish());
+    try {
+      await this.#confirmedBy(replica.proposeAsync(CommandField.leaseCheckpoint, message));
+    } catch (error) {
+      // A member that is alone has nobody to hand over to: a full disk must not cost its clients their leases.
+      if (replica.canReadNow() && replica.fullDisk !== undefined) return;
+      throw error;
+    }
+    for (const id of ids) lessor.renewed(id, proposedMs);
+  }
+
+  /** A leader that hangs would keep the question until the lease is over. */
+  #unlessReplaced<T>(answer: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const stop = this.#parts.leadership.onChange(() =>
+        reject(toStatusError(EtcdErrors.leaderChanged)),
+      );
+      answer.then(resolve, reject).finally(stop);
+    });
+  }
+
+  async #atLeader<T>(
+    here: () => Promise<T>,
+    there: (urls: readonly string[], timeoutMs: number) => Promise<T>,
+  ): Promise<T> {
+    const { clock, leadership, membership, requestTimeoutMs } = this.#parts;
+    const deadlineMs = clock.now() + requestTimeoutMs;
+    for (;;) {
+      const leftMs = deadlineMs - clock.now();
+      if (leftMs <= 0) throw toStatusError(EtcdErrors.timeout);
+      try {
+        if (leadership.role === "leader") return await here();
+        const urls = membership.get(leadership.leader)?.peerURLs ?? [];
+        if (urls.length > 0) return await this.#unlessReplaced(there(urls, leftMs));
+      } catch (error) {
+        if (!isPassing(error)) throw error;
+      }
+      await leadership.changed(Math.min(retryMs, leftMs));
+    }
+  }
+}
+
+/** Worth another try: the leader changed, can not be reached, or its log takes nothing now. */
+const passing = [
+  EtcdErrors.leaderChanged,
+  EtcdErrors.noLeader,
+  EtcdErrors.notLeader,
+  EtcdErrors.noSpace,
+  EtcdErrors.tooManyRequests,
+];
+
+function isPassing(error: unknown): boolean {
+  return error instanceof StatusError && passing.some(({ message }) => message === error.message);
+}

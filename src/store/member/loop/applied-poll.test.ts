@@ -1,0 +1,145 @@
+// Members in the middle of entry 11, which is committed: when may a read be served without it?
+
+import { expect, test } from "vitest";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import type { Message } from "../../raft/message.ts";
+import { MemberMetrics } from "../member-metrics.ts";
+import { AppliedPoll } from "./applied-poll.ts";
+import { ReadRounds } from "./read-rounds.ts";
+import { RequestIds } from "./request-id.ts";
+
+const confState = {
+  voters: [1n, 2n],
+  learners: [3n],
+  votersOutgoing: [],
+  learnersNext: [],
+  autoLeave: false,
+};
+
+function openCluster({ learnersLogAtStart = 5, etcd = 0n } = {}) {
+  const clock = new ManualClock();
+  const sent: Message[] = [];
+  const transport = {
+    send: (messages: readonly Message[]) => sent.push(...messages),
+    answersPolls: (id: bigint) => id !== etcd,
+  };
+  const open = (id: bigint, lastIndex: number) => {
+    const ids = new RequestIds(id, 0);
+    const reads = new ReadRounds(10, ids, new MemberMetrics());
+    const raw = { id, lastIndex, confState };
+    const applier = { index: 5, isIdle: false, unfinishedIndex: 11 };
+    const poll = new AppliedPoll({ clock, raw, transport, applier, reads, ids });
+    poll.mayAsk = true;
+    applier.index = 10;
+    raw.lastIndex = 11;
+    return { raw, applier, reads, poll };
+  };
+  const members = [open(1n, 5), open(2n, 5), open(3n, learnersLogAtStart)] as const;
+  const [asker, , learner] = members;
+  const served: string[] = [];
+  const read = (name = "read") => {
+    asker.reads.add({ onReadable: () => served.push(name), fail() {} }, 0);
+    asker.reads.confirm(asker.reads.nextQuestion(0) as Uint8Array, 11);
+    asker.poll.run();
+  };
+  const deliver = (messages = sent.splice(0)) => {
+    for (const message of messages) members[Number(message.to) - 1]?.poll.take(message);
+    asker.poll.run();
+  };
+  const roundTrip = () => {
+    deliver();
+    deliver();
+    return served;
+  };
+  return { clock, sent, asker, learner, served, read, deliver, roundTrip };
+}
+
+test("a read passes what nobody has applied, by answers to a question that came after it", () => {
+  const { read, roundTrip } = openCluster();
+  read("first");
+  read("second");
+  expect(roundTrip()).toEqual(["first"]);
+  expect(roundTrip()).toEqual(["first", "second"]);
+});
+
+test("the others are asked at the same time as the leader, whose word is still needed", () => {
+  const { asker, served, roundTrip } = openCluster();
+  asker.reads.add({ onReadable: () => served.push("read"), fail() {} }, 0);
+  const question = asker.reads.nextQuestion(0) as Uint8Array;
+  asker.poll.run();
+  expect(roundTrip()).toEqual([]);
+  asker.reads.confirm(question, 11);
+  asker.poll.run();
+  expect(served).toEqual(["read"]);
+});
+
+test("it waits for as much as the furthest has applied, be that a learner", () => {
+  const { asker, read, roundTrip, learner } = openCluster();
+  learner.applier.index = 11;
+  read();
+  expect(roundTrip()).toEqual([]);
+  asker.applier.index = 11;
+  expect(roundTrip()).toEqual(["read"]);
+});
+
+test("a member may have answered all of its log before it started again", () => {
+  const { read, roundTrip } = openCluster({ learnersLogAtStart: 11 });
+  read();
+  expect(roundTrip()).toEqual([]);
+});
+
+test("everybody must answer, and a late answer counts for no later question", () => {
+  const { clock, sent, read, deliver, served } = openCluster();
+  read();
+  deliver();
+  const late = sent.splice(1);
+  deliver();
+  clock.advance(500);
+  deliver();
+  deliver();
+  const fresh = sent.splice(1, 1, ...late);
+  deliver();
+  expect(served).toEqual([]);
+  deliver(fresh);
+  expect(served).toEqual(["read"]);
+});
+
+test("a change of members voids the answers, and a removed one may know what was in the log then", () => {
+  const { asker, read, roundTrip } = openCluster();
+  read();
+  asker.poll.onMembers(10);
+  roundTrip();
+  expect(roundTrip()).toEqual([]);
+});
+
+test("or what is in the log of a member that has not removed it yet", () => {
+  const { asker, learner, read, roundTrip } = openCluster();
+  asker.raw.lastIndex = 10;
+  asker.poll.onMembers(10);
+  learner.applier.index = 9;
+  read();
+  expect(roundTrip()).toEqual([]);
+});
+
+test("nobody is asked in a cluster with an etcd, or by a member that applies nothing", () => {
+  const [mixed, idle] = [openCluster({ etcd: 2n }), openCluster()];
+  idle.asker.applier.isIdle = true;
+  for (const { read, sent, served } of [mixed, idle]) {
+    read();
+    expect([sent, served]).toEqual([[], []]);
+  }
+});
+
+test.each(["is ready", "falls silent"])(
+  "the others wait with an entry's end until the asker %s",
+  (how) => {
+    const { clock, asker, learner, read, roundTrip } = openCluster();
+    read();
+    roundTrip();
+    expect([learner.poll.isReadBefore(11), learner.poll.isReadBefore(12)]).toEqual([true, false]);
+    if (how === "is ready") asker.applier.unfinishedIndex = 0;
+    else clock.advance(250);
+    roundTrip();
+    expect(learner.poll.isReadBefore(11)).toBe(false);
+  },
+);

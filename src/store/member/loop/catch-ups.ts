@@ -1,0 +1,192 @@
+// Keeps the log available to followers that catch up from a snapshot.
+//
+// Clients keep writing while a snapshot is built, sent and installed, and the follower needs all of those entries
+// afterwards. If the leader discarded them, the follower would need one snapshot after another. The backlog can be
+// far larger than the log in memory, but it is already in the WAL. The leader therefore keeps the segments after the
+// follower's position (`retainedIndex`) and reads the entries back from them, one page per follower at a time.
+//
+// Invariant: while a follower has a catch-up, the WAL holds every entry after its `index`. A catch-up begins at the
+// leader's applied index, and the WAL is never released past that index or past `retainedIndex`.
+//
+// A catch-up ends when the follower has all committed entries. It is abandoned when the follower is silent, when it
+// makes no progress, or when the backlog exceeds its disk budget. Abandoning one is always safe: the core then finds
+// the entries missing and sends another snapshot.
+
+import type { Logger } from "../../../base/log.ts";
+import type { Clock } from "../../../io/clock.ts";
+import { endWithin } from "../../raft/entry-size.ts";
+import type { Backlog, LogStorage } from "../../raft/log-storage.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
+import type { ProgressStatus } from "../../raft/ready.ts";
+import type { Entry } from "../../raft/types.ts";
+import type { Log, LogReader } from "./log.ts";
+
+/** A silent follower is given as much time as the transport gives a stalled snapshot transfer. */
+const silenceMs = 30_000;
+/** Applies after the transfer, to a follower that answers heartbeats but acknowledges no entries. */
+const stallMs = 120_000;
+/**
+ * The backlog may reach `budgetBaseBytes + budgetPerSnapshotByte * snapshot size`. On a link that is faster than the
+ * writes, less than one snapshot size is written during the transfer. The rest covers building and installing.
+ */
+const budgetBaseBytes = 1024 * 1024 * 1024;
+const budgetPerSnapshotByte = 4;
+
+export interface CatchUpDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly raw: Pick<RawNode, "status" | "applied">;
+  readonly storage: Pick<LogStorage, "pastTerm">;
+  readonly log: Pick<Log, "bytesAfter" | "openReader">;
+  readonly databaseBytes: () => number;
+  /** Free space on the disk of the WAL. */
+  readonly freeBytes: () => Promise<number>;
+}
+
+interface CatchUp {
+  readonly reader: LogReader;
+  /** The follower has everything up to this entry, or will have it with its snapshot. */
+  index: number;
+  snapshotBytes: number;
+  heardMs: number;
+  progressMs: number;
+  /** The entries that were read last. */
+  page: readonly Entry[];
+  reading: Promise<void> | undefined;
+  isCheckingSpace: boolean;
+}
+
+export class CatchUps implements Backlog {
+  /** Called when a page for this follower is ready to be sent. */
+  onRead: ((id: bigint) => void) | undefined;
+  readonly #dependencies: CatchUpDependencies;
+  readonly #catchUps = new Map<bigint, CatchUp>();
+
+  constructor(dependencies: CatchUpDependencies) {
+    this.#dependencies = dependencies;
+  }
+
+  /** The WAL must keep the entries after this index. Infinity when no follower is catching up. */
+  get retainedIndex(): number {
+    return Math.min(...Array.from(this.#catchUps.values(), ({ index }) => index));
+  }
+
+  /** The follower is about to be sent a snapshot of entry `index` or of a later one. */
+  begin(id: bigint, index: number): void {
+    const { clock, log, databaseBytes } = this.#dependencies;
+    this.end(id);
+    this.#catchUps.set(id, {
+      reader: log.openReader(),
+      index,
+      snapshotBytes: databaseBytes(),
+      heardMs: clock.now(),
+      progressMs: clock.now(),
+      page: [],
+      reading: undefined,
+      isCheckingSpace: false,
+    });
+  }
+
+  /** A snapshot in etcd's format can be much larger than the database, and takes that much longer to send. */
+  onSnapshotBuilt(id: bigint, sizeBytes: number): void {
+    const catchUp = this.#catchUps.get(id);
+    if (catchUp) catchUp.snapshotBytes = Math.max(catchUp.snapshotBytes, sizeBytes);
+  }
+
+  /** Stops retaining entries for this follower. */
+  end(id: bigint): void {
+    const catchUp = this.#catchUps.get(id);
+    if (catchUp === undefined) return;
+    this.#catchUps.delete(id);
+    // The file was only read, so a failure to close it loses nothing.
+    Promise.resolve(catchUp.reading)
+      .then(() => catchUp.reader.close())
+      .catch(() => {});
+  }
+
+  endAll(): void {
+    for (const id of this.#catchUps.keys()) this.end(id);
+  }
+
+  holds(id: bigint, index: number): boolean {
+    return index >= (this.#catchUps.get(id)?.index ?? Number.POSITIVE_INFINITY);
+  }
+
+  entries(id: bigint, first: number, maxBytes: number): readonly Entry[] | undefined {
+    const catchUp = this.#catchUps.get(id) as CatchUp;
+    const { page } = catchUp;
+    const start = first - (page[0]?.index ?? 0);
+    if (start >= 0 && start < page.length) {
+      return page.slice(start, endWithin(page, start, page.length, maxBytes));
+    }
+    catchUp.reading ??= this.#read(id, catchUp, first);
+    return undefined;
+  }
+
+  /** Follows each follower's progress. Call it before each tick of the core, which resets `recentActive`. */
+  tick(): void {
+    if (this.#catchUps.size === 0) return;
+    const { progress, commit } = this.#dependencies.raw.status();
+    for (const [id, catchUp] of this.#catchUps) {
+      // There is no progress once the follower is removed or this member has lost the leadership.
+      const follower = progress.find((one) => one.id === id);
+      if (follower === undefined || follower.match >= commit) this.end(id);
+      else this.#check(catchUp, follower);
+    }
+  }
+
+  #check(catchUp: CatchUp, { id, match, state, recentActive }: ProgressStatus): void {
+    const { clock, log } = this.#dependencies;
+    const nowMs = clock.now();
+    if (recentActive) catchUp.heardMs = nowMs;
+    // The transport reports a transfer that stalls.
+    if (state === "snapshot" || match > catchUp.index) catchUp.progressMs = nowMs;
+    catchUp.index = Math.max(catchUp.index, match);
+    const backlogBytes = log.bytesAfter(catchUp.index);
+    if (nowMs - catchUp.heardMs >= silenceMs) {
+      this.#abandon(id, catchUp, "the member does not answer; check its process and network");
+    } else if (nowMs - catchUp.progressMs >= stallMs) {
+      this.#abandon(id, catchUp, "the member acknowledges no entries; check its disk");
+    } else if (backlogBytes > budgetBaseBytes + budgetPerSnapshotByte * catchUp.snapshotBytes) {
+      this.#abandon(id, catchUp, "the member is slower than the writes; check its link and disk");
+    } else if (backlogBytes > 0 && !catchUp.isCheckingSpace) {
+      void this.#checkSpace(id, catchUp, backlogBytes);
+    }
+  }
+
+  /** The backlog may take at most half of the space that would be free without it. */
+  async #checkSpace(id: bigint, catchUp: CatchUp, backlogBytes: number): Promise<void> {
+    catchUp.isCheckingSpace = true;
+    // The byte budget still applies on a file system that does not report its free space.
+    const freeBytes = await this.#dependencies.freeBytes().catch(() => Number.POSITIVE_INFINITY);
+    catchUp.isCheckingSpace = false;
+    if (backlogBytes > freeBytes) {
+      this.#abandon(id, catchUp, "the disk of this member's WAL is too full; make room there");
+    }
+  }
+
+  async #read(id: bigint, catchUp: CatchUp, first: number): Promise<void> {
+    const { raw, storage } = this.#dependencies;
+    try {
+      // Applied entries are durable here, and no leader can replace them.
+      const page = await catchUp.reader.read(first, raw.applied, (at) => storage.pastTerm(at));
+      catchUp.page = page;
+    } catch (error) {
+      this.#abandon(id, catchUp, `the WAL cannot be read: ${String(error)}`);
+    }
+    catchUp.reading = undefined;
+    this.onRead?.(id);
+  }
+
+  #abandon(id: bigint, catchUp: CatchUp, reason: string): void {
+    if (this.#catchUps.get(id) !== catchUp) return;
+    this.end(id);
+    this.#dependencies.logger
+      .named("node/catch-ups")
+      .warn("stopped retaining the log for a lagging member, which may need another snapshot", {
+        "remote-peer-id": id.toString(16),
+        "retained-index": catchUp.index,
+        reason,
+      });
+  }
+}

@@ -1,0 +1,72 @@
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { Counter } from "../../../base/instruments.ts";
+import { EtcdErrors } from "../../../wire/errors.ts";
+import { CommandView } from "../apply/command.ts";
+import { Proposals, type Proposer } from "./proposals.ts";
+import { RequestIds } from "./request-id.ts";
+
+const limits = { maxRequestBytes: 1000, maxPendingProposals: 10_000, maxPendingBytes: 1000 };
+const somebody = (): Proposer => ({ reply() {}, fail() {} });
+
+function setUp(wallMs = 0) {
+  const ids = new RequestIds(7n, wallMs);
+  const clock = { nowMs: 0, now: () => clock.nowMs };
+  const proposals = new Proposals(limits, { ids, clock, failed: new Counter() });
+  const waiting = (bytesMax?: number) =>
+    proposals.firstWaiting(bytesMax).map(({ data }) => new CommandView().read(data).idCounter);
+  const add = (proposer?: Proposer) => proposals.addCommand(4, proposer, Buffer.alloc(80), 0, 80);
+  return { ids, clock, proposals, add, waiting };
+}
+
+it("a leader's duties are forgotten, what somebody waits for is not", () => {
+  const { proposals, add, waiting } = setUp();
+  for (const proposer of [somebody(), undefined, somebody()]) add(proposer);
+  proposals.forgetDuties();
+  expect(waiting()).toEqual([1, 3]);
+  expect(proposals.pending).toBe(2);
+});
+
+it("offers as much as fits, one at least, and nothing whose time is over", () => {
+  const { proposals, clock, add, waiting } = setUp();
+  for (; clock.nowMs < 4; clock.nowMs++) add(somebody());
+  expect([waiting(1), waiting(200), waiting(1000)]).toEqual([[1], [1, 2], [1, 2, 3, 4]]);
+  proposals.handedOn(1);
+  proposals.endOlderThan(1, () => EtcdErrors.timeout);
+  expect(waiting()).toEqual([3, 4]);
+});
+
+it("tells each proposer once, in whatever order outcomes come, also when the ids begin anew", () => {
+  const step = fc.tuple(fc.constantFrom("add", "add", "first", "any", "old"), fc.nat(40));
+  const steps = fc.array(step, { minLength: 50, maxLength: 200 });
+  const property = fc.property(fc.constantFrom(0, 2 ** 40 - 1), steps, (wallMs, all) => {
+    const { ids, clock, proposals, add, waiting } = setUp(wallMs);
+    const model = new Map<number, { proposer: Proposer; startedMs: number }>();
+    const addOne = () => {
+      const proposer = { reply() {}, fail: () => expect(model.delete(counter)).toBe(true) };
+      add(proposer);
+      const counter: number = waiting()[0] as number;
+      model.set(counter, { proposer, startedMs: clock.nowMs++ });
+      proposals.handedOn(1);
+    };
+    const take = (counter: number) => {
+      expect(proposals.take(8, counter)).toBeUndefined();
+      expect(proposals.take(7, counter)).toBe(model.get(counter)?.proposer);
+      expect(proposals.take(7, counter)).toBeUndefined();
+      model.delete(counter);
+    };
+    for (const [what, n] of all) {
+      if (what === "add") Array.from({ length: n }, addOne);
+      else if (what === "first") [...model.keys()].slice(0, n).forEach(take);
+      else if (what === "any") take([...model.keys()][n] ?? ids.next());
+      else {
+        const limitMs = clock.nowMs - 4 * n;
+        const young = [...model].filter(([, { startedMs }]) => startedMs > limitMs);
+        proposals.endOlderThan(limitMs, () => EtcdErrors.timeout);
+        expect([...model]).toEqual(young);
+      }
+      expect([proposals.pending, proposals.hasRoom]).toEqual([model.size, model.size <= 10]);
+    }
+  });
+  fc.assert(property, { seed: 7, numRuns: 20 });
+});

@@ -1,0 +1,62 @@
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { Portal } from "../../portal.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "portal-folders-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+async function start(data: string, log: string): Promise<Portal> {
+  const flags = { "wal-dir": join(folder, log) };
+  const portal = await Portal.start({ dataDir: join(folder, data), flags });
+  onTestFinished(() => portal.close());
+  return portal;
+}
+
+async function keepsKeys(data: string, log: string): Promise<void> {
+  const first = await start(data, log);
+  await first.client.put("a", "1");
+  await first.close();
+  expect((await (await start(data, log)).client.get("a"))?.text).toBe("1");
+}
+
+test("a --wal-dir that is there keeps its files, and a link is followed", async () => {
+  const disk = join(folder, "disk");
+  mkdirSync(disk);
+  symlinkSync(disk, join(folder, "link"));
+  const others = ["notes.txt", "upload.tmp"];
+  for (const name of others) writeFileSync(join(disk, name), "mine");
+  await keepsKeys("linked", "link");
+  expect(readdirSync(disk)).toEqual(
+    expect.arrayContaining([...others, expect.stringMatching(/\.wal$/)]),
+  );
+});
+
+test("it may end with a slash", () => keepsKeys("slash", "slash-log/"));
+
+test("it may be the data directory", () => keepsKeys("both", "both"));
+
+test("what an interrupted restore has left is not taken for a new member", async () => {
+  const tables = join(folder, "half/member/tables/1");
+  mkdirSync(tables, { recursive: true });
+  writeFileSync(join(tables, "1-0"), "rows");
+  await expect(start("half", "half-log")).rejects.toThrow("restore or a copy that was interrupted");
+  writeFileSync(join(folder, "half/member/db"), "");
+  await expect(start("half", "half-log")).rejects.toThrow("restore or a copy that was interrupted");
+  expect(readdirSync(tables)).toEqual(["1-0"]);
+});
+
+test("two members do not share one", async () => {
+  await start("one", "shared");
+  await expect(start("two", "shared")).rejects.toThrow("--wal-dir of its own");
+  await start("two", "own");
+});
+
+test("a member whose log is removed says so, and takes no more writes", async () => {
+  const portal = await start("robbed", "gone");
+  rmSync(join(folder, "gone"), { recursive: true, maxRetries: 3 });
+  await expect(portal.failure).rejects.toThrow("was removed");
+  const put = { method: "POST", body: '{"key":"YQ=="}' };
+  expect((await fetch(`${portal.endpoints[0]}/v3/kv/put`, put)).ok).toBe(false);
+});

@@ -1,0 +1,36 @@
+// A member of format 1 in another container, stood in for by a program that holds the lock that LMDB holds.
+import { execFile, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { expect, onTestFinished, test } from "vitest";
+import { Portal } from "../../portal.ts";
+
+const portal = fileURLToPath(new URL("../../../bin/portal", import.meta.url));
+const container = ["-rnpf", "--kill-child", "--mount-proc"];
+const canRun = spawnSync("unshare", [...container, "perl", "-e", "1"]).status === 0;
+/** F_SETLK, a read lock. */
+const holdLock = `$| = 1; open(F, "+>", $ARGV[0]); $lock = pack("x32"); fcntl(F, 6, $lock) or die; print "held"; <STDIN>`;
+
+test.runIf(canRun)("the data of an older member that still runs are left alone", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "portal-older-"));
+  onTestFinished(() => rmSync(dataDir, { recursive: true }));
+  const memberFolder = join(dataDir, "member");
+  mkdirSync(memberFolder);
+  const older = spawn("perl", ["-e", holdLock, join(memberFolder, "db-lock")]);
+  onTestFinished(() => void older.kill());
+  await once(older.stdout, "data");
+
+  await expect(Portal.start({ dataDir })).rejects.toThrow("an older Portal is using it");
+  const words = [...container, portal, "server", "--data-dir", dataDir];
+  const started = promisify(execFile)("unshare", words, { timeout: 60_000, killSignal: "SIGKILL" });
+  await expect(started).rejects.toThrow("an older Portal is using it");
+  expect(readdirSync(memberFolder)).toEqual(["db-lock"]);
+
+  older.stdin.end();
+  await once(older, "exit");
+  await (await Portal.start({ dataDir })).close();
+});

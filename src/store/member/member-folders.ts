@@ -1,0 +1,85 @@
+// A member's folders are its own while it runs: nobody else opens them, and it does not go on without them.
+
+import { join, resolve } from "node:path";
+import { repeat } from "../../base/repeat.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import type { Timer } from "../../io/clock.ts";
+import type { Disk } from "../../io/disk.ts";
+import { hasRecordLock } from "../../io/file-locks.ts";
+import { type FolderLock, lockFolder } from "../../io/folder-lock.ts";
+import { withFile } from "../../io/with-file.ts";
+import { isLmdbFile } from "../storage/compat/lmdb-file.ts";
+import type { MemberDependencies } from "./member-options.ts";
+import { databasePath } from "./snapshot/install-database.ts";
+
+const lookMs = 2_000;
+
+/** Makes those that are missing. Rejects with FAILED_PRECONDITION when another process has one. */
+export async function lockMemberFolders(
+  dataDir: string,
+  walDir: string | undefined,
+  { disk, lockFolder: lock = lockFolder }: MemberDependencies,
+): Promise<FolderLock> {
+  const memberFolder = join(dataDir, "member");
+  await disk.makeFolder(memberFolder);
+  // What a crash leaves of the lock goes with the member: a data directory without one is as good as new.
+  const data = await lock(dataDir, memberFolder);
+  if (
+    walDir === undefined ||
+    [dataDir, memberFolder].some((one) => resolve(one) === resolve(walDir))
+  )
+    return data;
+  try {
+    await disk.makeFolder(walDir);
+    const log = await lock(walDir, walDir);
+    return { release: () => log.release().finally(() => data.release()) };
+  } catch (error) {
+    await data.release();
+    if (!(error instanceof StatusError)) throw error;
+    const text = `Cannot open the log in ${walDir}: another process is using it. Stop that process, or give each member a --wal-dir of its own.`;
+    throw new StatusError(error.code, text, { cause: error });
+  }
+}
+
+/** Resolves to the path of the log's newest segment, or to undefined if `folder` holds no log. */
+export async function lastSegmentIn(disk: Disk, folder: string): Promise<string | undefined> {
+  const name = (await disk.list(folder)).findLast((one) => one.endsWith(".wal"));
+  return name === undefined ? undefined : join(folder, name);
+}
+
+/** A member of format 1 has no lock of ours that another container sees, but LMDB has one on this file. */
+export async function refuseOlderMember(dataDir: string): Promise<void> {
+  if (!(await hasRecordLock(join(dataDir, "member", "db-lock")))) return;
+  throw new StatusError(
+    Status.FAILED_PRECONDITION,
+    `Cannot open data directory ${dataDir}: an older Portal is using it, perhaps in another container. Stop that process, or choose another --data-dir.`,
+  );
+}
+
+/** Whether a start would convert the data. False also for a file that can not be read: opening it says why. */
+export function hasOlderData(dataDir: string, disk: Disk): Promise<boolean> {
+  return withFile(disk, databasePath(join(dataDir, "member")), "read", isLmdbFile).catch(
+    () => false,
+  );
+}
+
+/** Writes to a log that was removed still succeed, and nobody will ever read them. */
+export function watchLogFolder(
+  dataDir: string,
+  walDir: string | undefined,
+  { disk, clock }: Pick<MemberDependencies, "disk" | "clock">,
+  onGone: (error: StatusError) => void,
+): Timer {
+  const folder = resolve(walDir ?? join(dataDir, "member", "wal"));
+  let isLooking = false;
+  return repeat(clock, lookMs, async () => {
+    if (isLooking) return;
+    isLooking = true;
+    // Other troubles of the disk are told by whoever writes to it.
+    const names = await disk.list(folder).catch(() => undefined);
+    isLooking = false;
+    if (names === undefined || names.some((name) => name.endsWith(".wal"))) return;
+    const text = `Cannot go on: the log in ${folder} was removed or moved while the member ran. Put it back, restore a backup, or add the member to its cluster anew.`;
+    onGone(new StatusError(Status.DATA_LOSS, text));
+  });
+}

@@ -1,0 +1,164 @@
+// How the members of a new cluster find each other at another one (etcd's v3 discovery): each writes its name and peer
+// URLs under the cluster's token, and waits until as many have done so as the size there says. Keys and words are
+// etcd's, so that members and services of both kinds go together.
+
+import { Backoff } from "../../../base/backoff.ts";
+import type { Logger } from "../../../base/log.ts";
+import type { Clock } from "../../../io/clock.ts";
+import { delay } from "../../../io/delay.ts";
+import type { NamedMember } from "./bootstrap.ts";
+
+/** What is needed of the cluster that serves as the registry. All reject when it can not be reached. */
+export interface Registry {
+  get(key: string): Promise<string | undefined>;
+  put(key: string, value: string): Promise<void>;
+  /** Of all keys that begin with `prefix`. */
+  list(
+    prefix: string,
+  ): Promise<
+    readonly { readonly key: string; readonly value: string; readonly createRevision: number }[]
+  >;
+  close(): Promise<void>;
+}
+
+export interface DiscoveryParts {
+  readonly registry: Registry;
+  readonly token: string;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** What the registry says can not be used: asking again would not help. */
+export class DiscoveryError extends Error {
+  override readonly name = "DiscoveryError";
+}
+
+interface Registered {
+  readonly key: string;
+  readonly text: string;
+  readonly createRevision: number;
+}
+
+/** How often it is looked who has come. */
+const pollMs = 500;
+const longestPauseMs = 256_000;
+
+/** Resolves to all members of the new cluster, this one among them. Rejects with a DiscoveryError. */
+export async function discoverMembers(
+  own: NamedMember,
+  ownId: bigint,
+  parts: DiscoveryParts,
+): Promise<readonly NamedMember[]> {
+  const lookup = new Lookup(ownId, parts);
+  try {
+    const text = own.peerUrls.map((url) => `${own.name}=${url}`).join(",");
+    const members = await lookup.join(text);
+    parts.log.info("discovery joined cluster successfully", { cluster: members });
+    return parseMembers(members);
+  } catch (error) {
+    parts.log.error("discovery failed to join cluster", { error });
+    throw error;
+  }
+}
+
+class Lookup {
+  readonly #parts: DiscoveryParts;
+  readonly #prefix: string;
+  readonly #ownKey: string;
+
+  constructor(ownId: bigint, parts: DiscoveryParts) {
+    this.#parts = parts;
+    this.#prefix = `/_etcd/registry/${parts.token}/members`;
+    this.#ownKey = `${this.#prefix}/${ownId.toString(16)}`;
+  }
+
+  async join(text: string): Promise<string> {
+    const { registry, log, clock, signal } = this.#parts;
+    const size = await this.#persistently("cluster status check", () => this.#size());
+    this.#refuseFull(await this.#found(), size);
+    await this.#persistently("register member itself", () => registry.put(this.#ownKey, text));
+    log.info("register member itself successfully", { memberKey: this.#ownKey, memberInfo: text });
+    let found = await this.#found();
+    this.#refuseFull(found, size);
+    if (found.length < size) {
+      log.info("waiting for peers from discovery service", {
+        clusterSize: size,
+        "found-peers": found.length,
+      });
+    }
+    while (found.length < size) {
+      await delay(clock, pollMs);
+      signal?.throwIfAborted();
+      found = await this.#found();
+    }
+    log.info("found all needed peers from discovery service", {
+      clusterSize: size,
+      "found-peers": found.length,
+    });
+    return found
+      .slice(0, size)
+      .map((member) => member.text)
+      .join(",");
+  }
+
+  async #size(): Promise<number> {
+    const { registry, token } = this.#parts;
+    const text = await registry.get(`/_etcd/registry/${token}/_config/size`);
+    if (text === undefined) throw new DiscoveryError("discovery: size key not found");
+    const size = /^\+?\d+$/.test(text) ? Number(text) : 0;
+    if (!Number.isSafeInteger(size) || size <= 0) {
+      throw new DiscoveryError("discovery: size key is bad");
+    }
+    return size;
+  }
+
+  /** Who has come so far, in the order of coming. */
+  #found(): Promise<Registered[]> {
+    const { registry, log } = this.#parts;
+    return this.#persistently("cluster status check", async () => {
+      const found: Registered[] = [];
+      for (const { key, value, createRevision } of await registry.list(`${this.#prefix}/`)) {
+        const text = value.trim();
+        if (text.includes("=")) found.push({ key: key.trim(), text, createRevision });
+        else log.warn("invalid peer info returned from discovery service", { memberKey: key });
+      }
+      return found.sort((a, b) => a.createRevision - b.createRevision);
+    });
+  }
+
+  #refuseFull(found: readonly Registered[], size: number): void {
+    const at = found.findIndex((member) => member.key === this.#ownKey);
+    if (at >= size || (at < 0 && found.length >= size)) {
+      throw new DiscoveryError("discovery: cluster is full");
+    }
+  }
+
+  /** Tries again while the registry can not be reached, 2 s after the first time, and longer each time. */
+  async #persistently<Result>(what: string, ask: () => Promise<Result>): Promise<Result> {
+    const { log, clock, signal } = this.#parts;
+    const backoff = new Backoff({ initialMs: 2_000, maxMs: longestPauseMs });
+    for (;;) {
+      signal?.throwIfAborted();
+      try {
+        return await ask();
+      } catch (error) {
+        if (error instanceof DiscoveryError) throw error;
+        log.warn("retry connecting to discovery service", { reason: what, error });
+      }
+      await delay(clock, backoff.nextDelayMs(), signal);
+    }
+  }
+}
+
+/** "a=http://1,a=http://2,b=http://3" -> two members. */
+function parseMembers(text: string): readonly NamedMember[] {
+  const members = new Map<string, string[]>();
+  for (const part of text.split(",")) {
+    const equals = part.indexOf("=");
+    if (equals <= 0) throw new DiscoveryError("discovery: invalid peer URL");
+    const name = part.slice(0, equals);
+    members.set(name, [...(members.get(name) ?? []), part.slice(equals + 1)]);
+  }
+  return [...members].map(([name, peerUrls]) => ({ name, peerUrls }));
+}

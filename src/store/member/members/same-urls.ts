@@ -1,0 +1,69 @@
+// Whether two lists of URLs lead to the same places: equal as texts, or after names were looked up.
+
+import { formatAddress, isHostName, parseAddress, splitScheme } from "../../../base/address.ts";
+import { errorText } from "../../../base/error-text.ts";
+
+type LookUpHost = (name: string) => Promise<string>;
+
+export async function sameUrls(
+  left: readonly string[],
+  right: readonly string[],
+  lookUpHost: LookUpHost,
+): Promise<boolean> {
+  return (await whyDifferent(left, right, lookUpHost)) === undefined;
+}
+
+/** Whether the lists are equal without looking up any name. */
+export function sameUrlTexts(left: readonly string[], right: readonly string[]): boolean {
+  return left.length === right.length && firstDifference(left, right) === undefined;
+}
+
+/** Undefined when they lead to the same places; else the reason, in etcd's words. */
+export async function whyDifferent(
+  left: readonly string[],
+  right: readonly string[],
+  lookUpHost: LookUpHost,
+): Promise<string | undefined> {
+  if (left.length !== right.length) return `len(${quoted(left)}) != len(${quoted(right)})`;
+  if (firstDifference(left, right) === undefined) return undefined;
+  try {
+    const [a, b] = await Promise.all([resolved(left, lookUpHost), resolved(right, lookUpHost)]);
+    const pair = firstDifference(a, b);
+    return pair && `resolved urls: ${JSON.stringify(pair[0])} != ${JSON.stringify(pair[1])}`;
+  } catch (error) {
+    // A name that nobody knows leads nowhere.
+    return errorText(error);
+  }
+}
+
+function firstDifference(
+  left: readonly string[],
+  right: readonly string[],
+): readonly [string, string] | undefined {
+  const [a, b] = [left, right].map((urls) => urls.map(normalized).sort()) as [string[], string[]];
+  const at = a.findIndex((url, i) => url !== b[i]);
+  return at < 0 ? undefined : [a[at] as string, b[at] as string];
+}
+
+function quoted(urls: readonly string[]): string {
+  return `[${urls.map((url) => JSON.stringify(url)).join(" ")}]`;
+}
+
+/** Names of hosts are the same in upper and lower case. */
+function normalized(url: string): string {
+  const [, scheme = "", rest = ""] = /^([^:]*:\/\/)(.*)$/.exec(url) ?? [undefined, "", url];
+  return scheme.startsWith("unix") ? url : scheme + rest.toLowerCase();
+}
+
+function resolved(urls: readonly string[], lookUpHost: LookUpHost): Promise<string[]> {
+  return Promise.all(
+    urls.map(async (url) => {
+      const { scheme, rest } = splitScheme(url);
+      const address = parseAddress(rest);
+      if (!scheme.startsWith("http") || typeof address === "string") return url;
+      const { host, port } = address;
+      if (host === "localhost" || !isHostName(host)) return url;
+      return `${scheme}://${formatAddress(await lookUpHost(host), port)}`;
+    }),
+  );
+}

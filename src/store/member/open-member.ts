@@ -1,0 +1,307 @@
+// Opens a member's data directory, or makes a new one, and puts the parts of a running member together.
+// Layout: <dataDir>/member/wal (the log, etcd's format), <dataDir>/member/db and tables (the database),
+// <dataDir>/member/snap (snapshots in transit, and the placeholder for etcd's database).
+
+import { join } from "node:path";
+import { silentLogger } from "../../base/log.ts";
+import { Random } from "../../base/random.ts";
+import type { FolderLock } from "../../io/folder-lock.ts";
+import { AuthStore } from "../auth/auth-store.ts";
+import { Lessor } from "../lease/lessor.ts";
+import { WatchHub } from "../mvcc/watch-hub.ts";
+import { LogStorage } from "../raft/log-storage.ts";
+import { RawNode } from "../raft/raw-node.ts";
+import { confStateOfStore, MetaKey, StateMachine } from "./apply/state-machine.ts";
+import { CatchUps } from "./loop/catch-ups.ts";
+import { lockMemberFolders } from "./member-folders.ts";
+import { MemberMetrics } from "./member-metrics.ts";
+import type { MemberDependencies, MemberOptions } from "./member-options.ts";
+import { Membership } from "./members/membership.ts";
+import { RemoteMembers } from "./members/remote-members.ts";
+import { NoTransport, noPeerCalls, noSnapshotFiles } from "./no-peers.ts";
+import { type OpenedState, openState } from "./open-state.ts";
+import { MemberReplica } from "./replica.ts";
+import { ensurePlaceholder } from "./snapshot/db-placeholder.ts";
+import { MemberSnapshots } from "./snapshot/member-snapshots.ts";
+import { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
+import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
+import { WatchDelivery } from "./upkeep/watch-delivery.ts";
+
+export type { MemberDependencies, MemberOptions, TransportFacts } from "./member-options.ts";
+
+/** A running member and what must be let go of after it is closed. */
+export interface OpenedMember {
+  readonly replica: MemberReplica;
+  /**
+   * To be called when the member serves: data that it found as an etcd's are its own from now on. When it is closed
+   * without, etcd can go on with them.
+   */
+  keepData(): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** Entries that wait for a quorum may take this much beside what was just appended. */
+const messageBytesMax = 1024 * 1024;
+const inflightMessagesMax = 128;
+/**
+ * Counts payload only. With framing, a full window must fit the transport's queue of 64 MiB. Otherwise a slow link
+ * would drop appends and then carry the whole window a second time.
+ */
+const inflightBytesMax = 32 * 1024 * 1024;
+
+/** Opens the member and replays its log; it takes requests then, and is ready once it is published. */
+export async function openMember(
+  options: MemberOptions,
+  dependencies: MemberDependencies,
+): Promise<OpenedMember> {
+  const { dataDir } = options;
+  if (dataDir === undefined) return openLocked(options, dependencies, undefined);
+  const lock = await lockMemberFolders(dataDir, options.walDir, dependencies);
+  try {
+    await dependencies.beforeOpening?.();
+    return await openLocked(options, dependencies, lock);
+  } catch (error) {
+    await lock.release();
+    throw error;
+  }
+}
+
+async function openLocked(
+  options: MemberOptions,
+  dependencies: MemberDependencies,
+  lock: FolderLock | undefined,
+): Promise<OpenedMember> {
+  const state = await openState(options, dependencies);
+  let replica: MemberReplica | undefined;
+  try {
+    await markAsHavingData(options, dependencies);
+    replica = buildReplica(options, dependencies, state);
+    if (state.applied.index > 0) await dependencies.checkData?.(replica);
+    await replica.start(
+      state.knownMembers
+        .filter((member) => member.ID !== state.memberId)
+        .map((member) => ({ id: member.ID, urls: member.peerURLs })),
+    );
+  } catch (error) {
+    if (replica) await replica.close();
+    else await state.log.close();
+    await state.store.close();
+    await state.takeover?.undo();
+    throw error;
+  }
+  const opened = replica;
+  const close = async () => {
+    try {
+      await opened.close();
+    } finally {
+      await state.store.close();
+      await state.takeover?.undo();
+      await lock?.release();
+    }
+  };
+  return { replica: opened, keepData: async () => state.takeover?.finish(), close };
+}
+
+/** Never rejects, because a member must be able to start on a full disk. The next start tries again. */
+async function markAsHavingData(
+  { dataDir }: MemberOptions,
+  { disk, logger }: MemberDependencies,
+): Promise<void> {
+  if (dataDir === undefined) return;
+  await ensurePlaceholder(disk, join(dataDir, "member")).catch((error: unknown) => {
+    const text =
+      "cannot create member/snap/db; scripts that test for it will take this member for empty, and etcd is not kept out of the directory";
+    logger?.named("store/member/open-member").warn(text, { error });
+  });
+}
+
+function buildReplica(
+  options: MemberOptions,
+  dependencies: MemberDependencies,
+  state: OpenedState,
+): MemberReplica {
+  const { clock, disk } = dependencies;
+  const { memberId, clusterId, store, log, hardState, applied } = state;
+  const ids = { memberId, clusterId };
+  const metrics = new MemberMetrics();
+  const { lessor, watchHub } = openLeasesAndWatches(options, dependencies, state);
+  const auth = AuthStore.open({ rows: store, tables: store.backend });
+  const membership = new Membership(store.getMeta(MetaKey.members), options);
+  const storage = new LogStorage({
+    hardState,
+    snapshot: { ...applied, confState: confStateOfStore(store, membership) },
+    entries: state.entries,
+  });
+  const raw = new RawNode(coreConfig(options, dependencies, state, storage));
+  if (state.founders.length > 0) raw.bootstrap(state.founders);
+  const transport = dependencies.createTransport?.(ids) ?? new NoTransport();
+  let replica: MemberReplica;
+  const stateMachine = new StateMachine(ids, {
+    store,
+    lessor,
+    auth,
+    membership,
+    metrics,
+    now: () => clock.now(),
+    changeVoters: (change) => raw.applyConfChange(change),
+    onMembership: (effect) => replica.onMembership(effect),
+  });
+  const snapshots = new SnapshotExchange({
+    disk,
+    folder: options.dataDir && join(options.dataDir, "member", "snap"),
+    files: snapshotFiles(options, dependencies, state, metrics, () => replica.appliedIndex),
+    log,
+    transport,
+    metrics,
+    trace: dependencies.trace,
+  });
+  const { peerClient } = dependencies;
+  const calls = peerClient ? new RemoteMembers(peerClient) : noPeerCalls;
+  replica = new MemberReplica(
+    { ...options, ...ids },
+    {
+      clock,
+      raw,
+      storage,
+      hardState,
+      transport,
+      calls,
+      snapshots,
+      log,
+      catchUps: openCatchUps(options, dependencies, state, raw, storage),
+      store,
+      lessor,
+      watchHub,
+      delivery: new WatchDelivery({ watchHub, clock, raw }),
+      auth,
+      membership,
+      stateMachine,
+      metrics,
+      logger: dependencies.logger ?? silentLogger,
+    },
+  );
+  // Only a promise: the file is written when it is asked for, and may then be of a later entry.
+  storage.snapshotSource = () => {
+    const { appliedTerm: term, confState } = stateMachine;
+    const metadata = { index: replica.appliedIndex, term, confState };
+    return metadata.index > 0 ? { metadata, data: new Uint8Array(0) } : undefined;
+  };
+  store.onAdopted = (backend) => {
+    lessor.adopt(backend);
+    auth.adopt(backend);
+    watchHub.adopt();
+    replica.onStoreAdopted();
+  };
+  return replica;
+}
+
+function openCatchUps(
+  { walDir, dataDir = "" }: MemberOptions,
+  { clock, logger = silentLogger }: MemberDependencies,
+  { log, store, databases }: OpenedState,
+  raw: RawNode,
+  storage: LogStorage,
+): CatchUps {
+  const catchUps = new CatchUps({
+    clock,
+    logger,
+    raw,
+    storage,
+    log,
+    databaseBytes: () => store.size().inUseBytes,
+    freeBytes: () => databases.freeBytes(walDir ?? join(dataDir, "member", "wal")),
+  });
+  storage.backlog = catchUps;
+  return catchUps;
+}
+
+/** How this member's state goes out and another's comes in. */
+function snapshotFiles(
+  { dataDir }: MemberOptions,
+  { clock, disk }: MemberDependencies,
+  { store, databases }: OpenedState,
+  metrics: MemberMetrics,
+  appliedIndex: () => number,
+): SnapshotFiles {
+  if (dataDir === undefined) return noSnapshotFiles;
+  const memberFolder = join(dataDir, "member");
+  const tempFolder = join(memberFolder, "snap");
+  return new MemberSnapshots({
+    clock,
+    disk,
+    databases,
+    memberFolder,
+    tempFolder,
+    store,
+    appliedIndex,
+    writeSeconds: metrics.databaseFileSeconds,
+  });
+}
+
+function openLeasesAndWatches(
+  options: MemberOptions,
+  dependencies: MemberDependencies,
+  state: OpenedState,
+) {
+  const { store } = state;
+  const lessor = openLessor(options, dependencies, state);
+  const watchHub = new WatchHub(store);
+  store.onEvents = (batch) => watchHub.publish(batch);
+  store.onManyEvents = (batch, stepKeys) => watchHub.prepare(batch, stepKeys);
+  store.onLargeRevision = () => watchHub.publishFromHistory();
+  return { lessor, watchHub };
+}
+
+/** Loads the store's leases, and keeps their keys up to date as entries are applied. */
+export function openLessor(
+  options: Pick<MemberOptions, "electionTimeoutMs" | "leaseCheckpointIntervalMs">,
+  { clock, uptimeMs }: Pick<MemberDependencies, "clock" | "uptimeMs">,
+  { store, memberId }: Pick<OpenedState, "store" | "memberId">,
+): Lessor {
+  const bootMs = clock.now() - (uptimeMs?.() ?? clock.now());
+  const readClocks = () => {
+    const nowMs = clock.now();
+    return { memberId, nowMs, wallMs: clock.wallNow(), uptimeMs: nowMs - bootMs };
+  };
+  const lessor = new Lessor(
+    {
+      minTtlSeconds: Math.ceil((3 * options.electionTimeoutMs) / 2 / 1000),
+      checkpointIntervalMs: options.leaseCheckpointIntervalMs,
+      graceMs: options.electionTimeoutMs,
+    },
+    { rows: store, backend: store.backend, readClocks },
+  );
+  store.onLeaseChange = (key, from, to) => {
+    if (from !== 0n) lessor.detach(from, key);
+    if (to !== 0n) lessor.attach(to, key);
+  };
+  return lessor;
+}
+
+function coreConfig(
+  options: MemberOptions,
+  { clock, random, trace }: MemberDependencies,
+  { memberId, applied }: OpenedState,
+  storage: LogStorage,
+) {
+  const { electionTimeoutMs, heartbeatMs, preVote, maxPendingBytes } = options;
+  return {
+    id: memberId,
+    electionTick: Math.max(2, Math.round(electionTimeoutMs / heartbeatMs)),
+    heartbeatTick: 1,
+    storage,
+    applied: applied.index,
+    asyncStorageWrites: true,
+    maxSizePerMsg: messageBytesMax,
+    maxCommittedSizePerReady: messageBytesMax,
+    maxUncommittedEntriesSize: maxPendingBytes,
+    maxInflightMsgs: inflightMessagesMax,
+    maxInflightBytes: inflightBytesMax,
+    checkQuorum: true,
+    preVote,
+    readOnlyOption: options.readsByLease === true ? ("leaseBased" as const) : ("safe" as const),
+    stepDownOnRemoval: true,
+    random: random ?? new Random(memberId ^ BigInt(Math.floor(clock.wallNow() * 1000))),
+    trace,
+  };
+}

@@ -1,0 +1,327 @@
+// What is on a member's disk, or what a new member begins with: database and log, opened and brought
+// together. The log knows of an installed snapshot before the database does; a crash between the two is
+// mended here.
+
+import { join } from "node:path";
+import { latin1Bytes } from "../../base/bytes.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import { oldHeapBytes } from "../../io/heap-size.ts";
+import { withFile } from "../../io/with-file.ts";
+import type { Member } from "../../wire/generated/rpc.ts";
+import { readMarks } from "../mvcc/export.ts";
+import { Store, type StoreOptions } from "../mvcc/store.ts";
+import type { Entry, HardState } from "../raft/types.ts";
+import type { Backend } from "../storage/backend.ts";
+import type { DatabaseFiles } from "../storage/database-files.ts";
+import { SortedDatabases } from "../storage/lsm/sorted-databases.ts";
+import { tablesFolderOf } from "../storage/lsm/version-set.ts";
+import { MemoryBackend } from "../storage/memory-backend.ts";
+import { Wal } from "../wal/wal.ts";
+import { appliedTermOf, confStateOfStore, MetaKey } from "./apply/state-machine.ts";
+import { type Log, MemoryLog } from "./loop/log.ts";
+import { lastSegmentIn } from "./member-folders.ts";
+import type { MemberDependencies, MemberOptions } from "./member-options.ts";
+import { versionOfServer } from "./member-status.ts";
+import { type Beginning, beginMember } from "./members/bootstrap.ts";
+import { forceNewCluster } from "./members/force-new-cluster.ts";
+import { Membership } from "./members/membership.ts";
+import { noPeerClient, unreachable } from "./no-peers.ts";
+import { adoptEtcdData, LogTakenOver, type Takeover } from "./snapshot/adopt-etcd-data.ts";
+import {
+  etcdDatabasePath,
+  isPlaceholder,
+  lonePlaceholderError,
+} from "./snapshot/db-placeholder.ts";
+import { databasePath, finishInstall, removeUnusedDatabases } from "./snapshot/install-database.ts";
+import { removeLeftovers } from "./snapshot/snapshot-reader.ts";
+
+export interface OpenedState {
+  readonly memberId: bigint;
+  readonly clusterId: bigint;
+  readonly databases: DatabaseFiles;
+  readonly store: Store;
+  readonly log: Log;
+  readonly hardState: HardState;
+  /** The last entry that the store has applied. */
+  readonly applied: { readonly index: number; readonly term: number };
+  /** The log after `applied`. */
+  readonly entries: readonly Entry[];
+  /** The first members of a cluster that is founded now; else empty. */
+  readonly founders: Beginning["founders"];
+  /** Whom to connect to until the log says who the members are. */
+  readonly knownMembers: readonly Member[];
+  /** The data are an etcd's, which may still have them back. */
+  readonly takeover?: Takeover | undefined;
+}
+
+const noState: HardState = { term: 0, vote: 0n, commit: 0 };
+
+export async function openState(
+  options: MemberOptions,
+  dependencies: MemberDependencies,
+): Promise<OpenedState> {
+  const { dataDir } = options;
+  if (dataDir === undefined) {
+    const beginning = await begin(options, dependencies);
+    return newState(
+      options,
+      beginning,
+      new SortedDatabases(),
+      new MemoryBackend(),
+      new MemoryLog(),
+    );
+  }
+  const memberFolder = join(dataDir, "member");
+  const folder = options.walDir ?? join(memberFolder, "wal");
+  const {
+    disk,
+    clock,
+    logger,
+    databases = new SortedDatabases({}, { clock, logger }),
+  } = dependencies;
+  const lastSegment = await lastSegmentIn(disk, folder);
+  const hasLog = lastSegment !== undefined;
+  const adoption = { disk, databases, clock, logger };
+  // What etcd has left there may still be wanted when it can not be taken over.
+  const takeover = await adoptEtcdData(memberFolder, lastSegment, adoption);
+  if (!takeover) {
+    await removeLeftovers(disk, join(memberFolder, "snap"));
+    return openFiles({ memberFolder, folder, hasLog, databases }, options, dependencies);
+  }
+  try {
+    const files = { memberFolder, folder, hasLog, databases };
+    const state = await openFiles(files, options, dependencies);
+    return { ...state, takeover, log: new LogTakenOver(state.log, takeover) };
+  } catch (error) {
+    await takeover.undo();
+    throw error;
+  }
+}
+
+interface MemberFiles {
+  readonly memberFolder: string;
+  /** Of the log. */
+  readonly folder: string;
+  readonly hasLog: boolean;
+  readonly databases: DatabaseFiles;
+}
+
+async function openFiles(
+  { memberFolder, folder, hasLog, databases }: MemberFiles,
+  options: MemberOptions,
+  dependencies: MemberDependencies,
+): Promise<OpenedState> {
+  if (!hasLog) await refuseHalfRestored(memberFolder, dependencies);
+  let backend = await databases.open(databasePath(memberFolder));
+  try {
+    await defragmentWhenWorthIt(backend, options, dependencies);
+    const applied = appliedOf(backend);
+    if (!hasLog) {
+      refuseWithoutLog(folder, applied.index);
+      if (await isPlaceholder(dependencies.disk, etcdDatabasePath(memberFolder))) {
+        throw lonePlaceholderError(memberFolder, folder);
+      }
+      const beginning = await begin(options, dependencies);
+      const log = await createLog(folder, beginning, options, dependencies);
+      return newState(options, beginning, databases, backend, log);
+    }
+    let opened = await openLog(folder, applied, options, dependencies);
+    const { snapshot } = opened.recovered;
+    if (snapshot.index > applied.index) {
+      // The crash came after the log had noted the snapshot, and before the database was replaced.
+      await opened.wal.close();
+      await backend.close();
+      dependencies.logger
+        ?.named("store/member/open-state")
+        .info("Recovering from snapshot backend", {
+          "snapshot-index": snapshot.index,
+          "consistent-index": applied.index,
+        });
+      await finishInstall(databases, memberFolder, snapshot.index);
+      backend = await databases.open(databasePath(memberFolder));
+      opened = await openLog(folder, appliedOf(backend), options, dependencies);
+    }
+    await removeUnusedDatabases(databases, memberFolder);
+    if (opened.recovered.lastIndex === 0) {
+      const { nodeId, hardState = noState } = opened.recovered;
+      const beginning = sameMember(folder, opened, await begin(options, dependencies, nodeId));
+      const state = newState(options, beginning, databases, backend, opened.wal);
+      // One that joins may have voted before it got an entry.
+      return beginning.founders.length > 0
+        ? state
+        : { ...state, hardState: { ...hardState, commit: 0 } };
+    }
+    return await restartedState(options, databases, backend, opened);
+  } catch (error) {
+    await backend.close();
+    throw error;
+  }
+}
+
+async function defragmentWhenWorthIt(
+  backend: Backend,
+  { bootstrapDefragBytes = 0 }: MemberOptions,
+  { logger }: MemberDependencies,
+): Promise<void> {
+  const { totalBytes, inUseBytes } = backend.size();
+  if (bootstrapDefragBytes === 0) return;
+  const facts = {
+    "current-db-size-bytes": totalBytes,
+    "current-db-size-in-use-bytes": inUseBytes,
+    "bootstrap-defrag-threshold-bytes": bootstrapDefragBytes,
+  };
+  if (totalBytes - inUseBytes < bootstrapDefragBytes) {
+    logger?.named("store/member/open-state").info("Skipping defragmentation", facts);
+    return;
+  }
+  await backend.defragment();
+  const after = { "defragmented-db-size-bytes": backend.size().totalBytes };
+  logger?.named("store/member/open-state").info("finished defragmenting", { ...facts, ...after });
+}
+
+/** The last start made the log, and ended before anything was in it: the member begins as if there was none. */
+function sameMember(folder: string, { recovered }: OpenedLog, beginning: Beginning): Beginning {
+  const { nodeId, clusterId } = recovered;
+  if (nodeId === beginning.memberId && clusterId === beginning.clusterId) return beginning;
+  throw new StatusError(
+    Status.FAILED_PRECONDITION,
+    `Cannot open ${folder}: it was made for member ${nodeId.toString(16)} of cluster ${clusterId.toString(16)}, but the flags make member ${beginning.memberId.toString(16)} of cluster ${beginning.clusterId.toString(16)}. The log is empty: remove the data directory, or start with the flags of before.`,
+  );
+}
+
+type OpenedLog = Awaited<ReturnType<typeof Wal.open>>;
+
+async function restartedState(
+  options: MemberOptions,
+  databases: DatabaseFiles,
+  backend: Backend,
+  { wal, recovered }: OpenedLog,
+): Promise<OpenedState> {
+  const store = Store.open(storeOptionsOf(options), { backend });
+  const applied = { ...appliedOf(backend) };
+  if (applied.term === 0 && applied.index > 0) {
+    // etcd 3.4 has it in the log alone.
+    applied.term = recovered.startTerm ?? 0;
+    store.setMeta(MetaKey.term, Buffer.from(String(applied.term)));
+  }
+  const { snapshot } = recovered;
+  if (snapshot.index === applied.index && snapshot.confState.length > 0) {
+    // etcdutl leaves in a restored database who was in the cluster before.
+    store.setMeta(MetaKey.confState, snapshot.confState);
+  }
+  const state: OpenedState = {
+    memberId: recovered.nodeId,
+    clusterId: recovered.clusterId,
+    databases,
+    store,
+    log: wal,
+    hardState: atLeast(recovered.hardState ?? noState, applied.index),
+    applied,
+    entries: recovered.entries,
+    founders: [],
+    knownMembers: [],
+  };
+  if (!options.forceNewCluster) return state;
+  const membership = new Membership(store.getMeta(MetaKey.members));
+  const { voters, learners, votersOutgoing } = confStateOfStore(store, membership);
+  const forced = forceNewCluster({
+    ...state,
+    memberIds: [...new Set([...voters, ...learners, ...votersOutgoing])],
+  });
+  await wal.append(forced.added, forced.hardState, true);
+  return { ...state, hardState: forced.hardState, entries: forced.entries };
+}
+
+/** A commit index is a hint that may be lost; what was applied was committed. */
+function atLeast(hardState: HardState, commit: number): HardState {
+  return hardState.commit >= commit ? hardState : { ...hardState, commit };
+}
+
+function newState(
+  options: MemberOptions,
+  beginning: Beginning,
+  databases: DatabaseFiles,
+  backend: Backend,
+  log: Log,
+): OpenedState {
+  return {
+    memberId: beginning.memberId,
+    clusterId: beginning.clusterId,
+    databases,
+    store: Store.open(storeOptionsOf(options), { backend }),
+    log,
+    hardState: noState,
+    applied: { index: 0, term: 0 },
+    entries: [],
+    founders: beginning.founders,
+    knownMembers: beginning.members,
+  };
+}
+
+function begin(
+  options: MemberOptions,
+  dependencies: MemberDependencies,
+  joinedAs?: bigint,
+): Promise<Beginning> {
+  const { peerClient = noPeerClient, lookUpHost = unreachable, discover } = dependencies;
+  const version = versionOfServer;
+  return beginMember({ ...options, version, joinedAs }, { peerClient, lookUpHost, discover });
+}
+
+function appliedOf(backend: Backend): { readonly index: number; readonly term: number } {
+  const getMeta = (key: string) => backend.get("meta", latin1Bytes(key));
+  return { index: readMarks(backend).consistentIndex, term: appliedTermOf({ getMeta }) };
+}
+
+/** A new member makes its log before any file of its database. */
+async function refuseHalfRestored(
+  memberFolder: string,
+  { disk }: MemberDependencies,
+): Promise<void> {
+  const path = databasePath(memberFolder);
+  if ((await disk.list(tablesFolderOf(path))).length === 0) return;
+  // A copy that was interrupted may have made the list's file, and not filled it.
+  const hasList =
+    (await disk.exists(path)) && (await withFile(disk, path, "read", (file) => file.size())) > 0;
+  if (hasList) return;
+  throw new StatusError(
+    Status.DATA_LOSS,
+    `Cannot open ${memberFolder}: it has files of a database, but neither their list nor a log, as after a restore or a copy that was interrupted. Remove this folder, then restore or copy again, or begin empty.`,
+  );
+}
+
+function refuseWithoutLog(folder: string, appliedIndex: number): void {
+  if (appliedIndex === 0) return;
+  throw new StatusError(
+    Status.DATA_LOSS,
+    `Cannot open ${folder}: the log is missing, but the database holds data up to entry ${appliedIndex}. Put the log back, or restore a backup into an empty data directory.`,
+  );
+}
+
+function createLog(
+  folder: string,
+  { memberId, clusterId }: Beginning,
+  { walSegmentBytes: segmentBytes, walKeptSegments: keptSegments }: MemberOptions,
+  { disk }: MemberDependencies,
+): Promise<Wal> {
+  const options = { folder, nodeId: memberId, clusterId, segmentBytes, keptSegments };
+  return Wal.create(options, { disk });
+}
+
+function openLog(
+  folder: string,
+  { index, term }: { readonly index: number; readonly term: number },
+  { walSegmentBytes: segmentBytes, walKeptSegments: keptSegments }: MemberOptions,
+  { disk }: MemberDependencies,
+): Promise<OpenedLog> {
+  const from = { index, term: term || undefined };
+  return Wal.open({ folder, from, segmentBytes, keptSegments }, { disk });
+}
+
+function storeOptionsOf({
+  compactionBatchLimit,
+  stepKeys,
+  heapBytes,
+}: MemberOptions): StoreOptions {
+  return { compactionBatchLimit, stepKeys, heapBytes: heapBytes ?? oldHeapBytes() };
+}

@@ -1,0 +1,500 @@
+// One running member: takes proposals and reads, gives each its outcome when it is applied here, and answers
+// for the member's state. The loop in raft-loop.ts orders everything; nothing else applies commands.
+
+import { repeat } from "../../base/repeat.ts";
+import { StatusError } from "../../base/status.ts";
+import type { Clock, Timer } from "../../io/clock.ts";
+import { type EtcdError, EtcdErrors, toStatusError } from "../../wire/errors.ts";
+import type { Member, ResponseHeader } from "../../wire/generated/rpc.ts";
+import type { AuthInfo } from "../auth/auth-info.ts";
+import type { AuthStore } from "../auth/auth-store.ts";
+import type { Lessor } from "../lease/lessor.ts";
+import type { Store } from "../mvcc/store.ts";
+import type { WatchHub } from "../mvcc/watch-hub.ts";
+import type { PeerHealth, Transport } from "../peer/types.ts";
+import type { RawNode } from "../raft/raw-node.ts";
+import type { RaftStatus, SoftState } from "../raft/ready.ts";
+import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
+import type { StateMachine } from "./apply/state-machine.ts";
+import { type ClusterDuties, clusterDuties } from "./cluster-duties.ts";
+import { Housekeeping } from "./housekeeping.ts";
+import { hastenFirstElection } from "./leadership/first-election.ts";
+import { handOver } from "./leadership/hand-over.ts";
+import { KnownLeader } from "./leadership/known-leader.ts";
+import type { LeaseCalls } from "./lease-calls.ts";
+import { AppliedPoll } from "./loop/applied-poll.ts";
+import { Applier } from "./loop/applier.ts";
+import type { Log } from "./loop/log.ts";
+import { outcomeOf, Proposals, type Proposer } from "./loop/proposals.ts";
+import { RaftLoop } from "./loop/raft-loop.ts";
+import { type Reader, ReadRounds } from "./loop/read-rounds.ts";
+import { RequestIds } from "./loop/request-id.ts";
+import type { MemberMetrics } from "./member-metrics.ts";
+import { memberStatus, shownAlarms, versionOfStorage } from "./member-status.ts";
+import type { DowngradeInfo, Membership, MembershipEffect } from "./members/membership.ts";
+import type { ConfChangeRequest } from "./members/reconfigure.ts";
+import { type KnownPeer, PeerSide } from "./peer-side.ts";
+import type { MemberAttributes, ReplicaOptions, ReplicaParts } from "./replica-options.ts";
+import type {
+  Alarm,
+  CommandField,
+  MembershipChanges,
+  Replica,
+  ReplicaStatus,
+} from "./replica-types.ts";
+import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
+import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-reader.ts";
+import { SpaceGate } from "./space-gate.ts";
+
+const retryMs = 200;
+/** How long a stopping member waits for outcomes. */
+const drainMs = 2000;
+
+export class MemberReplica implements Replica {
+  readonly clusterId: bigint;
+  readonly memberId: bigint;
+  readonly store: Store;
+  readonly lessor: Lessor;
+  readonly watchHub: WatchHub;
+  readonly auth: AuthStore;
+  readonly metrics: MemberMetrics;
+  readonly #options: ReplicaOptions;
+  readonly #clock: Clock;
+  readonly #raw: RawNode;
+  readonly #log: Log;
+  readonly #transport: Transport;
+  readonly #membership: Membership;
+  readonly #stateMachine: StateMachine;
+  readonly #snapshots: SnapshotExchange;
+  readonly #proposals: Proposals;
+  readonly #reads: ReadRounds;
+  readonly #poll: AppliedPoll;
+  readonly #peerSide: PeerSide;
+  readonly #space: SpaceGate;
+  readonly #housekeeping: Housekeeping;
+  readonly #leadership: KnownLeader;
+  readonly #loop: RaftLoop;
+  readonly #duties: ClusterDuties;
+  readonly #applier: Applier;
+  /** The term in which this member, as the leader, has applied an entry of its own. */
+  #leadsSinceTerm = 0;
+  #isStarted = false;
+  #serving = false;
+  #ready = false;
+  #failure: Error | undefined;
+  #closing: Promise<void> | undefined;
+  #whenDrained: (() => void) | undefined;
+  #ticks: readonly Timer[] = [];
+  /** Called once when the member can not go on (the log failed). */
+  onFatal: ((error: Error) => void) | undefined;
+  /** Called when the cluster has removed this member; perhaps more than once. */
+  onRemoved: (() => void) | undefined;
+
+  constructor(options: ReplicaOptions, parts: ReplicaParts) {
+    this.clusterId = options.clusterId;
+    this.memberId = options.memberId;
+    this.store = parts.store;
+    this.lessor = parts.lessor;
+    this.watchHub = parts.watchHub;
+    this.auth = parts.auth;
+    this.metrics = parts.metrics;
+    this.#options = options;
+    this.#clock = parts.clock;
+    this.#raw = parts.raw;
+    this.#log = parts.log;
+    this.#transport = parts.transport;
+    this.#membership = parts.membership;
+    this.#stateMachine = parts.stateMachine;
+    this.#snapshots = parts.snapshots;
+    const { clock, metrics } = parts;
+    const ids = new RequestIds(options.memberId, clock.wallNow());
+    this.#proposals = new Proposals(options, { ids, clock, failed: metrics.proposalsFailed });
+    this.#reads = new ReadRounds(options.maxPendingProposals, ids, metrics);
+    this.#leadership = new KnownLeader({ ...parts, ...options, peers: () => this.peers() });
+    this.#applier = new Applier(options, {
+      ...parts,
+      proposals: this.#proposals,
+      onApplied: () => this.#onApplied(),
+      isReadBefore: (index) => this.#poll.isReadBefore(index),
+      guard: (slice) => this.#loop.tell(slice),
+    });
+    const loopParts = { ...parts, ids, applier: this.#applier, reads: this.#reads };
+    this.#poll = new AppliedPoll(loopParts);
+    this.#loop = new RaftLoop({
+      ...loopParts,
+      kept: options,
+      proposals: this.#proposals,
+      poll: this.#poll,
+      handler: {
+        onTick: (hasTimedOut) => this.#leadership.onTick(hasTimedOut),
+        onSoftState: (state) => this.#onSoftState(state),
+        sendSnapshot: (message) => this.#snapshots.send(message),
+        installSnapshot: async (snapshot, hardState) => {
+          await this.#snapshots.install(snapshot, hardState);
+          this.#peerSide.followAll();
+          this.#housekeeping.afterApply();
+        },
+        onLogWritten: (ms, bytes) => {
+          this.metrics.onLogWritten(ms, bytes);
+          if (bytes > 0) this.store.backend.noteLatency?.(ms);
+        },
+        onLogRefused: (error) => this.#onLogRefused(error),
+        onTurnDone: () => {
+          if (this.#whenDrained && this.#isDrained()) this.#whenDrained();
+        },
+        onFailed: (error) => this.fail(error),
+      },
+    });
+    this.#housekeeping = new Housekeeping(this, options, parts);
+    this.#peerSide = new PeerSide({
+      ...parts,
+      diskTroubles: this.#housekeeping.disk,
+      memberId: options.memberId,
+      loop: this.#loop,
+      onRemoved: () => this.onRemoved?.(),
+    });
+    parts.store.onDamage = (error) => this.fail(error);
+    this.#space = new SpaceGate(options, parts, this.#housekeeping);
+    this.#duties = clusterDuties(options, parts, {
+      replica: this,
+      leadership: this.#leadership,
+      proposeConfChange: (change) => this.#proposeConfChange(change),
+      transferTo: (id) => this.#transferTo(id),
+    });
+  }
+
+  get isReady(): boolean {
+    return this.#ready;
+  }
+
+  get isStopped(): boolean {
+    return this.#failure !== undefined || this.#closing !== undefined;
+  }
+
+  /** Of the last entry that is applied. */
+  get appliedIndex(): number {
+    return this.#applier.index;
+  }
+
+  get raftTerm(): number {
+    return this.#raw.term;
+  }
+
+  get isLeader(): boolean {
+    return this.#raw.role === "leader";
+  }
+
+  get isLearner(): boolean {
+    return this.#membership.isLearner(this.memberId);
+  }
+
+  get leaderlessSinceMs(): number | undefined {
+    return this.#leadership.leaderlessSinceMs;
+  }
+
+  /** Begins to take part. Resolves when a member that is alone leads and has applied its log; else at once. */
+  async start(peers: readonly KnownPeer[] = []): Promise<void> {
+    this.#peerSide.start(peers);
+    const { heartbeatMs, flushIntervalMs } = this.#options;
+    this.#ticks = [
+      repeat(this.#clock, heartbeatMs, () => this.#loop.tick()),
+      repeat(this.#clock, flushIntervalMs, () => this.#tick()),
+      hastenFirstElection(this.#options, this.#clock, this.#leadership, this.#loop),
+    ];
+    this.#loop.run();
+    if (this.#loop.isAlone) await this.#leadership.whenBegun();
+    this.#isStarted = true;
+    this.#applier.takesTurns = true;
+    this.#serving = true;
+    this.#housekeeping.start();
+    this.#duties.versions.start();
+  }
+
+  /** Tells the cluster this member's name and where clients reach it; then the member is ready. */
+  async publish(attributes: MemberAttributes): Promise<void> {
+    const commands = this.#stateMachine.publishCommands(this.memberId, attributes);
+    if (this.#loop.isAlone && this.clusterVersion === "") {
+      commands.push(this.#stateMachine.versionCommand(versionOfStorage));
+    }
+    for (const [field, message] of commands) {
+      while (!(await this.#proposeOnce(field, message))) await this.#leadership.changed(retryMs);
+    }
+    this.#ready = true;
+    this.#poll.mayAsk = true;
+  }
+
+  propose(
+    field: CommandField,
+    proposer: Proposer | undefined,
+    message: Uint8Array,
+    start: number,
+    end: number,
+    asker?: AuthInfo,
+  ): void {
+    const refusal = this.#refusal() ?? this.#space.refusal(field, message, start, end);
+    if (refusal) {
+      proposer?.fail(refusal.code, refusal.message);
+      return;
+    }
+    this.#proposals.addCommand(field, proposer, message, start, end, asker);
+    this.#loop.queueRun();
+  }
+
+  proposeAsync(field: CommandField, message: Uint8Array, asker?: AuthInfo): Promise<Uint8Array> {
+    return outcomeOf((told) => this.propose(field, told, message, 0, message.length, asker));
+  }
+
+  /** Alone, what is applied is all that was ever acknowledged, once an entry of the own term is: no round needed. */
+  canReadNow(): boolean {
+    return this.#serving && this.#loop.isFreeAlone && this.#leadsSinceTerm === this.#raw.term;
+  }
+
+  readIndex(reader: Reader): void {
+    if (this.canReadNow()) {
+      reader.onReadable();
+      return;
+    }
+    const refusal = this.isStopped ? EtcdErrors.stopped : undefined;
+    if (refusal || !this.#reads.add(reader, this.#clock.now())) {
+      const { code, message } = refusal ?? EtcdErrors.tooManyRequests;
+      reader.fail(code, message);
+      return;
+    }
+    this.#loop.queueRun();
+  }
+
+  readIndexAsync(): Promise<void> {
+    if (this.canReadNow()) return Promise.resolve();
+    return new Promise((resolve, reject) => {
+      this.readIndex({ onReadable: resolve, fail: (...why) => reject(new StatusError(...why)) });
+    });
+  }
+
+  header(): ResponseHeader {
+    return {
+      clusterId: this.clusterId,
+      memberId: this.memberId,
+      revision: this.store.currentRevision,
+      raftTerm: this.#raw.term,
+    };
+  }
+
+  status(): ReplicaStatus {
+    return memberStatus({
+      store: this.store,
+      raw: this.#raw,
+      quotaBytes: this.#space.quotaBytes,
+      appliedIndex: this.#applier.index,
+      isLearner: this.isLearner,
+      alarms: shownAlarms(this),
+      fullDisk: this.fullDisk,
+      clusterVersion: this.clusterVersion,
+    });
+  }
+
+  raftStatus(): RaftStatus {
+    return this.#raw.status();
+  }
+
+  peers(): readonly PeerHealth[] {
+    return this.#transport.health();
+  }
+
+  openSnapshot(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader> {
+    return this.#snapshots.open(signal, format);
+  }
+
+  defragment(): Promise<void> {
+    return this.#snapshots.defragment();
+  }
+
+  members(): readonly Member[] {
+    return this.#membership.list();
+  }
+
+  get clusterVersion(): string {
+    return this.#membership.clusterVersion;
+  }
+
+  get downgrade(): DowngradeInfo {
+    return this.#membership.downgrade;
+  }
+
+  whenCompacted(): Promise<void> {
+    return this.#housekeeping.whenCompacted();
+  }
+
+  alarms(): readonly Alarm[] {
+    return this.#stateMachine.alarms.list();
+  }
+
+  get fullDisk(): string | undefined {
+    return this.#housekeeping.disk.fullDisk;
+  }
+
+  get pendingProposals(): number {
+    return this.#proposals.pending;
+  }
+
+  get leaseCalls(): LeaseCalls {
+    return this.#duties.leases;
+  }
+
+  get reconfigurer(): MembershipChanges {
+    return this.#duties.reconfigurer;
+  }
+
+  /** Hands leadership on, answers what is under way, flushes and closes everything. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    this.#serving = false;
+    this.#ready = false;
+    this.#duties.versions.stop();
+    await this.#handOver();
+    await this.#drain();
+    for (const tick of this.#ticks) tick.cancel();
+    this.#loop.stop();
+    this.#endRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
+    await this.#transport.close();
+    await this.#snapshots.close();
+    await this.#housekeeping.stop();
+    await this.#log.close();
+  }
+
+  /** False: it may work later, since a leader or a quorum may come back, or it was in a snapshot, unnoticed. */
+  #proposeOnce(field: CommandField, message: Uint8Array): Promise<boolean> {
+    const failed = (error: unknown) => {
+      if (this.isStopped || this.#loop.isAlone) throw error;
+      return false;
+    };
+    const outcome = this.proposeAsync(field, message).then(() => true, failed);
+    return Promise.race([outcome, this.#snapshots.nextInstalled().then(() => false)]);
+  }
+
+  /** Alone, everything under way gets its outcome; else it may depend on others, who are not waited for long. */
+  async #drain(): Promise<void> {
+    if (this.#failure || this.#isDrained()) return;
+    const timer = this.#loop.isAlone
+      ? undefined
+      : this.#clock.setTimer(drainMs, () => this.#whenDrained?.());
+    await new Promise<void>((resolve) => {
+      this.#whenDrained = resolve;
+    });
+    timer?.cancel();
+  }
+
+  #isDrained(): boolean {
+    return this.#loop.isIdle && this.#proposals.waiting === 0 && this.#proposals.pending === 0;
+  }
+
+  async #handOver(): Promise<void> {
+    if (this.#failure || !this.isLeader || this.#loop.isAlone) return;
+    await handOver({
+      clock: this.#clock,
+      electionTimeoutMs: this.#options.electionTimeoutMs,
+      status: this.raftStatus(),
+      peers: this.peers(),
+      transferTo: (id) => this.#transferTo(id),
+      isSuccessorKnown: () => !this.isLeader && this.#raw.leader !== 0n,
+    });
+  }
+
+  #transferTo(id: bigint): void {
+    this.#raw.transferLeader(id);
+    this.#loop.queueRun();
+  }
+
+  #refusal(): EtcdError | undefined {
+    if (this.isStopped) return EtcdErrors.stopped;
+    if (!this.#proposals.hasRoom) return EtcdErrors.tooManyRequests;
+    return this.#loop.isLogFull ? EtcdErrors.noSpace : undefined;
+  }
+
+  async #proposeConfChange(change: ConfChangeRequest): Promise<void> {
+    if (this.isStopped) throw toStatusError(EtcdErrors.stopped);
+    this.#loop.queueRun();
+    await outcomeOf((proposer) => this.#proposals.addConfChange(change, proposer));
+  }
+
+  #onSoftState(state: SoftState): void {
+    if (this.#leadership.onSoftState(state)) {
+      this.#reads.restart();
+      this.#loop.queueRun();
+    }
+    if (state.role !== "leader") this.#leadsSinceTerm = 0;
+  }
+
+  /** The store goes on from another state: all that is kept beside it follows at once. */
+  onStoreAdopted(): void {
+    this.#stateMachine.reload();
+    this.#applier.index = this.store.consistentIndex;
+    this.#poll.onMembers(this.#applier.index);
+  }
+
+  /** Called by the state machine when a change of members is applied. */
+  onMembership(effect: MembershipEffect): void {
+    this.#peerSide.follow(effect);
+    this.#poll.onMembers(this.#applier.index + 1);
+  }
+
+  /** Alone, nobody else knows of what found no space: it is refused and forgotten. A descriptor is waited for. */
+  #onLogRefused(error: WalRefusedError): boolean {
+    const isFull = error instanceof WalFullError;
+    if (!this.#isStarted) {
+      // Before it serves, a member has nothing to go on with: whoever starts it is told at once.
+      this.fail(isFull ? new Error("no space for the log") : error);
+      return false;
+    }
+    this.#housekeeping.disk.onLogRefused(error);
+    if (!this.#loop.isAlone || !isFull) {
+      void this.#handOver();
+      return false;
+    }
+    this.#proposals.endOlderThan(Number.POSITIVE_INFINITY, () => EtcdErrors.noSpace);
+    return true;
+  }
+
+  /** Stops serving for good. */
+  fail(error: Error): void {
+    if (this.#failure) return;
+    this.#failure = error;
+    this.#serving = false;
+    this.#ready = false;
+    this.#loop.stop();
+    this.#endRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
+    this.#whenDrained?.();
+    this.#leadership.fail(error);
+    this.onFatal?.(error);
+  }
+
+  #onApplied(): void {
+    const { term } = this.#raw;
+    const leads = this.isLeader && this.#stateMachine.appliedTerm === term;
+    if (leads && this.#leadsSinceTerm !== term) this.#beginToLead(term);
+    this.#housekeeping.afterApply();
+  }
+
+  /** The first entry of this leader's term is applied. */
+  #beginToLead(term: number): void {
+    this.#leadsSinceTerm = term;
+    this.#leadership.begin();
+    if (!this.#loop.isAlone) void this.#duties.versions.check();
+  }
+
+  #tick(): void {
+    if (this.#failure) return;
+    // Whoever waits too long is told. What was handed on may still be applied.
+    const startedMs = this.#clock.now() - this.#options.requestTimeoutMs;
+    this.#endRequests(startedMs, (startMs) => this.#leadership.refusalOfTimeout(startMs));
+    if (!this.#closing) this.#housekeeping.tick();
+  }
+
+  #endRequests(startedMs: number, refusalOf: (startedMs: number) => EtcdError): void {
+    this.#proposals.endOlderThan(startedMs, refusalOf);
+    this.#reads.endOlderThan(startedMs, refusalOf);
+  }
+}

@@ -1,0 +1,276 @@
+// A member on the data directory of an etcd 3.4, which notes less than later ones do; and what is left to etcd when the
+// member does not come to serve. The directory is made here, as etcd makes it.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import {
+  copyFile,
+  link,
+  mkdir,
+  mkdtemp,
+  open,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  truncate,
+} from "node:fs/promises";
+import { createServer, type Server } from "node:net";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { updateCrc32c } from "../../../base/crc32c.ts";
+import { Slabs } from "../../../base/slabs.ts";
+import { prefix } from "../../../client/key-range.ts";
+import { systemClock } from "../../../io/clock.ts";
+import { type Disk, systemDisk as disk } from "../../../io/disk.ts";
+import { Portal } from "../../../portal.ts";
+import { ConfChangeKind, encodeConfChange } from "../../../wire/conf-change.ts";
+import { PutRequest } from "../../../wire/generated/rpc.ts";
+import { memberJson } from "../../../wire/member-json.ts";
+import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
+import { SortedDatabases } from "../../storage/lsm/sorted-databases.ts";
+import { Wal } from "../../wal/wal.ts";
+import { encodeCommand } from "../apply/command.ts";
+import type { MemberOptions } from "../member-options.ts";
+import { openState } from "../open-state.ts";
+import { CommandField } from "../replica-types.ts";
+import { adoptEtcdData } from "./adopt-etcd-data.ts";
+import { isPlaceholder } from "./db-placeholder.ts";
+import { databasePath, indexOf } from "./install-database.ts";
+import { encodeNumber } from "./schema.ts";
+
+const term = 2;
+const member = { ID: 7n, name: "n1", peerURLs: ["http://127.0.0.1:2380"], clientURLs: [] };
+
+let dataDir: string;
+let memberFolder: string;
+let segment: string;
+beforeEach(async () => {
+  dataDir = await mkdtemp(join(tmpdir(), "adopt-"));
+  memberFolder = join(dataDir, "member");
+  segment = join(memberFolder, "wal/0000000000000000-0000000000000000.wal");
+  await writeLog();
+  await writeDatabase(3);
+});
+afterEach(() => rm(dataDir, { recursive: true, force: true }));
+
+/** etcd's, with what it held when it had applied this entry, but without keys. */
+async function writeDatabase(index: number): Promise<void> {
+  const path = join(memberFolder, "snap/db");
+  await rm(path, { force: true });
+  await mkdir(dirname(path), { recursive: true });
+  const writer = await BboltWriter.create({ disk, path });
+  writer.bucket("members").add(Buffer.from("7"), Buffer.from(memberJson(member)));
+  writer.bucket("meta").add(Buffer.from("consistent_index"), encodeNumber(index));
+  await writer.finish();
+}
+
+async function writeLog(): Promise<void> {
+  const folder = dirname(segment);
+  const wal = await Wal.create({ folder, nodeId: 7n, clusterId: 8n }, { disk });
+  const context = Buffer.from(memberJson(member));
+  const put = PutRequest.encode(
+    PutRequest.fromPartial({ key: Buffer.from("a"), value: Buffer.from("b") }),
+  ).finish();
+  const entries = [
+    // Of the form that is a configuration change.
+    { type: 1, data: encodeConfChange({ type: ConfChangeKind.addNode, nodeId: 7n, context }) },
+    { type: 0, data: Buffer.alloc(0) },
+    { type: 0, data: v2Request("PUT", "/0/version", "3.4.0") },
+    { type: 0, data: v2Request("QGET", "", "") },
+    { type: 0, data: v2Request("PUT", "/0/members/7/attributes", '{"name":"n1"}') },
+    { type: 0, data: encodeCommand(CommandField.put, 1, 1, put, 0, put.length, new Slabs()) },
+  ].map((entry, i) => ({ ...entry, index: i + 1, term: i === 0 ? 1 : term }));
+  await wal.append(entries, { term, vote: 7n, commit: entries.length }, true);
+  await wal.close();
+  await noteSnapshot(3);
+}
+
+/** { ID: 5, Method, Path, Val, Dir: false }, as etcd 3.4 logs it: bare. */
+function v2Request(method: string, path: string, value: string): Buffer {
+  const field = (number: number, text: string) =>
+    Buffer.concat([Buffer.from([number * 8 + 2, text.length]), Buffer.from(text)]);
+  const head = Buffer.from([8, 5]);
+  const texts = [field(2, method), field(3, path), field(4, value)];
+  return Buffer.concat([head, ...texts, Buffer.from([0x28, 0])]);
+}
+
+/** Adds the record { index, term } to the log, without the configuration that etcd has in it since 3.5. */
+async function noteSnapshot(index: number): Promise<void> {
+  const log = await readFile(segment);
+  let end = 0;
+  let crc = 0;
+  for (let size = log.readUInt32LE(0); size > 0; size = log.readUInt32LE(end)) {
+    // Type (2 bytes), then the checksum.
+    crc = readVarint(log, end + 8 + 3);
+    end += 8 + Math.ceil(size / 8) * 8;
+  }
+  const data = Buffer.from([8, index, 16, term]);
+  crc = updateCrc32c(crc, data, 0, data.length);
+  const record = Buffer.from([8, 5, 16, ...varint(crc), 0x1a, data.length, ...data]);
+  const padding = (8 - (record.length % 8)) % 8;
+  const head = Buffer.alloc(8);
+  head[0] = record.length;
+  if (padding > 0) head[7] = 0x80 | padding;
+  const file = await open(segment, "r+");
+  await file.write(Buffer.concat([head, record]), 0, head.length + record.length, end);
+  await file.close();
+}
+
+function readVarint(bytes: Buffer, start: number): number {
+  let value = 0;
+  for (let at = start, unit = 1; ; at++, unit *= 128) {
+    const byte = bytes[at] as number;
+    value += (byte & 127) * unit;
+    if (byte < 128) return value;
+  }
+}
+
+function varint(value: number): number[] {
+  return value < 128 ? [value] : [128 + (value % 128), ...varint(Math.floor(value / 128))];
+}
+
+async function expectServing(): Promise<void> {
+  for (let start = 0; start < 2; start++) {
+    await using portal = await Portal.start({ dataDir });
+    // What was asked of the API v2 is no key.
+    const { kvs } = await portal.client.getAll(prefix(""));
+    expect(kvs.map((kv) => `${kv.keyText} ${kv.text}`)).toEqual(["a b"]);
+    await portal.client.put("again", "x");
+    await portal.client.delete("again");
+  }
+  expect(await readdir(join(memberFolder, "snap"))).toEqual(["db", "db.adopted"]);
+}
+
+test("the data of an etcd 3.4 are taken over", expectServing);
+
+test("the term that its database lacks is taken from the log", async () => {
+  const options = { dataDir } as MemberOptions;
+  const state = await openState(options, { disk, clock: systemClock });
+  expect(state.applied).toEqual({ index: 3, term });
+  await state.log.close();
+  await state.store.close();
+});
+
+async function listen(): Promise<{ server: Server; address: string }> {
+  const server = createServer();
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const { port } = server.address() as { port: number };
+  return { server, address: `127.0.0.1:${port}` };
+}
+
+test("a member that does not come to serve leaves etcd's data as they were", async () => {
+  const names = await readdir(memberFolder, { recursive: true });
+  const database = await readFile(join(memberFolder, "snap/db"));
+  const expectUntouched = async () => {
+    expect(await readdir(memberFolder, { recursive: true })).toEqual(names);
+    expect(await readFile(join(memberFolder, "snap/db"))).toEqual(database);
+  };
+  const { server, address } = await listen();
+  await expect(Portal.start({ dataDir, listen: address })).rejects.toThrow("in use");
+  server.close();
+  await expectUntouched();
+
+  await copyFile(segment, join(dataDir, "copy"));
+  const file = await open(segment, "r+");
+  await file.write(Buffer.from("X"), 0, 1, 100);
+  await file.close();
+  await expect(Portal.start({ dataDir })).rejects.toThrow("is damaged");
+  await expectUntouched();
+
+  await rename(join(dataDir, "copy"), segment);
+  await expectServing();
+});
+
+test("a member that can not put etcd's database aside leaves all as it was", async () => {
+  const aside = join(memberFolder, "snap/db.adopted");
+  await mkdir(aside); // A file can not get its name.
+  const names = await readdir(memberFolder, { recursive: true });
+  await expect(Portal.start({ dataDir })).rejects.toThrow(aside);
+  expect(await readdir(memberFolder, { recursive: true })).toEqual(names);
+  await rm(aside, { recursive: true });
+  await expectServing();
+});
+
+test("a member begins where an etcd's first start has failed", async () => {
+  await rm(dirname(segment), { recursive: true });
+  await expect(Portal.start({ dataDir })).rejects.toThrow("but no log");
+  await writeDatabase(0);
+  for (let start = 0; start < 2; start++) {
+    await using portal = await Portal.start({ dataDir });
+    await portal.client.put("a", "b");
+    await portal.close();
+    expect(await readdir(join(memberFolder, "snap"))).toEqual(["db", "db.adopted"]);
+  }
+});
+
+test("the placeholder replaces etcd's database without a moment in which the file is missing", async () => {
+  const path = join(memberFolder, "snap/db");
+  const database = await readFile(path);
+  // The first attempt stops between linking db.adopted and renaming the placeholder.
+  let isInterrupted = true;
+  const watched: Disk = {
+    ...disk,
+    async rename(from, to) {
+      if (to === path && isInterrupted) throw new Error("killed");
+      await disk.rename(from, to);
+      expect(await disk.exists(path)).toBe(true);
+    },
+  };
+  await expect((await adopt(watched))?.finish()).rejects.toThrow("killed");
+  expect(await readFile(path)).toEqual(database);
+  isInterrupted = false;
+  await (await adopt(watched))?.finish();
+  expect(await isPlaceholder(disk, path)).toBe(true);
+  expect(await readFile(`${path}.adopted`)).toEqual(database);
+  await expectServing();
+});
+
+test("a damaged database is named", async () => {
+  const path = join(memberFolder, "snap/db");
+  await truncate(path, 5000);
+  await expect(Portal.start({ dataDir })).rejects.toThrow(`${path}: not an intact database file`);
+  await writeDatabase(3);
+  await adopt();
+  await truncate(path, 5000);
+  await expect(adopt()).rejects.toThrow(path);
+});
+
+function adopt(on: Disk = disk) {
+  const databases = new SortedDatabases();
+  return adoptEtcdData(memberFolder, segment, {
+    ...{ disk: on, databases, clock: systemClock, logger: undefined },
+  });
+}
+
+test.runIf(process.platform === "linux")("what an etcd is using is not taken over", async () => {
+  // Another program locks a file, which gets the names of what etcd locks.
+  const other = spawn("flock", [join(dataDir, "other-lock"), "sh", "-c", "echo locked; cat"]);
+  await once(other.stdout, "data");
+  for (const path of [join(memberFolder, "snap/db"), segment]) {
+    await rename(path, join(dataDir, "aside"));
+    await link(join(dataDir, "other-lock"), path);
+    await expect(adopt()).rejects.toThrow("an etcd is using it");
+    await rename(join(dataDir, "aside"), path);
+  }
+  other.stdin.end();
+  await expectServing();
+});
+
+test("a member that was refused when etcd's database was aside already opens", async () => {
+  await (await adopt())?.finish();
+  await expectServing();
+});
+
+test("after a start that was killed, the newer of both databases counts", async () => {
+  const own = databasePath(memberFolder);
+  await adopt();
+  expect(await indexOf(new SortedDatabases(), own)).toBe(3);
+  await writeDatabase(5); // etcd went on
+  await adopt();
+  expect(await indexOf(new SortedDatabases(), own)).toBe(5);
+  await writeDatabase(4);
+  await (await adopt())?.undo(); // not made by this start: the log may rely on it
+  expect(await indexOf(new SortedDatabases(), own)).toBe(5);
+  await expectServing();
+});

@@ -1,0 +1,109 @@
+// The placeholder at member/snap/db, the path of etcd's database. Portal keeps its data elsewhere.
+//
+// Invariant: the file exists from before the first log entry is written, and is only ever replaced by a rename.
+// It is written after the log is created, so a placeholder without a log is never the remains of a first start.
+//
+// Four kinds of program look at the file, and its four pages are laid out for them:
+//
+// - Start scripts test that it exists to learn whether the member has data.
+// - People and Portal read page 0, which is plain text. bbolt ignores it as a torn meta page and uses page 1.
+// - etcd does not see Portal's locks and would append to the same log. It opens this file before the log, and bbolt
+//   aborts, without writing, because page 2 is not the freelist that page 1 says it is. etcdutl fails the same way.
+//   An empty file would not do: bbolt would initialize it as a new database.
+// - Portal 0.1.0 takes any file here for an etcd database to adopt, and refuses to start if it cannot parse it. Its
+//   reader skips the freelist and finds consistent index 1, so it keeps its own database, which is at least that
+//   recent, and a rollback works. To keep it from importing or restoring this file as an empty store, the file also
+//   has an invalid lease row.
+
+import { dirname, join } from "node:path";
+import { Status, StatusError } from "../../../base/status.ts";
+import type { Disk } from "../../../io/disk.ts";
+import { isFolder } from "../../../io/folder-access.ts";
+import { readAt, withFile } from "../../../io/with-file.ts";
+import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
+import { firstDataPage, pageSizeBytes } from "../../storage/bbolt/format.ts";
+import { Bucket, encodeNumber, MetaRow } from "./schema.ts";
+
+const title = "Portal placeholder\n";
+const text = `${title}
+This file holds no data, and a copy of it is not a backup. It shows scripts that
+this member has data, and it stops etcd from opening the directory. Do not remove it.
+
+To back up a running member:  portal snapshot save FILE
+To back up a stopped member:  portal snapshot save FILE --data-dir DIRECTORY
+`;
+
+/** Where etcd keeps its database, and Portal the placeholder. */
+export function etcdDatabasePath(memberFolder: string): string {
+  return join(memberFolder, "snap", "db");
+}
+
+/** False if there is no file at `path`. Rejects if there is one that cannot be read. */
+export function isPlaceholder(disk: Disk, path: string): Promise<boolean> {
+  return withFile(disk, path, "read", (file) => readAt(file, 0, title.length)).then(
+    (head) => String(head) === title,
+    (error: NodeJS.ErrnoException) =>
+      error.code === "ENOENT" || error.code === "EISDIR" ? false : Promise.reject(error),
+  );
+}
+
+/** Writes the placeholder durably, unless there is a file at its path already. */
+export async function ensurePlaceholder(disk: Disk, memberFolder: string): Promise<void> {
+  const path = etcdDatabasePath(memberFolder);
+  if (await isPlaceholder(disk, path)) return;
+  const isTaken = await disk.exists(path);
+  // Portal 0.1.0 keeps an empty directory here while it runs, and leaves it behind when it is killed.
+  if (isTaken && !(await isFolder(path))) return;
+  await replaceWithPlaceholder(disk, memberFolder, async () => {
+    if (isTaken && (await disk.list(path)).length === 0) await disk.remove(path);
+  });
+}
+
+/** Writes the placeholder under a temporary name, calls `beforeRename`, and renames it over any existing file. */
+export async function replaceWithPlaceholder(
+  disk: Disk,
+  memberFolder: string,
+  beforeRename: () => Promise<void>,
+): Promise<void> {
+  const path = etcdDatabasePath(memberFolder);
+  const draft = `${path}.tmp`;
+  await disk.makeFolder(dirname(path));
+  await disk.remove(draft);
+  try {
+    await writePlaceholder(disk, draft);
+    await beforeRename();
+    await disk.rename(draft, path);
+  } catch (error) {
+    await disk.remove(draft).catch(() => {}); // The next start removes it.
+    throw error;
+  }
+  await disk.syncFolder(dirname(path));
+  await disk.syncFolder(memberFolder);
+}
+
+async function writePlaceholder(disk: Disk, path: string): Promise<void> {
+  const writer = await BboltWriter.create({ disk, path, chunkBytes: pageSizeBytes });
+  try {
+    writer.bucket(Bucket.lease).add(Buffer.from("invalid"), Buffer.alloc(0));
+    writer.bucket(Bucket.meta).add(Buffer.from(MetaRow.consistentIndex), encodeNumber(1));
+    await writer.finish();
+  } catch (error) {
+    await writer.abort().catch(() => {});
+    throw error;
+  }
+  await withFile(disk, path, "read-write", async (file) => {
+    const page = Buffer.alloc(pageSizeBytes);
+    await file.write(page, 0, page.length, firstDataPage * pageSizeBytes);
+    page.write(text);
+    await file.write(page, 0, page.length, 0);
+    await file.datasync();
+  });
+}
+
+/** The error for a data directory that has the placeholder, but neither a database nor a log. */
+export function lonePlaceholderError(memberFolder: string, logFolder: string): StatusError {
+  return new StatusError(
+    Status.DATA_LOSS,
+    `Cannot open ${memberFolder}: snap/db is Portal's placeholder, which holds no data, and there is no log in ${logFolder}. Either only this file was copied, or a restore was interrupted, or the log is elsewhere. Copy the whole data directory, name the log's directory, or restore a snapshot. To start empty, remove ${memberFolder}.`,
+  );
+}

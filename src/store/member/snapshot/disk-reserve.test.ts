@@ -1,0 +1,45 @@
+// A member refuses a snapshot, in either format, that would take the space that its log needs.
+
+import { expect, onTestFinished, test, vi } from "vitest";
+import { systemClock as clock } from "../../../io/clock.ts";
+import { MemoryDisk } from "../../../io/disk-memory.ts";
+import { Store } from "../../mvcc/store.ts";
+import { SortedDatabases } from "../../storage/lsm/sorted-databases.ts";
+import { MemberSnapshots } from "./member-snapshots.ts";
+
+const mebibyte = 1024 * 1024;
+const { signal } = new AbortController();
+
+async function openMember() {
+  const disk = new MemoryDisk(1);
+  await disk.makeFolder("/m");
+  const databases = new SortedDatabases({}, { disk });
+  const store = Store.open({}, { backend: await databases.open("/m/db") });
+  onTestFinished(() => store.close());
+  const txn = store.begin();
+  txn.put(Buffer.from("key"), Buffer.from("value"), 0n, false);
+  txn.end();
+  const folders = { memberFolder: "/m", tempFolder: "/m/snap" };
+  const parts = { clock, disk, databases, store, appliedIndex: () => 1, ...folders };
+  const freeBytes = vi.spyOn(databases, "freeBytes");
+  return { disk, store, freeBytes, snapshots: new MemberSnapshots(parts) };
+}
+
+test("the estimate for an archive includes the garbage that it copies", async () => {
+  const { store, freeBytes, snapshots } = await openMember();
+  vi.spyOn(store, "size").mockReturnValue({ totalBytes: 100 * mebibyte, inUseBytes: mebibyte });
+  freeBytes.mockResolvedValue(50 * mebibyte);
+  await (await snapshots.open(signal, "etcd")).close();
+  await expect(snapshots.open(signal, "archive")).rejects.toThrow("needs 200 MiB");
+  await expect(snapshots.writeArchive("/m/for-peer")).rejects.toThrow("needs 200 MiB");
+});
+
+test.each(["etcd", "archive"] as const)(
+  "a snapshot stops when free space runs out after the estimate was accepted: %s",
+  async (format) => {
+    const { disk, freeBytes, snapshots } = await openMember();
+    freeBytes.mockResolvedValueOnce(50 * mebibyte).mockResolvedValue(mebibyte);
+    await expect(snapshots.open(signal, format)).rejects.toThrow("less than 2 MiB for the log");
+    expect(await disk.list("/m/snap")).toEqual([]);
+  },
+);

@@ -1,0 +1,65 @@
+// Keeps a snapshot that is being written from taking the disk space that the log and the database need.
+
+import { Status, StatusError } from "../../../base/status.ts";
+import type { Disk, DiskFile } from "../../../io/disk.ts";
+
+const mebibyte = 1024 * 1024;
+/** The reserve is as large as the snapshot, within these bounds. The upper one is four log segments. */
+const reservedBytesMin = 4 * mebibyte;
+const reservedBytesMax = 256 * mebibyte;
+
+export interface ReserveOptions {
+  readonly folder: string;
+  readonly estimatedBytes: number;
+  readonly freeBytes: () => Promise<number>;
+}
+
+/**
+ * Rejects with RESOURCE_EXHAUSTED unless the estimate and a reserve fit. Otherwise resolves to a disk for writing the
+ * snapshot, whose writes fail the same way once they would use more than half of the reserve.
+ *
+ * The estimate alone is not enough. etcd's format can be several times the size of the database, which shares key
+ * prefixes and has no partly filled pages, and another snapshot may be using the same free space.
+ */
+export async function diskWithReserve(disk: Disk, options: ReserveOptions): Promise<Disk> {
+  const { folder, estimatedBytes, freeBytes } = options;
+  const reservedBytes = Math.min(Math.max(estimatedBytes, reservedBytesMin), reservedBytesMax);
+  const tooFull = (state: string) =>
+    new StatusError(
+      Status.RESOURCE_EXHAUSTED,
+      `Cannot write a snapshot to ${folder}: the member's disk is too full. ${state}. Make room there, or ask another member.`,
+    );
+  const needed = estimatedBytes + reservedBytes;
+  const free = await freeBytes();
+  if (free < needed) {
+    throw tooFull(
+      `It has ${Math.floor(free / mebibyte)} MiB left, and needs ${Math.ceil(needed / mebibyte)} MiB`,
+    );
+  }
+  const keptBytes = reservedBytes / 2;
+  const guarded = (file: DiskFile): DiskFile => ({
+    read: (buffer, position) => file.read(buffer, position),
+    readNow: (buffer, length, position) => file.readNow(buffer, length, position),
+    datasync: () => file.datasync(),
+    truncate: (sizeBytes) => file.truncate(sizeBytes),
+    size: () => file.size(),
+    close: () => file.close(),
+    async write(source, start, end, position) {
+      if ((await freeBytes()) - (end - start) < keptBytes) {
+        throw tooFull(
+          `The snapshot would leave less than ${Math.ceil(keptBytes / mebibyte)} MiB for the log`,
+        );
+      }
+      await file.write(source, start, end, position);
+    },
+  });
+  return {
+    open: async (path, mode) => guarded(await disk.open(path, mode)),
+    list: (path) => disk.list(path),
+    exists: (path) => disk.exists(path),
+    makeFolder: (path) => disk.makeFolder(path),
+    rename: (from, to) => disk.rename(from, to),
+    remove: (path) => disk.remove(path),
+    syncFolder: (path) => disk.syncFolder(path),
+  };
+}

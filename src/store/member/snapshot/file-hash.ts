@@ -1,0 +1,98 @@
+// The SHA-256 that follows a database file when it is a snapshot that a client was sent.
+
+import { createHash } from "node:crypto";
+import { errorText } from "../../../base/error-text.ts";
+import { Status, StatusError } from "../../../base/status.ts";
+import type { Disk, DiskFile } from "../../../io/disk.ts";
+import { readAt, withFile } from "../../../io/with-file.ts";
+
+const hashBytes = 32;
+/** A database is a multiple of it, so what is left over tells whether a hash follows. */
+const sectorBytes = 512;
+const readBytes = 1024 * 1024;
+/** How compressed files begin. */
+const packers = [
+  ["1f8b", "gzip"],
+  ["28b52ffd", "zstd"],
+  ["fd377a585a00", "xz"],
+  ["425a68", "bzip2"],
+  ["504b0304", "zip"],
+] as const;
+
+/** Whether a file of this size ends with a hash. */
+export function endsWithHash(sizeBytes: number): boolean {
+  return sizeBytes % sectorBytes === hashBytes;
+}
+
+/**
+ * Rejects with DATA_LOSS when the file does not match the hash behind it, with FAILED_PRECONDITION when there is
+ * none. With `isSkipped` only that the file is there is checked.
+ */
+export async function verifyFileHash(disk: Disk, path: string, isSkipped: boolean): Promise<void> {
+  const file = await openFile(disk, path);
+  try {
+    if (isSkipped) return;
+    const sizeBytes = await file.size();
+    if (!endsWithHash(sizeBytes)) {
+      throw new StatusError(
+        Status.FAILED_PRECONDITION,
+        `snapshot missing hash but --skip-hash-check=false: ${await whyNoHash(file, path, sizeBytes)}`,
+      );
+    }
+    const end = sizeBytes - hashBytes;
+    const found = await hashOf(file, end);
+    const wanted = Buffer.alloc(hashBytes);
+    await file.read(wanted, end);
+    if (found.equals(wanted)) return;
+    throw new StatusError(
+      Status.DATA_LOSS,
+      `expected sha256 ${wanted.toString("hex")}, got ${found.toString("hex")}`,
+    );
+  } finally {
+    await file.close();
+  }
+}
+
+/** etcd's words alone would send the owner of a file that is cut short to a flag that makes it worse. */
+async function whyNoHash(file: DiskFile, path: string, sizeBytes: number): Promise<string> {
+  if (sizeBytes === 0) return `${path} is empty`;
+  const head = (await readAt(file, 0, 6)).toString("hex");
+  const packer = packers.find(([magic]) => head.startsWith(magic))?.[1];
+  if (packer !== undefined) return `${path} is compressed with ${packer}; unpack it first`;
+  return sizeBytes % sectorBytes === 0
+    ? `give that flag if ${path} was copied from etcd's data directory; a saved snapshot of this size was cut short`
+    : `${path} was cut short, or is no snapshot`;
+}
+
+/** Appends the SHA-256 of the file's content and syncs the file. */
+export function appendHash(disk: Disk, path: string): Promise<void> {
+  return withFile(disk, path, "read-write", async (file) => {
+    const sizeBytes = await file.size();
+    const hash = await hashOf(file, sizeBytes);
+    await file.write(hash, 0, hash.length, sizeBytes);
+    await file.datasync();
+  });
+}
+
+async function hashOf(file: DiskFile, end: number): Promise<Buffer> {
+  const hash = createHash("sha256");
+  const buffer = Buffer.alloc(readBytes);
+  for (let at = 0; at < end; ) {
+    const part = at + readBytes <= end ? buffer : buffer.subarray(0, end - at);
+    const count = await file.read(part, at);
+    if (count === 0) break;
+    hash.update(part.subarray(0, count));
+    at += count;
+  }
+  return hash.digest();
+}
+
+async function openFile(disk: Disk, path: string): Promise<DiskFile> {
+  try {
+    return await disk.open(path, "read");
+  } catch (error) {
+    const isMissing = (error as NodeJS.ErrnoException).code === "ENOENT";
+    const reason = errorText(error);
+    throw new StatusError(isMissing ? Status.NOT_FOUND : Status.UNKNOWN, reason, { cause: error });
+  }
+}

@@ -1,0 +1,68 @@
+// Makes the database of a new cluster out of an archive. Its files are taken as they are; one commit on top removes
+// what was the old cluster's. Invariant: it answers as the database that `buildDatabase` makes of the same state.
+
+import { assert } from "../../../base/assert.ts";
+import { emptyBytes, latin1Bytes } from "../../../base/bytes.ts";
+import { withoutEnd } from "../../lease/lease.ts";
+import { leaseClockRows } from "../../lease/lessor.ts";
+import { readMarks } from "../../mvcc/export.ts";
+import { metaKeys, uint64 } from "../../mvcc/flush.ts";
+import { ChunkWriter } from "../../mvcc/import-chunks.ts";
+import { type Backend, WriteBatch } from "../../storage/backend.ts";
+import { MetaKey } from "../apply/state-machine.ts";
+import { encodeConfState } from "../members/conf-state.ts";
+import { Membership } from "../members/membership.ts";
+import type { DatabaseEdit } from "./build-database.ts";
+import { bumpedRevision, checkStartRevision } from "./revision-limits.ts";
+
+/** `backend` is empty. Rejects with a DatabaseDamagedError that names the archive. */
+export async function restoreArchive(
+  backend: Backend,
+  path: string,
+  edit: DatabaseEdit,
+): Promise<void> {
+  assert(backend.readArchive !== undefined, "an archive needs a database in files");
+  await backend.readArchive(path);
+  const { revision, scheduledCompaction } = readMarks(backend);
+  checkStartRevision(revision);
+  const batch = new WriteBatch();
+  replaceCluster(backend, batch, edit);
+  renewLeases(backend, batch);
+  if (edit.bumpRevision > 0) {
+    // A store is at revision 1 before its first change.
+    const lastRevision = Math.max(revision > 1 ? revision : 0, scheduledCompaction);
+    raiseRevision(batch, bumpedRevision(lastRevision, edit.bumpRevision));
+  }
+  await backend.commit(batch);
+}
+
+function replaceCluster(backend: Backend, batch: WriteBatch, { members, point }: DatabaseEdit) {
+  const membership = new Membership(backend.get("meta", latin1Bytes(MetaKey.members)));
+  const { clusterVersion, downgrade } = membership;
+  membership.restore({ members, removed: [] });
+  membership.setClusterVersion(clusterVersion);
+  membership.setDowngrade(downgrade);
+  batch.put("meta", latin1Bytes(MetaKey.members), membership.encode());
+  batch.put("meta", latin1Bytes(MetaKey.term), Buffer.from(String(point.term)));
+  batch.put("meta", latin1Bytes(MetaKey.confState), encodeConfState(point.confState));
+  batch.put("meta", metaKeys.consistentIndex, uint64(point.index));
+}
+
+/** The time that the backup has lain does not count. */
+function renewLeases(backend: Backend, batch: WriteBatch): void {
+  for (const name of leaseClockRows) batch.delete("meta", name);
+  backend.scan("lease", {}, (id, row) => {
+    batch.put("lease", id, withoutEnd(row), row.length);
+    return undefined;
+  });
+}
+
+/** A change without a key stands for the new revision, as etcdutl leaves it. */
+function raiseRevision(batch: WriteBatch, revision: number): void {
+  const chunks = new ChunkWriter();
+  chunks.add(emptyBytes, 0, 0, revision, 0, false, undefined);
+  chunks.close();
+  for (const { key, value } of chunks.take()) batch.put("history", key, value);
+  batch.put("meta", metaKeys.revision, uint64(revision));
+  batch.put("meta", metaKeys.scheduledCompaction, uint64(revision));
+}

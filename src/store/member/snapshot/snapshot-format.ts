@@ -1,0 +1,34 @@
+// Identifies a file that the user passed as a snapshot. Every command that takes one asks here, so they all explain
+// the same mistakes in the same words.
+
+import { Status, StatusError } from "../../../base/status.ts";
+import type { Disk } from "../../../io/disk.ts";
+import { readAt, withFile } from "../../../io/with-file.ts";
+import { isArchive } from "../../storage/lsm/archive.ts";
+import { isPlaceholder } from "./db-placeholder.ts";
+import type { SnapshotFormat } from "./snapshot-reader.ts";
+
+/**
+ * Rejects with INVALID_ARGUMENT for the two files of a data directory that are called `db` but hold no data. Anything
+ * unrecognized counts as etcd's format, whose reader then reports what is wrong with it.
+ */
+export async function snapshotFormatOf(disk: Disk, path: string): Promise<SnapshotFormat> {
+  if (await isArchive(disk, path)) return "archive";
+  if (await isPlaceholder(disk, path).catch(() => false)) {
+    throw notASnapshot(path, "member/snap/db, a placeholder");
+  }
+  if (await isManifest(disk, path)) throw notASnapshot(path, "member/db, a list of files");
+  return "etcd";
+}
+
+async function isManifest(disk: Disk, path: string): Promise<boolean> {
+  const head = await withFile(disk, path, "read", (file) => readAt(file, 0, 32)).catch(() => "");
+  return /^Portal database \d+\n/.test(String(head));
+}
+
+function notASnapshot(path: string, what: string): StatusError {
+  return new StatusError(
+    Status.INVALID_ARGUMENT,
+    `${path} is not a snapshot: it is a Portal member's ${what} that holds no data. Pass the stopped member's whole data directory to \`portal snapshot restore\`, \`status\` or \`verify\`. Make backups with \`portal snapshot save\`, not by copying this file.`,
+  );
+}

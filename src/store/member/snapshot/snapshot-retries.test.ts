@@ -1,0 +1,20 @@
+import { expect, test } from "vitest";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import { SnapshotRetries } from "./snapshot-retries.ts";
+
+test("failures in a row are told later and later, for that member alone and until one works", () => {
+  const clock = new ManualClock();
+  const told: boolean[] = [];
+  const retries = new SnapshotRetries(clock, (_, ok) => told.push(ok));
+  const pauseMsOf = (id: bigint, ok: boolean) => {
+    const startMs = clock.now();
+    retries.onEnded(id, ok);
+    while (told.length === 0 && clock.timers > 0) clock.advance(50);
+    expect(told.splice(0)).toEqual([ok]);
+    return clock.now() - startMs;
+  };
+  const pausesMs = Array.from({ length: 8 }, () => pauseMsOf(1n, false));
+  expect(pausesMs).toEqual([0, 0, 250, 500, 1000, 2000, 4000, 4000]);
+  expect(pauseMsOf(2n, false)).toBe(0);
+  expect([pauseMsOf(1n, true), pauseMsOf(1n, false)]).toEqual([0, 0]);
+});

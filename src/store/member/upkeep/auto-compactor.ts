@@ -1,0 +1,91 @@
+// Drives automatic compaction: every round it looks whether a revision is due, and proposes it when this
+// member leads. All members keep count, so that a new leader goes on where the old one was.
+
+import { formatDuration } from "../../../base/durations.ts";
+import type { Logger } from "../../../base/log.ts";
+import type { Clock, Timer } from "../../../io/clock.ts";
+import { EtcdErrors } from "../../../wire/errors.ts";
+import {
+  type AutoCompaction,
+  type AutoCompactionSettings,
+  autoCompaction,
+} from "./auto-compaction.ts";
+
+export interface AutoCompactorParts {
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly isLeader: () => boolean;
+  readonly currentRevision: () => number;
+  /** Rejects with a StatusError. */
+  readonly compact: (revision: number) => Promise<unknown>;
+}
+
+export class AutoCompactor {
+  readonly #parts: AutoCompactorParts;
+  readonly #settings: AutoCompactionSettings;
+  readonly #rule: AutoCompaction;
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(settings: AutoCompactionSettings, parts: AutoCompactorParts) {
+    this.#settings = settings;
+    this.#parts = parts;
+    this.#rule = autoCompaction(settings, parts.clock.now());
+  }
+
+  start(): void {
+    // A number of revisions is counted from the newest one when the time has come, a period from where it began.
+    this.#rule.observe(this.#parts.currentRevision());
+    this.#schedule();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
+
+  #schedule(): void {
+    const { clock } = this.#parts;
+    this.#timer = clock.setTimer(this.#rule.intervalMs, () => void this.#round(), { unref: true });
+  }
+
+  async #round(): Promise<void> {
+    const { clock, currentRevision, isLeader } = this.#parts;
+    if (this.#settings.mode === "revision") this.#rule.observe(currentRevision());
+    const revision = isLeader() ? this.#rule.due(clock.now()) : undefined;
+    if (revision !== undefined) await this.#compact(revision);
+    if (this.#isStopped) return;
+    if (this.#settings.mode === "periodic") this.#rule.observe(currentRevision());
+    this.#schedule();
+  }
+
+  async #compact(revision: number): Promise<void> {
+    const { mode, retention } = this.#settings;
+    const { clock, log } = this.#parts;
+    const fields = {
+      revision,
+      ...(mode === "periodic"
+        ? { "compact-period": formatDuration(retention) }
+        : { "revision-compaction-retention": retention }),
+    };
+    log.info(`starting auto ${mode} compaction`, fields);
+    const startedMs = clock.now();
+    try {
+      await this.#parts.compact(revision);
+    } catch (error) {
+      if (!isCompacted(error)) {
+        const retry = { "retry-interval": formatDuration(this.#rule.intervalMs) };
+        log.warn(`failed auto ${mode} compaction`, { ...fields, ...retry, error });
+        return;
+      }
+    }
+    this.#rule.succeeded(revision, clock.now());
+    const took = formatDuration(clock.now() - startedMs);
+    log.info(`completed auto ${mode} compaction`, { ...fields, took });
+  }
+}
+
+/** Somebody else was quicker. */
+function isCompacted(error: unknown): boolean {
+  return error instanceof Error && error.message === EtcdErrors.compacted.message;
+}

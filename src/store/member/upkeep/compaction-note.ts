@@ -1,0 +1,51 @@
+// Notes in the member's log when the space of compacted revisions is free again.
+
+import { formatDuration } from "../../../base/durations.ts";
+import type { Logger } from "../../../base/log.ts";
+import type { Clock } from "../../../io/clock.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { MemberMetrics } from "../member-metrics.ts";
+
+export class CompactionNote {
+  readonly #store: Store;
+  readonly #clock: Clock;
+  readonly #log: Logger;
+  readonly #metrics: MemberMetrics;
+  #finished: number;
+  #dropped: number;
+  #startedMs: number;
+
+  /** Made when the work begins. */
+  constructor(store: Store, clock: Clock, log: Logger, metrics: MemberMetrics) {
+    this.#metrics = metrics;
+    this.#store = store;
+    this.#clock = clock;
+    this.#log = log;
+    this.#finished = store.finishedCompaction;
+    this.#dropped = store.compactedVersions;
+    this.#startedMs = clock.now();
+  }
+
+  /** To be called after each step of the work. */
+  afterStep(): void {
+    const store = this.#store;
+    const revision = store.finishedCompaction;
+    if (revision === this.#finished) return;
+    const { totalBytes, inUseBytes } = store.size();
+    const nowMs = this.#clock.now();
+    this.#log.named("mvcc/compaction").info("finished scheduled compaction", {
+      "compact-revision": revision,
+      took: formatDuration(nowMs - this.#startedMs),
+      // Another database, as after a snapshot, counts anew.
+      "number-of-keys-compacted": Math.max(0, store.compactedVersions - this.#dropped),
+      hash: store.compactionHashes.find((hash) => hash.revision === revision)?.hash ?? 0,
+      "current-db-size-bytes": totalBytes,
+      "current-db-size-in-use-bytes": inUseBytes,
+    });
+    this.#metrics.compactionMs.observe(nowMs - this.#startedMs);
+    this.#metrics.lastCompactionSeconds = this.#clock.wallNow() / 1000;
+    this.#finished = revision;
+    this.#dropped = store.compactedVersions;
+    this.#startedMs = nowMs;
+  }
+}

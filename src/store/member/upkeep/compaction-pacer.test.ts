@@ -1,0 +1,63 @@
+import { expect, test, vi } from "vitest";
+import { silentLogger } from "../../../base/log.ts";
+import { ManualClock, settle } from "../../../io/testing/manual-clock.ts";
+import { Store } from "../../mvcc/store.ts";
+import { MemoryBackend } from "../../storage/memory-backend.ts";
+import { MemberMetrics } from "../member-metrics.ts";
+import { CompactionPacer } from "./compaction-pacer.ts";
+
+function put(store: Store) {
+  const txn = store.begin();
+  txn.put(Buffer.from("key"), Buffer.alloc(100), 0n, false);
+  txn.end();
+}
+
+async function compacting(versions: number, compactionSleepMs = 1) {
+  const store = Store.open({}, { backend: new MemoryBackend() });
+  for (let i = 0; i < versions; i++) put(store);
+  store.compact(store.currentRevision);
+  await store.flush(1);
+  const clock = new ManualClock();
+  const parts = { store, clock, logger: silentLogger, metrics: new MemberMetrics() };
+  const pacer = new CompactionPacer({ compactionSleepMs }, parts);
+  pacer.begin();
+  await settle();
+  return { store, clock, pacer };
+}
+
+test("steps that a late timer has missed are made up for", async () => {
+  const { store, clock } = await compacting(3000);
+  const step = vi.spyOn(store, "compactionStep");
+  clock.advance(3);
+  expect(step).toHaveBeenCalledTimes(3);
+  clock.stall(10);
+  clock.advance(0);
+  expect(step).toHaveBeenCalledTimes(13);
+});
+
+test("beside writes it takes one step at a time, unless another compaction waits", async () => {
+  const { store, clock } = await compacting(3000, 0.25);
+  const step = vi.spyOn(store, "compactionStep");
+  const stepsInOneMs = () => {
+    step.mockClear();
+    clock.stall(1);
+    clock.advance(0);
+    return step.mock.calls.length;
+  };
+  expect(stepsInOneMs()).toBe(4);
+  put(store);
+  expect(stepsInOneMs()).toBe(1);
+  put(store);
+  store.compact(store.currentRevision);
+  expect(stepsInOneMs()).toBe(4);
+});
+
+test("a disk that fails is tried ever more rarely, until it works", async () => {
+  const { store, clock, pacer } = await compacting(10);
+  const commit = vi.spyOn(store.backend, "commit").mockRejectedValue(new Error("EIO"));
+  await clock.pass(2000);
+  expect(commit).toHaveBeenCalledTimes(5);
+  commit.mockRestore();
+  await clock.pass(2000);
+  expect([pacer.isUnderWay, store.compactedVersions]).toEqual([false, 9]);
+});

@@ -1,0 +1,91 @@
+// Runs the steps of compactions at the rate that is set. On a busy member timers come late; the steps that are due by
+// then are made up for, in a third of the time at most, or history would grow faster than it is compacted.
+
+import { Backoff } from "../../../base/backoff.ts";
+import { dropsPerStepMax } from "../../mvcc/compaction/removal.ts";
+import { unlessDamaged } from "../../storage/errors.ts";
+import type { ReplicaOptions, ReplicaParts } from "../replica-options.ts";
+import { CompactionNote } from "./compaction-note.ts";
+
+type PacerOptions = Pick<ReplicaOptions, "compactionSleepMs" | "compactionBatchLimit">;
+type PacerParts = Pick<ReplicaParts, "store" | "clock" | "logger" | "metrics">;
+
+const sliceMsMax = 5;
+const sliceStepsMax = 128;
+/** Timers are no finer: a rest of this length does not say that the member is busy. */
+const timerMs = 1;
+
+export class CompactionPacer {
+  isUnderWay = false;
+  readonly #parts: PacerParts;
+  readonly #pauseMs: number;
+  readonly #backoff = new Backoff({ initialMs: 100, maxMs: 10_000 });
+  readonly #waiters: (() => void)[] = [];
+  #isStopped = false;
+  #seenRevision = 0;
+
+  constructor(options: PacerOptions, parts: PacerParts) {
+    const { compactionSleepMs, compactionBatchLimit = dropsPerStepMax } = options;
+    // The pause is meant for a whole batch: each of its steps gets a share.
+    this.#pauseMs = compactionSleepMs * Math.min(1, dropsPerStepMax / compactionBatchLimit);
+    this.#parts = parts;
+  }
+
+  /** Works until the store has nothing left to compact. */
+  begin(): void {
+    if (this.isUnderWay) return;
+    this.isUnderWay = true;
+    this.#backoff.reset();
+    const { store, clock, logger, metrics } = this.#parts;
+    const note = new CompactionNote(store, clock, logger, metrics);
+    setImmediate(() => unlessDamaged(() => this.#work(note, 0)));
+  }
+
+  /** While it `isUnderWay`. */
+  whenDone(): Promise<void> {
+    return new Promise((resolve) => this.#waiters.push(resolve));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #work(note: CompactionNote, restedMs: number): void {
+    const { store, clock, logger } = this.#parts;
+    const error = store.takeCompactionFailure();
+    if (this.#isStopped || (error === undefined && !this.#slice(note, restedMs))) {
+      this.isUnderWay = false;
+      for (const done of this.#waiters.splice(0)) done();
+      return;
+    }
+    if (error)
+      logger
+        .named("mvcc/compaction")
+        .warn("a compaction could not be written; it is tried again", { error });
+    const endedMs = clock.now();
+    const again = () => unlessDamaged(() => this.#work(note, clock.now() - endedMs));
+    clock.setTimer(error ? this.#backoff.nextDelayMs() : this.#pauseMs, again, { unref: true });
+  }
+
+  /** A write meets a slice twice, before the log and after it. So beside writes it is shorter, until compactions queue up. */
+  #sliceMsAfter(restedMs: number): number {
+    const { currentRevision, pendingCompactions } = this.#parts.store;
+    const givesWay = currentRevision !== this.#seenRevision && pendingCompactions <= 1;
+    this.#seenRevision = currentRevision;
+    return Math.min(sliceMsMax, (givesWay ? restedMs - timerMs : restedMs) / 2);
+  }
+
+  /** False when nothing is left to do. */
+  #slice(note: CompactionNote, restedMs: number): boolean {
+    const { store, clock, metrics } = this.#parts;
+    const startedMs = clock.now();
+    const endMs = startedMs + this.#sliceMsAfter(restedMs);
+    let due = Math.min(sliceStepsMax, Math.round(restedMs / this.#pauseMs));
+    let hasMore: boolean;
+    do hasMore = store.compactionStep();
+    while (hasMore && --due > 0 && clock.now() < endMs);
+    note.afterStep();
+    metrics.compactionPauseMs.observe(clock.now() - startedMs);
+    return hasMore;
+  }
+}

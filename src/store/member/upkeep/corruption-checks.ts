@@ -1,0 +1,182 @@
+// Compares this member's data with the others', over their hashes: before it serves, now and then, and after
+// compactions. The rules are etcd's, whose members may be among the others; so are the words of the log.
+
+import { formatDuration } from "../../../base/durations.ts";
+import type { Logger } from "../../../base/log.ts";
+import { EtcdErrors } from "../../../wire/errors.ts";
+import type { KeyValueHash } from "../../mvcc/history-hash.ts";
+import { judgeCompaction, judgePeriodic, type PeerHash } from "./corruption-rules.ts";
+
+/** What the checks need of the member and of the network. */
+export interface CheckedMember {
+  readonly memberId: bigint;
+  readonly requestTimeoutMs: number;
+  readonly log: Logger;
+  currentRevision(): number;
+  /** 0: the newest. Takes its time, and lets others work meanwhile. */
+  hash(revision: number): Promise<KeyValueHash>;
+  /** Of the last compactions. */
+  compactionHashes(): readonly KeyValueHash[];
+  /** The others' hashes up to a revision; never rejects. */
+  peerHashes(revision: number): Promise<readonly PeerHash[]>;
+  /** Resolves when this member has applied what was committed before; rejects when it leads no more. */
+  catchUp(): Promise<void>;
+  raiseCorrupt(id: bigint): void;
+}
+
+/** The member's data differ from those of the others: it must not serve. */
+export class DataInconsistencyError extends Error {
+  override readonly name = "DataInconsistencyError";
+
+  constructor(memberId: bigint) {
+    super(`${hex(memberId)} found data inconsistency with peers`);
+  }
+}
+
+export class CorruptionChecks {
+  readonly #member: CheckedMember;
+  /** The newest compaction at which all members were the same. */
+  #checkedRevision = 0;
+
+  constructor(member: CheckedMember) {
+    this.#member = member;
+  }
+
+  /** Before the member serves. Rejects with DataInconsistencyError; who can not be asked is left out. */
+  async initial(): Promise<void> {
+    const { memberId, log, requestTimeoutMs } = this.#member;
+    const local = { "local-member-id": hex(memberId) };
+    const timeout = formatDuration(requestTimeoutMs);
+    log.info("starting initial corruption check", { ...local, timeout });
+    const own = await this.#member.hash(0);
+    const facts = {
+      ...local,
+      "local-member-revision": own.revision,
+      "local-member-compact-revision": own.compactRevision,
+      "local-member-hash": own.hash,
+    };
+    let mismatches = 0;
+    for (const { id, urls, answer, error } of await this.#member.peerHashes(own.revision)) {
+      const remote = { "remote-peer-id": hex(id), "remote-peer-endpoints": urls };
+      if (!answer) {
+        const message = wordsFor(error);
+        if (message !== undefined) log.warn(message, { ...facts, ...remote, error });
+        continue;
+      }
+      if (answer.hash === own.hash) continue;
+      const isComparable = answer.compactRevision === own.compactRevision;
+      if (isComparable) mismatches++;
+      const what = isComparable ? "hash" : "compact revision";
+      log.warn(`found different ${what} values from remote peer`, {
+        ...facts,
+        ...remote,
+        "remote-peer-revision": answer.currentRevision,
+        "remote-peer-compact-revision": answer.compactRevision,
+        "remote-peer-hash": answer.hash,
+      });
+    }
+    if (mismatches > 0) throw new DataInconsistencyError(memberId);
+    log.info("initial corruption checking passed; no corruption", local);
+  }
+
+  /** At the leader. Rejects when the check could not be made. */
+  async periodic(): Promise<void> {
+    const { memberId: id, log } = this.#member;
+    const before = await this.#member.hash(0);
+    const peers = await this.#member.peerHashes(before.revision);
+    await this.#member.catchUp();
+    const after = await this.#member.hash(0);
+    const currentRevision = Math.max(after.revision, this.#member.currentRevision());
+    const findings = judgePeriodic({ id, before, after, currentRevision }, peers);
+    for (const { message, fields } of findings) log.warn(message, fields);
+    if (findings[0]) this.#member.raiseCorrupt(findings[0].id);
+    const checked = peers.filter((peer) => peer.answer !== undefined).length;
+    log.info("finished peer corruption check", { "number-of-peers-checked": checked });
+  }
+
+  /** At the leader: compares what all members noted of the last compactions, which costs next to nothing. */
+  async compactions(): Promise<void> {
+    const { memberId, log, requestTimeoutMs } = this.#member;
+    const timeout = formatDuration(requestTimeoutMs);
+    log.info("starting compact hash check", { "local-member-id": hex(memberId), timeout });
+    const hashes = [...this.#member.compactionHashes()]
+      .filter((hash) => hash.revision > this.#checkedRevision)
+      .sort((a, b) => b.revision - a.revision);
+    let checked = 0;
+    for (const hash of hashes) {
+      checked++;
+      const peers = await this.#member.peerHashes(hash.revision);
+      if (peers.length > 0 && this.#compare(hash, peers)) break;
+    }
+    log.info("finished compaction hash check", { "number-of-hashes-checked": checked });
+  }
+
+  /** False when an older compaction should be looked at, since not everybody could answer for this one. */
+  #compare(own: KeyValueHash, peers: readonly PeerHash[]): boolean {
+    const { memberId, log } = this.#member;
+    const { verdict, skipped } = judgeCompaction(memberId, own, peers);
+    const leader = { "leader-id": hex(memberId) };
+    const total = { "number-of-peers": peers.length };
+    for (const { id, reason } of skipped) {
+      log.warn("Skipped peer's hash", { ...total, ...leader, "peer-id": hex(id), reason });
+    }
+    const { revision, compactRevision } = own;
+    if (verdict.kind !== "different") {
+      const count = { "number-of-peers-checked": verdict.checked };
+      const isWhole = verdict.kind === "same";
+      if (isWhole) {
+        log.info("successfully checked hash on whole cluster", {
+          ...count,
+          revision,
+          compactRevision,
+        });
+        this.#checkedRevision = Math.max(this.#checkedRevision, revision);
+      } else {
+        const message =
+          "skipped revision in compaction hash check; was not able to check all peers";
+        log.warn(message, { ...count, ...total, revision, compactRevision });
+      }
+      return isWhole;
+    }
+    const facts = {
+      ...leader,
+      "leader-revision": revision,
+      "leader-compact-revision": compactRevision,
+      "leader-hash": own.hash,
+    };
+    if (!verdict.hasQuorum) {
+      log.error(
+        "Detected compaction hash mismatch but cannot identify the corrupted members, so intentionally set the memberID as 0",
+        facts,
+      );
+    }
+    for (const id of verdict.corrupt) this.#member.raiseCorrupt(id);
+    for (const { hash, members } of verdict.groups) {
+      log.error("Detected compaction hash mismatch", {
+        ...facts,
+        "peer-hash": hash,
+        "peer-ids": members.map(hex).join(", "),
+        "quorum-exist": verdict.hasQuorum,
+      });
+    }
+    return true;
+  }
+}
+
+/** What a member that did not answer says of the two; undefined: nothing, it could not be reached. */
+function wordsFor(error: unknown): string | undefined {
+  switch (error instanceof Error ? error.message : "") {
+    case EtcdErrors.futureRevision.message:
+      return "cannot fetch hash from slow remote peer";
+    case EtcdErrors.compacted.message:
+      return "cannot fetch hash from remote peer; local member is behind";
+    case EtcdErrors.clusterIdMismatch.message:
+      return "cluster ID mismatch";
+    default:
+      return undefined;
+  }
+}
+
+function hex(id: bigint): string {
+  return id.toString(16);
+}

@@ -1,0 +1,79 @@
+// Decides when the WAL gets a snapshot record and when its old segments are removed.
+//
+// A record is due after `snapshotEntries` entries, and also whenever the applied entries have reached a new segment.
+// The second rule bounds the WAL, and the replay at a start, in bytes however large the entries are.
+
+import type { Logger } from "../../../base/log.ts";
+import type { Clock } from "../../../io/clock.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
+import type { CatchUps } from "../loop/catch-ups.ts";
+import type { Log, LogSnapshot } from "../loop/log.ts";
+import type { MemberMetrics } from "../member-metrics.ts";
+
+export interface LogReleaseDependencies {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly raw: Pick<RawNode, "applied">;
+  readonly catchUps: Pick<CatchUps, "retainedIndex">;
+  readonly metrics: MemberMetrics;
+  readonly logger: Logger;
+}
+
+export class LogRelease {
+  readonly #snapshotEntries: number;
+  readonly #dependencies: LogReleaseDependencies;
+  /** The index of the last record that this process wrote. The database holds it durably. */
+  #snapshotIndex = 0;
+  #releasedIndex = 0;
+
+  constructor(options: { readonly snapshotEntries: number }, dependencies: LogReleaseDependencies) {
+    this.#snapshotEntries = options.snapshotEntries;
+    this.#dependencies = dependencies;
+  }
+
+  /**
+   * Whether the size of the WAL calls for a flush up to `index`, even if the store has no changes. The number of entries
+   * does not: it counts from 0 after a start, and a record would then finish the takeover of etcd's data too early.
+   */
+  isDue(index: number): boolean {
+    return this.#isInNewSegment(index) || this.#limit() > this.#releasedIndex;
+  }
+
+  /** The database durably holds everything up to this entry. Calls must not overlap. */
+  async onFlushed(snapshot: LogSnapshot): Promise<void> {
+    const { clock, log, metrics, logger } = this.#dependencies;
+    const { index } = snapshot;
+    // This comes first because it needs no space: on a full disk it may free the space for the record.
+    await this.#release();
+    if (index - this.#snapshotIndex < this.#snapshotEntries && !this.#isInNewSegment(index)) return;
+    const startedMs = clock.now();
+    await log.saveSnapshot(snapshot);
+    metrics.snapshotMarkSeconds.observe((clock.now() - startedMs) / 1000);
+    this.#snapshotIndex = index;
+    await this.#release();
+    logger.named("node/housekeeping").info("saved snapshot", { "snapshot-index": index });
+  }
+
+  #isInNewSegment(index: number): boolean {
+    const { log } = this.#dependencies;
+    return log.bytesAfter(index) < log.bytesAfter(this.#snapshotIndex);
+  }
+
+  /**
+   * The store is ahead of the core's applied index while a received snapshot is installed. Until that is complete, a
+   * restart would open the old database and read the WAL from that database's last flush, which can be earlier than
+   * the applied index. Nothing more is therefore released until the core has reached the record.
+   */
+  #limit(): number {
+    const { raw, catchUps } = this.#dependencies;
+    if (raw.applied < this.#snapshotIndex) return this.#releasedIndex;
+    return Math.min(this.#snapshotIndex, catchUps.retainedIndex);
+  }
+
+  async #release(): Promise<void> {
+    const index = this.#limit();
+    if (index <= this.#releasedIndex) return;
+    await this.#dependencies.log.release(index);
+    this.#releasedIndex = index;
+  }
+}

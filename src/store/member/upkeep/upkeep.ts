@@ -1,0 +1,190 @@
+// What a member does by itself for its data, now and then: automatic compaction, comparing data with the other
+// members, taking the alarm for space back. The rules are in the files beside; this one knows the clock and whom to
+// ask.
+
+import { formatDuration } from "../../../base/durations.ts";
+import type { Logger } from "../../../base/log.ts";
+import type { Clock, Timer } from "../../../io/clock.ts";
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import { AlarmRequest, CompactionRequest } from "../../../wire/generated/rpc.ts";
+import type { PeerClient } from "../../peer/peer-client.ts";
+import { AlarmType } from "../apply/alarm-set.ts";
+import { CommandField, type Replica } from "../replica-types.ts";
+import type { AutoCompactionSettings } from "./auto-compaction.ts";
+import { AutoCompactor } from "./auto-compactor.ts";
+import { shouldDisarm } from "./auto-disarm.ts";
+import { CorruptionChecks } from "./corruption-checks.ts";
+import type { PeerHash } from "./corruption-rules.ts";
+import { hashKvInTurns } from "./hash-in-turns.ts";
+
+export interface UpkeepOptions {
+  readonly autoCompaction: AutoCompactionSettings | undefined;
+  /** 0: never. */
+  readonly corruptCheckMs: number;
+  readonly compactHashCheckMs: number;
+  readonly autoDisarm: boolean;
+  readonly requestTimeoutMs: number;
+}
+
+export interface UpkeepParts {
+  readonly replica: Replica & { readonly isLeader: boolean };
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Absent for a member that has no others. */
+  readonly peerClient?: PeerClient | undefined;
+}
+
+const disarmCheckMs = 1000;
+const alarmActions = { activate: 1, deactivate: 2 } as const;
+type AlarmAction = (typeof alarmActions)[keyof typeof alarmActions];
+
+export class Upkeep {
+  readonly #options: UpkeepOptions;
+  readonly #parts: UpkeepParts;
+  readonly #checks: CorruptionChecks;
+  readonly #compactor: AutoCompactor | undefined;
+  readonly #abort = new AbortController();
+  readonly #timers = new Map<string, Timer>();
+
+  constructor(options: UpkeepOptions, parts: UpkeepParts) {
+    this.#options = options;
+    this.#parts = parts;
+    const { replica, clock } = parts;
+    const { autoCompaction, requestTimeoutMs } = options;
+    this.#checks = new CorruptionChecks({
+      memberId: replica.memberId,
+      requestTimeoutMs,
+      log: parts.log.named("etcdserver/corrupt"),
+      currentRevision: () => replica.store.currentRevision,
+      hash: (revision) => this.#hash(revision),
+      compactionHashes: () => replica.store.compactionHashes,
+      peerHashes: (revision) => this.#peerHashes(revision),
+      catchUp: () => replica.readIndexAsync(),
+      raiseCorrupt: (id) => void this.#alarm(alarmActions.activate, id, AlarmType.corrupt),
+    });
+    if (autoCompaction === undefined) return;
+    this.#compactor = new AutoCompactor(autoCompaction, {
+      clock,
+      log: parts.log.named(`v3compactor/${autoCompaction.mode}`),
+      isLeader: () => replica.isLeader,
+      currentRevision: () => replica.store.currentRevision,
+      compact: (revision) =>
+        replica.proposeAsync(
+          CommandField.compaction,
+          CompactionRequest.encode({ revision, physical: false }).finish(),
+        ),
+    });
+  }
+
+  /** Before the member serves: rejects with a DataInconsistencyError when its data differ from the others'. */
+  checkBeforeServing(): Promise<void> {
+    return this.#checks.initial();
+  }
+
+  start(): void {
+    const { corruptCheckMs, compactHashCheckMs, autoDisarm } = this.#options;
+    const { log, replica } = this.#parts;
+    this.#compactor?.start();
+    if (corruptCheckMs > 0) {
+      log.named("etcdserver/server").info("enabled corruption checking", {
+        "local-member-id": replica.memberId.toString(16),
+        interval: formatDuration(corruptCheckMs),
+      });
+      this.#every("corrupt", corruptCheckMs, () =>
+        this.#checkAsLeader(() => this.#checks.periodic()),
+      );
+    }
+    if (compactHashCheckMs > 0) {
+      this.#every("compactions", compactHashCheckMs, () =>
+        this.#checkAsLeader(() => this.#checks.compactions()),
+      );
+    }
+    if (autoDisarm) this.#every("disarm", disarmCheckMs, () => this.#disarm());
+  }
+
+  stop(): void {
+    this.#abort.abort(toStatusError(EtcdErrors.stopped));
+    this.#compactor?.stop();
+    for (const timer of this.#timers.values()) timer.cancel();
+  }
+
+  /** From the end of one round to the beginning of the next. A round never rejects. */
+  #every(name: string, ms: number, round: () => Promise<void>): void {
+    const schedule = () => {
+      if (this.#abort.signal.aborted) return;
+      const begin = () => void round().finally(schedule);
+      this.#timers.set(name, this.#parts.clock.setTimer(ms, begin, { unref: true }));
+    };
+    schedule();
+  }
+
+  async #checkAsLeader(check: () => Promise<void>): Promise<void> {
+    if (!this.#parts.replica.isLeader) return;
+    try {
+      await check();
+    } catch (error) {
+      if (this.#abort.signal.aborted) return;
+      this.#parts.log.named("etcdserver/server").warn("failed to check hash KV", { error });
+    }
+  }
+
+  async #hash(revision: number) {
+    const { store } = this.#parts.replica;
+    const result = await hashKvInTurns(store, revision, this.#abort.signal);
+    if (!("error" in result)) return result;
+    throw toStatusError(
+      result.error === "compacted" ? EtcdErrors.compacted : EtcdErrors.futureRevision,
+    );
+  }
+
+  #peerHashes(revision: number): Promise<PeerHash[]> {
+    const { replica } = this.#parts;
+    const others = replica.members().filter((member) => member.ID !== replica.memberId);
+    return Promise.all(
+      others
+        .filter((member) => member.peerURLs.length > 0)
+        .map(({ ID, peerURLs }) => this.#askHash(ID, peerURLs, revision)),
+    );
+  }
+
+  async #askHash(id: bigint, urls: readonly string[], revision: number): Promise<PeerHash> {
+    const { replica, log, peerClient } = this.#parts;
+    let error: unknown;
+    for (const url of peerClient ? urls : []) {
+      try {
+        const { requestTimeoutMs } = this.#options;
+        const answer = await peerClient?.hashKv(url, replica.clusterId, revision, requestTimeoutMs);
+        return { id, urls, answer };
+      } catch (caught) {
+        error = caught;
+        log.named("etcdserver/corrupt").warn("failed hash kv request", {
+          "local-member-id": replica.memberId.toString(16),
+          "requested-revision": revision,
+          "remote-peer-endpoint": url,
+          error,
+        });
+      }
+    }
+    return { id, urls, answer: undefined, error };
+  }
+
+  async #disarm(): Promise<void> {
+    const { replica, log } = this.#parts;
+    const status = replica.status();
+    if (!shouldDisarm(replica.memberId, replica.alarms(), status)) return;
+    log.named("node/upkeep").info("there is space again; taking the alarm back", {
+      "local-member-id": replica.memberId.toString(16),
+      "in-use-bytes": status.dbSizeInUseBytes,
+      "quota-bytes": status.quotaBytes,
+    });
+    await this.#alarm(alarmActions.deactivate, replica.memberId, AlarmType.noSpace);
+  }
+
+  /** What does not get through is tried again by a later round. */
+  async #alarm(action: AlarmAction, memberID: bigint, alarm: number): Promise<void> {
+    const request = AlarmRequest.fromPartial({ action, memberID, alarm: alarm as never });
+    await this.#parts.replica
+      .proposeAsync(CommandField.alarm, AlarmRequest.encode(request).finish())
+      .catch(() => {});
+  }
+}

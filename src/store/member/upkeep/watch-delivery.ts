@@ -1,0 +1,167 @@
+// Runs the watch hub's work on the member's one thread, and shares that thread between delivery and writes.
+//
+// A watcher that is behind catches up only if it gets more history per turn of the event loop than the writes add.
+// Two things limit what it gets in a turn, and each has its own remedy:
+//
+// 1. CPU time. Catching up may take `catchUpShare` times as long as all other work took since its last slice.
+// 2. The transport. A flow-control window, a TLS write or a piece of JSON is renewed once per turn, however long the
+//    turn is. So while watchers catch up, the applier takes only `pacedBytesPerTurn` of entries per turn, which makes
+//    the turns short and frequent.
+//
+// Neither remedy ever lets the thread wait for a client. Pacing only splits the same writes over more turns, and each
+// byte that a watcher takes pays for one byte of pacing. A slow client therefore affects a small part of the writes,
+// and a stalled client affects none.
+
+import { failpoints } from "../../../base/failpoint.ts";
+import type { Clock, Timer } from "../../../io/clock.ts";
+import { responsesPerFlush, type WatchHub } from "../../mvcc/watch-hub.ts";
+import { unlessDamaged } from "../../storage/errors.ts";
+
+/** After a delivery of live events: about what a response costs its reader. */
+const pauseMsPerResponse = 0.01;
+const pauseMsMax = 10;
+
+const catchUpShare = 2;
+const sliceMsMin = 0.25;
+const sliceMsMax = 16;
+/** Ends a slice when the clock stands still, as it does in tests and simulations. */
+const sliceStepsMax = 256;
+
+export const pacedBytesPerTurn = 8 * 1024;
+/** Pacing that watchers have earned and that is not used yet. It has to outlast the draining of a full stream. */
+const pacingBytesMax = 4 * 1024 * 1024;
+/**
+ * Longest delay that pacing adds to committed entries. Linearizable reads wait for them, and a follower's backlog
+ * does not slow the leader's writers, so it would otherwise grow without a limit.
+ */
+export const pacedMsMax = 100;
+
+/** History that is held for watchers is released when none of them has taken anything for one such interval. */
+export const holdCheckMs = 500;
+/** It is also released when a compaction has waited this long for it. */
+export const compactionDelayMsMax = 10_000;
+
+export interface WatchDeliveryDependencies {
+  readonly watchHub: WatchHub;
+  readonly clock: Clock;
+  readonly raw: { readonly commit: number };
+}
+
+export class WatchDelivery {
+  readonly #hub: WatchHub;
+  readonly #clock: Clock;
+  readonly #raw: WatchDeliveryDependencies["raw"];
+  readonly #work = () => unlessDamaged(() => this.#serve());
+  #isQueued = false;
+  #isStopped = false;
+  #pauseEndMs = 0;
+  /** When the last slice ended with work left over; undefined if it finished its work. */
+  #yieldedMs: number | undefined;
+  #pacingBytes = 0;
+  /** Bytes that the applier may still take in this turn. This is negative after a large entry, which later turns pay for. */
+  #allowanceBytes = pacedBytesPerTurn;
+  /** The commit index at `#backlogSinceMs`. Entries up to it have been waiting at least since then. */
+  #backlogIndex = 0;
+  #backlogSinceMs = 0;
+  #holdTimer: Timer | undefined;
+
+  constructor({ watchHub, clock, raw }: WatchDeliveryDependencies) {
+    this.#hub = watchHub;
+    this.#clock = clock;
+    this.#raw = raw;
+    watchHub.onWork = () => this.#queue();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#hub.onWork = undefined;
+    this.#holdTimer?.cancel();
+  }
+
+  /** Whether the applier may take this entry now. If not, it must ask again in the next turn of the event loop. */
+  admitsEntry(index: number, bytes: number): boolean {
+    if (this.#pacingBytes <= 0) return true;
+    const nowMs = this.#clock.now();
+    if (index > this.#backlogIndex) {
+      this.#backlogIndex = this.#raw.commit;
+      this.#backlogSinceMs = nowMs;
+    }
+    if (this.#hub.slowWatcherCount === 0) this.#pacingBytes = 0;
+    if (this.#pacingBytes === 0 || nowMs - this.#backlogSinceMs >= pacedMsMax) {
+      this.#allowanceBytes = pacedBytesPerTurn;
+      return true;
+    }
+    if (this.#allowanceBytes <= 0) {
+      this.#allowanceBytes += pacedBytesPerTurn;
+      this.#pacingBytes -= pacedBytesPerTurn;
+      return false;
+    }
+    this.#allowanceBytes -= bytes;
+    return true;
+  }
+
+  /** The work runs after the replies of the current batch have been sent. */
+  #queue(): void {
+    if (this.#isQueued || this.#isStopped) return;
+    this.#isQueued = true;
+    const delay = failpoints.beforeSendWatchResponse;
+    if (delay === undefined) setImmediate(this.#work);
+    else void delay.reach().then(this.#work);
+  }
+
+  /**
+   * Delivers live events, unless the last delivery went to so many watchers that their readers are still busy. Events
+   * that gather during the pause go out as one response per watcher, which costs the readers far less than many.
+   */
+  #serve(): void {
+    this.#isQueued = false;
+    if (this.#isStopped) return;
+    const hub = this.#hub;
+    const nowMs = this.#clock.now();
+    if (!hub.needsFlush || nowMs >= this.#pauseEndMs) {
+      const before = hub.liveResponses;
+      hub.flush(responsesPerFlush);
+      const pauseMs = (hub.liveResponses - before) * pauseMsPerResponse;
+      if (!hub.needsFlush) this.#pauseEndMs = nowMs + Math.min(pauseMs, pauseMsMax);
+    }
+    const hasMore = this.#catchUp(nowMs - (this.#yieldedMs ?? nowMs));
+    this.#yieldedMs = hasMore ? this.#clock.now() : undefined;
+    if (hub.history.isHeld && this.#holdTimer === undefined) this.#checkHoldLater(0);
+    if (hasMore) {
+      this.#queue();
+    } else if (hub.needsFlush) {
+      this.#isQueued = true;
+      this.#clock.setTimer(Math.max(0, this.#pauseEndMs - nowMs), this.#work, { unref: true });
+    }
+  }
+
+  #checkHoldLater(delayedMs: number): void {
+    const hub = this.#hub;
+    const bytesBefore = hub.caughtUpBytes;
+    const check = () => {
+      this.#holdTimer = undefined;
+      const isStalled = !hub.needsCatchUp && hub.caughtUpBytes === bytesBefore;
+      const totalMs = hub.history.delaysCompaction ? delayedMs + holdCheckMs : 0;
+      if (isStalled || totalMs >= compactionDelayMsMax) hub.history.release();
+      if (hub.history.isHeld) this.#checkHoldLater(totalMs);
+    };
+    this.#holdTimer = this.#clock.setTimer(holdCheckMs, check, { unref: true });
+  }
+
+  /** Runs one slice of catching up. Returns true if work is left. */
+  #catchUp(othersMs: number): boolean {
+    const hub = this.#hub;
+    const bytesBefore = hub.caughtUpBytes;
+    let hasMore = hub.catchUp();
+    if (hasMore) {
+      const sliceMs = Math.min(sliceMsMax, Math.max(sliceMsMin, catchUpShare * othersMs));
+      const endMs = this.#clock.now() + sliceMs;
+      for (let steps = 1; hasMore && steps < sliceStepsMax && this.#clock.now() < endMs; steps++) {
+        hasMore = hub.catchUp();
+      }
+    }
+    const earnedBytes = hub.caughtUpBytes - bytesBefore;
+    this.#pacingBytes = Math.min(pacingBytesMax, Math.max(0, this.#pacingBytes) + earnedBytes);
+    return hasMore;
+  }
+}

@@ -1,0 +1,231 @@
+// HashKV: a CRC-32C that members compare, over "key" and then every kept revision with its encoded KeyValue, byte
+// for byte what etcd hashes, including which revisions it leaves out after a compaction.
+
+import { copyRange, writeUint64 } from "../../base/bytes.ts";
+import { updateCrc32c } from "../../base/crc32c.ts";
+import type { Steps } from "../../base/steps.ts";
+import { Garbage } from "./compaction/garbage.ts";
+import { type ChangeVisitor, walkHistory } from "./history.ts";
+import type { KeySpan } from "./key-span.ts";
+import type { Page } from "./reader.ts";
+import { compareRevisions, type Location } from "./row-codec.ts";
+import type { StoreState } from "./store-state.ts";
+
+export interface KeyValueHash {
+  readonly hash: number;
+  /** The revision up to which changes were hashed. */
+  readonly revision: number;
+  readonly compactRevision: number;
+}
+
+const stagingBytes = 64 * 1024;
+const underscore = 0x5f;
+const tombstoneMark = 0x74;
+const name = Buffer.from("key");
+
+export class HistoryHasher {
+  readonly #staging = Buffer.allocUnsafe(stagingBytes);
+  #used = 0;
+  #crc = updateCrc32c(0, name);
+
+  /** One revision as etcd keeps it: main, "_", sub, "t" for a tombstone; then the KeyValue at source[start, end). */
+  add(
+    main: number,
+    sub: number,
+    isTombstone: boolean,
+    source: Buffer,
+    start: number,
+    end: number,
+  ): void {
+    const length = end - start;
+    if (this.#used + 18 + length > stagingBytes) this.#drain();
+    const staging = this.#staging;
+    let at = writeUint64(staging, this.#used, main);
+    staging[at++] = underscore;
+    at = writeUint64(staging, at, sub);
+    if (isTombstone) staging[at++] = tombstoneMark;
+    this.#used = at;
+    if (at + length > stagingBytes) {
+      this.#drain();
+      this.#crc = updateCrc32c(this.#crc, source, start, end);
+      return;
+    }
+    this.#used = copyRange(source, start, end, staging, at);
+  }
+
+  finish(): number {
+    this.#drain();
+    return this.#crc;
+  }
+
+  #drain(): void {
+    this.#crc = updateCrc32c(this.#crc, this.#staging, 0, this.#used);
+    this.#used = 0;
+  }
+}
+
+/** Changes and bytes that one step of a hash looks at: about a millisecond. */
+const changesPerStep = 1024;
+const bytesPerStep = 512 * 1024;
+/** Compactions that a hash begins anew for before they have to wait for it. */
+const restartsMax = 3;
+
+/**
+ * The hash of all changes up to a revision, taken in steps while the store goes on. A compaction that begins
+ * meanwhile takes out what the hash covers, so the hash begins anew. Whoever waits for the same one shares the work.
+ */
+export class HashWalk {
+  readonly #state: StoreState;
+  readonly #finishedCompaction: () => number;
+  /** 0: whatever is the newest when it begins. */
+  readonly #asked: number;
+  #backend: StoreState["backend"];
+  #compactRevision = 0;
+  #revision = 0;
+  #keepsSome = false;
+  #searching: Steps<boolean> | undefined;
+  #gone = new DeadVersions();
+  #hasher = new HistoryHasher();
+  #isCollecting = true;
+  #main = 0;
+  #sub = 0;
+  #restarts = 0;
+  result: KeyValueHash | { readonly error: "compacted" } | undefined;
+
+  constructor(state: StoreState, asked: number, finishedCompaction: () => number) {
+    this.#state = state;
+    this.#asked = asked;
+    this.#finishedCompaction = finishedCompaction;
+    this.#backend = state.backend;
+    this.#begin();
+  }
+
+  /** Does a bounded piece of work; true while there is more to do. */
+  step(): boolean {
+    if (this.result) return false;
+    const { backend, compactRevision, intactRevision } = this.#state;
+    const reached = this.revisionToHold === undefined ? compactRevision : intactRevision;
+    if (backend !== this.#backend || reached > this.#compactRevision) {
+      this.#begin();
+      this.#restarts++;
+      if (this.result) return false;
+    }
+    if (this.#searching) this.#search(this.#searching);
+    else if (this.#isCollecting) this.#collect();
+    else this.#hash();
+    return !this.result;
+  }
+
+  /** It has begun anew too often: what it reads should be held at this revision, see `Store.hold`. */
+  get revisionToHold(): number | undefined {
+    return this.#restarts >= restartsMax ? this.#compactRevision : undefined;
+  }
+
+  #search(steps: Steps<boolean>): void {
+    const step = steps.next();
+    if (!step.done) return;
+    this.#keepsSome = step.value;
+    this.#searching = undefined;
+  }
+
+  #begin(): void {
+    const { backend, compactRevision, currentRevision } = this.#state;
+    this.#backend = backend;
+    this.#compactRevision = compactRevision;
+    if (this.#asked > 0 && this.#asked < compactRevision) {
+      this.result = { error: "compacted" };
+      return;
+    }
+    this.#revision = this.#asked > 0 ? this.#asked : currentRevision;
+    this.#searching = isAnyLive(this.#state, this.#revision);
+    this.#gone = new DeadVersions();
+    this.#hasher = new HistoryHasher();
+    this.#isCollecting = true;
+    this.#main = this.#finishedCompaction();
+    this.#sub = 0;
+  }
+
+  /** Finds what the last compaction takes out, as far as it is not finished. */
+  #collect(): void {
+    const compactRevision = this.#compactRevision;
+    const isDone = this.#walk((change) => {
+      // etcd leaves out what would be compacted at `revision`, but nothing when no key would be left.
+      if (change.main > compactRevision && !this.#keepsSome) return false;
+      const replaced = change.replaced();
+      if (replaced && replaced.main <= compactRevision) this.#gone.add(replaced);
+      return true;
+    });
+    if (!isDone) return;
+    this.#isCollecting = false;
+    this.#main = 0;
+    this.#sub = 0;
+  }
+
+  #hash(): void {
+    const compactRevision = this.#compactRevision;
+    const isDone = this.#walk((change, source, start, end) => {
+      const { main, sub, isTombstone } = change;
+      if (main <= compactRevision && (isTombstone || this.#gone.has(main, sub))) return true;
+      this.#hasher.add(main, sub, isTombstone, source, start, end);
+      return true;
+    });
+    if (!isDone) return;
+    this.result = { hash: this.#hasher.finish(), revision: this.#revision, compactRevision };
+  }
+
+  /** Visits some changes and notes where to go on; true when there are no more, or `visit` wants none. */
+  #walk(visit: (...change: Parameters<ChangeVisitor>) => boolean): boolean {
+    let changes = 0;
+    let bytes = 0;
+    let isCut = false;
+    const step: ChangeVisitor = (change, source, start, end) => {
+      if (changes === changesPerStep || bytes >= bytesPerStep) {
+        this.#main = change.main;
+        this.#sub = change.sub;
+        isCut = true;
+        return false;
+      }
+      changes++;
+      bytes += end - start;
+      return visit(change, source, start, end);
+    };
+    walkHistory(this.#state, this.#main, this.#revision, step, this.#sub);
+    return !isCut;
+  }
+}
+
+export function* isAnyLive(state: StoreState, revision: number): Steps<boolean> {
+  if (revision === state.currentRevision) return state.counts.total > 0;
+  // No key was ever written at the first revision.
+  if (revision <= 1) return false;
+  for (let span: KeySpan | undefined = { start: "", end: undefined }; span; ) {
+    const page: Page = state.reader.page(span, state.stepKeys, revision);
+    if (page.keys.length > 0) return true;
+    span = page.rest;
+    yield;
+  }
+  return false;
+}
+
+/** The versions that an unfinished compaction will remove. There can be more than a Set holds. */
+class DeadVersions {
+  readonly #garbage = new Garbage();
+  #rest: Iterator<Location, undefined> | undefined;
+  #next: Location | undefined;
+
+  add(location: Location): void {
+    this.#garbage.add(location);
+  }
+
+  /** Must be called in ascending revision order, after the last `add`. */
+  has(main: number, sub: number): boolean {
+    if (!this.#rest) {
+      this.#rest = this.#garbage.inOrder();
+      this.#next = this.#rest.next().value;
+    }
+    while (this.#next && compareRevisions(this.#next.main, this.#next.sub, main, sub) < 0) {
+      this.#next = this.#rest.next().value;
+    }
+    return this.#next?.main === main && this.#next.sub === sub;
+  }
+}

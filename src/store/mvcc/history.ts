@@ -1,0 +1,207 @@
+// Walks all changes in revision order, those in the backend and those in memory: for watchers that catch up, for
+// hashes and for compaction.
+
+import { KeyValueView } from "../../wire/key-value.ts";
+import type { Backend } from "../storage/backend.ts";
+import type { ValueSource } from "./change.ts";
+import { Change, type Event, EventType, encodeDeleted } from "./change.ts";
+import type { Generation } from "./generation.ts";
+import { ChunkReader, chunkBytesMax } from "./history-chunk.ts";
+import { unpackChunk } from "./packed-chunk.ts";
+import { compareRevisions, type Location, mainOfKey, revisionKey, subOfKey } from "./row-codec.ts";
+import type { StoreState } from "./store-state.ts";
+
+/** A change at source[start, end), valid only during the call; false ends the walk. */
+export type ChangeVisitor = (
+  change: {
+    readonly main: number;
+    readonly sub: number;
+    readonly isTombstone: boolean;
+    replaced(): Location | undefined;
+  },
+  source: Buffer,
+  start: number,
+  end: number,
+) => boolean | undefined;
+
+/** The key of the chunk in which revision `main`, from `sub` on, begins; undefined when that is before all chunks. */
+export function chunkKeyOf(backend: Backend, main: number, sub = 0): Buffer | undefined {
+  let found: Buffer | undefined;
+  const range = { end: revisionKey(Math.max(0, main), sub + 1), reverse: true, limit: 1 };
+  backend.scanKeys("history", range, (key) => {
+    found = Buffer.from(key);
+    return false;
+  });
+  return found;
+}
+
+/** Visits the chunks from `start` on whose first change is at or before revision `lastMain`, unpacked in `plain`. */
+export function walkChunks(
+  backend: Pick<Backend, "scan">,
+  start: Buffer | undefined,
+  lastMain: number,
+  visit: (chunk: ChunkReader, key: Buffer) => boolean | undefined,
+  plain: Buffer = Buffer.allocUnsafe(chunkBytesMax),
+): void {
+  const reader = new ChunkReader();
+  const range = {
+    ...(start && { start }),
+    end: revisionKey(lastMain + 1, 0),
+  };
+  backend.scan("history", range, (key, stored) => {
+    const main = mainOfKey(key);
+    const bytes = unpackChunk(stored, main, plain);
+    return visit(reader.reset(bytes, 0, bytes.length, main, subOfKey(key)), key);
+  });
+}
+
+/** Visits the changes from revision `firstMain` (and `firstSub` in it) to `lastMain`, both inclusive, in order. */
+export function walkHistory(
+  state: StoreState,
+  firstMain: number,
+  lastMain: number,
+  visit: ChangeVisitor,
+  firstSub = 0,
+): void {
+  let goesOn = true;
+  const visitChunk = (chunk: ChunkReader): boolean => {
+    while (goesOn && chunk.next()) {
+      if (chunk.main < firstMain || (chunk.main === firstMain && chunk.sub < firstSub)) continue;
+      const source = chunk.source as Buffer;
+      goesOn =
+        chunk.main <= lastMain &&
+        visit(chunk, source, chunk.keyValueStart, chunk.keyValueEnd) !== false;
+    }
+    return goesOn;
+  };
+  const visitChange = (change: Change): boolean => {
+    goesOn =
+      change.main <= lastMain && visit(change, change.slab, change.start, change.end) !== false;
+    return goesOn;
+  };
+  walkChunks(state.backend, chunkKeyOf(state.backend, firstMain, firstSub), lastMain, visitChunk);
+  for (const generation of state.reader.generations.toReversed()) {
+    if (goesOn) walkGeneration(generation, firstMain, firstSub, visitChange, visitChunk);
+  }
+}
+
+/** Visits a generation's Change objects and the chunks of its packed deletes in revision order, until a visitor returns false. */
+function walkGeneration(
+  generation: Generation,
+  firstMain: number,
+  firstSub: number,
+  visitChange: (change: Change) => boolean,
+  visitChunk: (chunk: ChunkReader) => boolean,
+): void {
+  const { changes, packed } = generation;
+  let changeAt = generation.indexOf(firstMain, firstSub);
+  for (let blockAt = packed?.indexOf(firstMain, firstSub) ?? 0; ; blockAt++) {
+    const block = packed?.blocks[blockAt];
+    for (; changeAt < changes.length; changeAt++) {
+      const change = changes[changeAt] as Change;
+      if (block && compareRevisions(change.main, change.sub, block.main, block.sub) > 0) break;
+      if (!visitChange(change)) return;
+    }
+    if (!block) return;
+    const reader = new ChunkReader();
+    for (const { slab, start, end, main, sub } of block.chunks()) {
+      if (!visitChunk(reader.reset(slab, start, end, main, sub))) return;
+    }
+  }
+}
+
+export type EventsResult =
+  | { readonly events: Event[]; readonly nextRevision: number; readonly nextSub: number }
+  | { readonly error: "compacted" };
+
+/** What an event costs beside its bytes, as bytes that could be copied instead. */
+const eventCostBytes = 32;
+
+/** As EventHistory has it. */
+export function eventsSince(
+  state: StoreState,
+  revision: number,
+  limitBytes: number,
+  sub?: number,
+  isHeld = false,
+): EventsResult {
+  if (revision < (isHeld ? state.intactRevision : state.compactRevision))
+    return { error: "compacted" };
+  const events: Event[] = [];
+  const last = sub ? revision : state.currentRevision;
+  let nextRevision = Math.max(revision, last + 1);
+  let nextSub = 0;
+  let bytes = 0;
+  const visit: ChangeVisitor = (change, source, start, end) => {
+    if (bytes >= limitBytes) {
+      const isWithin = change.main === (events[events.length - 1] as Event).main;
+      if (!isWithin || sub !== undefined) {
+        nextRevision = change.main;
+        nextSub = isWithin ? change.sub : 0;
+        return false;
+      }
+    }
+    bytes += end - start + eventCostBytes;
+    events.push(change instanceof Change ? change : pastEvent(state, change, source, start, end));
+    return undefined;
+  };
+  walkHistory(state, revision, last, visit, sub);
+  return { events, nextRevision, nextSub };
+}
+
+/** An event that was decoded from a chunk of history. */
+class PastEvent implements Event {
+  readonly type: 0 | 1;
+  readonly keyText: string;
+  readonly main: number;
+  readonly sub: number;
+  readonly kv: Buffer;
+  readonly #replaced: Location | undefined;
+  readonly #values: ValueSource;
+
+  constructor(
+    type: 0 | 1,
+    keyText: string,
+    main: number,
+    sub: number,
+    kv: Buffer,
+    replaced: Location | undefined,
+    values: ValueSource,
+  ) {
+    this.type = type;
+    this.keyText = keyText;
+    this.main = main;
+    this.sub = sub;
+    this.kv = kv;
+    this.#replaced = replaced;
+    this.#values = values;
+  }
+
+  get key(): Buffer {
+    return Buffer.from(this.keyText, "latin1");
+  }
+
+  get replaces(): boolean {
+    return this.#replaced !== undefined;
+  }
+
+  get prevKv(): Uint8Array | undefined {
+    return this.#replaced && this.#values.load(this.#replaced);
+  }
+}
+
+function pastEvent(
+  state: StoreState,
+  change: Parameters<ChangeVisitor>[0],
+  source: Buffer,
+  start: number,
+  end: number,
+): Event {
+  const { keyStart, keyEnd } = new KeyValueView().read(source, start, end);
+  const keyText = source.latin1Slice(keyStart, keyEnd);
+  const type = change.isTombstone ? EventType.delete : EventType.put;
+  const kv = change.isTombstone
+    ? encodeDeleted(keyText, change.main)
+    : Buffer.from(source.subarray(start, end));
+  return new PastEvent(type, keyText, change.main, change.sub, kv, change.replaced(), state.reader);
+}

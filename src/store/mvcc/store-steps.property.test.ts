@@ -1,0 +1,235 @@
+// Long work against the plain model, with steps of a few keys: ranges are read a step at a time while transactions,
+// flushes and compactions go on, and transactions pause at every step while others read and begin to watch.
+
+import { expect, test } from "vitest";
+import { byLength } from "../../../test/support/length.ts";
+import { latin1Bytes } from "../../base/bytes.ts";
+import { Random } from "../../base/random.ts";
+import { finish, type Steps } from "../../base/steps.ts";
+import { MemoryDisk } from "../../io/disk-memory.ts";
+import { KeyValue } from "../../wire/generated/kv.ts";
+import { WatchResponse } from "../../wire/generated/rpc.ts";
+import type { Backend } from "../storage/backend.ts";
+import { SortedDatabases } from "../storage/lsm/sorted-databases.ts";
+import { MemoryBackend } from "../storage/memory-backend.ts";
+import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
+import { type ModelOperation, type ModelRange, StoreModel } from "./model.ts";
+import { copyInto } from "./reader.ts";
+import { Store } from "./store.ts";
+import type { EventChunk } from "./watch-event.ts";
+import { WatchHub } from "./watch-hub.ts";
+import type { EventRun } from "./watch-run.ts";
+
+const text = (bytes: Uint8Array) => Buffer.from(bytes).toString("latin1");
+const keys = ["a", "a\0", "b", "l".repeat(950), "m", "\xff"].flatMap((head) =>
+  ["", "\0", "1", "2", "3", "\xff"].map((tail) => head + tail),
+);
+
+class World {
+  readonly #random: Random;
+  readonly #store: Store;
+  readonly #hub: WatchHub;
+  readonly #model = new StoreModel();
+  readonly #reads = new Set<Steps>();
+  readonly #watches: { start: string; from: number; seen: string[]; isCompacted: boolean }[] = [];
+  readonly #events: { key: string; main: number; line: string }[] = [];
+  #index = 0;
+
+  constructor(seed: number, backend: Backend) {
+    this.#random = new Random(BigInt(seed));
+    this.#store = Store.open(
+      {
+        stepKeys: this.#random.pick([1, 2, 3, 8, 40]),
+        packAfterBytes: this.#random.pick([0, 1000, 1e9]),
+      },
+      { backend },
+    );
+    this.#store.onLargeRevision = () => this.#hub.publishFromHistory();
+    this.#hub = new WatchHub(this.#store, {
+      runBytesMax: 100,
+      chunkBytes: 100,
+      cohortWatchersMax: 3,
+      ...(seed % 2 === 0 && { responseBytesMax: 50, heldBytesMax: 2000, partBytes: 30 }),
+    });
+    this.#store.onEvents = (batch) => this.#hub.publish(batch);
+    this.#store.onManyEvents = (batch, stepKeys) => this.#hub.prepare(batch, stepKeys);
+  }
+
+  async run(): Promise<void> {
+    const [store, random] = [this.#store, this.#random];
+    for (let round = 0; round < 40; round++) {
+      for (const _ of this.#write()) {
+        store.openTxn?.pause();
+        if (random.chance(0.3)) await this.#others();
+        store.openTxn?.resume();
+      }
+      if (random.chance(0.3)) void store.flush(++this.#index);
+      if (random.chance(0.1)) {
+        const revision = Math.max(1, store.currentRevision - random.below(3));
+        expect(store.compact(revision)).toEqual(this.#model.compact(revision));
+      }
+      for (let i = 0; i < 3; i++) await this.#others();
+    }
+    for (const read of this.#reads) finish(read);
+    while (this.#hub.catchUp());
+    this.#hub.flush();
+    await store.close();
+    for (const { start, from, seen, isCompacted } of this.#watches) {
+      const due = this.#events
+        .filter(({ key, main }) => key >= start && main >= from)
+        .map(({ line }) => line);
+      expect(seen).toEqual(isCompacted ? due.slice(0, seen.length) : due);
+    }
+  }
+
+  *#write(): Steps {
+    const random = this.#random;
+    const operations: ModelOperation[] = [];
+    const txn = this.#store.begin();
+    for (let left = random.pick([1, 2, 12]); left > 0; left--) {
+      const [key, rangeEnd, value] = [
+        random.pick(keys),
+        random.pick(keys),
+        random.pick(["x", "y", "z"]),
+      ];
+      if (random.chance(0.9)) {
+        operations.push({ kind: "put", key, value, lease: 0n });
+        txn.put(latin1Bytes(key), latin1Bytes(value), 0n, false);
+      } else {
+        operations.push({ kind: "delete", key, rangeEnd });
+        yield* txn.deleteInSteps(latin1Bytes(key), latin1Bytes(rangeEnd));
+      }
+      yield;
+    }
+    const range = { ...this.#drawRange(), revision: 0 };
+    const own = yield* this.#scan(range);
+    yield* this.#store.announce() ?? [];
+    const before = this.#store.currentRevision;
+    expect(txn.end()).toBe(this.#model.execute(operations).revision);
+    const { events } = this.#store.eventsSince(before + 1, Number.POSITIVE_INFINITY) as EventChunk;
+    for (const { keyText: key, main, type, prevKv } of events) {
+      this.#events.push({
+        key,
+        main,
+        line: [key, main, type, prevKv && KeyValue.decode(prevKv).modRevision].join(),
+      });
+    }
+    expect(own).toEqual(this.#model.range(range));
+  }
+
+  async #others(): Promise<void> {
+    const [store, random] = [this.#store, this.#random];
+    expect(this.#model.range({ key: "\0", rangeEnd: "\0" })).toMatchObject({
+      count: store.keyCount,
+    });
+    const key = random.pick(keys);
+    const current = store.getCurrentText(key);
+    expect(this.#model.range({ key })).toMatchObject({ kvs: current ? [decode(current)] : [] });
+    if (random.chance(0.7)) finish(this.#read());
+    else this.#reads.add(this.#read());
+    for (const read of this.#reads) {
+      for (let steps = random.below(12); steps > 0; steps--)
+        if (read.next().done) this.#reads.delete(read);
+    }
+    if (random.chance(0.08)) this.#watch();
+    this.#hub.flush(1);
+    for (let steps = random.below(8); steps > 0; steps--) {
+      this.#hub.catchUp();
+      store.compactionStep();
+    }
+    if (random.chance(0.5)) await new Promise((resolve) => setImmediate(resolve));
+  }
+
+  *#read(): Steps {
+    const range = this.#drawRange();
+    const expected = this.#model.range(range);
+    const release = this.#store.hold(range.revision || this.#store.currentRevision);
+    expect(yield* this.#scan(range)).toEqual(expected);
+    release();
+  }
+
+  *#scan(range: ModelRange): Steps<unknown> {
+    const { revision } = this.#store.point;
+    const scan = this.#store.scan({
+      ...range,
+      key: latin1Bytes(range.key),
+      rangeEnd: latin1Bytes(range.rangeEnd ?? ""),
+    });
+    if ("error" in scan) return scan;
+    const kvs: Uint8Array[] = [];
+    const failure = yield* scan.read(copyInto(kvs));
+    return failure ?? { kvs: kvs.map(decode), count: scan.count, more: scan.more, revision };
+  }
+
+  #drawRange(): ModelRange {
+    const random = this.#random;
+    const revision = () =>
+      random.chance(0.15) ? Math.max(1, this.#model.currentRevision - random.below(8)) : 0;
+    return {
+      key: random.pick(["\0", random.pick(keys)]),
+      rangeEnd: random.pick(["\0", random.pick(keys)]),
+      revision: revision(),
+      limit: random.pick([0, 1, 1, 2, 9]),
+      countOnly: random.chance(0.05),
+      sortOrder: random.below(3),
+      sortTarget: random.pick([0, 0, 1, 2, 3, 4]),
+      minModRevision: revision(),
+      maxModRevision: revision(),
+      minCreateRevision: revision(),
+      maxCreateRevision: revision(),
+    };
+  }
+
+  #watch(): void {
+    const from = Math.max(1, this.#store.currentRevision + this.#random.pick([-5, -1, 1, 1, 2]));
+    const watch = {
+      start: this.#random.pick(keys),
+      from,
+      seen: [] as string[],
+      isCompacted: false,
+    };
+    this.#watches.push(watch);
+    const take = (run: EventRun, first: number, to: number) => {
+      const { events } = WatchResponse.decode(
+        run.buffer.subarray(run.startOf(first), run.startOf(to)),
+      );
+      for (const { kv, type, prevKv } of events) {
+        watch.seen.push([kv && text(kv.key), kv?.modRevision, type, prevKv?.modRevision].join());
+      }
+      return true;
+    };
+    this.#hub.watch(
+      {
+        key: latin1Bytes(watch.start),
+        rangeEnd: Buffer.alloc(0),
+        startRevision: from,
+        prevKv: true,
+      },
+      {
+        measuredBytesMax: this.#random.pick([0, 1e6]),
+        deliver: take,
+        deliverPart: (run) => take(run, 0, run.count),
+        compacted: () => {
+          watch.isCompacted = true;
+          return true;
+        },
+        caughtUp: () => {},
+      },
+    );
+  }
+}
+
+function decode(bytes: Uint8Array) {
+  const kv = KeyValue.decode(bytes);
+  return { ...kv, key: text(kv.key), value: text(kv.value) };
+}
+
+const length = Number(process.env.STORE_RUNS ?? byLength({ short: 8, full: 30 }));
+
+test.each(Array.from({ length }, (_, seed) => seed))(
+  "steps in any order give what the model gives, seed %i",
+  async (seed) => {
+    const databases = new SortedDatabases(tinyTuning, { disk: new MemoryDisk(seed) });
+    await new World(seed, seed % 2 ? new MemoryBackend() : await databases.open("/data/db")).run();
+  },
+);

@@ -1,0 +1,276 @@
+// One applied command's changes: all get the same main revision, taken with the first of them, and
+// sub-revisions from 0. Reads within see what was written before. Nothing is undone: a command is checked
+// before it begins to write. A long one pauses between its steps; meanwhile the store reads as of the revision before.
+//
+// A transaction's first changes are Change objects, which the store hands to the watch hub. Once they exceed a size limit,
+// further deletes of many keys are packed (packed-deletes.ts), and watchers read the whole revision from history. Puts are
+// always objects, because the size of a request bounds their number. Packing changes no result.
+
+import { assert } from "../../base/assert.ts";
+import { finish, type Steps } from "../../base/steps.ts";
+import type { Change } from "./change.ts";
+import { KeyCounts } from "./key-counts.ts";
+import { type KeySpan, spanOf } from "./key-span.ts";
+import { stepBytes } from "./range-scan.ts";
+import { type BytesVisitor, copyInto, type Page } from "./reader.ts";
+import type { KeyMeta } from "./row-codec.ts";
+import type { StoreState } from "./store-state.ts";
+
+const noChanges: readonly Change[] = [];
+/** A block of packed deletes is decoded as a whole, so a block of long keys ends early. */
+const blockKeyBytesMax = 128 * 1024;
+
+/** Receives the changes of a transaction that has ended, or undefined if some of them are packed. */
+type FinishListener = (changes: readonly Change[] | undefined) => void;
+
+export class WriteTxn {
+  readonly #state: StoreState;
+  readonly #packAfterBytes: number;
+  readonly #finish: FinishListener;
+  #changes: readonly Change[] = noChanges;
+  #changeCount = 0;
+  #isOpen = false;
+  #main = 0;
+  #bytesBefore = 0;
+  /** From the first pause on there are two sets of counts, with and without its changes: the one that is not in use. */
+  #otherCounts: KeyCounts | undefined;
+
+  /** Made once by the store and opened again for each command. */
+  constructor(state: StoreState, packAfterBytes: number, finish: FinishListener) {
+    this.#state = state;
+    this.#packAfterBytes = packAfterBytes;
+    this.#finish = finish;
+  }
+
+  /** For the store: begins the next command. */
+  open(): this {
+    assert(!this.#isOpen, "a write transaction is open");
+    this.#isOpen = true;
+    this.#main = this.#state.currentRevision + 1;
+    this.#bytesBefore = this.#state.active.bytes;
+    return this;
+  }
+
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  /** The changes so far, or undefined if some of them are packed. */
+  get changes(): readonly Change[] | undefined {
+    return this.#changes.length === this.#changeCount ? this.#changes : undefined;
+  }
+
+  /** The revision of a reply made now: the new one once something changed. */
+  get revision(): number {
+    return this.#changeCount === 0 ? this.#main - 1 : this.#main;
+  }
+
+  /** Returns the encoded KeyValue that was replaced, if there was one and it was asked for. */
+  put(
+    key: Buffer,
+    value: Uint8Array,
+    lease: bigint,
+    needsPrevious: boolean,
+  ): Uint8Array | undefined {
+    const keyText = key.latin1Slice(0, key.length);
+    return this.putRange(keyText, value, 0, value.length, lease, needsPrevious);
+  }
+
+  /** As `put`, with a key made by latin1Key and the value at source[start, end). */
+  putRange(
+    keyText: string,
+    source: Uint8Array,
+    start: number,
+    end: number,
+    lease: bigint,
+    needsPrevious: boolean,
+  ): Uint8Array | undefined {
+    const state = this.#state;
+    const replaced = state.reader.meta(keyText);
+    const previous = needsPrevious && replaced ? state.reader.load(replaced) : undefined;
+    const sub = this.#changeCount;
+    const change = state.active.put(keyText, source, start, end, this.#main, sub, lease, replaced);
+    this.#note(change);
+    state.zones.notePut(keyText, change);
+    if (!replaced) state.counts.add(keyText, 1);
+    const oldLease = replaced ? replaced.lease : 0n;
+    if (oldLease !== lease) state.onLeaseChange?.(keyText, oldLease, lease);
+    return previous;
+  }
+
+  /** Deletes a key made by latin1Key. Returns how many that were: 0 or 1. */
+  deleteKey(keyText: string, onPrevious?: BytesVisitor): number {
+    const { reader } = this.#state;
+    const meta = reader.meta(keyText);
+    if (!meta) return 0;
+    if (onPrevious) reader.loadInto(meta, onPrevious);
+    this.#delete(keyText, meta);
+    return 1;
+  }
+
+  /** Deletes the live keys of a range (as RangeOptions: no end is one key, a zero byte is "to the last"); their number. */
+  *deleteInSteps(
+    key: Buffer,
+    rangeEnd: Buffer | undefined,
+    onPrevious?: BytesVisitor,
+  ): Steps<number> {
+    if (!rangeEnd?.length) return this.deleteKey(key.latin1Slice(0, key.length), onPrevious);
+    const { reader } = this.#state;
+    const before = this.#changeCount;
+    for (let span: KeySpan | undefined = spanOf(key, rangeEnd); span; ) {
+      const page: Page = reader.page(span, this.#deletesPerStep);
+      if (onPrevious) yield* this.#loadAll(page, onPrevious);
+      this.#deleteAll(page.keys, page.found as KeyMeta[]);
+      span = page.rest;
+      if (span) yield;
+    }
+    return this.#changeCount - before;
+  }
+
+  /** Deletes those of `keys` that are live. The keys must be ascending. */
+  *deleteKeysInSteps(keys: Iterable<string>): Steps {
+    let [live, metas, bytes]: [string[], KeyMeta[], number] = [[], [], 0];
+    for (const key of keys) {
+      const meta = this.meta(key);
+      if (!meta) continue;
+      metas.push(meta);
+      bytes += key.length;
+      if (live.push(key) < this.#deletesPerStep && bytes < blockKeyBytesMax) continue;
+      this.#deleteAll(live, metas);
+      [live, metas, bytes] = [[], [], 0];
+      yield;
+    }
+    this.#deleteAll(live, metas);
+  }
+
+  /** As `deleteInSteps`, at once. */
+  deleteRange(
+    key: Buffer,
+    rangeEnd: Buffer | undefined,
+    needsPrevious: boolean,
+  ): { readonly deleted: number; readonly previous: Uint8Array[] } {
+    const previous: Uint8Array[] = [];
+    const keep = needsPrevious ? copyInto(previous) : undefined;
+    return { deleted: finish(this.deleteInSteps(key, rangeEnd, keep)), previous };
+  }
+
+  has(key: Buffer): boolean {
+    return this.meta(key.latin1Slice(0, key.length)) !== undefined;
+  }
+
+  /** What is known of a live key, made by latin1Key, without reading its value. */
+  meta(keyText: string): KeyMeta | undefined {
+    return this.#state.reader.meta(keyText);
+  }
+
+  /** The encoded KeyValue of a live key, own changes included. */
+  get(key: Buffer): Uint8Array | undefined {
+    const meta = this.#state.reader.meta(key.latin1Slice(0, key.length));
+    return meta && this.#state.reader.load(meta);
+  }
+
+  /** Hides its changes from all reads. Nothing but `resume` may be called next. */
+  pause(): void {
+    const state = this.#state;
+    this.#swapCounts();
+    const { active } = state;
+    active.keys.place();
+    active.longCommandBytes = Math.max(active.longCommandBytes, active.bytes - this.#bytesBefore);
+    state.reader.horizon = state.currentRevision;
+    state.visibleRevision = state.currentRevision;
+  }
+
+  resume(): void {
+    const state = this.#state;
+    this.#swapCounts();
+    state.reader.horizon = Number.POSITIVE_INFINITY;
+    state.visibleRevision = this.revision;
+  }
+
+  /** Makes the changes visible and tells watchers. Returns the revision of the reply. */
+  end(): number {
+    assert(this.#isOpen, "no write transaction is open");
+    const revision = this.revision;
+    this.#isOpen = false;
+    this.#otherCounts = undefined;
+    this.#finish(this.changes);
+    this.#changes = noChanges;
+    this.#changeCount = 0;
+    return revision;
+  }
+
+  /** A delete costs several times a look at its key, and far more before its code is compiled. */
+  get #deletesPerStep(): number {
+    return Math.ceil(this.#state.stepKeys / 4);
+  }
+
+  /** Most commands make one change; an array that grows would begin with room for many. */
+  #note(change: Change): void {
+    this.#state.visibleRevision = this.#main;
+    this.#changeCount++;
+    if (this.#changes === noChanges) this.#changes = [change];
+    else (this.#changes as Change[]).push(change);
+  }
+
+  #swapCounts(): void {
+    const other = this.#otherCounts ?? this.#countsBefore();
+    this.#otherCounts = this.#state.counts;
+    this.#state.counts = other;
+  }
+
+  #countsBefore(): KeyCounts {
+    const counts = new KeyCounts(this.#state.counts);
+    for (const { keyText, isTombstone, version } of this.#changes) {
+      if (isTombstone) counts.add(keyText, 1);
+      else if (version === 1) counts.add(keyText, -1);
+    }
+    return counts;
+  }
+
+  *#loadAll({ found }: Page, visit: BytesVisitor): Steps {
+    let bytes = 0;
+    for (const one of found) {
+      bytes += this.#state.reader.loadInto(one, visit);
+      if (bytes < stepBytes) continue;
+      bytes = 0;
+      yield;
+    }
+  }
+
+  /** Deletes live keys, which must be ascending. */
+  #deleteAll(keys: readonly string[], metas: readonly KeyMeta[]): void {
+    const { active } = this.#state;
+    let at = 0;
+    while (at < keys.length && active.bytes - this.#bytesBefore < this.#packAfterBytes) {
+      this.#delete(keys[at] as string, metas[at++] as KeyMeta);
+    }
+    while (at < keys.length) {
+      const from = at;
+      for (let bytes = 0; at < keys.length && bytes < blockKeyBytesMax; at++) {
+        bytes += (keys[at] as string).length;
+      }
+      this.#deletePacked(keys.slice(from, at), metas.slice(from, at));
+    }
+  }
+
+  #delete(keyText: string, replaced: KeyMeta): void {
+    this.#note(this.#state.active.delete(keyText, this.#main, this.#changeCount, replaced));
+    this.#noteGone(keyText, replaced);
+  }
+
+  #deletePacked(keys: readonly string[], metas: readonly KeyMeta[]): void {
+    const state = this.#state;
+    // `#countsBefore` can undo Change objects only, so it must run before the first delete is packed.
+    this.#otherCounts ??= this.#countsBefore();
+    state.active.deletePacked(keys, this.#main, this.#changeCount, metas);
+    state.visibleRevision = this.#main;
+    this.#changeCount += keys.length;
+    for (let i = 0; i < keys.length; i++) this.#noteGone(keys[i] as string, metas[i] as KeyMeta);
+  }
+
+  #noteGone(keyText: string, replaced: KeyMeta): void {
+    const state = this.#state;
+    state.counts.add(keyText, -1);
+    if (replaced.lease !== 0n) state.onLeaseChange?.(keyText, replaced.lease, 0n);
+  }
+}

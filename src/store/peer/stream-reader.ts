@@ -1,0 +1,222 @@
+// The receiving end of one stream: dials the peer with a GET, decodes the endless reply, and dials
+// again when it ends. All messages that came with one read of the socket are handed over in one call. A peer that
+// says nothing for too long, or something that makes no sense, is cut off and dialled again.
+
+import type { ClientRequest, IncomingMessage } from "node:http";
+import { Backoff } from "../../base/backoff.ts";
+import type { Timer } from "../../io/clock.ts";
+import type { Message } from "../raft/message.ts";
+import { isRemovalNotice, readReply } from "./http-reply.ts";
+import type { PeerLink } from "./peer-link.ts";
+import {
+  archiveHeader,
+  formatId,
+  hasStreams,
+  identityHeaders,
+  paths,
+  pollHeader,
+} from "./peer-protocol.ts";
+import type { PeerAddress } from "./peer-url.ts";
+import { StreamDecoder } from "./stream-decoder.ts";
+import type { StreamKind } from "./stream-encoder.ts";
+
+/** A stream that has lived for so long is dialled again at once when it ends. */
+const steadyMs = 1000;
+
+export class StreamReader {
+  readonly #link: PeerLink;
+  readonly #kind: StreamKind;
+  /** One reader is enough to find a peer that is away. This one waits for it then, and is dialled by it. */
+  readonly #first: StreamReader | undefined;
+  #next: StreamReader | undefined = undefined;
+  #request: ClientRequest | undefined = undefined;
+  #address: PeerAddress | undefined = undefined;
+  #isReading = false;
+  #heardMs = 0;
+  /** When the stream began to work. */
+  #openedMs = 0;
+  /** Attempts in a row that found nobody listening. */
+  #refusals = 0;
+  #timer: Timer | undefined = undefined;
+  readonly #backoff: Backoff;
+  #received: Message[] = [];
+  #isDelivering = false;
+  #closed = false;
+
+  constructor(link: PeerLink, kind: StreamKind, first?: StreamReader) {
+    this.#link = link;
+    this.#kind = kind;
+    this.#first = first;
+    if (first !== undefined) first.#next = this;
+    const { limits, random } = link.context;
+    const rule = { initialMs: limits.redialMinMs, maxMs: limits.redialMaxMs, jitter: 0.2 };
+    this.#backoff = new Backoff(rule, () => random.float());
+  }
+
+  get isWorking(): boolean {
+    return this.#request !== undefined && this.#isReading;
+  }
+
+  /** Dials, unless a connection or an attempt is there. Also: the peer was just heard of, why wait. */
+  dial(): void {
+    if (this.#closed || this.#request !== undefined) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    const address = this.#link.picker.current;
+    if (address === undefined) return this.#failed("dial", "no usable address");
+    const { identity, clock, dialer } = this.#link.context;
+    const request = dialer.open(address, {
+      method: "GET",
+      path: `${paths.streamPrefix}${this.#kind}/${formatId(identity.memberId)}`,
+      headers: {
+        ...identityHeaders(identity),
+        "X-Raft-To": formatId(this.#link.peerId),
+        [archiveHeader.name]: archiveHeader.value,
+        [pollHeader.name]: pollHeader.value,
+      },
+    });
+    this.#request = request;
+    this.#address = address;
+    this.#isReading = false;
+    this.#heardMs = clock.now();
+    request.on("error", (error) => {
+      this.#noteRefusal(request, error);
+      this.#ended(request, "dial", error.message);
+    });
+    request.once("response", (response) => this.#onResponse(request, response));
+    request.end();
+  }
+
+  /** The peer has new addresses: an attempt at an old one is given up. A stream that works stays. */
+  redial(): void {
+    const request = this.#request;
+    this.#backoff.reset();
+    if (request !== undefined && this.#isReading) return;
+    this.#request = undefined;
+    request?.destroy();
+    this.dial();
+  }
+
+  /** To be called a few times a second. */
+  tick(nowMs: number): void {
+    const { silenceMs } = this.#link.context.limits;
+    const request = this.#request;
+    if (request === undefined || nowMs - this.#heardMs < silenceMs) return;
+    const action = this.#isReading ? "read" : "dial";
+    this.#ended(request, action, `nothing came for ${silenceMs} ms`);
+    request.destroy();
+  }
+
+  forgive(nowMs: number): void {
+    this.#heardMs = nowMs;
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#timer?.cancel();
+    const request = this.#request;
+    this.#request = undefined;
+    request?.destroy();
+  }
+
+  #onResponse(request: ClientRequest, response: IncomingMessage): void {
+    if (request !== this.#request) {
+      response.destroy();
+      return;
+    }
+    if (response.statusCode !== 200 || !hasStreams(response.headers)) {
+      void this.#onRefusal(request, response);
+      return;
+    }
+    this.#heardMs = this.#link.context.clock.now();
+    this.#openedMs = this.#heardMs;
+    this.#refusals = 0;
+    this.#backoff.reset();
+    this.#isReading = true;
+    this.#link.status.activate();
+    this.#log("info", "established TCP streaming connection with remote peer");
+    this.#next?.dial();
+    const decoder = new StreamDecoder({
+      kind: this.#kind,
+      localId: this.#link.context.identity.memberId,
+      peerId: this.#link.peerId,
+      messageBytesMax: this.#link.context.limits.messageBytesMax,
+    });
+    response.on("data", (chunk: Buffer) => this.#onData(request, decoder, chunk));
+    response.on("error", (error) => this.#ended(request, "read", error.message));
+    response.once("close", () => this.#ended(request, undefined, "the peer closed it"));
+  }
+
+  #onData(request: ClientRequest, decoder: StreamDecoder, chunk: Buffer): void {
+    if (request !== this.#request) return;
+    this.#heardMs = this.#link.context.clock.now();
+    this.#link.counters.receivedBytes.value += chunk.length;
+    try {
+      decoder.push(chunk, this.#received);
+    } catch (error) {
+      this.#link.counters.receiveFailures.value++;
+      this.#ended(request, "read", (error as Error).message);
+      request.destroy();
+    }
+    if (this.#received.length === 0 || this.#isDelivering) return;
+    this.#isDelivering = true;
+    // After the whole read of the socket, which may hold many chunks of the HTTP encoding.
+    queueMicrotask(() => this.#deliver());
+  }
+
+  #deliver(): void {
+    this.#isDelivering = false;
+    const messages = this.#received;
+    this.#received = [];
+    if (!this.#closed) this.#link.context.receive(messages, this.#link.counters);
+  }
+
+  async #onRefusal(request: ClientRequest, response: IncomingMessage): Promise<void> {
+    const text = await readReply(this.#link.context.clock, response);
+    if (request !== this.#request) return;
+    const status = response.statusCode ?? 0;
+    this.#ended(request, "dial", refusalReason(status, text));
+    if (isRemovalNotice(status, text)) this.#link.context.handler.onRemovedFromCluster();
+  }
+
+  /** When nobody listens at any address, the peer's process has ended: worth to be told, if it is the leader. */
+  #noteRefusal(request: ClientRequest, error: NodeJS.ErrnoException): void {
+    if (request !== this.#request || this.#isReading) return;
+    const isRefused = error.code === "ECONNREFUSED" || error.code === "ENOENT";
+    this.#refusals = isRefused ? this.#refusals + 1 : 0;
+    if (this.#refusals === this.#link.picker.count)
+      this.#link.context.reportGone(this.#link.peerId);
+  }
+
+  /** The connection is over. Without an `action` it ended in good order, and only a failing dial makes the peer inactive. */
+  #ended(request: ClientRequest, action: "dial" | "read" | undefined, reason: string): void {
+    if (request !== this.#request) return;
+    this.#request = undefined;
+    if (action !== "dial")
+      this.#log("warn", "lost TCP streaming connection with remote peer", reason);
+    this.#failed(action, reason);
+  }
+
+  #failed(action: "dial" | "read" | undefined, reason: string): void {
+    if (action !== undefined) this.#link.status.deactivate(`stream ${this.#kind}`, action, reason);
+    if (action === "dial") this.#link.picker.failed(this.#address);
+    if (action === "dial" && this.#first?.isWorking === false) return;
+    const { clock, limits } = this.#link.context;
+    const hasWorked = action !== "dial" && clock.now() - this.#openedMs > steadyMs;
+    const delayMs = hasWorked ? limits.firstRedialMs : this.#backoff.nextDelayMs();
+    this.#timer = clock.setTimer(delayMs, () => this.dial(), { unref: true });
+  }
+
+  #log(level: "info" | "warn", message: string, error?: string): void {
+    this.#link.context.log[level](message, {
+      "stream-reader-type": `stream ${this.#kind}`,
+      "remote-peer-id": formatId(this.#link.peerId),
+      ...(error === undefined ? {} : { error }),
+    });
+  }
+}
+
+function refusalReason(status: number, text: string): string {
+  if (status === 200) return "the peer's version has no such streams";
+  return `status ${status}: ${text.trim()}`;
+}

@@ -1,0 +1,63 @@
+// One GET over HTTP/1.1, for what the proxy, the dashboard and `check datascale` need of a member: its metrics.
+
+import http from "node:http";
+import https from "node:https";
+import type { ConnectionOptions } from "node:tls";
+import { formatEndpoint, parseEndpoint } from "../../client/endpoint.ts";
+import { withDial } from "../../io/dial.ts";
+import { usableTls } from "../../io/tls-trust.ts";
+
+export interface FetchedPage {
+  readonly status: number;
+  readonly body: Buffer;
+}
+
+const defaultTimeoutMs = 10_000;
+const bodyBytesMax = 64 * 1024 * 1024;
+
+/** Of the member at an endpoint as clients take it. With `tls`, one without a scheme is secure. */
+export async function fetchMetrics(
+  endpointText: string,
+  tls: ConnectionOptions | undefined,
+  timeoutMs: number,
+): Promise<string> {
+  const endpoint = parseEndpoint(endpointText);
+  const isSecure = endpoint.secure || (tls !== undefined && !/^http:/i.test(endpointText));
+  const socketPath = endpoint.kind === "unix" ? endpoint.path : undefined;
+  const authority = socketPath === undefined ? formatEndpoint(endpoint) : "localhost";
+  const url = `${isSecure ? "https" : "http"}://${authority}/metrics`;
+  const { status, body } = await fetchPage(url, tls ?? {}, timeoutMs, socketPath);
+  if (status !== 200) throw new Error(`${url} answered ${status}`);
+  return body.toString();
+}
+
+/** Rejects when the page can not be had, or is larger than 64 MiB. */
+export function fetchPage(
+  url: string,
+  { ca, cert, key, rejectUnauthorized }: ConnectionOptions,
+  timeoutMs = defaultTimeoutMs,
+  socketPath?: string,
+): Promise<FetchedPage> {
+  return new Promise((resolve, reject) => {
+    const isSecure = url.startsWith("https:");
+    const agent = withDial(isSecure ? new https.Agent() : new http.Agent(), timeoutMs);
+    const options = { timeout: timeoutMs, agent, socketPath };
+    const secure = { ...options, ...usableTls({ ca, cert, key }), rejectUnauthorized };
+    const take = (response: http.IncomingMessage) => {
+      const chunks: Buffer[] = [];
+      let bytes = 0;
+      response.on("data", (chunk: Buffer) => {
+        chunks.push(chunk);
+        bytes += chunk.length;
+        if (bytes > bodyBytesMax) request.destroy(new Error(`${url} is too large a page`));
+      });
+      response.on("error", reject);
+      response.on("end", () => {
+        resolve({ status: response.statusCode ?? 0, body: Buffer.concat(chunks) });
+      });
+    };
+    const request = isSecure ? https.get(url, secure, take) : http.get(url, options, take);
+    request.on("timeout", () => request.destroy(new Error(`${url} did not answer in time`)));
+    request.on("error", reject);
+  });
+}

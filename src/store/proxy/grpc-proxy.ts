@@ -1,0 +1,249 @@
+// `grpc-proxy start`: many clients in front, one connection to each member behind. Puts the services together,
+// listens, and looks after certificates. What it can answer by itself are serializable reads and the list of members;
+// watches are shared; all else is passed on.
+
+import type { Logger } from "../../base/log.ts";
+import { type Clock, systemClock } from "../../io/clock.ts";
+import { readProcessFacts } from "../../io/process-facts.ts";
+import { RejectionLog } from "../../io/rejection-log.ts";
+import type { TlsRules } from "../../io/tls-door.ts";
+import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
+import type { KeepaliveOptions } from "../../rpc/grpc/keepalive.ts";
+import { GrpcServer } from "../../rpc/grpc/server/server.ts";
+import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
+import { type Listener, type ListenOptions, listen } from "../../rpc/http2/listener.ts";
+import { etcdHeaderLimits } from "../../rpc/http2/options.ts";
+import { ElectionDefinition } from "../../wire/generated/election.ts";
+import { LockDefinition } from "../../wire/generated/lock.ts";
+import {
+  AuthDefinition,
+  ClusterDefinition,
+  MaintenanceDefinition,
+} from "../../wire/generated/rpc.ts";
+import { registerGrpcMetrics } from "../api/grpc-metrics.ts";
+import { MetricRegistry } from "../api/metrics.ts";
+import { registerProcessMetrics } from "../api/process-metrics.ts";
+import { handlerOf } from "../api/serve-page.ts";
+import { bindHost } from "../config/bind-host.ts";
+import { CertificateWatch } from "../config/certificate-watch.ts";
+import type { ServerTls } from "../config/tls.ts";
+import { ClusterProxy, type ClusterProxyOptions } from "./cluster-proxy.ts";
+import { fetchMetrics } from "./fetch-page.ts";
+import { KvProxy } from "./kv-proxy.ts";
+import { registerLeaseProxy } from "./lease-proxy.ts";
+import { Namespace } from "./namespace.ts";
+import { proxyPages } from "./proxy-pages.ts";
+import { RangeCache } from "./range-cache.ts";
+import { relayStream, relayUnary } from "./relay.ts";
+import { Upstream } from "./upstream.ts";
+import { WatchProxy, type WatchProxyOptions } from "./watch-proxy.ts";
+
+export interface ListenAddress {
+  readonly host: string;
+  readonly port: number;
+}
+
+export interface GrpcProxyOptions extends WatchProxyOptions, ClusterProxyOptions {
+  readonly listen: ListenAddress;
+  /** Pages alone, on one more address. */
+  readonly metrics: (ListenAddress & { readonly secure: boolean }) | undefined;
+  readonly tls: ServerTls | undefined;
+  readonly endpoints: readonly string[];
+  readonly syncIntervalMs: number;
+  /** To the members: certificates, message sizes, pings. */
+  readonly channel: ChannelOptions;
+  /** To this proxy, for its own health page. */
+  readonly selfTls: ChannelOptions["tls"];
+  readonly namespace: string;
+  readonly ordersReads: boolean;
+  readonly logsCalls: boolean;
+  readonly keepalive: KeepaliveOptions | undefined;
+  readonly keepaliveMinTimeMs: number;
+  readonly maxConcurrentStreams: number;
+}
+
+const drainMs = 3_000;
+/** Leaves time for another member within the 10 s that Prometheus waits. */
+const memberPageTimeoutMs = 4_000;
+const maxReceiveBytes = 4 * 1024 * 1024;
+
+export class GrpcProxy {
+  readonly #options: GrpcProxyOptions;
+  readonly #log: Logger;
+  readonly #clock: Clock = systemClock;
+  readonly #upstream: Upstream;
+  readonly #self: Upstream | undefined;
+  readonly #cache = new RangeCache();
+  readonly #watches: WatchProxy;
+  readonly #cluster: ClusterProxy;
+  readonly #server: GrpcServer;
+  readonly #registry = new MetricRegistry();
+  readonly #listeners: Listener[] = [];
+  #tls: ServerTls | undefined;
+  #certificates: CertificateWatch<ServerTls> | undefined;
+
+  /** Throws a StatusError for endpoints that can not be read. */
+  constructor(options: GrpcProxyOptions, log: Logger) {
+    this.#options = options;
+    this.#log = log;
+    this.#tls = options.tls;
+    const clock = this.#clock;
+    const upstream = new Upstream(options, { clock, log: log.named("proxy/upstream") });
+    this.#upstream = upstream;
+    this.#self = this.#openSelf();
+    const namespace = options.namespace === "" ? undefined : new Namespace(options.namespace);
+    this.#watches = new WatchProxy(options, { upstream, namespace });
+    this.#cluster = new ClusterProxy(options, { upstream, clock, log: log.named("proxy/cluster") });
+    this.#server = new GrpcServer({
+      sharesContext: true,
+      maxReceiveMessageBytes: maxReceiveBytes,
+      ...(options.keepalive ? { keepalive: options.keepalive } : {}),
+      pingPolicy: { minTimeMs: options.keepaliveMinTimeMs, permitWithoutStream: false },
+      interceptors: options.logsCalls ? [callLog(log.named("proxy/calls"))] : [],
+    });
+    const { ordersReads } = options;
+    new KvProxy({ namespace, ordersReads }, { upstream, cache: this.#cache }).register(
+      this.#server,
+    );
+    this.#watches.register(this.#server);
+    this.#cluster.register(this.#server);
+    registerLeaseProxy(this.#server, upstream, namespace);
+    this.#registerRelays(namespace === undefined);
+    this.#registerMetrics();
+  }
+
+  /** As bound. */
+  get port(): number {
+    return this.#listeners[0]?.port ?? 0;
+  }
+
+  /** Rejects when an address can not be bound. */
+  async open(): Promise<void> {
+    const { listen: address, metrics } = this.#options;
+    const pages = proxyPages({
+      upstream: this.#upstream,
+      self: this.#self,
+      registry: this.#registry,
+      fetchMetrics: (endpoint) =>
+        fetchMetrics(endpoint, this.#options.channel.tls, memberPageTimeoutMs),
+    });
+    const httpHandler = handlerOf(pages);
+    await this.#listen(address, true, { onGrpcStream: this.#server.onStream, httpHandler });
+    const where = `${address.host}:${this.port}`;
+    this.#log.info("listening for gRPC proxy client requests", { address: where });
+    if (metrics !== undefined) {
+      await this.#listen(metrics, metrics.secure, { httpHandler });
+      const metricsAt = `${metrics.host}:${metrics.port}`;
+      this.#log.info("gRPC proxy listening for metrics", { address: metricsAt });
+    }
+    this.#watchCertificates();
+    this.#log.info("started gRPC proxy", { address: where });
+  }
+
+  async close(): Promise<void> {
+    this.#certificates?.close();
+    this.#watches.close();
+    await Promise.all(this.#listeners.map((listener) => listener.close(drainMs)));
+    await this.#cluster.close();
+    await Promise.all([this.#upstream.close(), this.#self?.close()]);
+  }
+
+  #openSelf(): Upstream | undefined {
+    const { advertised, selfTls } = this.#options;
+    if (advertised === "") return undefined;
+    return new Upstream(
+      { endpoints: [advertised], channel: { tls: selfTls }, syncIntervalMs: 0 },
+      { clock: this.#clock, log: this.#log.named("proxy/self") },
+    );
+  }
+
+  async #listen(
+    address: ListenAddress,
+    secure: boolean,
+    handlers: Pick<ListenOptions, "onGrpcStream" | "httpHandler">,
+  ): Promise<void> {
+    const { maxConcurrentStreams } = this.#options;
+    const options: ListenOptions = {
+      ...handlers,
+      tls: secure ? this.#tls?.options : undefined,
+      tlsRules: this.#tlsRules(),
+      http2Options: { ...etcdHeaderLimits, maxConcurrentStreams },
+      sessionEvents: this.#server.sessionEvents,
+      onSession: (session) => {
+        this.#server.onSession(session);
+        return true;
+      },
+    };
+    this.#listeners.push(await bindHost(address, (bound) => listen({ ...bound, ...options })));
+  }
+
+  #tlsRules(): TlsRules {
+    const log = this.#log.named("proxy/listener");
+    const rejections = new RejectionLog(log, "rejected connection", this.#clock);
+    return {
+      onHandshake: () => this.#certificates?.check(),
+      refuses: (certificate) => this.#tls?.refuses(certificate),
+      onRejected: (rejected) => rejections.tell(rejected),
+    };
+  }
+
+  #watchCertificates(): void {
+    const tls = this.#tls;
+    if (tls === undefined) return;
+    const apply = (fresh: ServerTls): void => {
+      for (const listener of this.#listeners) listener.setSecureContext(fresh.options);
+      this.#tls = fresh;
+    };
+    const log = this.#log.named("proxy/certificates");
+    this.#certificates = new CertificateWatch(tls, () => tls.reload(), apply, this.#clock, log);
+  }
+
+  /** Locks and elections are outside of any namespace, as with etcd's proxy. */
+  #registerRelays(isWhole: boolean): void {
+    const services = [
+      AuthDefinition,
+      ClusterDefinition,
+      MaintenanceDefinition,
+      LockDefinition,
+      ElectionDefinition,
+    ];
+    for (const { fullName, methods } of services) {
+      for (const { name, responseStream } of Object.values(methods)) {
+        const path = `/${fullName}/${name}`;
+        if (name === "MemberList") continue;
+        if (responseStream) relayStream(this.#server, this.#upstream, path, "server-stream");
+        else relayUnary(this.#server, this.#upstream, path);
+      }
+    }
+    // Its answers would have to be rewritten under a namespace: there it is unimplemented, as with etcd's proxy.
+    const path = "/etcdserverpb.KV/RangeStream";
+    if (isWhole) relayStream(this.#server, this.#upstream, path, "server-stream");
+  }
+
+  #registerMetrics(): void {
+    const registry = this.#registry;
+    const started = this.#clock.wallNow() / 1000;
+    registerProcessMetrics(registry, started, readProcessFacts);
+    registerGrpcMetrics(registry, this.#server);
+    const name = (rest: string) => `etcd_grpc_proxy_${rest}`;
+    registry.gauge(name("cache_keys_total"), "Ranges remembered.", () => this.#cache.size);
+    registry.gauge(name("cache_hits_total"), "Reads answered here.", () => this.#cache.hits);
+    registry.gauge(name("cache_misses_total"), "Others.", () => this.#cache.misses);
+    const coalesced = () => this.#watches.coalesced;
+    registry.gauge(name("watchers_coalescing_total"), "Watches fed by another's.", coalesced);
+    const events = () => this.#watches.coalescedEvents;
+    registry.counter(name("events_coalescing_total"), "Events got once for several.", events);
+  }
+}
+
+function callLog(log: Logger): ServerInterceptor {
+  return {
+    begin({ method, peer }) {
+      return {
+        onEnd: (code, message) => {
+          log.info("finished call", { method: method.path, remote: peer.address, code, message });
+        },
+      };
+    },
+  };
+}

@@ -1,0 +1,133 @@
+// --namespace: every key that a client names lies under a prefix, which it never sees. Works on decoded messages.
+
+import type {
+  Compare,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  RequestOp,
+  ResponseOp,
+  TxnRequest,
+  TxnResponse,
+} from "../../wire/generated/rpc.ts";
+
+interface Keys {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+export class Namespace {
+  readonly #prefix: Buffer;
+  /** The first key behind all that have the prefix. */
+  readonly #end: Buffer;
+
+  /** `prefix` is not empty. */
+  constructor(prefix: string) {
+    this.#prefix = Buffer.from(prefix, "utf8");
+    this.#end = Buffer.from(successor(this.#prefix));
+  }
+
+  /** With the prefix. An empty key stays for whoever sees that it is one. */
+  key(key: Uint8Array): Buffer {
+    return Buffer.concat([this.#prefix, key]);
+  }
+
+  /** Without the prefix. */
+  bare(key: Uint8Array): Uint8Array {
+    return key.subarray(this.#prefix.length);
+  }
+
+  has(key: Uint8Array): boolean {
+    return Buffer.compare(key.subarray(0, this.#prefix.length), this.#prefix) === 0;
+  }
+
+  keys({ key, rangeEnd }: Keys): Keys {
+    if (rangeEnd.length === 0) return { key: this.key(key), rangeEnd };
+    const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
+    return { key: this.key(key), rangeEnd: isOpen ? this.#end : this.key(rangeEnd) };
+  }
+
+  range(request: RangeRequest): RangeRequest {
+    return { ...request, ...this.keys(request) };
+  }
+
+  put(request: PutRequest): PutRequest {
+    return { ...request, key: this.key(request.key) };
+  }
+
+  deleteRange(request: DeleteRangeRequest): DeleteRangeRequest {
+    return { ...request, ...this.keys(request) };
+  }
+
+  txn({ compare, success, failure }: TxnRequest): TxnRequest {
+    return {
+      compare: compare.map((one): Compare => ({ ...one, ...this.keys(one) })),
+      success: success.map((one) => this.#operation(one)),
+      failure: failure.map((one) => this.#operation(one)),
+    };
+  }
+
+  rangeReply(reply: RangeResponse): RangeResponse {
+    return { ...reply, kvs: reply.kvs.map((kv) => this.bareKv(kv)) };
+  }
+
+  putReply(reply: PutResponse): PutResponse {
+    return { ...reply, prevKv: reply.prevKv && this.bareKv(reply.prevKv) };
+  }
+
+  deleteReply(reply: DeleteRangeResponse): DeleteRangeResponse {
+    return { ...reply, prevKvs: reply.prevKvs.map((kv) => this.bareKv(kv)) };
+  }
+
+  txnReply(reply: TxnResponse): TxnResponse {
+    return { ...reply, responses: reply.responses.map((one) => this.#reply(one)) };
+  }
+
+  bareKv<Kv extends { key: Uint8Array }>(kv: Kv): Kv {
+    return { ...kv, key: this.bare(kv.key) };
+  }
+
+  #operation({ request }: RequestOp): RequestOp {
+    switch (request?.$case) {
+      case "requestRange":
+        return { request: { ...request, value: this.range(request.value) } };
+      case "requestPut":
+        return { request: { ...request, value: this.put(request.value) } };
+      case "requestDeleteRange":
+        return { request: { ...request, value: this.deleteRange(request.value) } };
+      case "requestTxn":
+        return { request: { ...request, value: this.txn(request.value) } };
+      default:
+        return { request };
+    }
+  }
+
+  #reply({ response }: ResponseOp): ResponseOp {
+    switch (response?.$case) {
+      case "responseRange":
+        return { response: { ...response, value: this.rangeReply(response.value) } };
+      case "responsePut":
+        return { response: { ...response, value: this.putReply(response.value) } };
+      case "responseDeleteRange":
+        return { response: { ...response, value: this.deleteReply(response.value) } };
+      case "responseTxn":
+        return { response: { ...response, value: this.txnReply(response.value) } };
+      default:
+        return { response };
+    }
+  }
+}
+
+/** The first key that is greater than all with this prefix; a zero byte when there is none. */
+function successor(prefix: Uint8Array): Uint8Array {
+  for (let at = prefix.length - 1; at >= 0; at -= 1) {
+    if (prefix[at] === 0xff) continue;
+    const end = Buffer.from(prefix.subarray(0, at + 1));
+    end[at] = (end[at] as number) + 1;
+    return end;
+  }
+  return new Uint8Array(1);
+}

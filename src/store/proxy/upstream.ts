@@ -1,0 +1,180 @@
+// The way from the proxy to the cluster: one channel over all endpoints, taken in turns as etcd's client does. Calls are
+// bytes in and bytes out. A call that surely reached nobody is tried again, one that only reads whatever
+// happened to it.
+
+import type { Logger } from "../../base/log.ts";
+import { Status } from "../../base/status.ts";
+import { transportOver } from "../../client/grpc-transport.ts";
+import type { Transport } from "../../client/transport.ts";
+import type { Clock, Timer } from "../../io/clock.ts";
+import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
+import { onlyGrpcProxy } from "../../rpc/grpc/client/proxy-choice.ts";
+import { Metadata } from "../../rpc/grpc/metadata.ts";
+import { RpcError } from "../../rpc/grpc/rpc-error.ts";
+import type {
+  CallOptions,
+  ClientCallHandle,
+  ClientCallListener,
+  ServerCall,
+} from "../../rpc/grpc/types.ts";
+import { Retries, type RetryRule } from "../../rpc/retry/retries.ts";
+import { MemberListRequest, MemberListResponse } from "../../wire/generated/rpc.ts";
+import { archiveMetadata } from "../../wire/snapshot-format.ts";
+
+export interface UpstreamOptions {
+  readonly endpoints: readonly string[];
+  readonly channel: ChannelOptions;
+  /** 0: the endpoints stay as given. */
+  readonly syncIntervalMs: number;
+}
+
+/** Who asks: what of a client's metadata goes on to the cluster. */
+export type Passport = Metadata | undefined;
+
+export interface UnaryOptions {
+  readonly passport?: Passport;
+  /** On the clock of the channel. */
+  readonly deadlineMs?: number;
+  readonly signal?: AbortSignal;
+  readonly timeoutMs?: number;
+  readonly waitForReady?: boolean;
+  /** It changes nothing, and so may be repeated whatever happened to it. */
+  readonly isRead?: boolean;
+}
+
+const retryRule: RetryRule = {
+  attemptsMax: 10,
+  codes: new Set([Status.UNAVAILABLE]),
+  backoff: { initialMs: 50, maxMs: 1_000 },
+};
+/** What is under way over endpoints that are no longer used may go on for so long. */
+const graceMs = 60_000;
+
+export class Upstream {
+  /** For a client of the proxy's own. Follows the endpoints, and is closed with this. */
+  readonly transport: Transport;
+  readonly #options: UpstreamOptions;
+  readonly #clock: Clock;
+  readonly #log: Logger;
+  #endpoints: readonly string[];
+  #channel: Channel;
+  #syncTimer: Timer | undefined;
+  #isClosed = false;
+
+  /** Throws a StatusError for an endpoint that can not be read. */
+  constructor(options: UpstreamOptions, dependencies: { clock: Clock; log: Logger }) {
+    this.#options = options;
+    this.#clock = dependencies.clock;
+    this.#log = dependencies.log;
+    this.#endpoints = options.endpoints;
+    this.#channel = this.#open();
+    this.transport = borrowed(this.#channel);
+    this.#scheduleSync();
+  }
+
+  get endpoints(): readonly string[] {
+    return this.#endpoints;
+  }
+
+  get clock(): Clock {
+    return this.#clock;
+  }
+
+  /** Rejects with an RpcError. */
+  async unary(path: string, message: Uint8Array, options: UnaryOptions = {}): Promise<Buffer> {
+    const { passport, isRead = false, ...callOptions } = options;
+    const call: CallOptions =
+      passport === undefined ? callOptions : { ...callOptions, metadata: passport };
+    let retries: Retries | undefined;
+    for (;;) {
+      try {
+        return await this.#channel.rawUnary(path, message, call);
+      } catch (error) {
+        if (!(error instanceof RpcError) || this.#isClosed) throw error;
+        retries ??= new Retries(retryRule, { clock: this.#clock });
+        if (!retries.allows(error, isRead) || !(await retries.pause(options))) throw error;
+      }
+    }
+  }
+
+  stream(path: string, listener: ClientCallListener, passport?: Passport): ClientCallHandle {
+    const options = passport === undefined ? {} : { metadata: passport };
+    return this.#channel.rawStream(path, listener, options);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#syncTimer?.cancel();
+    await this.#channel.close();
+  }
+
+  #open(): Channel {
+    const channel = new Channel(this.#endpoints, {
+      ...onlyGrpcProxy(),
+      balancer: "round_robin",
+      // Many clients wait for a member that comes back.
+      backoff: { initialMs: 250, maxMs: 10_000 },
+      ...this.#options.channel,
+    });
+    channel.connect();
+    return channel;
+  }
+
+  #scheduleSync(): void {
+    const { syncIntervalMs } = this.#options;
+    if (syncIntervalMs <= 0 || this.#isClosed) return;
+    this.#syncTimer = this.#clock.setTimer(
+      syncIntervalMs,
+      () => void this.#sync().finally(() => this.#scheduleSync()),
+      { unref: true },
+    );
+  }
+
+  async #sync(): Promise<void> {
+    try {
+      const request = MemberListRequest.encode({ linearizable: false }).finish();
+      const path = "/etcdserverpb.Cluster/MemberList";
+      const reply = await this.unary(path, request, { timeoutMs: 5_000, isRead: true });
+      const { members } = MemberListResponse.decode(reply);
+      // One that has not started has no name yet; a learner answers next to nothing.
+      const usable = members.filter(({ name, isLearner }) => name !== "" && !isLearner);
+      this.#use(usable.flatMap(({ clientURLs }) => clientURLs));
+    } catch (error) {
+      this.#log.info("Auto sync endpoints failed.", { error });
+    }
+  }
+
+  #use(endpoints: readonly string[]): void {
+    const isSame = [...endpoints].sort().join() === [...this.#endpoints].sort().join();
+    if (endpoints.length === 0 || isSame || this.#isClosed) return;
+    const former = this.#channel;
+    this.#endpoints = endpoints;
+    this.#channel = this.#open();
+    Object.assign(this.transport, borrowed(this.#channel));
+    this.#log.info("the cluster's endpoints have changed", { endpoints });
+    void former.close(graceMs);
+  }
+}
+
+function borrowed(channel: Channel): Transport {
+  return { ...transportOver(channel), close: async () => {} };
+}
+
+const passedNames = ["token", "authorization", "hasleader", archiveMetadata.name] as const;
+
+/** What of a call's metadata goes on to the cluster. */
+export function passportOf(call: Pick<ServerCall, "metadata">): Passport {
+  let passport: Metadata | undefined;
+  for (const name of passedNames) {
+    const value = call.metadata.get(name);
+    if (value === undefined) continue;
+    passport ??= new Metadata();
+    passport.set(name, value);
+  }
+  return passport;
+}
+
+/** Calls with equal keys may share an answer. */
+export function passportKey(passport: Passport): string {
+  return passedNames.map((name) => passport?.get(name) ?? "").join("\n");
+}

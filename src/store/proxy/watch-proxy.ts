@@ -1,0 +1,127 @@
+// Watch through the proxy: keeps one session to the cluster for all client streams that have the same credentials.
+
+import { ByteBudget } from "../../base/byte-budget.ts";
+import { Status } from "../../base/status.ts";
+import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
+import type { RawStreamCall } from "../../rpc/grpc/types.ts";
+import type { Namespace } from "./namespace.ts";
+import { passportKey, passportOf, type Upstream } from "./upstream.ts";
+import { ClientStream } from "./watch-client-stream.ts";
+import { WatchSession } from "./watch-session.ts";
+
+export interface WatchProxyOptions {
+  /** Largest response to a watch that does not allow fragments. The proxy has to hold it in memory. Default 256 MiB. */
+  readonly joinedBytesMax?: number | undefined;
+}
+
+export interface WatchProxyDependencies {
+  readonly upstream: Upstream;
+  readonly namespace: Namespace | undefined;
+}
+
+interface SharedSession {
+  readonly session: WatchSession;
+  readonly streams: Set<ClientStream>;
+}
+
+export class WatchProxy {
+  readonly joinedBytesMax: number;
+  readonly joinBudget: ByteBudget;
+  readonly #dependencies: WatchProxyDependencies;
+  readonly #sessions = new Map<string, SharedSession>();
+  readonly #streams = new Set<ClientStream>();
+  /** Coalesced events of sessions that are no more. */
+  #endedEvents = 0;
+
+  constructor(options: WatchProxyOptions, dependencies: WatchProxyDependencies) {
+    this.joinedBytesMax = options.joinedBytesMax ?? 256 * 1024 * 1024;
+    this.joinBudget = new ByteBudget(2 * this.joinedBytesMax);
+    this.#dependencies = dependencies;
+  }
+
+  register(server: GrpcServer): void {
+    server.addRawStream("/etcdserverpb.Watch/Watch", (call) => this.open(call));
+  }
+
+  open(call: RawStreamCall): ClientStream {
+    const stream = new ClientStream(this, call);
+    this.#streams.add(stream);
+    return stream;
+  }
+
+  /** How many watches are fed by another client's. */
+  get coalesced(): number {
+    let count = 0;
+    for (const { session } of this.#sessions.values()) {
+      const { receivers, broadcasts } = session.counts;
+      count += receivers - broadcasts;
+    }
+    return count;
+  }
+
+  get coalescedEvents(): number {
+    let count = this.#endedEvents;
+    for (const { session } of this.#sessions.values()) count += session.coalescedEvents;
+    return count;
+  }
+
+  close(): void {
+    for (const { session } of this.#sessions.values()) session.close();
+    for (const stream of this.#streams) stream.end(Status.UNAVAILABLE, "the proxy is stopping");
+    this.#sessions.clear();
+  }
+
+  /** For client streams: the session for their call. */
+  join(stream: ClientStream): WatchSession {
+    const passport = passportOf(stream.call);
+    const key = passportKey(passport);
+    const known = this.#sessions.get(key);
+    if (known !== undefined) {
+      known.streams.add(stream);
+      return known.session;
+    }
+    const streams = new Set([stream]);
+    const session = new WatchSession({
+      ...this.#dependencies,
+      passport,
+      isDedicated: false,
+      onFailed: (code, message) => {
+        end();
+        for (const one of streams) one.end(code, message);
+      },
+      onIdle: () => end(),
+      onProgress: (header) => {
+        for (const one of streams) one.tellProgress(header);
+      },
+    });
+    const end = () => {
+      this.#sessions.delete(key);
+      this.#endedEvents += session.coalescedEvents;
+    };
+    this.#sessions.set(key, { session, streams });
+    return session;
+  }
+
+  /** Opens a session for one large response. The caller closes it. */
+  openDedicated(stream: ClientStream): WatchSession {
+    return new WatchSession({
+      ...this.#dependencies,
+      passport: passportOf(stream.call),
+      isDedicated: true,
+      onFailed: (code, message) => stream.end(code, message),
+      onIdle: () => {},
+      onProgress: () => {},
+    });
+  }
+
+  /** Called when the join budget is used up. Refused clients retry, so no timer is needed to check again. */
+  abortStalledStreams(): void {
+    const nowMs = this.#dependencies.upstream.clock.now();
+    for (const stream of this.#streams) stream.abortIfStalled(nowMs);
+  }
+
+  leave(stream: ClientStream): void {
+    this.#streams.delete(stream);
+    for (const { streams } of this.#sessions.values()) streams.delete(stream);
+  }
+}

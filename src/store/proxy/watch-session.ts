@@ -1,0 +1,369 @@
+// The one stream of watches to the cluster that all clients with the same token share. Watches of the same range are
+// one watch there as soon as they have come equally far: a new watch gets one of its own first, since
+// it must not miss what the others have been told already. The stream is opened again when it breaks, and every watch
+// goes on where it stood.
+
+import { backoffDelayMs } from "../../base/backoff.ts";
+import { Status, type StatusCode } from "../../base/status.ts";
+import type { Timer } from "../../io/clock.ts";
+import type { ClientCallHandle } from "../../rpc/grpc/types.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
+import {
+  type ResponseHeader,
+  type WatchCreateRequest,
+  WatchRequest,
+  WatchResponse,
+} from "../../wire/generated/rpc.ts";
+import type { Namespace } from "./namespace.ts";
+import type { Passport, Upstream } from "./upstream.ts";
+import { noWatchId, type WatchRange, type WatchReceiver } from "./watch-receiver.ts";
+
+export interface WatchSessionDependencies {
+  readonly upstream: Upstream;
+  readonly passport: Passport;
+  readonly namespace: Namespace | undefined;
+  /** The session feeds a single watch, and passes fragments on as they come. */
+  readonly isDedicated: boolean;
+  /** Ends the streams of all clients of this session: what failed will not get better. */
+  readonly onFailed: (code: StatusCode, message: string) => void;
+  /** Nobody watches any more. */
+  readonly onIdle: () => void;
+  readonly onProgress: (header: ResponseHeader | undefined) => void;
+}
+
+/** One watch in the cluster. */
+interface Broadcast {
+  readonly range: WatchRange;
+  readonly group: Set<Broadcast>;
+  readonly receivers: Set<WatchReceiver>;
+  /** The first revision that has not come yet; 0: the one after the present, whatever that is. */
+  next: number;
+  /** Set while the cluster has the watch. */
+  id: number | undefined;
+  /** The events of the fragments of an unfinished response. */
+  unfinished?: { readonly fragments: WatchEvent[][]; bytes: number } | undefined;
+}
+
+const path = "/etcdserverpb.Watch/Watch";
+const reconnect = { initialMs: 50, maxMs: 2_000 } as const;
+/** A broadcast with so many receivers is left alone: moving them would cost more than the watch. */
+const movedMax = 64;
+/**
+ * A shared session joins fragments up to this size. Its watches get a larger response through dedicated sessions, which
+ * read it from history again and therefore lose it to a compaction that follows at once.
+ */
+const sharedResponseBytesMax = 16 * 1024 * 1024;
+
+export class WatchSession {
+  readonly #dependencies: WatchSessionDependencies;
+  readonly #groups = new Map<string, Set<Broadcast>>();
+  readonly #byReceiver = new Map<WatchReceiver, Broadcast>();
+  readonly #live = new Map<number, Broadcast>();
+  /** Asked for and not answered yet; answers come in this order. */
+  #pending: Broadcast[] = [];
+  #stream: ClientCallHandle | undefined;
+  #reconnectTimer: Timer | undefined;
+  #failures = 0;
+  #isClosed = false;
+  #coalescedEvents = 0;
+
+  constructor(dependencies: WatchSessionDependencies) {
+    this.#dependencies = dependencies;
+  }
+
+  /** Watches of clients, and those in the cluster that feed them. */
+  get counts(): { readonly receivers: number; readonly broadcasts: number } {
+    let broadcasts = 0;
+    for (const group of this.#groups.values()) broadcasts += group.size;
+    return { receivers: this.#byReceiver.size, broadcasts };
+  }
+
+  /** How often an event that came once went to one more client. */
+  get coalescedEvents(): number {
+    return this.#coalescedEvents;
+  }
+
+  /** Whether the cluster has created the watch that feeds `receiver`, so that a progress answer covers it. */
+  feeds(receiver: WatchReceiver): boolean {
+    const broadcast = this.#byReceiver.get(receiver);
+    return broadcast !== undefined && isLive(broadcast);
+  }
+
+  add(receiver: WatchReceiver): void {
+    const { range } = receiver;
+    const key = groupKey(range);
+    const group = this.#groups.get(key) ?? new Set<Broadcast>();
+    this.#groups.set(key, group);
+    for (const broadcast of group) {
+      if (!isLive(broadcast) || receiver.next === 0 || broadcast.next > receiver.next) continue;
+      this.#attach(receiver, broadcast);
+      receiver.created(anyHeader(broadcast));
+      return;
+    }
+    const next = receiver.next;
+    const broadcast = { range, group, receivers: new Set<WatchReceiver>(), next, id: undefined };
+    group.add(broadcast);
+    this.#attach(receiver, broadcast);
+    if (this.#stream === undefined && this.#reconnectTimer === undefined) this.#open();
+    else this.#create(broadcast);
+  }
+
+  remove(receiver: WatchReceiver): void {
+    const broadcast = this.#byReceiver.get(receiver);
+    this.#byReceiver.delete(receiver);
+    if (broadcast?.receivers.delete(receiver) && broadcast.receivers.size === 0) {
+      this.#drop(broadcast);
+    }
+    this.#checkIdle();
+  }
+
+  /** The answer, when all is told, goes to `onProgress`. */
+  requestProgress(): void {
+    this.#write({ requestUnion: { $case: "progressRequest", value: {} } });
+  }
+
+  pause(): void {
+    this.#stream?.pause();
+  }
+
+  resume(): void {
+    this.#stream?.resume();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#reconnectTimer?.cancel();
+    this.#stream?.cancel();
+    this.#stream = undefined;
+  }
+
+  #attach(receiver: WatchReceiver, broadcast: Broadcast): void {
+    broadcast.receivers.add(receiver);
+    this.#byReceiver.set(receiver, broadcast);
+  }
+
+  // ---- The stream
+
+  #open(): void {
+    const { upstream, passport } = this.#dependencies;
+    const stream = upstream.stream(
+      path,
+      {
+        onHeaders() {},
+        onMessage: (message, start, end) => {
+          if (this.#stream !== stream) return;
+          this.#failures = 0;
+          this.#onResponse(WatchResponse.decode(message.subarray(start, end)), end - start);
+        },
+        onDrain() {},
+        onEnd: (code, message) => {
+          if (this.#stream === stream) this.#onStreamEnd(code, message);
+        },
+      },
+      passport,
+    );
+    this.#stream = stream;
+    for (const group of this.#groups.values()) {
+      for (const broadcast of group) this.#create(broadcast);
+    }
+  }
+
+  #onStreamEnd(code: StatusCode, message: string): void {
+    this.#stream = undefined;
+    this.#pending = [];
+    this.#live.clear();
+    for (const group of this.#groups.values()) {
+      for (const broadcast of group) broadcast.id = broadcast.unfinished = undefined;
+    }
+    for (const receiver of this.#byReceiver.keys()) receiver.interrupted();
+    if (this.#isClosed) return;
+    if (!isPassing(code, message)) {
+      this.#dependencies.onFailed(code, message);
+      return;
+    }
+    this.#failures += 1;
+    const delayMs = backoffDelayMs(reconnect, this.#failures - 1);
+    this.#reconnectTimer = this.#dependencies.upstream.clock.setTimer(delayMs, () => {
+      this.#reconnectTimer = undefined;
+      if (!this.#isClosed) this.#open();
+    });
+  }
+
+  #create(broadcast: Broadcast): void {
+    if (this.#stream === undefined) return;
+    const { namespace } = this.#dependencies;
+    const range = namespace ? namespacedRange(namespace, broadcast.range) : broadcast.range;
+    this.#pending.push(broadcast);
+    const value: Partial<WatchCreateRequest> = {
+      ...range,
+      startRevision: broadcast.next,
+      progressNotify: true,
+      fragment: true,
+      prevKv: broadcast.range.prevKv,
+    };
+    this.#write({ requestUnion: { $case: "createRequest", value } });
+  }
+
+  #write(request: Parameters<typeof WatchRequest.fromPartial>[0]): void {
+    const bytes = WatchRequest.encode(WatchRequest.fromPartial(request)).finish();
+    this.#stream?.write(bytes, 0, bytes.length);
+  }
+
+  // ---- What the cluster says
+
+  #onResponse(response: WatchResponse, bytes: number): void {
+    if (response.created) {
+      this.#onCreated(response);
+      return;
+    }
+    if (response.watchId === noWatchId) {
+      this.#dependencies.onProgress(response.header);
+      return;
+    }
+    const broadcast = this.#live.get(response.watchId);
+    if (broadcast === undefined) return;
+    if (response.canceled) this.#onCanceled(broadcast, response);
+    else if (this.#dependencies.isDedicated) this.#onEvents(broadcast, response);
+    else if (response.fragment || broadcast.unfinished)
+      this.#onFragment(broadcast, response, bytes);
+    else this.#onEvents(broadcast, response);
+  }
+
+  #onFragment(broadcast: Broadcast, response: WatchResponse, bytes: number): void {
+    broadcast.unfinished ??= { fragments: [], bytes: 0 };
+    const { unfinished } = broadcast;
+    unfinished.fragments.push(response.events);
+    unfinished.bytes += bytes;
+    if (!response.fragment) {
+      broadcast.unfinished = undefined;
+      this.#onEvents(broadcast, { ...response, events: unfinished.fragments.flat() });
+    } else if (unfinished.bytes > sharedResponseBytesMax) {
+      // The broadcast ends with its last receiver, and its remaining fragments are ignored.
+      const revision = unfinished.fragments[0]?.[0]?.kv?.modRevision ?? 0;
+      for (const receiver of broadcast.receivers) receiver.park(revision, true);
+    }
+  }
+
+  #onCreated(response: WatchResponse): void {
+    const broadcast = this.#pending.shift();
+    if (broadcast === undefined) return;
+    if (response.canceled) {
+      this.#onCanceled(broadcast, response);
+      return;
+    }
+    if (!broadcast.group.has(broadcast)) {
+      this.#cancel(response.watchId);
+      return;
+    }
+    broadcast.id = response.watchId;
+    this.#live.set(response.watchId, broadcast);
+    if (broadcast.next === 0) broadcast.next = (response.header?.revision ?? 0) + 1;
+    for (const receiver of broadcast.receivers) receiver.created(response.header);
+    this.#unite(broadcast);
+  }
+
+  #onCanceled(broadcast: Broadcast, response: WatchResponse): void {
+    if (broadcast.id !== undefined) this.#live.delete(broadcast.id);
+    // etcd does not count one that it cancelled itself as ended until it is cancelled from here as well.
+    if (broadcast.id !== undefined) this.#cancel(broadcast.id);
+    broadcast.id = undefined;
+    this.#leaveGroup(broadcast);
+    for (const receiver of broadcast.receivers) {
+      this.#byReceiver.delete(receiver);
+      receiver.canceled(response);
+    }
+    this.#checkIdle();
+  }
+
+  #onEvents(broadcast: Broadcast, { header, events, fragment }: WatchResponse): void {
+    const { namespace } = this.#dependencies;
+    if (events.length === 0) {
+      broadcast.next = Math.max(broadcast.next, (header?.revision ?? 0) + 1);
+      for (const receiver of broadcast.receivers) receiver.progress(header);
+    } else {
+      const shown = namespace ? events.map((event) => bareEvent(namespace, event)) : events;
+      // The header may be ahead of what has come: only the events say how far that is.
+      const last = events.at(-1)?.kv?.modRevision ?? 0;
+      if (!fragment) broadcast.next = Math.max(broadcast.next, last + 1);
+      this.#coalescedEvents += events.length * (broadcast.receivers.size - 1);
+      for (const receiver of broadcast.receivers) {
+        if (receiver.stream.hasRoomFor(receiver)) receiver.events(header, shown, fragment);
+        else receiver.park(events[0]?.kv?.modRevision ?? 0, false);
+      }
+    }
+    if (broadcast.group.size > 1 && isLive(broadcast)) this.#unite(broadcast);
+  }
+
+  /** Lets another watch of the range feed the receivers of this one, when it will bring all that they lack. */
+  #unite(broadcast: Broadcast): void {
+    if (broadcast.receivers.size > movedMax) return;
+    for (const other of broadcast.group) {
+      if (other === broadcast || !isLive(other) || other.next > broadcast.next) continue;
+      for (const receiver of broadcast.receivers) this.#attach(receiver, other);
+      broadcast.receivers.clear();
+      this.#drop(broadcast);
+      return;
+    }
+  }
+
+  #drop(broadcast: Broadcast): void {
+    this.#leaveGroup(broadcast);
+    if (broadcast.id === undefined) return;
+    this.#live.delete(broadcast.id);
+    this.#cancel(broadcast.id);
+    broadcast.id = undefined;
+  }
+
+  #leaveGroup(broadcast: Broadcast): void {
+    broadcast.group.delete(broadcast);
+    if (broadcast.group.size === 0) this.#groups.delete(groupKey(broadcast.range));
+  }
+
+  #cancel(watchId: number): void {
+    this.#write({ requestUnion: { $case: "cancelRequest", value: { watchId } } });
+  }
+
+  #checkIdle(): void {
+    if (this.#byReceiver.size > 0 || this.#isClosed) return;
+    this.close();
+    this.#dependencies.onIdle();
+  }
+}
+
+function isLive(broadcast: Broadcast): boolean {
+  return broadcast.id !== undefined;
+}
+
+function anyHeader({ receivers }: Broadcast): ResponseHeader | undefined {
+  for (const { header } of receivers) if (header !== undefined) return header;
+  return undefined;
+}
+
+function groupKey({ key, rangeEnd, prevKv }: WatchRange): string {
+  return `${Buffer.from(key).toString("base64")} ${Buffer.from(rangeEnd).toString("base64")} ${prevKv}`;
+}
+
+/** Whether the stream may be opened again after ending so. */
+function isPassing(code: StatusCode, message: string): boolean {
+  if (message === EtcdErrors.noLeader.message) return false;
+  return code === Status.UNAVAILABLE || code === Status.CANCELLED || code === Status.OK;
+}
+
+/** As etcd's client reads it: no key at all is every key. */
+function namespacedRange(
+  namespace: Namespace,
+  { key, rangeEnd }: WatchRange,
+): Omit<WatchRange, "prevKv"> {
+  return namespace.keys({ key, rangeEnd });
+}
+
+type WatchEvent = WatchResponse["events"][number];
+
+function bareEvent(namespace: Namespace, event: WatchEvent): WatchEvent {
+  const { kv, prevKv } = event;
+  return {
+    ...event,
+    kv: kv && namespace.bareKv(kv),
+    prevKv: prevKv && namespace.bareKv(prevKv),
+  };
+}

@@ -1,0 +1,188 @@
+// The addresses of one member: gRPC and pages for clients, pages alone on the HTTP and metrics
+// addresses, the native protocol on its own; TLS where the address says so, certificates loaded anew when their
+// files change.
+
+import type { Logger } from "../../base/log.ts";
+import { systemClock } from "../../io/clock.ts";
+import { RejectionLog } from "../../io/rejection-log.ts";
+import type { TlsRules } from "../../io/tls-door.ts";
+import { Keepalive, PingEnforcement } from "../../rpc/grpc/keepalive.ts";
+import { type Listener, type ListenOptions, listen } from "../../rpc/http2/listener.ts";
+import { etcdHeaderLimits } from "../../rpc/http2/options.ts";
+import type { Http2Session } from "../../rpc/http2/types.ts";
+import { NativeListener } from "../../rpc/native/native-listener.ts";
+import { CertificateWatch } from "../config/certificate-watch.ts";
+import type { ListenUrl } from "../config/listen-url.ts";
+import type { ServerConfig } from "../config/server-config.ts";
+import type { ServerTls } from "../config/tls.ts";
+import { bindTarget } from "./bind-target.ts";
+import { groupByAddress, type ListenGroup } from "./listen-groups.ts";
+import type { MemberServices } from "./member-services.ts";
+
+/** What we advertise where the flag leaves it open: etcd's default is no limit at all. */
+const concurrentStreamsMax = 100_000;
+
+export class ClientListeners {
+  readonly #config: ServerConfig;
+  readonly #services: MemberServices;
+  readonly #log: Logger;
+  readonly #tlsRules: TlsRules;
+  readonly #listeners: {
+    readonly listener: Pick<Listener, "setSecureContext" | "close">;
+    readonly secure: boolean;
+  }[] = [];
+  #tls: ServerTls | undefined;
+  #certificates: CertificateWatch<ServerTls> | undefined;
+
+  constructor(
+    config: ServerConfig,
+    services: MemberServices,
+    tls: ServerTls | undefined,
+    log: Logger,
+  ) {
+    this.#config = config;
+    this.#services = services;
+    this.#tls = tls;
+    this.#log = log.named("api/client-listeners");
+    const message = "rejected connection on client endpoint";
+    const rejections = new RejectionLog(this.#log, message, systemClock);
+    this.#tlsRules = {
+      onHandshake: () => this.#certificates?.check(),
+      refuses: (certificate) => this.#tls?.refuses(certificate),
+      onRejected: (rejected) => rejections.tell(rejected),
+    };
+  }
+
+  /** Listens on every address; resolves to the client URLs with their real ports. Rejects with the first failure. */
+  async open(): Promise<readonly string[]> {
+    const { listenClientUrls, listenClientHttpUrls, listenMetricsUrls } = this.#config;
+    const { grpc, pages } = this.#services;
+    const servesPages = listenClientHttpUrls.length === 0;
+    const ports = new Map<ListenUrl, number>();
+    for (const group of groupByAddress(listenClientUrls)) {
+      const { port } = await this.#listen(group, {
+        onGrpcStream: grpc.onStream,
+        httpHandler: servesPages ? pages.client : undefined,
+      });
+      for (const url of group.urls) ports.set(url, port);
+    }
+    for (const group of groupByAddress(listenClientHttpUrls)) {
+      await this.#listen(group, { httpHandler: pages.client });
+    }
+    for (const group of groupByAddress(listenMetricsUrls)) {
+      await this.#listen(group, { httpHandler: pages.metrics });
+    }
+    this.#watchCertificates();
+    return listenClientUrls.map((url) => realUrl(url, ports.get(url) ?? 0));
+  }
+
+  /** The same for the native protocol. Where nobody asked for it, an address that is in use is left out. */
+  async openNative(): Promise<readonly string[]> {
+    const { listenNativeUrls, listensForNativeOnPurpose } = this.#config;
+    const open: string[] = [];
+    for (const group of groupByAddress(listenNativeUrls)) {
+      try {
+        const { port } = await this.#listenNative(group);
+        open.push(...group.urls.map((url) => realUrl(url, port)));
+      } catch (error) {
+        const isInUse = (error as NodeJS.ErrnoException).code === "EADDRINUSE";
+        if (listensForNativeOnPurpose || !isInUse) throw error;
+        const urls = group.urls.map((one) => one.url).join(", ");
+        this.#log.warn(`${urls} is in use: no native protocol there; see --listen-native-urls`);
+      }
+    }
+    return open;
+  }
+
+  /** Accepts no more and lets what is under way finish; streams without an end are ended. */
+  async close(graceMs: number): Promise<void> {
+    this.#certificates?.close();
+    this.#services.endStreams();
+    await Promise.all(this.#listeners.map(({ listener }) => listener.close(graceMs)));
+    await this.#services.endTracing();
+  }
+
+  #tlsOf({ secure, plain }: ListenGroup) {
+    return {
+      tls: secure ? this.#tls?.options : undefined,
+      alsoPlain: plain,
+      tlsRules: this.#tlsRules,
+    };
+  }
+
+  async #listenNative(group: ListenGroup): Promise<NativeListener> {
+    const { native } = this.#services;
+    const listener = await bindTarget(group.target, this.#config, (address) =>
+      NativeListener.open({ ...address, ...this.#tlsOf(group), ...native }),
+    );
+    this.#listeners.push({ listener, secure: group.secure });
+    return listener;
+  }
+
+  async #listen(
+    group: ListenGroup,
+    handlers: Pick<ListenOptions, "onGrpcStream" | "httpHandler">,
+  ): Promise<Listener> {
+    const { maxConcurrentStreams } = this.#config;
+    const options: ListenOptions = {
+      ...this.#tlsOf(group),
+      ...handlers,
+      httpBodyBytesMax: httpBodyBytesMax(this.#config.maxRequestBytes),
+      http2Options: {
+        ...etcdHeaderLimits,
+        maxConcurrentStreams: Math.min(maxConcurrentStreams, concurrentStreamsMax),
+      },
+      onSession: (session) => this.#admit(session),
+      sessionEvents: { onPing: (session) => this.#onPing(session) },
+    };
+    const listener = await bindTarget(group.target, this.#config, (address) =>
+      listen({ ...address, ...options }),
+    );
+    this.#listeners.push({ listener, secure: group.secure });
+    return listener;
+  }
+
+  #admit(session: Http2Session): boolean {
+    const { keepaliveMinTimeMs, keepaliveIntervalMs, keepaliveTimeoutMs } = this.#config;
+    session.context = new PingEnforcement({
+      minTimeMs: keepaliveMinTimeMs,
+      permitWithoutStream: false,
+    });
+    if (keepaliveIntervalMs > 0) {
+      new Keepalive(
+        session,
+        { timeMs: keepaliveIntervalMs, timeoutMs: keepaliveTimeoutMs, permitWithoutStream: true },
+        systemClock,
+      );
+    }
+    return true;
+  }
+
+  #onPing(session: Http2Session): void {
+    (session.context as PingEnforcement).onPing(session, systemClock.now());
+  }
+
+  /** New connections get the new certificates; files that can not be used leave the old ones in place. */
+  #watchCertificates(): void {
+    const tls = this.#tls;
+    if (tls === undefined) return;
+    const apply = (fresh: ServerTls): void => {
+      for (const { listener, secure } of this.#listeners) {
+        if (secure) listener.setSecureContext(fresh.options);
+      }
+      this.#tls = fresh;
+    };
+    const log = this.#log;
+    this.#certificates = new CertificateWatch(tls, () => tls.reload(), apply, systemClock, log);
+  }
+}
+
+/** A request and what it may be too long by, in base64, and some JSON around it. */
+function httpBodyBytesMax(requestBytesMax: number): number {
+  return Math.max(4 << 20, Math.ceil(((requestBytesMax + (512 << 10)) * 4) / 3) + (64 << 10));
+}
+
+function realUrl(url: ListenUrl, port: number): string {
+  if (url.target.kind === "unix" || url.target.port !== 0) return url.url;
+  return url.url.replace(/:0$/, `:${port}`);
+}

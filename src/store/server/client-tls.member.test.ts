@@ -1,0 +1,371 @@
+// A member's client addresses with TLS, over real sockets: who gets in, by what, and what changes while it runs.
+
+import { writeFileSync } from "node:fs";
+import { copyFile, mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
+import http from "node:http";
+import https from "node:https";
+import { connect as connectPlain } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import tls from "node:tls";
+import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { createLogger } from "../../base/log.ts";
+import type { FlagName } from "../config/flag-table.ts";
+import { buildServerConfig } from "../config/server-config.ts";
+import { TestAuthority, type TestPair } from "../config/testing/authority.ts";
+import { type RunningServer, startServer } from "./start-server.ts";
+
+let folder: string;
+let authority: TestAuthority;
+let stranger: TestAuthority;
+let serverPair: TestPair;
+let client: TestPair;
+let other: TestPair;
+const servers: RunningServer[] = [];
+const lines: string[] = [];
+
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), "portal-client-tls-"));
+  [authority, stranger] = await Promise.all([
+    TestAuthority.create("authority"),
+    TestAuthority.create("stranger"),
+  ]);
+  serverPair = await authority.issue("server");
+  client = await authority.issue("client", ["client.host"]);
+  other = await authority.issue("other", ["other.host"]);
+});
+
+afterEach(async () => {
+  lines.length = 0;
+  await Promise.all(servers.splice(0).map((server) => server.close()));
+});
+
+afterAll(() => rm(folder, { recursive: true }));
+
+const path = (name: string): string => join(folder, name);
+
+type Flags = Partial<Record<FlagName, string>>;
+
+/** A member on a free port, with the test's certificates; CA, CRL and names as the flags say. */
+async function start(flags: Flags): Promise<RunningServer> {
+  await writeFile(path("cert.pem"), serverPair.cert);
+  await writeFile(path("key.pem"), serverPair.key);
+  await writeFile(path("ca.pem"), authority.cert);
+  const usual: Flags = {
+    "data-dir": path("data"),
+    "listen-client-urls": "https://127.0.0.1:0",
+    "cert-file": path("cert.pem"),
+    "key-file": path("key.pem"),
+  };
+  const texts = new Map(Object.entries({ ...usual, ...flags }) as [FlagName, string][]);
+  const write = (line: string): void => void lines.push(line);
+  const log = createLogger({ level: "info", format: "json", write, now: () => 0 });
+  const { config } = buildServerConfig("portal", texts);
+  const server = await startServer(config, log, { memory: true });
+  servers.push(server);
+  return server;
+}
+
+const mutual: Flags = {
+  get "trusted-ca-file"() {
+    return path("ca.pem");
+  },
+  "client-cert-auth": "true",
+};
+
+type How = tls.ConnectionOptions & { readonly expectsHello?: boolean };
+
+/** "h2", "http/1.1" or "" as ALPN chose when the server goes on to talk, else why not. */
+function shake(url: string, pair: Partial<TestPair>, how: How = {}): Promise<string> {
+  const { protocol, hostname, port } = new URL(url);
+  const place =
+    protocol === "unixs:" ? { path: url.slice(8) } : { host: hostname, port: Number(port) };
+  const { cert, key } = pair;
+  return new Promise((resolve) => {
+    const socket = tls.connect({
+      ...place,
+      ca: authority.cert,
+      ...(cert ? { cert, key } : {}),
+      ALPNProtocols: ["h2"],
+      checkServerIdentity: () => undefined,
+      ...how,
+    });
+    const end = (text: string): void => {
+      socket.destroy();
+      resolve(text);
+    };
+    // The preface of HTTP/2 or a request: only who is let in gets an answer.
+    socket.on("secureConnect", () => {
+      if (socket.alpnProtocol === "h2") {
+        socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0");
+      } else {
+        socket.write("GET /livez HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+      }
+    });
+    socket.on("data", () => end(socket.alpnProtocol || "none"));
+    socket.on("error", (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
+    socket.on("close", () => end("closed"));
+  });
+}
+
+function rejections(): string[] {
+  return lines
+    .map((line) => JSON.parse(line) as { msg: string; error: string })
+    .filter(({ msg }) => msg === "rejected connection on client endpoint")
+    .map(({ error }) => error);
+}
+
+test("HTTP/2 by ALPN, and HTTP/1.1 with and without it, on one port", async () => {
+  const [url = ""] = (await start({})).clientUrls;
+  expect(await shake(url, {})).toBe("h2");
+  expect(await shake(url, {}, { ALPNProtocols: ["h2", "http/1.1"] })).toBe("h2");
+  expect(await shake(url, {}, { ALPNProtocols: ["http/1.1"] })).toBe("http/1.1");
+  expect(await shake(url, {}, { ALPNProtocols: [] })).toBe("none");
+});
+
+test("with a CA only certificates of it get in, and the log says who did not", async () => {
+  const [url = ""] = (await start(mutual)).clientUrls;
+  expect(await shake(url, client)).toBe("h2");
+  expect(await shake(url, {})).not.toBe("h2");
+  expect(await shake(url, await stranger.issue("client"))).not.toBe("h2");
+  await expect
+    .poll(rejections)
+    .toEqual([
+      expect.stringMatching(/^tls: peer did not return a certificate/),
+      expect.stringMatching(/^tls: failed to verify certificate/),
+    ]);
+});
+
+test("allowed host names and common names", async () => {
+  const names = { "client-cert-allowed-hostname": "a.host,client.host" };
+  const [byHost = ""] = (await start({ ...mutual, ...names })).clientUrls;
+  expect(await shake(byHost, client)).toBe("h2");
+  expect(await shake(byHost, other)).not.toBe("h2");
+  const [byName = ""] = (await start({ ...mutual, "client-cert-allowed-cn": "other" })).clientUrls;
+  expect(await shake(byName, other)).toBe("h2");
+  for (const ALPNProtocols of [["h2"], ["http/1.1"], []]) {
+    expect(await shake(byName, client, { ALPNProtocols })).not.toBe(ALPNProtocols[0] ?? "none");
+  }
+  expect(rejections()).toEqual(Array(4).fill("client certificate authentication failed"));
+});
+
+test("revoked certificates are refused, over HTTP/2 and HTTP/1.1, from the moment the list is there", async () => {
+  await writeFile(path("crl"), await authority.revoke(other.serial));
+  const [url = ""] = (await start({ ...mutual, "client-crl-file": path("crl") })).clientUrls;
+  expect(await shake(url, client)).toBe("h2");
+  expect(await shake(url, other)).not.toBe("h2");
+  expect(await shake(url, other, { ALPNProtocols: ["http/1.1"] })).not.toBe("http/1.1");
+  expect(rejections()[0]).toBe(
+    `transport: certificate serial ${other.serial.replace(/^0+/, "")} revoked`,
+  );
+  await writeFile(path("crl"), await authority.revoke(client.serial));
+  expect(await shake(url, client)).not.toBe("h2");
+  expect(await shake(url, other)).toBe("h2");
+});
+
+test("a session is not taken up again: that would skip the look at the list", async () => {
+  await writeFile(path("crl"), await authority.revoke());
+  const [url = ""] = (await start({ ...mutual, "client-crl-file": path("crl") })).clientUrls;
+  const { hostname: host, port } = new URL(url);
+  for (const maxVersion of ["TLSv1.2", "TLSv1.3"] as const) {
+    const { cert, key } = client;
+    const options = { host, port: Number(port), ca: authority.cert, cert, key, maxVersion };
+    let session: Buffer | undefined;
+    const once = (): Promise<boolean> =>
+      new Promise((resolve, reject) => {
+        const socket = tls.connect({ ...options, ...(session && { session }) });
+        socket.on("session", (one) => {
+          session = one;
+        });
+        socket.on("error", reject);
+        let isReused = false;
+        socket.on("secureConnect", () => {
+          isReused = socket.isSessionReused();
+          socket.end("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n");
+        });
+        socket.on("close", () => resolve(isReused));
+        socket.resume();
+      });
+    await once();
+    expect(await once(), maxVersion).toBe(false);
+  }
+});
+
+test("new certificates, CAs and keys are used without a restart; half a file changes nothing", async () => {
+  const [url = ""] = (await start(mutual)).clientUrls;
+  const renewed = await stranger.issue("renewed");
+  const guest = await stranger.issue("guest");
+  const servedBy = async (pair: TestPair) =>
+    (await shake(url, client, { ca: pairCa(pair) })) === "h2";
+  const pairCa = (pair: TestPair): string => (pair === renewed ? stranger : authority).cert;
+  expect(await shake(url, guest)).not.toBe("h2");
+  const held = await keepOpen(url);
+
+  // A bundle, written in two steps: cut in the middle of the second CA, then whole.
+  const bundle = authority.cert + stranger.cert;
+  // In one go, or the member may also see it empty and say that too.
+  writeFileSync(path("ca.pem"), bundle.slice(0, -60));
+  expect(await shake(url, guest)).not.toBe("h2");
+  expect(await shake(url, client)).toBe("h2");
+  expect(await shake(url, client)).toBe("h2");
+  expect(lines.filter((line) => line.includes("kept the old certificates"))).toHaveLength(1);
+  await writeFile(path("ca.pem"), bundle);
+  expect(await shake(url, guest)).toBe("h2");
+
+  // The certificate first: it does not belong to the old key.
+  await writeFile(path("cert.pem"), renewed.cert);
+  expect(await servedBy(serverPair)).toBe(true);
+  await writeFile(path("next.pem"), renewed.key);
+  await rename(path("next.pem"), path("key.pem"));
+  expect(await servedBy(renewed)).toBe(true);
+  expect(await servedBy(serverPair)).toBe(false);
+
+  // A CA that is taken away.
+  await writeFile(path("ca.pem"), authority.cert);
+  expect(await shake(url, guest, { ca: stranger.cert })).not.toBe("h2");
+  expect(await shake(url, client, { ca: stranger.cert })).toBe("h2");
+  expect(await held()).toContain("200 OK");
+});
+
+/** A connection that stays; the function asks over it. */
+async function keepOpen(url: string): Promise<() => Promise<string>> {
+  const { hostname: host, port } = new URL(url);
+  const { cert, key } = client;
+  const socket = tls.connect({ host, port: Number(port), ca: authority.cert, cert, key });
+  await new Promise((resolve) => socket.once("secureConnect", resolve));
+  const ask = (): Promise<string> =>
+    new Promise((resolve, reject) => {
+      socket.once("data", (chunk) => resolve(String(chunk)));
+      socket.once("error", reject);
+      socket.write("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n");
+    });
+  await ask();
+  return async () => {
+    const answer = await ask();
+    socket.destroy();
+    return answer;
+  };
+}
+
+test("versions and cipher suites", async () => {
+  const suites = { "cipher-suites": "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384" };
+  const [narrow = ""] = (await start(suites)).clientUrls;
+  const with12 = (ciphers: string): How => ({ maxVersion: "TLSv1.2", ciphers });
+  expect(await shake(narrow, {}, with12("ECDHE-ECDSA-AES256-GCM-SHA384"))).toBe("h2");
+  expect(await shake(narrow, {}, with12("ECDHE-ECDSA-AES128-GCM-SHA256"))).not.toBe("h2");
+  expect(await shake(narrow, {}, { minVersion: "TLSv1.3" })).toBe("h2");
+  const [only13 = ""] = (await start({ "tls-min-version": "TLS1.3" })).clientUrls;
+  expect(await shake(only13, {}, { maxVersion: "TLSv1.2" })).not.toBe("h2");
+  expect(await shake(only13, {})).toBe("h2");
+  const [only12 = ""] = (await start({ "tls-max-version": "TLS1.2" })).clientUrls;
+  expect(await shake(only12, {}, { minVersion: "TLSv1.3" })).not.toBe("h2");
+  expect(await shake(only12, {})).toBe("h2");
+  const [usual = ""] = (await start({})).clientUrls;
+  expect(await shake(usual, {}, { minVersion: "TLSv1.1", maxVersion: "TLSv1.1" })).not.toBe("h2");
+});
+
+test("http and https on one address, and on several with sockets of both kinds", async () => {
+  const port = await freePort();
+  const unix = path("plain.sock");
+  const unixs = path("secure.sock");
+  const urls = [
+    `http://127.0.0.1:${port}`,
+    `https://127.0.0.1:${port}`,
+    `unix://${unix}`,
+    `unixs://${unixs}`,
+    "http://127.0.0.1:0",
+  ];
+  const server = await start({ ...mutual, "listen-client-urls": urls.join(",") });
+  const told = server.clientUrls;
+  expect(told.slice(0, -1).every((url) => !url.endsWith(":0"))).toBe(true);
+  expect(await shake(`https://127.0.0.1:${port}`, client)).toBe("h2");
+  expect(await shake(`https://127.0.0.1:${port}`, {})).not.toBe("h2");
+  expect(await get({ port })).toContain("ok");
+  expect(await get({ socketPath: unix })).toContain("ok");
+  expect(await shake(`unixs://${unixs}`, client)).toBe("h2");
+  const alone = told.find((url) => url.startsWith("http:") && !url.endsWith(`:${port}`)) ?? "";
+  expect(await get({ port: new URL(alone).port })).toContain("ok");
+  expect(await shake(alone.replace("http:", "https:"), client)).not.toBe("h2");
+});
+
+test("who says nothing on an address of both kinds does not keep it from closing", async () => {
+  const port = await freePort();
+  const urls = `http://127.0.0.1:${port},https://127.0.0.1:${port}`;
+  await start({ "listen-client-urls": urls });
+  const silent = connectPlain(port, "127.0.0.1");
+  silent.on("error", () => undefined);
+  const gone = new Promise((resolve) => silent.once("close", resolve));
+  await new Promise((resolve) => silent.once("connect", resolve));
+  await new Promise((resolve) => setTimeout(resolve, 20));
+  await servers.splice(0)[0]?.close();
+  await gone;
+});
+
+test("a client that goes in the middle of the handshake is told of and leaves nothing behind", async () => {
+  const port = await freePort();
+  for (const urls of [
+    `https://127.0.0.1:${port}`,
+    `http://127.0.0.1:${port},https://127.0.0.1:${port}`,
+  ]) {
+    await start({ "listen-client-urls": urls });
+    await shake(`https://127.0.0.1:${port}`, {}, { ca: stranger.cert });
+    await expect.poll(() => rejections().at(-1)).toMatch(/^EOF: the other end may not accept/);
+    expect(lines.join()).toContain('"remote-addr":"127.0.0.1:');
+    await servers.splice(0)[0]?.close();
+    lines.length = 0;
+  }
+});
+
+test("pages apart from gRPC, both over TLS, with the same rules", async () => {
+  await writeFile(path("crl2"), await authority.revoke(other.serial));
+  const port = await freePort();
+  const pages = `https://127.0.0.1:${port}`;
+  const flags = { "listen-client-http-urls": pages, "client-crl-file": path("crl2") };
+  const [grpc = ""] = (await start({ ...mutual, ...flags })).clientUrls;
+  for (const url of [grpc, pages]) {
+    expect(await shake(url, client), url).toBe("h2");
+    expect(await shake(url, other), url).not.toBe("h2");
+  }
+  const { cert, key } = client;
+  const secure = { ca: authority.cert, cert, key };
+  expect(await get({ port, ...secure })).toContain("ok");
+  expect(await get({ port: new URL(grpc).port, ...secure })).toContain("404");
+});
+
+test("a self-made certificate stays the same, and one of two files is not enough", async () => {
+  const flags = { "auto-tls": "true", "cert-file": "", "key-file": "" };
+  const file = path("data/fixtures/client/cert.pem");
+  await start(flags);
+  const first = await readFile(file, "utf8");
+  const [url = ""] = (await start(flags)).clientUrls;
+  expect(await readFile(file, "utf8")).toBe(first);
+  expect(await shake(url, {}, { ca: first })).toBe("h2");
+  await copyFile(file, path("lost"));
+  await rm(path("data/fixtures/client/key.pem"));
+  await start(flags);
+  expect(await readFile(file, "utf8")).not.toBe(first);
+});
+
+/** Status and body of /livez. */
+function get(options: https.RequestOptions): Promise<string> {
+  const ask = options.ca === undefined ? http.get : https.get;
+  const where = { host: "127.0.0.1", path: "/livez", agent: false, ...options } as const;
+  return new Promise((resolve, reject) => {
+    const request = ask(where, (response) => {
+      let text = `${response.statusCode} `;
+      response.on("data", (chunk) => {
+        text += chunk;
+      });
+      response.on("end", () => resolve(text));
+    });
+    request.on("error", reject);
+  });
+}
+
+async function freePort(): Promise<number> {
+  const server = http.createServer();
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const { port } = server.address() as { port: number };
+  await new Promise((resolve) => server.close(resolve));
+  return port;
+}

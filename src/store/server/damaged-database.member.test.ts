@@ -1,0 +1,61 @@
+// Whoever comes upon a damaged block: the member ends and names the place, nobody is told anything wrong, and no
+// exception reaches the program that embeds it.
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { allKeys, type Client } from "../../client/index.ts";
+import { Portal } from "../../portal.ts";
+import { NativeClient } from "../../rpc/native/native-client.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "portal-damaged-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+let damaged = "";
+
+beforeAll(async () => {
+  const dataDir = join(folder, "data");
+  const portal = await Portal.start({ dataDir });
+  // So much lies before it that a range comes upon it in a later page.
+  for (const key of "abc") await portal.client.put(key, key.repeat(700_000));
+  await portal.client.put("z", "precious".repeat(1000));
+  await portal.close();
+  const tables = join(dataDir, "member/tables/1");
+  for (const name of readdirSync(tables)) {
+    const bytes = readFileSync(join(tables, name));
+    const at = bytes.indexOf("precious");
+    if (at < 0) continue;
+    writeFileSync(join(tables, name), bytes.fill("P", at, at + 1));
+    damaged = name;
+  }
+});
+
+async function drain(items: AsyncIterable<unknown>): Promise<never> {
+  for await (const _ of items);
+  throw new Error("it has ended");
+}
+
+const readers: Record<string, (client: Client, portal: Portal) => Promise<unknown>> = {
+  "a get": (client) => client.get("z"),
+  "a serializable get": (client) => client.get("z", { serializable: true }),
+  "a long range": (client) => client.getAll(allKeys),
+  "a streamed range": (client) => drain(client.kv.stream(allKeys)),
+  "a put that wants the value before": (client) => client.put("z", "new", { prevKv: true }),
+  "a watch that catches up": (client) => drain(client.watch("z", { startRevision: 1 })),
+  "a compaction": (client) => client.kv.compact(5, { physical: true }),
+  "a hash": (client) => client.maintenance.hashKv(),
+  "a backup": (client) => drain(client.maintenance.snapshot()),
+  "a native get": async (_, { nativeEndpoints: [address = ""] }) => {
+    const native = await NativeClient.connect({ address });
+    return native.get("z").finally(() => native.close());
+  },
+};
+
+test.each(Object.entries(readers))("found by %s", async (name, read) => {
+  const dataDir = join(folder, name);
+  cpSync(join(folder, "data"), dataDir, { recursive: true });
+  const portal = await Portal.start({ dataDir, flags: { "listen-native-urls": "127.0.0.1:0" } });
+  const outcome = read(portal.client, portal).catch(() => "refused");
+  await expect(portal.failure).rejects.toThrow(`tables/1/${damaged} is damaged at byte`);
+  await portal.close();
+  expect(await outcome).toBe("refused");
+});

@@ -1,0 +1,75 @@
+// Who a member's callers are: the kind of token that the settings name, passwords, and the guard before the services.
+
+import type { Logger } from "../../base/log.ts";
+import type { Clock } from "../../io/clock.ts";
+import { AuthGuard } from "../api/auth/auth-guard.ts";
+import { AuthService } from "../api/auth/auth-service.ts";
+import { Callers } from "../api/auth/caller.ts";
+import { JwtSigner } from "../api/auth/jwt.ts";
+import { JwtKind } from "../api/auth/jwt-kind.ts";
+import { noTokenKind } from "../api/auth/no-token-kind.ts";
+import { PasswordWorkers } from "../api/auth/password-workers.ts";
+import { RareLog } from "../api/auth/rare-log.ts";
+import { SimpleTokenKind } from "../api/auth/simple-token-kind.ts";
+import type { TokenKind } from "../api/auth/token-kind.ts";
+import { type JwtKeys, readJwtKeys } from "../config/auth-token.ts";
+import type { ServerConfig } from "../config/server-config.ts";
+import type { MemberReplica } from "../member/replica.ts";
+
+const logLinesPerSecond = 10;
+
+export interface MemberAuth {
+  readonly callers: Callers;
+  readonly guard: AuthGuard;
+  readonly service: AuthService;
+  close(): void;
+}
+
+/** The keys of JSON web tokens, where the settings ask for such. Throws a ConfigError; to be done before anything is opened. */
+export function readTokenKeys({ auth }: ServerConfig): JwtKeys | undefined {
+  return auth.token.kind === "jwt" ? readJwtKeys(auth.token.options) : undefined;
+}
+
+export function memberAuth(
+  replica: MemberReplica,
+  config: ServerConfig,
+  keys: JwtKeys | undefined,
+  logger: Logger,
+  clock: Clock,
+): MemberAuth {
+  const log = new RareLog(logger.named("api/auth"), clock, logLinesPerSecond);
+  const tokens = tokenKind(replica, config, keys, clock);
+  const callers = new Callers({
+    auth: replica.auth,
+    tokens,
+    byCertificate: config.tls.clientCertAuth,
+    onInvalidToken: (fingerprint) =>
+      log.warn("invalid auth token", { "token-fingerprint": fingerprint }),
+  });
+  const passwords = new PasswordWorkers();
+  const { bcryptCost } = config.auth;
+  const parts = { replica, callers, passwords, tokens, log };
+  return {
+    callers,
+    guard: new AuthGuard(callers),
+    service: new AuthService({ bcryptCost }, parts),
+    close: () => {
+      tokens.close();
+      void passwords.close();
+    },
+  };
+}
+
+function tokenKind(
+  replica: MemberReplica,
+  { auth, electionTimeoutMs }: ServerConfig,
+  keys: JwtKeys | undefined,
+  clock: Clock,
+): TokenKind {
+  const parts = { auth: replica.auth, clock };
+  if (keys !== undefined) return new JwtKind({ ...parts, signer: new JwtSigner(keys) });
+  if (auth.token.kind !== "simple") return noTokenKind;
+  const appliedIndex = () => replica.status().appliedIndex;
+  const options = { ttlMs: auth.tokenTtlMs, waitMs: 5000 + 2 * electionTimeoutMs };
+  return new SimpleTokenKind(options, { ...parts, appliedIndex });
+}

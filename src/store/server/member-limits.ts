@@ -1,0 +1,46 @@
+// A member's limits against overload, as its settings and its limits file say.
+
+import type { Logger } from "../../base/log.ts";
+import { systemClock } from "../../io/clock.ts";
+import type { CallerSource } from "../api/auth/caller.ts";
+import { InFlight } from "../api/limits/in-flight.ts";
+import { LimitsGuard } from "../api/limits/limits-guard.ts";
+import { LongRanges } from "../api/limits/long-ranges.ts";
+import { CertificateWatch } from "../config/certificate-watch.ts";
+import type { LimitSettings } from "../config/limit-settings.ts";
+import type { LimitsFile } from "../config/limits-file.ts";
+import type { MemberReplica } from "../member/replica.ts";
+
+export interface MemberLimits {
+  readonly inFlight: InFlight;
+  readonly longRanges: LongRanges;
+}
+
+export function memberLimits(settings: LimitSettings): MemberLimits {
+  const longRanges = new LongRanges({
+    perClientMax: settings.clientRanges,
+    totalMax: settings.ranges,
+    heldBytesMax: settings.rangeBytes,
+  });
+  return { inFlight: new InFlight(settings), longRanges };
+}
+
+/** What a limits file asks for, also after it has changed; `close` looks at it no more. */
+export function fileLimits(
+  file: LimitsFile,
+  replica: MemberReplica,
+  callers: CallerSource,
+  log: Logger,
+): { readonly guard: LimitsGuard; close(): void } {
+  const parts = { callers, store: () => replica.store, now: () => systemClock.now() };
+  const guard = new LimitsGuard(file.rules, parts);
+  const watch = new CertificateWatch(
+    file,
+    () => file.reload(),
+    (fresh) => guard.setRules(fresh.rules),
+    systemClock,
+    log.named("api/limits"),
+    "limits",
+  );
+  return { guard, close: () => watch.close() };
+}

@@ -1,0 +1,70 @@
+// The pages of a member beside gRPC: health, metrics, versions, the JSON gateway, and what is for administrators.
+
+import type { Logger } from "../../base/log.ts";
+import { readProcessFacts } from "../../io/process-facts.ts";
+import { takeHeapSnapshot, takeProcessorProfile } from "../../io/process-profiles.ts";
+import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
+import { adminPages } from "../api/auth/admin-page.ts";
+import type { Callers } from "../api/auth/caller.ts";
+import { debugVarsPage, debugVarsPath } from "../api/debug-vars.ts";
+import { Gateway } from "../api/gateway/gateway.ts";
+import { healthSourceOf } from "../api/health-source.ts";
+import { HttpPages, type Versions } from "../api/http.ts";
+import { logLevelPage, logLevelPath } from "../api/log-level-page.ts";
+import type { MetricRegistry } from "../api/metrics.ts";
+import type { MetricsHistory } from "../api/metrics-history.ts";
+import { profilePages } from "../api/profile-pages.ts";
+import type { ServerConfig } from "../config/server-config.ts";
+import type { MemberReplica } from "../member/replica.ts";
+
+export interface PagesParts {
+  readonly replica: MemberReplica;
+  readonly config: ServerConfig;
+  readonly log: Logger;
+  readonly registry: MetricRegistry;
+  readonly history: MetricsHistory;
+  readonly grpc: GrpcServer;
+  readonly callers: Callers;
+  readonly versions: () => Versions;
+}
+
+export function memberPages(parts: PagesParts): HttpPages {
+  const { replica, config, log, registry, grpc, callers, versions } = parts;
+  const raft = () => raftFacts(replica);
+  const profiles = config.enablePprof
+    ? adminPages(callers, profilePages({ processor: takeProcessorProfile, heap: takeHeapSnapshot }))
+    : [];
+  return new HttpPages({
+    health: healthSourceOf(replica, config.electionTimeoutMs * 2 + 5000),
+    registry,
+    versions,
+    gateway: config.enableGrpcGateway ? new Gateway(grpc) : undefined,
+    refusesCommonNames: () => config.tls.clientCertAuth && replica.auth.enabled,
+    morePages: new Map([
+      [logLevelPath, logLevelPage(log, callers)],
+      [debugVarsPath, debugVarsPage({ commandLine: process.argv, facts: readProcessFacts, raft })],
+      ["/metrics/history", parts.history.page],
+      ...profiles,
+    ]),
+    log,
+    corsOrigins: config.corsOrigins,
+    hostWhitelist: config.hostWhitelist,
+  });
+}
+
+export function versionsOf(replica: MemberReplica): Versions {
+  const { version, storageVersion } = replica.status();
+  const cluster = replica.clusterVersion === "" ? "not_decided" : replica.clusterVersion;
+  return { server: version, cluster, storage: storageVersion };
+}
+
+function raftFacts(replica: MemberReplica) {
+  const { leader, raftIndex, raftTerm, appliedIndex } = replica.status();
+  return {
+    id: replica.memberId,
+    term: raftTerm,
+    leader,
+    committed: raftIndex,
+    applied: appliedIndex,
+  };
+}

@@ -1,0 +1,135 @@
+// Everything that one member answers: the gRPC services, and the pages beside them.
+
+import type { Logger } from "../../base/log.ts";
+import type { Clock } from "../../io/clock.ts";
+import { HealthService } from "../../rpc/grpc/server/health.ts";
+import { GrpcServer } from "../../rpc/grpc/server/server.ts";
+import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
+import type { NativeListenOptions } from "../../rpc/native/native-listener.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
+import { ElectionDefinition } from "../../wire/generated/election.ts";
+import { LockDefinition } from "../../wire/generated/lock.ts";
+import {
+  AuthDefinition,
+  ClusterDefinition,
+  MaintenanceDefinition,
+} from "../../wire/generated/rpc.ts";
+import type { Callers } from "../api/auth/caller.ts";
+import { CallTimes } from "../api/call-times.ts";
+import { ClusterService } from "../api/cluster.ts";
+import { ClusterGuard } from "../api/cluster-guard.ts";
+import { ElectionService } from "../api/election.ts";
+import type { HttpPages, Versions } from "../api/http.ts";
+import { KvService } from "../api/kv.ts";
+import { LeaseService } from "../api/lease.ts";
+import { LockService } from "../api/lock.ts";
+import { MaintenanceService } from "../api/maintenance.ts";
+import type { MetricRegistry } from "../api/metrics.ts";
+import { MetricsHistory } from "../api/metrics-history.ts";
+import { slowCallLog } from "../api/slow-call-log.ts";
+import { WatchService } from "../api/watch.ts";
+import type { JwtKeys } from "../config/auth-token.ts";
+import type { LimitsFile } from "../config/limits-file.ts";
+import type { ServerConfig } from "../config/server-config.ts";
+import type { MemberReplica } from "../member/replica.ts";
+import { memberAuth } from "./member-auth.ts";
+import { fileLimits, memberLimits } from "./member-limits.ts";
+import { memberPages, versionsOf } from "./member-pages.ts";
+import { memberRegistry } from "./member-registry.ts";
+import { memberTracing } from "./member-tracing.ts";
+import { NativeKv } from "./native/native-kv.ts";
+import { MemberSession } from "./native/native-session.ts";
+
+/** etcd lets a message be this much larger than a request, before the request itself is measured. */
+const messageOverheadBytes = 512 * 1024;
+
+export interface MemberServices {
+  readonly grpc: GrpcServer;
+  readonly pages: HttpPages;
+  readonly versions: () => Versions;
+  readonly registry: MetricRegistry;
+  readonly callers: Callers;
+  /** What its native port needs. */
+  readonly native: Pick<NativeListenOptions, "payloadBytesMax" | "open">;
+  /** Ends what would keep a drain from ending: streams without an end of their own. */
+  endStreams(): void;
+  /** Sends the traces that wait. When no call is under way any more. */
+  endTracing(): Promise<void>;
+}
+
+export function memberServices(
+  replica: MemberReplica,
+  config: ServerConfig,
+  log: Logger,
+  clock: Clock,
+  tokenKeys: JwtKeys | undefined,
+  interceptors: readonly ServerInterceptor[] = [],
+  limitsFile?: LimitsFile,
+): MemberServices {
+  const { electionTimeoutMs } = config;
+  const guard = new ClusterGuard({ clock, electionTimeoutMs, replica: () => replica });
+  const auth = memberAuth(replica, config, tokenKeys, log, clock);
+  const { callers } = auth;
+  const times = new CallTimes(config.extensiveMetrics);
+  const limits = memberLimits(config.limits);
+  const rules = limitsFile && fileLimits(limitsFile, replica, callers, log);
+  const tracing = memberTracing(config.tracing, log);
+  const causeOfFailure = (text: string) =>
+    text === EtcdErrors.noSpace.message ? replica.fullDisk : undefined;
+  const grpc = new GrpcServer({
+    sharesContext: true,
+    admission: limits.inFlight,
+    interceptors: [
+      ...(tracing === undefined ? [] : [tracing.tracer]),
+      ...[...interceptors, guard, auth.guard],
+      ...(rules === undefined ? [] : [rules.guard]),
+    ],
+    maxReceiveMessageBytes: config.maxRequestBytes + messageOverheadBytes,
+    slowCalls: slowCallLog(config.upkeep.warnUnaryMs, log, () => clock.wallNow(), times.observe),
+    causeOfFailure,
+    onHandlerError: (error, method) =>
+      log.named("api/services").error("a handler failed", { method: method.path, error }),
+  });
+  const watch = new WatchService(
+    { progressIntervalMs: config.watchProgressNotifyIntervalMs },
+    { replica, clock, callers },
+  );
+  const { maxTxnOps, maxRequestBytes } = config;
+  const kvOptions = { maxTxnOps, maxRequestBytes, longRanges: limits.longRanges };
+  new KvService(replica, kvOptions, callers).register(grpc);
+  watch.register(grpc);
+  const lease = new LeaseService(replica, clock, callers);
+  lease.register(grpc);
+  grpc.addService(MaintenanceDefinition, new MaintenanceService(replica, log));
+  grpc.addService(ClusterDefinition, new ClusterService(replica, callers));
+  grpc.addService(AuthDefinition, auth.service);
+  grpc.addService(LockDefinition, new LockService(grpc));
+  grpc.addService(ElectionDefinition, new ElectionService(grpc));
+  const health = new HealthService();
+  health.register(grpc);
+  const registry = memberRegistry(replica, grpc, watch, times);
+  const history = new MetricsHistory({ registry, clock });
+  const versions = () => versionsOf(replica);
+  const payloadBytesMax = maxRequestBytes + messageOverheadBytes;
+  const { inFlight } = limits;
+  const kv = new NativeKv({ replica, callers, limits: rules?.guard });
+  const native = { grpc, kv, callers, inFlight, replica, payloadBytesMax, causeOfFailure };
+  return {
+    grpc,
+    native: { payloadBytesMax, open: (peer) => new MemberSession(native, peer) },
+    versions,
+    registry,
+    callers,
+    pages: memberPages({ replica, config, log, registry, history, grpc, callers, versions }),
+    endStreams: () => {
+      watch.close();
+      lease.close();
+      health.shutdown();
+      guard.close();
+      history.close();
+      auth.close();
+      rules?.close();
+    },
+    endTracing: async () => tracing?.close(),
+  };
+}

@@ -1,0 +1,58 @@
+// Puts tracing together, when it is asked for: who makes the spans, who sends them, and the connection to the
+// collector.
+
+import type { Logger } from "../../base/log.ts";
+import { serverVersion } from "../../base/versions.ts";
+import { fineWallClock, systemClock } from "../../io/clock.ts";
+import { delay } from "../../io/delay.ts";
+import { Channel } from "../../rpc/grpc/client/channel.ts";
+import { createClient } from "../../rpc/grpc/client/client.ts";
+import { onlyGrpcProxy } from "../../rpc/grpc/client/proxy-choice.ts";
+import { TraceServiceDefinition } from "../../wire/generated/otlp.ts";
+import { SpanExporter } from "../api/tracing/span-exporter.ts";
+import { Tracer } from "../api/tracing/tracer.ts";
+import type { TracingSettings } from "../config/tracing-settings.ts";
+
+const sendTimeoutMs = 10_000;
+/** How long a close waits for the collector. */
+const closeMs = 1000;
+
+export interface MemberTracing {
+  readonly tracer: Tracer;
+  /** Sends what waits, if the collector is there. */
+  close(): Promise<void>;
+}
+
+export function memberTracing(
+  settings: TracingSettings | undefined,
+  log: Logger,
+): MemberTracing | undefined {
+  if (settings === undefined) return undefined;
+  const { address, serviceName, instanceId, perMillion } = settings;
+  const channel = new Channel(address, onlyGrpcProxy());
+  const collector = createClient(TraceServiceDefinition, channel);
+  const exporter = new SpanExporter(
+    { serviceName, instanceId, version: serverVersion },
+    {
+      clock: systemClock,
+      log: log.named("api/tracing"),
+      send: (request) => collector.export(request, { timeoutMs: sendTimeoutMs }),
+    },
+  );
+  const nowMs = fineWallClock();
+  const nowNanos = () => BigInt(Math.round(nowMs() * 1000)) * 1000n;
+  const tracer = new Tracer({ perMillion, add: (span) => exporter.add(span), nowNanos });
+  log.named("api/tracing").info("distributed tracing enabled", {
+    address,
+    "service-name": serviceName,
+    "service-instance-id": instanceId,
+    "sampling-rate": perMillion,
+  });
+  return {
+    tracer,
+    async close() {
+      await Promise.race([exporter.close(), delay(systemClock, closeMs)]);
+      await channel.close();
+    },
+  };
+}

@@ -1,0 +1,86 @@
+// Gets at a member that has to ask the others first, with the leader's word in the hands of the test.
+
+import { expect, test } from "vitest";
+import type { Connection } from "../../../io/network.ts";
+import { Output, OutputHost } from "../../../io/output.ts";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import { NativeCall } from "../../../rpc/native/native-call.ts";
+import { RequestView } from "../../../rpc/native/request-view.ts";
+import { MessageType } from "../../../wire/generated/portal.ts";
+import { anyCaller } from "../../api/auth/caller.ts";
+import type { Reader } from "../../member/loop/read-rounds.ts";
+import type { Replica } from "../../member/replica-types.ts";
+import { HeldGets } from "./held-gets.ts";
+import { type KvSession, NativeKv } from "./native-kv.ts";
+import { field } from "./testing/raw-peer.ts";
+
+const longValue = Buffer.concat([
+  Buffer.from([0x0a, 1, 0x6b, 0x2a, 0x80, 0x80, 0x40]),
+  Buffer.alloc(1 << 20),
+]);
+
+/** One client, which reads nothing. */
+function openClient() {
+  const asked: (() => void)[] = [];
+  const replica = {
+    metrics: { ranges: { value: 0 } },
+    canReadNow: () => false,
+    readIndex: (reader: Reader) => asked.push(() => reader.onReadable()),
+    store: { getCurrentText: () => longValue, currentRevision: 1 },
+    auth: { enabled: false },
+  } as unknown as Replica;
+  const kv = new NativeKv({ replica, callers: anyCaller, limits: undefined });
+  const connection = { write: () => false } as unknown as Connection;
+  const output = new Output(connection, new OutputHost(new ManualClock()));
+  const state = { output, isClosed: false, counted: 0, answered: 0 };
+  const owner = {
+    get isClosed() {
+      return state.isClosed;
+    },
+    targetOf: () => output,
+    onAnswered: () => {
+      state.counted--;
+      state.answered++;
+    },
+  };
+  const held = new HeldGets(output, (call) => kv.answer(call, session));
+  const session: KvSession = {
+    caller: { headers: [], peer: { address: "", secure: false, certificate: undefined } },
+    isFull: false,
+    enter: () => void state.counted++,
+    onReadable: (call) => held.add(call),
+  };
+  const get = () => {
+    const payload = field(1, "k");
+    const view = new RequestView().read(payload, 0, payload.length);
+    kv.get(new NativeCall(owner, MessageType.MsgGetReq, view), session);
+  };
+  const confirm = () => {
+    for (const one of asked.splice(0)) one();
+  };
+  return { state, held, get, confirm };
+}
+
+test("a Get whose client goes before the leader's word is counted no longer", () => {
+  const { state, get, confirm } = openClient();
+  get();
+  expect(state.counted).toBe(1);
+  state.isClosed = true;
+  confirm();
+  expect(state.counted).toBe(0);
+});
+
+test("a round of reads that ends for thousands does not put all their values into memory", () => {
+  const { state, held, get, confirm } = openClient();
+  for (let i = 0; i < 1000; i++) get();
+  confirm();
+  expect(state.output.pendingBytes).toBeLessThan(8 << 20);
+  const first = state.answered;
+  expect(first).toBeGreaterThan(0);
+  state.output.onWritable();
+  held.onDrained();
+  expect(state.counted).toBeGreaterThan(900);
+  state.isClosed = true;
+  held.close();
+  expect(state.counted).toBe(0);
+});

@@ -1,0 +1,151 @@
+// Set and Get of the native protocol, for all connections of a member. A Set is a PutRequest and a Get a RangeRequest by the
+// numbers of their fields too, so the client's bytes go to the log as they came.
+
+import { Status, StatusError } from "../../../base/status.ts";
+import type { NativeCall } from "../../../rpc/native/native-call.ts";
+import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
+import { PutView, RangeView } from "../../../wire/kv-requests.ts";
+import { type Call, type CallerSource, refuseStale } from "../../api/auth/caller.ts";
+import type { LimitsGuard } from "../../api/limits/limits-guard.ts";
+import { checkPut } from "../../api/txn-check.ts";
+import { CommandField, type Replica } from "../../member/replica-types.ts";
+
+export interface NativeKvParts {
+  readonly replica: Replica;
+  readonly callers: CallerSource;
+  /** Rates and quotas, where there are any. */
+  readonly limits: Pick<LimitsGuard, "check"> | undefined;
+}
+
+/** What is asked of a session here. */
+export interface KvSession {
+  /** Who it is. */
+  readonly caller: Call;
+  /** It has so much to read that it gets no more long answers. */
+  readonly isFull: boolean;
+  /** Counts a call that may take a while; undefined: it may. */
+  enter(call: NativeCall): EtcdError | undefined;
+  /** The Get may be answered from now on: with `answer`, when the client has room for it. */
+  onReadable(call: NativeCall): void;
+}
+
+const tooMuchUnread = "portal: too many bytes of earlier replies have not been read";
+
+export class NativeKv {
+  readonly #parts: NativeKvParts;
+  readonly #replica: Replica;
+  readonly #put = new PutView();
+  readonly #range = new RangeView();
+
+  constructor(parts: NativeKvParts) {
+    this.#parts = parts;
+    this.#replica = parts.replica;
+  }
+
+  get readsAtOnce(): boolean {
+    return this.#replica.canReadNow();
+  }
+
+  set(call: NativeCall, session: KvSession): void {
+    const refusal =
+      this.#checkSet(call) ?? this.#checkLimits(call, session, true) ?? session.enter(call);
+    if (refusal !== undefined) {
+      call.fail(refusal.code, refusal.message);
+      return;
+    }
+    const asker = this.#parts.callers.of(session.caller);
+    this.#replica.propose(CommandField.put, call, call.source, call.start, call.end, asker);
+  }
+
+  get(call: NativeCall, session: KvSession): void {
+    const replica = this.#replica;
+    replica.metrics.ranges.value += 1;
+    const isSerializable =
+      !call.isPlain && this.#range.read(call.source, call.start, call.end).serializable;
+    const refusal = this.#checkGet(call, isSerializable) ?? this.#checkLimits(call, session, false);
+    if (refusal !== undefined) {
+      call.fail(refusal.code, refusal.message);
+      return;
+    }
+    if (isSerializable || replica.canReadNow()) {
+      this.#serve(call, session);
+      return;
+    }
+    const tooMany = session.enter(call);
+    if (tooMany !== undefined) call.fail(tooMany.code, tooMany.message);
+    else replica.readIndex(new WaitingGet(call, session));
+  }
+
+  /** Answers a Get of which `onReadable` was told. */
+  answer(call: NativeCall, session: KvSession): void {
+    try {
+      this.#serve(call, session);
+    } catch (error) {
+      if (!(error instanceof StatusError)) throw error;
+      call.fail(error.code, error.message);
+    }
+  }
+
+  #checkSet(call: NativeCall): EtcdError | undefined {
+    if (this.#replica.isLearner) return EtcdErrors.notSupportedForLearner;
+    if (call.isPlain) return call.keyEnd > call.keyStart ? undefined : EtcdErrors.emptyKey;
+    const put = this.#put.read(call.source, call.start, call.end);
+    return checkPut(
+      put.keyEnd - put.keyStart,
+      put.valueEnd - put.valueStart,
+      put.lease,
+      put.ignoreValue,
+      put.ignoreLease,
+    );
+  }
+
+  #checkGet(call: NativeCall, isSerializable: boolean): EtcdError | undefined {
+    if (call.keyEnd === call.keyStart) return EtcdErrors.emptyKey;
+    const isRefused = !isSerializable && this.#replica.isLearner;
+    return isRefused ? EtcdErrors.notSupportedForLearner : undefined;
+  }
+
+  #checkLimits(call: NativeCall, { caller }: KvSession, isWrite: boolean): EtcdError | undefined {
+    const { limits } = this.#parts;
+    if (limits === undefined) return undefined;
+    const key = call.source.latin1Slice(call.keyStart, call.keyEnd);
+    return limits.check(caller, [{ isWrite, key, end: "" }]);
+  }
+
+  #serve(call: NativeCall, { caller, isFull }: KvSession): void {
+    if (isFull) {
+      call.fail(Status.RESOURCE_EXHAUSTED, tooMuchUnread);
+      return;
+    }
+    const { store, auth } = this.#replica;
+    const key = call.source.latin1Slice(call.keyStart, call.keyEnd);
+    if (auth.enabled) {
+      const asker = this.#parts.callers.of(caller);
+      const refusal = auth.checkRangeText(asker, key) ?? refuseStale(auth, asker);
+      if (refusal !== undefined) {
+        call.fail(refusal.code, refusal.message);
+        return;
+      }
+    }
+    call.replyValue(store.getCurrentText(key), store.currentRevision);
+  }
+}
+
+/** A Get that waits for the leader's word. Also that of a client that has gone is answered: it was counted, and has to leave. */
+class WaitingGet {
+  readonly call: NativeCall;
+  readonly session: KvSession;
+
+  constructor(call: NativeCall, session: KvSession) {
+    this.call = call;
+    this.session = session;
+  }
+
+  onReadable(): void {
+    this.session.onReadable(this.call);
+  }
+
+  fail(...answer: Parameters<NativeCall["fail"]>): void {
+    this.call.fail(...answer);
+  }
+}

@@ -1,0 +1,232 @@
+// One client of the native port: who it is, and where each of its requests goes. Set and Get have a way of their own;
+// everything else is handed to the gRPC service of the same name, so that guards, limits and counters are the same.
+
+import { Status } from "../../../base/status.ts";
+import { serverVersion } from "../../../base/versions.ts";
+import type { Output } from "../../../io/output.ts";
+import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
+import type { CallAccount, Peer } from "../../../rpc/grpc/types.ts";
+import type { HeaderList } from "../../../rpc/http2/types.ts";
+import type { NativeCall } from "../../../rpc/native/native-call.ts";
+import type { NativePeer, NativeSession } from "../../../rpc/native/native-session.ts";
+import { decodeRequest } from "../../../wire/decode-request.ts";
+import { type EtcdError, etcdError } from "../../../wire/errors.ts";
+import {
+  AuthRequest,
+  HelloRequest,
+  HelloResponse,
+  MessageType,
+} from "../../../wire/generated/portal.ts";
+import { AuthenticateResponse } from "../../../wire/generated/rpc.ts";
+import type { Callers } from "../../api/auth/caller.ts";
+import { failWith } from "../../api/failed-calls.ts";
+import { LocalCall, LocalSession } from "../../api/gateway/local-call.ts";
+import type { InFlight } from "../../api/limits/in-flight.ts";
+import { fragmentAboveName } from "../../api/watch.ts";
+import type { Replica } from "../../member/replica-types.ts";
+import { HeldGets } from "./held-gets.ts";
+import { type BeginStream, NativeKeepAlive } from "./native-keep-alive.ts";
+import type { KvSession, NativeKv } from "./native-kv.ts";
+import { NativeWatches, watchFrameBytesMax } from "./native-watches.ts";
+
+export interface NativeServices {
+  readonly grpc: GrpcServer;
+  readonly kv: NativeKv;
+  readonly callers: Callers;
+  readonly inFlight: InFlight;
+  readonly replica: Replica;
+  readonly payloadBytesMax: number;
+  readonly causeOfFailure: (message: string) => string | undefined;
+}
+
+const protocolVersion = 1;
+/** Calls with long answers are refused while the client has this much to read. */
+const unreadBytesMax = 64 * 1024 * 1024;
+
+const methods: ReadonlyMap<number, string> = new Map([
+  [MessageType.MsgDeleteReq, "/etcdserverpb.KV/DeleteRange"],
+  [MessageType.MsgRangeReq, "/etcdserverpb.KV/Range"],
+  [MessageType.MsgTxnReq, "/etcdserverpb.KV/Txn"],
+  [MessageType.MsgLeaseGrantReq, "/etcdserverpb.Lease/LeaseGrant"],
+  [MessageType.MsgLeaseRevokeReq, "/etcdserverpb.Lease/LeaseRevoke"],
+  [MessageType.MsgLeaseTimeToLiveReq, "/etcdserverpb.Lease/LeaseTimeToLive"],
+]);
+
+export class MemberSession implements NativeSession, KvSession {
+  caller: { readonly headers: HeaderList; readonly peer: Peer };
+  readonly #services: NativeServices;
+  readonly #account: CallAccount;
+  readonly #output: Output;
+  readonly #local: LocalSession;
+  readonly #watches: NativeWatches;
+  readonly #keepAlive: NativeKeepAlive;
+  readonly #underWay = new Set<LocalCall>();
+  readonly #held: HeldGets;
+
+  constructor(
+    services: NativeServices,
+    { remoteAddress, secure, certificate, output }: NativePeer,
+  ) {
+    this.#services = services;
+    this.caller = { headers: [], peer: { address: remoteAddress, secure, certificate } };
+    this.#account = services.inFlight.accountOf({ remoteAddress });
+    this.#output = output;
+    this.#local = new LocalSession(remoteAddress, secure, certificate, this);
+    const begin: BeginStream = (path, listener) =>
+      new LocalCall(services.grpc, this.#options(path), listener);
+    const beginWatch: BeginStream = (path, listener) => {
+      const metadata = [...this.caller.headers, fragmentAboveName, String(watchFrameBytesMax)];
+      return new LocalCall(services.grpc, { ...this.#options(path), metadata }, listener);
+    };
+    this.#watches = new NativeWatches(beginWatch, output);
+    this.#keepAlive = new NativeKeepAlive(begin);
+    this.#held = new HeldGets(output, (call) => services.kv.answer(call, this));
+  }
+
+  get isFull(): boolean {
+    return this.#output.pendingBytes > unreadBytesMax;
+  }
+
+  get readsAtOnce(): boolean {
+    return this.#services.kv.readsAtOnce;
+  }
+
+  set(call: NativeCall): void {
+    this.#services.kv.set(call, this);
+  }
+
+  get(call: NativeCall): void {
+    this.#services.kv.get(call, this);
+  }
+
+  request(call: NativeCall): void {
+    switch (call.type) {
+      case MessageType.MsgHelloReq:
+        this.#hello(call);
+        break;
+      case MessageType.MsgAuthReq:
+        this.#authenticate(call);
+        break;
+      case MessageType.MsgWatchCreateReq:
+        this.#watches.create(call);
+        break;
+      case MessageType.MsgWatchCancelReq:
+        this.#watches.cancel(call);
+        break;
+      case MessageType.MsgLeaseKeepAliveReq:
+        this.#keepAlive.renew(call);
+        break;
+      default:
+        this.#call(call, methods.get(call.type) as string, (source, start, end) =>
+          call.reply(source, start, end),
+        );
+    }
+  }
+
+  enter(call: NativeCall): EtcdError | undefined {
+    const entered = this.#account.enter();
+    if (entered !== undefined) return etcdError(Status.RESOURCE_EXHAUSTED, entered);
+    const received = this.#account.receive(call.end - call.start);
+    if (received !== undefined) {
+      this.#account.leave(0);
+      return etcdError(Status.RESOURCE_EXHAUSTED, received);
+    }
+    call.isCounted = true;
+    return undefined;
+  }
+
+  causeOf(message: string): string | undefined {
+    return this.#services.causeOfFailure(message);
+  }
+
+  onReadable(call: NativeCall): void {
+    this.#held.add(call);
+  }
+
+  onAnswered(call: NativeCall): void {
+    this.#account.leave(call.end - call.start);
+  }
+
+  onDrained(): void {
+    this.#watches.onDrained();
+    this.#held.onDrained();
+  }
+
+  close(): void {
+    this.#watches.close();
+    this.#keepAlive.close();
+    this.#held.close();
+    for (const local of this.#underWay) local.cancel("the connection is gone");
+  }
+
+  #options(path: string) {
+    return { path, metadata: this.caller.headers, session: this.#local };
+  }
+
+  /** Hands the request to a unary method. */
+  #call(
+    call: NativeCall,
+    path: string,
+    onReply: (source: Buffer, start: number, end: number) => void,
+    message: Uint8Array = call.source.subarray(call.start, call.end),
+  ): void {
+    const local = new LocalCall(this.#services.grpc, this.#options(path), {
+      onMessage: onReply,
+      onEnd: (code, text) => {
+        if (code !== Status.OK) call.fail(code, text);
+      },
+    });
+    if (local.ended) return;
+    this.#underWay.add(local);
+    local.whenEnded = () => this.#underWay.delete(local);
+    local.write(message, true);
+  }
+
+  #hello(call: NativeCall): void {
+    const { version } = decodeRequest(HelloRequest, call.source, call.start, call.end);
+    const { replica, payloadBytesMax } = this.#services;
+    const reply = HelloResponse.encode({
+      version: Math.min(version || protocolVersion, protocolVersion),
+      server: `Portal ${serverVersion}`,
+      maxPayloadBytes: payloadBytesMax,
+      clusterId: replica.clusterId,
+      memberId: replica.memberId,
+      requestId: 0n,
+    }).finish();
+    call.reply(reply, 0, reply.length);
+  }
+
+  #authenticate(call: NativeCall): void {
+    const { token } = decodeRequest(AuthRequest, call.source, call.start, call.end);
+    if (token !== "") {
+      void this.#useToken(call, token);
+      return;
+    }
+    this.#call(call, "/etcdserverpb.Auth/Authenticate", (source, start, end) => {
+      const reply = AuthenticateResponse.decode(source.subarray(start, end));
+      this.#become(reply.token);
+      call.reply(source, start, end);
+    });
+  }
+
+  /** A token from another connection, perhaps from another member, which this one will know in a moment. */
+  async #useToken(call: NativeCall, token: string): Promise<void> {
+    const { callers } = this.#services;
+    const caller = { headers: ["token", token], peer: this.caller.peer, cancelled: false };
+    try {
+      if (callers.isUndecided(caller)) await callers.whenDecided(caller);
+      callers.known(caller);
+      this.#become(token);
+      const reply = AuthenticateResponse.encode({ header: undefined, token }).finish();
+      call.reply(reply, 0, reply.length);
+    } catch (error) {
+      failWith(call, error);
+    }
+  }
+
+  #become(token: string): void {
+    this.caller = { headers: ["token", token], peer: this.caller.peer };
+    this.#watches.onLogin();
+    this.#keepAlive.onLogin();
+  }
+}

@@ -1,0 +1,192 @@
+// The addresses of one member for other members: opened before the member is, so that others can ask who
+// it is while it finds its place; the transport and the pages are put behind them as they come.
+
+import type { Logger } from "../../base/log.ts";
+import { Random } from "../../base/random.ts";
+import { serverVersion } from "../../base/versions.ts";
+import { type Clock, systemClock } from "../../io/clock.ts";
+import type { Disk } from "../../io/disk.ts";
+import { systemHostNames } from "../../io/host-names.ts";
+import { PeerPages, type PeerPagesSource } from "../api/peer-pages.ts";
+import { CertificateWatch } from "../config/certificate-watch.ts";
+import type { ListenUrl } from "../config/listen-url.ts";
+import { PeerTls } from "../config/peer-tls.ts";
+import { lapseOf } from "../config/pem-files.ts";
+import type { ServerConfig } from "../config/server-config.ts";
+import type { MemberDependencies, TransportFacts } from "../member/open-member.ts";
+import {
+  PeerDialer,
+  PeerListener,
+  type PeerListenTls,
+  type PeerMetrics,
+  type PeerPage,
+  type PeerPageReply,
+  PeerServer,
+  PeerTransport,
+} from "../peer/index.ts";
+import { HttpPeerClient } from "../peer/peer-client.ts";
+import { bindTarget } from "./bind-target.ts";
+
+const notYet: PeerPageReply = {
+  status: 503,
+  headers: { "content-type": "text/plain; charset=utf-8" },
+  body: "the member is starting\n",
+};
+
+export class PeerNetwork {
+  readonly #config: ServerConfig;
+  readonly #disk: Disk;
+  readonly #log: Logger;
+  readonly #listeners: { readonly listener: PeerListener; readonly secure: boolean }[] = [];
+  readonly #clock: Clock;
+  readonly #dialer: PeerDialer;
+  readonly #client: HttpPeerClient;
+  #tls: PeerTls;
+  #transport: PeerTransport | undefined;
+  #pages: PeerPages | undefined;
+  #certificates: CertificateWatch<PeerTls> | undefined;
+
+  private constructor(config: ServerConfig, tls: PeerTls, disk: Disk, log: Logger, clock: Clock) {
+    this.#clock = clock;
+    this.#config = config;
+    this.#disk = disk;
+    this.#log = log;
+    this.#tls = tls;
+    // A second for the other's queue, and an election: as long as etcd gives it.
+    this.#dialer = new PeerDialer(
+      clock,
+      1000 + config.electionTimeoutMs,
+      tls.client,
+      config.peerLocalAddress,
+    );
+    this.#client = new HttpPeerClient(this.#dialer);
+  }
+
+  /** Listens on every peer address. Rejects with the first failure, with everything closed again. */
+  static async open(
+    config: ServerConfig,
+    disk: Disk,
+    log: Logger,
+    clock = systemClock,
+  ): Promise<PeerNetwork> {
+    const tls = await PeerTls.load(config);
+    if (tls.madeCertificate !== undefined) {
+      log.named("api/server").warn("made a self-signed certificate", { file: tls.madeCertificate });
+    }
+    if (tls.unusableCertificate !== undefined) {
+      const text =
+        "the certificate has the name of the authority that signed it: other members will call it self-signed. " +
+        "Make it with another subject, or with an authority key identifier";
+      log.named("api/server").warn(text, { file: tls.unusableCertificate });
+    }
+    const lapse = lapseOf(tls.server?.cert);
+    if (lapse !== undefined) log.named("api/server").warn(lapse, { file: tls.files[0] });
+    const network = new PeerNetwork(config, tls, disk, log, clock);
+    try {
+      for (const url of config.listenPeerUrls) await network.#listen(url);
+      network.#watchCertificates();
+    } catch (error) {
+      await network.close();
+      throw error;
+    }
+    return network;
+  }
+
+  /** What a member needs of the network to begin. */
+  get dependencies(): Pick<MemberDependencies, "createTransport" | "peerClient" | "lookUpHost"> {
+    return {
+      createTransport: (facts) => this.#createTransport(facts),
+      peerClient: this.#client,
+      lookUpHost: async (name) => (await systemHostNames.addressesOf(name))[0] as string,
+    };
+  }
+
+  /** Where it listens, with the real ports. */
+  get urls(): readonly string[] {
+    return this.#config.listenPeerUrls.map(({ url }, i) =>
+      url.replace(/:0$/, `:${this.#listeners[i]?.listener.port ?? 0}`),
+    );
+  }
+
+  get metrics(): PeerMetrics | undefined {
+    return this.#transport?.metrics;
+  }
+
+  /** Pages of the member, once it is there. */
+  servePages(source: PeerPagesSource): void {
+    this.#pages = new PeerPages(source);
+  }
+
+  /** The transport belongs to the member and is closed by it. */
+  async close(): Promise<void> {
+    this.#certificates?.close();
+    await Promise.all(this.#listeners.map(({ listener }) => listener.close()));
+    this.#dialer.close();
+  }
+
+  readonly #page: PeerPage = (request) => this.#pages?.answer(request) ?? notYet;
+
+  async #listen(url: ListenUrl): Promise<void> {
+    const { target, secure } = url;
+    const options = {
+      tls: secure ? this.#listenTls() : undefined,
+      server: undefined,
+      page: this.#page,
+      log: this.#log,
+    };
+    const listener = await bindTarget(target, this.#config, (address) =>
+      PeerListener.open({ ...address, ...options }),
+    );
+    this.#listeners.push({ listener, secure });
+  }
+
+  #listenTls(): PeerListenTls | undefined {
+    const tls = this.#tls;
+    if (tls.server === undefined) return undefined;
+    return {
+      options: tls.server,
+      onHandshake: () => this.#certificates?.check(),
+      refuses: (certificate, address) => tls.refuses(certificate, address, systemHostNames),
+    };
+  }
+
+  #createTransport({ memberId, clusterId }: TransportFacts): PeerTransport {
+    const { advertisePeerUrls: peerUrls, peerLocalAddress: localAddress } = this.#config;
+    const identity = { memberId, clusterId, peerUrls, serverVersion };
+    const transport = new PeerTransport(
+      { identity, tls: this.#tls.client, localAddress },
+      {
+        clock: this.#clock,
+        disk: this.#disk,
+        random: new Random(memberId ^ BigInt(Date.now())),
+        log: this.#log,
+      },
+    );
+    this.#transport = transport;
+    const server = new PeerServer(transport);
+    for (const { listener } of this.#listeners) listener.server = server;
+    return transport;
+  }
+
+  /** New connections get the new certificates; files that can not be used leave the old ones in place. */
+  #watchCertificates(): void {
+    const tls = this.#tls;
+    this.#certificates = new CertificateWatch(
+      tls,
+      () => tls.reload(),
+      (fresh) => this.#useCertificates(fresh),
+      systemClock,
+      this.#log.named("peer/certificates"),
+    );
+  }
+
+  #useCertificates(fresh: PeerTls): void {
+    this.#tls = fresh;
+    this.#dialer.setTls(fresh.client);
+    this.#transport?.setTls(fresh.client);
+    const tls = this.#listenTls();
+    for (const { listener, secure } of this.#listeners) {
+      if (secure && tls) listener.setTls(tls);
+    }
+  }
+}

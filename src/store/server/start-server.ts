@@ -1,0 +1,306 @@
+// Starts a member and everything that clients see of it: opens the data directory, registers the
+// services, listens on every address, publishes the member. The one place where all parts meet.
+
+import { uptime } from "node:os";
+import { formatDuration } from "../../base/durations.ts";
+import type { Logger } from "../../base/log.ts";
+import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
+import { type Disk, systemDisk } from "../../io/disk.ts";
+import { diskWithoutSync } from "../../io/disk-without-sync.ts";
+import { wakefulClock } from "../../io/wakeful-clock.ts";
+import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
+import { registerNetworkMetrics } from "../api/network-metrics.ts";
+import type { DiscoverySettings } from "../config/discovery-settings.ts";
+import { LimitsFile } from "../config/limits-file.ts";
+import type { ListenUrl } from "../config/listen-url.ts";
+import { lapseOf } from "../config/pem-files.ts";
+import type { ServerConfig } from "../config/server-config.ts";
+import { ServerTls } from "../config/tls.ts";
+import { hasOlderData, refuseOlderMember, watchLogFolder } from "../member/member-folders.ts";
+import type { Discover } from "../member/members/bootstrap.ts";
+import { discoverMembers, type Registry } from "../member/members/discovery.ts";
+import { type MemberOptions, type OpenedMember, openMember } from "../member/open-member.ts";
+import type { MemberReplica } from "../member/replica.ts";
+import { CommandField } from "../member/replica-types.ts";
+import { Upkeep } from "../member/upkeep/upkeep.ts";
+import { ClientListeners } from "./client-listeners.ts";
+import { readTokenKeys } from "./member-auth.ts";
+import { MemberRemovedError } from "./member-removed.ts";
+import { memberServices } from "./member-services.ts";
+import { PeerNetwork } from "./peer-network.ts";
+import { tryClientAddresses } from "./try-addresses.ts";
+
+export interface RunningServer {
+  /** Where it listens for clients, with the real ports. */
+  readonly clientUrls: readonly string[];
+  /** Where it speaks the native protocol: "tcp://127.0.0.1:2378". Empty when it does not. */
+  readonly nativeUrls: readonly string[];
+  /**
+   * Rejects when the member can not go on: its log failed, or (MemberRemovedError) the cluster has removed it. Else
+   * pending for ever.
+   */
+  readonly failure: Promise<never>;
+  /** Ends what is under way, flushes and closes. */
+  close(): Promise<void>;
+}
+
+export interface StartOptions {
+  /** Keeps everything in memory; the data directory is not touched. */
+  readonly memory?: boolean;
+  /** Part of another program: addresses for other members are only opened when they were asked for. */
+  readonly embedded?: boolean;
+  /** Connects to a cluster where members of a new one find each other. */
+  readonly openRegistry?: (settings: DiscoverySettings) => Promise<Registry>;
+  /** Gives up: a member that finds no quorum would wait for ever. */
+  readonly signal?: AbortSignal;
+  /** Told of every call, before all others. */
+  readonly interceptors?: readonly ServerInterceptor[];
+  readonly clock?: Clock;
+}
+
+const drainMs = 5000;
+/** Of few keys; more would live long enough to be copied by the garbage collector again and again. */
+const flushChangesMax = 10_000;
+const mebibyte = 1024 * 1024;
+/** What stays of the log in memory for members that lag behind, whatever the number of entries. */
+const keptLogBytesMax = 64 * mebibyte;
+
+/** Asks the cluster that --discovery-endpoints names. */
+function discoverBy(settings: DiscoverySettings, log: Logger, options: StartOptions): Discover {
+  return async (own, id) => {
+    if (options.openRegistry === undefined) throw new Error("there is no client for discovery");
+    const { token, endpoints } = settings;
+    const facts = { "discovery-token": token, "discovery-endpoints": endpoints.join(",") };
+    const lines = log.named("v3discovery/discovery", facts);
+    lines.info("Bootstrapping cluster using v3 discovery.");
+    const registry = await options.openRegistry(settings);
+    const parts = { registry, token, clock: systemClock, log: lines, signal: options.signal };
+    return discoverMembers(own, id, parts).finally(() => registry.close());
+  };
+}
+
+/** Resolves when the member serves; rejects, with everything closed again, when it can not. */
+export async function startServer(
+  config: ServerConfig,
+  log: Logger,
+  options: StartOptions = {},
+): Promise<RunningServer> {
+  const tokenKeys = readTokenKeys(config);
+  const { file } = config.limits;
+  const limitsFile = file === "" ? undefined : await LimitsFile.load(file);
+  const tls = await ServerTls.load(config);
+  if (tls?.madeCertificate !== undefined) {
+    log.named("api/server").warn("made a self-signed certificate", { file: tls.madeCertificate });
+  }
+  const lapse = lapseOf(tls?.options.cert);
+  if (lapse !== undefined) log.named("api/server").warn(lapse, { file: tls?.files[0] });
+  const disk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
+  // Leases and tokens run out while the machine sleeps, too. One clock for all parts, which compare their times.
+  const clock = options.clock ?? wakefulClock();
+  const parts: Parts = { clock, network: await openPeerNetwork(config, disk, log, clock, options) };
+  try {
+    parts.member = await openMember(memberOptions(config, options.memory === true), {
+      clock,
+      uptimeMs: () => uptime() * 1000,
+      disk,
+      logger: log,
+      beforeOpening: () => prepareConversion(config, disk),
+      ...(config.discovery && { discover: discoverBy(config.discovery, log, options) }),
+      trace: (line) => log.named("store/raft/raw-node").info(line),
+      ...(config.upkeep.initialCorruptCheck && {
+        checkData: (replica) => upkeepOf(replica, config, log, parts).checkBeforeServing(),
+      }),
+      ...parts.network?.dependencies,
+    });
+    const { replica } = parts.member;
+    warnOfSlowApplies(replica, config, log);
+    const failure = failureOf(parts.member);
+    const { interceptors } = options;
+    const services = memberServices(
+      replica,
+      config,
+      log,
+      clock,
+      tokenKeys,
+      interceptors,
+      limitsFile,
+    );
+    parts.network?.servePages({
+      replica,
+      callers: services.callers,
+      versions: services.versions,
+      isDowngrading: () => replica.downgrade.enabled,
+    });
+    const metrics = parts.network?.metrics;
+    if (metrics !== undefined) {
+      const { memberId } = replica;
+      const peers = () => replica.peers();
+      registerNetworkMetrics(services.registry, { memberId, metrics, peers });
+    }
+    parts.listeners = new ClientListeners(config, services, tls, log);
+    const clientUrls = await parts.listeners.open();
+    const nativeUrls = await parts.listeners.openNative();
+    const advertised = config.advertiseClientUrls.map((url) =>
+      withRealPort(url, config, clientUrls),
+    );
+    const publishing = replica.publish({ name: config.name, clientUrls: advertised });
+    await Promise.race([publishing, failure, abortOf(options.signal)]);
+    await parts.member.keepData();
+    parts.upkeep = upkeepOf(replica, config, log, parts);
+    parts.upkeep.start();
+    if (!options.memory) {
+      parts.logWatch = watchLogFolder(config.dataDir, config.walDir, { disk, clock }, (error) =>
+        replica.fail(error),
+      );
+    }
+    return { clientUrls, nativeUrls, failure, close: () => closeAll(parts) };
+  } catch (error) {
+    await closeAll(parts);
+    throw error;
+  }
+}
+
+/** What is open, and is closed in this order. */
+/** A conversion can not be undone: it is not begun by a start that is bound to fail. */
+async function prepareConversion(config: ServerConfig, disk: Disk): Promise<void> {
+  await refuseOlderMember(config.dataDir);
+  if (await hasOlderData(config.dataDir, disk)) await tryClientAddresses(config);
+}
+
+interface Parts {
+  logWatch?: Timer;
+  upkeep?: Upkeep;
+  listeners?: ClientListeners;
+  member?: OpenedMember;
+  readonly network: PeerNetwork | undefined;
+  readonly clock: Clock;
+}
+
+async function closeAll(parts: Parts): Promise<void> {
+  const { logWatch, upkeep, listeners, member, network } = parts;
+  logWatch?.cancel();
+  upkeep?.stop();
+  await listeners?.close(drainMs);
+  try {
+    await member?.close();
+  } finally {
+    await network?.close();
+  }
+}
+
+/** Undefined for a member that is alone and that nobody will join. */
+async function openPeerNetwork(
+  config: ServerConfig,
+  disk: Disk,
+  log: Logger,
+  clock: Clock,
+  { memory, embedded }: StartOptions,
+): Promise<PeerNetwork | undefined> {
+  const hasPurpose =
+    config.listensForPeersOnPurpose ||
+    config.initialCluster.length > 1 ||
+    config.initialClusterState === "existing";
+  if (!hasPurpose && (memory || embedded)) return undefined;
+  try {
+    return await PeerNetwork.open(config, disk, log, clock);
+  } catch (error) {
+    if (hasPurpose || (error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
+    const urls = config.listenPeerUrls.map((one) => one.url).join(", ");
+    log
+      .named("api/server")
+      .warn(`${urls} is in use: no other member can join this one; see --listen-peer-urls`);
+    return undefined;
+  }
+}
+
+function failureOf({ replica }: OpenedMember): Promise<never> {
+  const failure = new Promise<never>((_, reject) => {
+    replica.onFatal = reject;
+    replica.onRemoved = () => reject(new MemberRemovedError());
+  });
+  // Whoever started the server decides when to look at it.
+  failure.catch(() => {});
+  return failure;
+}
+
+/** Rejects when it aborts. */
+function abortOf(signal: AbortSignal | undefined): Promise<never> {
+  return new Promise((_, reject) => {
+    if (signal?.aborted) reject(signal.reason as Error);
+    signal?.addEventListener("abort", () => reject(signal.reason as Error), { once: true });
+  });
+}
+
+function upkeepOf(
+  replica: MemberReplica,
+  config: ServerConfig,
+  log: Logger,
+  { network, clock }: Parts,
+): Upkeep {
+  return new Upkeep(
+    { ...config.upkeep, requestTimeoutMs: requestTimeoutMsOf(config) },
+    { replica, clock, log, peerClient: network?.dependencies.peerClient },
+  );
+}
+
+function warnOfSlowApplies({ metrics }: MemberReplica, config: ServerConfig, log: Logger): void {
+  const { warnApplyMs } = config.upkeep;
+  const lines = log.named("node/apply");
+  metrics.applyTimes.warnMs = warnApplyMs;
+  metrics.applyTimes.onSlow = (field, commands, totalMs) => {
+    const command = Object.entries(CommandField).find(([, number]) => number === field)?.[0];
+    lines.warn("apply request took too long", {
+      took: formatDuration(totalMs),
+      "expected-duration": formatDuration(warnApplyMs),
+      command: command ?? String(field),
+      commands,
+    });
+  };
+}
+
+function requestTimeoutMsOf({ electionTimeoutMs }: ServerConfig): number {
+  return 5000 + 2 * electionTimeoutMs;
+}
+
+function memberOptions(config: ServerConfig, memory: boolean): MemberOptions {
+  return {
+    dataDir: memory ? undefined : config.dataDir,
+    ...(config.walDir !== undefined && { walDir: config.walDir }),
+    name: config.name,
+    peerUrls: config.advertisePeerUrls,
+    initialCluster: config.initialCluster,
+    clusterState: config.initialClusterState,
+    clusterToken: config.initialClusterToken,
+    forceNewCluster: config.forceNewCluster,
+    strictReconfig: config.strictReconfigCheck,
+    maxLearners: config.maxLearners,
+    heartbeatMs: config.heartbeatIntervalMs,
+    electionTimeoutMs: config.electionTimeoutMs,
+    preVote: config.preVote,
+    readsByLease: config.readMode === "lease",
+    hastensFirstElection: config.initialElectionTickAdvance,
+    keptEntries: config.snapshotCatchupEntries,
+    keptBytes: keptLogBytesMax,
+    leaseCheckpointIntervalMs: 5 * 60 * 1000,
+    maxRequestBytes: config.maxRequestBytes,
+    maxPendingProposals: 100_000,
+    maxPendingBytes: 256 * mebibyte,
+    requestTimeoutMs: requestTimeoutMsOf(config),
+    quotaBytes: config.quotaBackendBytes,
+    flushIntervalMs: config.backendBatchIntervalMs,
+    flushDelayMs: 10 * config.backendBatchIntervalMs,
+    flushChanges: Math.min(config.backendBatchLimit, flushChangesMax),
+    flushBytes: 16 * mebibyte,
+    snapshotEntries: config.snapshotCount,
+    walKeptSegments: config.maxWals,
+    bootstrapDefragBytes: config.upkeep.bootstrapDefragBytes,
+    compactionSleepMs: config.upkeep.compactionSleepMs,
+    compactionBatchLimit: config.upkeep.compactionBatchLimit,
+  };
+}
+
+/** A port 0 to listen on is advertised as the port that it became. */
+function withRealPort(url: string, config: ServerConfig, clientUrls: readonly string[]): string {
+  const at = config.listenClientUrls.findIndex((listen: ListenUrl) => listen.url === url);
+  return at >= 0 && url.endsWith(":0") ? (clientUrls[at] ?? url) : url;
+}

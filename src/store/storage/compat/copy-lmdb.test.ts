@@ -1,0 +1,94 @@
+// A database of format 1, as the release left it, on its way into sorted files.
+
+import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { brotliDecompressSync } from "node:zlib";
+import { expect, test } from "vitest";
+import { Random } from "../../../base/random.ts";
+import { MemoryDisk, systemError } from "../../../io/disk-memory.ts";
+import { type Backend, tableNames, WriteBatch } from "../backend.ts";
+import { DatabaseDamagedError } from "../errors.ts";
+import { SortedDatabases } from "../lsm/sorted-databases.ts";
+
+const packed = new URL("../../../../test/released/1/data/users/member/db.br", import.meta.url);
+const released = brotliDecompressSync(readFileSync(packed));
+/** Of all its tables, keys and values, as lmdb 3.5.6 reads them. */
+const releasedHash = "2e1b6c5194b7d4b1411dd80dea62a55673b8647538aef3c94a320e9c0842755e";
+
+async function diskWith(bytes: Buffer, seed = 1) {
+  const disk = new MemoryDisk(seed);
+  disk.reordersNames = true;
+  await disk.makeFolder("/m");
+  disk.replace("/m/db", Buffer.from(bytes));
+  return disk;
+}
+
+const open = (disk: MemoryDisk) => new SortedDatabases({}, { disk }).open("/m/db");
+
+function hashOf(backend: Backend): string {
+  const hash = createHash("sha256");
+  for (const table of tableNames) {
+    backend.scan(table, {}, (key, value) => void hash.update(table).update(key).update(value));
+  }
+  return hash.digest("hex");
+}
+
+async function expectUntouched(disk: MemoryDisk, bytes: Buffer) {
+  expect(await disk.list("/m")).toEqual(["db"]);
+  expect(disk.bytesOf("/m/db").equals(bytes)).toBe(true);
+}
+
+test("every row is there; without a commit the folder stays as it was", async () => {
+  const disk = await diskWith(released);
+  const backend = await open(disk);
+  expect(hashOf(backend)).toBe(releasedHash);
+  await backend.close();
+  await expectUntouched(disk, released);
+});
+
+test("a power loss at any step of taking over loses nothing", async () => {
+  let steps = 0;
+  for (let isDone = false; !isDone; steps++) {
+    const disk = await diskWith(released, steps);
+    let left = steps;
+    disk.fault = (_, path) => (left-- > 0 ? undefined : systemError("EIO", path));
+    const taking = open(disk).then((backend) => backend.commit(new WriteBatch()));
+    isDone = (await taking.catch(() => "failed")) === undefined;
+    disk.crash();
+    disk.fault = () => undefined;
+    if (isDone) expect(disk.bytesOf("/m/db").toString("latin1")).toMatch(/^Portal database 2/);
+    expect(hashOf(await open(disk)), `step ${steps}`).toBe(releasedHash);
+  }
+  expect(steps).toBeGreaterThan(20);
+});
+
+test("without room for the copy it is refused, and stays as it was", async () => {
+  const disk = await diskWith(released);
+  disk.capacityBytes = released.length + 1000;
+  await expect(open(disk)).rejects.toThrow("no space left on the disk");
+  await expectUntouched(disk, released);
+});
+
+test("a file that is no database any more is refused and named", async () => {
+  for (const [bytes, reason] of [
+    [Buffer.from(released).fill(0xa5, 0, 8192), "does not begin as a database"],
+    [Buffer.from(released).fill(0, 4096, 8192), "first pages"],
+    [Buffer.from(released).fill(0, 8192), "not the one that belongs there"],
+    [released.subarray(0, 100), "cut short"],
+    [released.subarray(0, 8192), "cut short"],
+  ] as const) {
+    const disk = await diskWith(bytes);
+    await expect(open(disk)).rejects.toThrow(new RegExp(`/m/db is damaged at byte .*${reason}`));
+    await expectUntouched(disk, bytes);
+  }
+});
+
+test("whatever is wrong with the heads of its pages is told as damage", async () => {
+  const random = new Random(1);
+  for (let round = 0; round < 40; round++) {
+    const bytes = Buffer.from(released);
+    for (let page = 8192; page < bytes.length; page += 4096)
+      bytes[page + random.below(48)] = random.below(256);
+    await expect(open(await diskWith(bytes))).rejects.toBeInstanceOf(DatabaseDamagedError);
+  }
+});

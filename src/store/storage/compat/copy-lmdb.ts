@@ -1,0 +1,29 @@
+// Copies a database of format 1 into a Backend. Its tables and rows are valid in format 2 as they are.
+
+import type { Disk } from "../../../io/disk.ts";
+import { withFile } from "../../../io/with-file.ts";
+import { type Backend, tableNames, WriteBatch } from "../backend.ts";
+import { DatabaseDamagedError } from "../errors.ts";
+import { LmdbFile } from "./lmdb-file.ts";
+
+const batchBytes = 8 * 1024 * 1024;
+const batchRows = 32_768;
+
+/** The file is only read. */
+export function copyLmdb(disk: Disk, path: string, backend: Backend): Promise<void> {
+  return withFile(disk, path, "read", async (file) => {
+    let batch = new WriteBatch();
+    for (const [name, rows] of new LmdbFile(path, await file.size(), file).tables()) {
+      const table = tableNames.find((one) => one === name);
+      if (table === undefined)
+        throw new DatabaseDamagedError(path, 0, "it has a table that no Portal made");
+      for (const [key, value] of rows) {
+        batch.put(table, key, value);
+        if (batch.bytes < batchBytes && batch.rows < batchRows) continue;
+        await backend.commit(batch);
+        batch = new WriteBatch();
+      }
+    }
+    await backend.commit(batch);
+  });
+}

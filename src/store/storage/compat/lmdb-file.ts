@@ -1,0 +1,157 @@
+// Reads the database of format 1: a file of LMDB as the npm package lmdb 3.5 writes it on 64-bit, little-endian
+// machines. LMDB has no checksums, so nothing in it is trusted: every page has to be where and what it says, keys have
+// to ascend, and each tree has to have as many rows as its record tells.
+
+import { emptyBytes } from "../../../base/bytes.ts";
+import type { DiskFile } from "../../../io/disk.ts";
+import { readAt } from "../../../io/with-file.ts";
+import { backendKeyBytesMax } from "../backend.ts";
+import { DatabaseDamagedError } from "../errors.ts";
+
+const magic = 0xbeefc0de;
+const dataVersion = 2;
+/** Where the fields lie: of MDB_page_header, of MDB_meta behind one, of MDB_db, of MDB_node. */
+const pageAt = { number: 0, flags: 18, listBytes: 20, end: 24 };
+const metaAt = { magic: 24, version: 28, pageBytes: 48, mainTree: 96, transaction: 152, end: 160 };
+const treeAt = { depth: 6, rows: 32, root: 40, end: 48 };
+const nodeAt = { valueBytes: 0, flags: 4, keyBytes: 6, end: 8 };
+const PageKind = { branch: 1, leaf: 2, overflow: 4 } as const;
+const kindMask = 0x6f;
+const valueIsElsewhere = 1;
+const depthMax = 32;
+
+export type LmdbRow = readonly [key: Buffer, value: Buffer];
+
+export async function isLmdbFile(file: DiskFile): Promise<boolean> {
+  const bytes = await readAt(file, metaAt.magic, 4);
+  return bytes.length === 4 && bytes.readUInt32LE() === magic;
+}
+
+/** Throws a DatabaseDamagedError wherever something does not fit. */
+export class LmdbFile {
+  readonly #path: string;
+  readonly #fileBytes: number;
+  readonly #file: DiskFile;
+  readonly #pageBytes: number;
+  readonly #mainTree: Buffer;
+
+  constructor(path: string, fileBytes: number, file: DiskFile) {
+    this.#path = path;
+    this.#fileBytes = fileBytes;
+    this.#file = file;
+    const first = this.#meta(0);
+    this.#pageBytes = first.readUInt32LE(metaAt.pageBytes);
+    this.#require(this.#pageBytes >= 512 && this.#pageBytes <= 65_536, 0, "its pages have no size");
+    const second = this.#meta(this.#pageBytes);
+    const isFirst = numberAt(first, metaAt.transaction) >= numberAt(second, metaAt.transaction);
+    this.#mainTree = (isFirst ? first : second).subarray(
+      metaAt.mainTree,
+      metaAt.mainTree + treeAt.end,
+    );
+  }
+
+  /** Each table's name, and its rows in key order. */
+  *tables(): Generator<readonly [string, Iterable<LmdbRow>]> {
+    for (const [name, tree] of this.#rowsOf(this.#mainTree)) {
+      yield [name.toString("latin1").replace(/\0$/, ""), this.#rowsOf(tree)];
+    }
+  }
+
+  *#rowsOf(tree: Buffer): Generator<LmdbRow> {
+    this.#require(tree.length === treeAt.end, 0, "a table has no tree");
+    const depth = tree.readUInt16LE(treeAt.depth);
+    const root = depth === 0 ? 0 : numberAt(tree, treeAt.root) * this.#pageBytes;
+    this.#require(depth <= depthMax, root, "a tree is too deep");
+    let previous: Buffer = emptyBytes;
+    let rows = 0;
+    for (const offset of depth === 0 ? [] : this.#leavesOf(root, depth)) {
+      for (const node of this.#nodesOf(offset, PageKind.leaf)) {
+        const row = this.#rowOf(node, offset);
+        this.#require(previous.compare(row[0]) < 0, offset, "keys are out of order");
+        [previous] = row;
+        rows++;
+        yield row;
+      }
+    }
+    this.#require(
+      rows === numberAt(tree, treeAt.rows),
+      root,
+      "a tree has not as many rows as it should",
+    );
+  }
+
+  *#leavesOf(offset: number, depth: number): Generator<number> {
+    if (depth === 1) return yield offset;
+    for (const node of this.#nodesOf(offset, PageKind.branch)) {
+      yield* this.#leavesOf(node.readUIntLE(0, 6) * this.#pageBytes, depth - 1);
+    }
+  }
+
+  /** Each from where it begins to the end of the page. */
+  #nodesOf(offset: number, kind: number): Buffer[] {
+    const page = this.#page(offset, kind, this.#pageBytes - pageAt.end);
+    const count = page.readUInt16LE(pageAt.listBytes) >> 1;
+    this.#require(
+      count > 0 && pageAt.end + 2 * count <= page.length,
+      offset,
+      "a page's list does not fit",
+    );
+    return Array.from({ length: count }, (_, at) => {
+      const node = page.subarray(pageAt.end + page.readUInt16LE(pageAt.end + 2 * at));
+      this.#require(node.length >= nodeAt.end, offset, "a row lies outside its page");
+      return node;
+    });
+  }
+
+  #rowOf(node: Buffer, offset: number): LmdbRow {
+    const keyEnd = nodeAt.end + node.readUInt16LE(nodeAt.keyBytes);
+    const valueBytes = node.readUInt32LE(nodeAt.valueBytes);
+    const isElsewhere = (node.readUInt16LE(nodeAt.flags) & valueIsElsewhere) !== 0;
+    const end = keyEnd + (isElsewhere ? 8 : valueBytes);
+    const key = node.subarray(nodeAt.end, keyEnd);
+    this.#require(
+      end <= node.length && key.length <= backendKeyBytesMax,
+      offset,
+      "a row is too long",
+    );
+    if (!isElsewhere) return [key, node.subarray(keyEnd, end)];
+    const pages = this.#page(
+      numberAt(node, keyEnd) * this.#pageBytes,
+      PageKind.overflow,
+      valueBytes,
+    );
+    return [key, pages.subarray(pageAt.end)];
+  }
+
+  #page(offset: number, kind: number, contentBytes: number): Buffer {
+    const page = this.#read(offset, pageAt.end + contentBytes);
+    const isInPlace = numberAt(page, pageAt.number) * this.#pageBytes === offset;
+    const isOfKind = (page.readUInt16LE(pageAt.flags) & kindMask) === kind;
+    this.#require(isInPlace && isOfKind, offset, "the page is not the one that belongs there");
+    return page;
+  }
+
+  #meta(offset: number): Buffer {
+    const meta = this.#read(offset, metaAt.end);
+    const isMeta =
+      meta.readUInt32LE(metaAt.magic) === magic &&
+      meta.readUInt16LE(metaAt.version) === dataVersion;
+    this.#require(isMeta, offset, "its first pages are not a database's");
+    return meta;
+  }
+
+  #read(offset: number, length: number): Buffer {
+    this.#require(offset + length <= this.#fileBytes, this.#fileBytes, "it was cut short");
+    const bytes = Buffer.allocUnsafe(length);
+    this.#require(this.#file.readNow(bytes, length, offset) === length, offset, "it was cut short");
+    return bytes;
+  }
+
+  #require(holds: boolean, offset: number, what: string): void {
+    if (!holds) throw new DatabaseDamagedError(this.#path, offset, what);
+  }
+}
+
+function numberAt(bytes: Buffer, at: number): number {
+  return Number(bytes.readBigUInt64LE(at));
+}

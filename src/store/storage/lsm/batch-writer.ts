@@ -1,0 +1,171 @@
+// Writes the batch of one commit, in slices. There is no memtable and no log here: the store has gathered the batch, and
+// the member's log makes it durable.
+//
+// A usual batch becomes one file with one segment for each table that it touches. A large batch is cut into segments and
+// files of the size that merges produce, because offsets within a file have 32 bits and a segment's filter is built in
+// memory. The rows of a table extend one run for as long as they ascend; a part of the batch that starts at or below the
+// previous key begins a newer run. All files enter the manifest in one edit, so the commit stays atomic.
+
+import { compareRanges } from "../../../base/bytes.ts";
+import type { Clock } from "../../../io/clock.ts";
+import type { Disk } from "../../../io/disk.ts";
+import { Pace } from "../../../io/pace.ts";
+import { newRowSlot, type TableName, type WriteBatch } from "../backend.ts";
+import type { BatchRows, RowSlot } from "../batch-rows.ts";
+import { FileWriter } from "./format/file-writer.ts";
+import { SegmentWriter } from "./format/segment-writer.ts";
+import { type Run, type Segment, segmentOf, sumOf, versionOf } from "./format/version.ts";
+import type { Tuning } from "./tuning.ts";
+import type { Edit, VersionSet } from "./version-set.ts";
+
+/** A row's numbers, its place in the block's list, its bits in the filter. */
+const rowOverheadBytes = 7;
+/** A fraction of a millisecond each. */
+const rowsPerStep = 128;
+const bytesPerStep = 128 * 1024;
+
+/** A run that is being written. */
+interface DraftRun {
+  readonly table: TableName;
+  readonly segments: Omit<Segment, "fileBytes">[];
+  /** The average size of the table's existing rows. */
+  readonly averageBytes: number;
+  garbageBytes: number;
+}
+
+export class BatchWriter {
+  readonly #tuning: Tuning;
+  readonly #versions: VersionSet;
+  readonly #file: FileWriter;
+  readonly #clock: Clock;
+  /** The row that was written last. */
+  readonly #row = newRowSlot();
+  readonly #firstRow = newRowSlot();
+  #segments: SegmentWriter;
+  /** The runs of the current commit, oldest first. Rows are added to the last one. */
+  #runs: DraftRun[] = [];
+  /** The sizes of the current commit's finished files. */
+  #fileBytes = new Map<string, number>();
+
+  constructor(
+    tuning: Tuning,
+    { versions, disk, clock }: { versions: VersionSet; disk: Disk; clock: Clock },
+  ) {
+    this.#clock = clock;
+    this.#tuning = tuning;
+    this.#versions = versions;
+    this.#file = new FileWriter(versions.folder, disk);
+    this.#segments = new SegmentWriter(this.#file, tuning.blockBytes);
+  }
+
+  /** For `VersionSet.change`. One at a time. */
+  async write(batch: WriteBatch, number: number): Promise<Edit> {
+    const pace = new Pace(this.#clock);
+    this.#runs = [];
+    this.#fileBytes = new Map();
+    this.#file.begin(`${number}-0`);
+    try {
+      for (const part of batch.parts()) {
+        if (part !== batch) await pace.rest();
+        for (const [table, rows] of part.tables) await this.#writeRows(table, rows, number, pace);
+      }
+      await this.#endFile(number);
+    } catch (error) {
+      this.#segments = new SegmentWriter(this.#file, this.#tuning.blockBytes);
+      await this.#file.abandon();
+      throw error;
+    }
+    const written = this.#runs
+      .reverse()
+      .map((draft) => ({ table: draft.table, run: this.#runOf(draft) }));
+    if (written.length === 0) return (version) => version;
+    return (version) =>
+      versionOf((table) => {
+        const runs = written.filter((one) => one.table === table).map(({ run }) => run);
+        return runs.length === 0 ? version[table] : [...runs, ...version[table]];
+      });
+  }
+
+  async #writeRows(table: TableName, rows: BatchRows, number: number, pace: Pace): Promise<void> {
+    const file = this.#file;
+    const order = await pace.run(rows.inKeyOrder());
+    rows.read(order[0] as number, this.#firstRow);
+    const run = this.#runFor(table, this.#firstRow);
+    for (let at = 0; at < order.length; at = this.#addSome(rows, order, at, run)) {
+      if (this.#isFileDone) await this.#endFile(number);
+      // A write takes a turn of the event loop. On a busy member turns and slices are long, so writes are too.
+      else if (file.isOverfull || (file.isFull && pace.isSliceOver)) await file.drain();
+      else if (at > 0) await pace.rest();
+    }
+  }
+
+  /** The run for ascending rows that begin with `first`: the open run if they continue it, otherwise a new one. */
+  #runFor(table: TableName, first: RowSlot): DraftRun {
+    const open = this.#runs.at(-1);
+    const last = this.#row;
+    if (
+      open?.table === table &&
+      compareRanges(last.key, 0, last.keyLength, first.key, 0, first.keyLength) < 0
+    ) {
+      return open;
+    }
+    this.#endSegment();
+    const existing = this.#versions.current[table];
+    const averageBytes = sumOf(existing, "bytes") / Math.max(1, sumOf(existing, "rows"));
+    const run = { table, segments: [], averageBytes, garbageBytes: 0 };
+    this.#runs.push(run);
+    return run;
+  }
+
+  /** One step; returns where to go on. */
+  #addSome(rows: BatchRows, order: ArrayLike<number>, from: number, run: DraftRun): number {
+    const row = this.#row;
+    let at = from;
+    const end = Math.min(order.length, from + rowsPerStep);
+    const endOffset = this.#file.offset + bytesPerStep;
+    while (at < end && this.#file.offset < endOffset) {
+      rows.read(order[at++] as number, row);
+      this.#segments.add(row);
+      run.garbageBytes += garbageOf(row, run.averageBytes);
+    }
+    return at;
+  }
+
+  get #isFileDone(): boolean {
+    const { segmentBytes, segmentRows } = this.#tuning;
+    return this.#segments.rows >= segmentRows || this.#file.offset >= segmentBytes;
+  }
+
+  #endSegment(): void {
+    if (this.#segments.rows > 0) this.#runs.at(-1)?.segments.push(this.#segments.finish());
+  }
+
+  async #endFile(number: number): Promise<void> {
+    const file = this.#file;
+    this.#endSegment();
+    if (file.offset === 0) return;
+    this.#versions.files.add(file.name, file.offset, await file.finish());
+    this.#fileBytes.set(file.name, file.offset);
+    file.begin(`${number}-${this.#fileBytes.size}`);
+  }
+
+  #runOf({ segments, garbageBytes }: DraftRun): Run {
+    return {
+      segments: segments.map((facts) =>
+        segmentOf(facts, this.#fileBytes.get(facts.file) as number),
+      ),
+      isFresh: true,
+      garbageBytes: Math.ceil(garbageBytes),
+    };
+  }
+}
+
+/** Looking each old row up would cost more than the commit: the batch tells, or a deleted one is taken for average. */
+function garbageOf(
+  { keyLength, isTombstone, replacedBytes }: RowSlot,
+  averageBytes: number,
+): number {
+  const keyBytes = Math.min(averageBytes, keyLength + rowOverheadBytes);
+  if (replacedBytes >= 0) return replacedBytes + (isTombstone ? 2 : 1) * keyBytes;
+  return isTombstone ? keyBytes + averageBytes : 0;
+}

@@ -1,0 +1,169 @@
+// A block of sorted rows: the rows, where each begins (2 bytes each), how many they are (2 bytes).
+// A row: bytes that its key shares with the block's first, length of the rest, length of the value + 1 or 0 for a
+// tombstone (three varints), the rest of the key, the value. Sharing with the first key and not with the one before
+// lets each row be read alone: a search halves, and a scan goes backwards as cheaply as forwards.
+
+import { compareRanges, copyRange, emptyBytes, sharedBytes } from "../../../../base/bytes.ts";
+import { writeVarint } from "../../../../base/varint.ts";
+import type { Row } from "../../row.ts";
+import { blockHeadBytes, blockSumBytes } from "./block.ts";
+
+/** Its three numbers and its place in the list, and the end of the block. */
+const rowOverheadBytesMax = 2 + 2 + 5 + 2 + 2 + blockSumBytes;
+
+export class RowBlockBuilder {
+  bytes: Buffer = emptyBytes;
+  count = 0;
+  readonly #starts: number[] = [];
+  #at = blockHeadBytes;
+  #firstStart = 0;
+  #firstLength = 0;
+
+  /** The block's size with this row, at most. */
+  bytesWith({ keyLength, valueStart, valueEnd }: Row): number {
+    return this.#at + 2 * this.count + keyLength + valueEnd - valueStart + rowOverheadBytesMax;
+  }
+
+  /** Its key must be above all before. */
+  add(row: Row): void {
+    const { key, keyLength, source, valueStart, valueEnd } = row;
+    const bytes = this.#reserve(this.bytesWith(row));
+    const shared = sharedBytes(
+      bytes,
+      this.#firstStart,
+      key,
+      0,
+      Math.min(this.#firstLength, keyLength),
+    );
+    this.#starts[this.count++] = this.#at;
+    let at = writeVarint(bytes, this.#at, shared);
+    at = writeVarint(bytes, at, keyLength - shared);
+    at = writeVarint(bytes, at, row.isTombstone ? 0 : valueEnd - valueStart + 1);
+    if (this.count === 1) {
+      this.#firstStart = at;
+      this.#firstLength = keyLength;
+    }
+    at = copyRange(key, shared, keyLength, bytes, at);
+    this.#at = copyRange(source, valueStart, valueEnd, bytes, at);
+  }
+
+  /** The length of the block in `bytes`, which is still to be sealed. The next row begins a new one. */
+  finish(): number {
+    const { bytes, count } = this;
+    let at = this.#at;
+    this.#starts[count] = count;
+    for (let i = 0; i <= count; i++) {
+      const number = this.#starts[i] as number;
+      bytes[at++] = number >>> 8;
+      bytes[at++] = number;
+    }
+    this.count = 0;
+    this.#at = blockHeadBytes;
+    this.#firstLength = 0;
+    return at + blockSumBytes;
+  }
+
+  #reserve(length: number): Buffer {
+    if (length > this.bytes.length) {
+      const larger = Buffer.allocUnsafe(Math.max(length, 2 * this.bytes.length, 512));
+      this.bytes.copy(larger, 0, 0, this.#at);
+      this.bytes = larger;
+    }
+    return this.bytes;
+  }
+}
+
+/** Reads blocks whose sum was right, and trusts them. Used again and again. */
+export class RowBlock {
+  bytes: Buffer = emptyBytes;
+  count = 0;
+  valueStart = 0;
+  valueEnd = 0;
+  isTombstone = false;
+  /** The last search found its very key, and the row at hand is that key's. */
+  isExact = false;
+  #listStart = 0;
+  #firstStart = 0;
+  #firstLength = 0;
+  #shared = 0;
+  /** Of the rest of the key, once a row's numbers are read. */
+  #at = 0;
+
+  open(bytes: Buffer, length: number): this {
+    const countAt = length - blockSumBytes - 2;
+    this.bytes = bytes;
+    this.count = this.#uint16(countAt);
+    this.#listStart = countAt - 2 * this.count;
+    this.goTo(0);
+    this.#firstStart = this.#at;
+    this.#firstLength = this.valueStart - this.#at;
+    return this;
+  }
+
+  goTo(index: number): void {
+    this.#at = this.#uint16(this.#listStart + 2 * index);
+    this.#shared = this.#number();
+    const restLength = this.#number();
+    const valueTag = this.#number();
+    this.isTombstone = valueTag === 0;
+    this.valueStart = this.#at + restLength;
+    this.valueEnd = this.valueStart + Math.max(0, valueTag - 1);
+  }
+
+  /** Copies the key of the row at hand; returns its length. */
+  copyKey(target: Uint8Array): number {
+    copyRange(this.bytes, this.#firstStart, this.#firstStart + this.#shared, target, 0);
+    return copyRange(this.bytes, this.#at, this.valueStart, target, this.#shared);
+  }
+
+  /** The index of the first row at or above `key`; `count` when there is none. */
+  search(key: Uint8Array): number {
+    const { bytes } = this;
+    const common = sharedBytes(
+      bytes,
+      this.#firstStart,
+      key,
+      0,
+      Math.min(this.#firstLength, key.length),
+    );
+    let low = 0;
+    let high = this.count;
+    this.isExact = false;
+    // The first row first: for a key above it, a row that shares more with it is lower, one that shares less higher.
+    for (let index = 0; low < high; index = (low + high) >>> 1) {
+      this.goTo(index);
+      const order =
+        index === 0 || this.#shared === common
+          ? compareRanges(
+              bytes,
+              this.#at + common - this.#shared,
+              this.valueStart,
+              key,
+              common,
+              key.length,
+            )
+          : common - this.#shared;
+      if (order === 0) {
+        this.isExact = true;
+        return index;
+      }
+      if (order < 0) low = index + 1;
+      else high = index;
+    }
+    return low;
+  }
+
+  #number(): number {
+    let byte = this.bytes[this.#at++] as number;
+    let value = byte & 0x7f;
+    for (let shift = 7; byte >= 0x80; shift += 7) {
+      byte = this.bytes[this.#at++] as number;
+      value |= (byte & 0x7f) << shift;
+    }
+    return value;
+  }
+
+  #uint16(at: number): number {
+    return ((this.bytes[at] as number) << 8) | (this.bytes[at + 1] as number);
+  }
+}

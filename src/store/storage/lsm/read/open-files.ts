@@ -1,0 +1,87 @@
+// The files of a database that one thread has open, and the caches of their blocks. Each kind of block has its own, so
+// that no reading of values drives out the keys, and nothing the filters that every put needs.
+
+import { join } from "node:path";
+import { assert } from "../../../../base/assert.ts";
+import type { Disk, DiskFile } from "../../../../io/disk.ts";
+import type { Segment } from "../format/version.ts";
+import type { Tuning } from "../tuning.ts";
+import { BlockCache } from "./block-cache.ts";
+import { SegmentFilter } from "./segment-filter.ts";
+import { SortedFile } from "./sorted-file.ts";
+
+export type OpenFilesOptions = Pick<Tuning, "guideCacheBytes" | "rowCacheBytes"> & {
+  readonly folder: string;
+};
+
+const largeRowBytes = 1024;
+
+export class OpenFiles {
+  /** Filters and indexes. */
+  readonly guides: BlockCache;
+  readonly #smallRows: BlockCache;
+  readonly #largeRows: BlockCache;
+  readonly #folder: string;
+  readonly #disk: Pick<Disk, "open">;
+  readonly #files = new Map<string, SortedFile>();
+  /** By the root of their segment: a merge that keeps a segment describes it anew. */
+  readonly #filters = new Map<SortedFile, Map<number, SegmentFilter>>();
+
+  constructor(
+    { folder, guideCacheBytes, rowCacheBytes }: OpenFilesOptions,
+    disk: Pick<Disk, "open">,
+  ) {
+    this.guides = new BlockCache(guideCacheBytes);
+    this.#smallRows = new BlockCache(rowCacheBytes * (15 / 16));
+    this.#largeRows = new BlockCache(rowCacheBytes / 16);
+    this.#folder = folder;
+    this.#disk = disk;
+  }
+
+  rowsOf({ bytes, rows }: Segment): BlockCache {
+    return bytes > rows * largeRowBytes ? this.#largeRows : this.#smallRows;
+  }
+
+  filterOf(segment: Segment): SegmentFilter {
+    const file = this.get(segment.file);
+    const filters = this.#filters.get(file) ?? new Map<number, SegmentFilter>();
+    const filter = filters.get(segment.rootOffset) ?? new SegmentFilter(segment, file, this.guides);
+    this.#filters.set(file, filters.set(segment.rootOffset, filter));
+    return filter;
+  }
+
+  get names(): string[] {
+    return [...this.#files.keys()];
+  }
+
+  get(name: string): SortedFile {
+    const file = this.#files.get(name);
+    assert(file !== undefined, "a file was read that is not open");
+    return file;
+  }
+
+  /** Those that are not open yet, by name and size. */
+  async open(files: ReadonlyMap<string, number>): Promise<void> {
+    for (const [name, bytes] of files) {
+      if (this.#files.has(name)) continue;
+      this.#files.set(name, await SortedFile.open(join(this.#folder, name), bytes, this.#disk));
+    }
+  }
+
+  /** Takes over one that has just been written, or one that lies in an archive from `start` on. */
+  add(name: string, bytes: number, handle: DiskFile, start = 0): void {
+    this.#files.set(name, new SortedFile(join(this.#folder, name), bytes, handle, start));
+  }
+
+  async close(names: readonly string[] = this.names): Promise<void> {
+    for (const name of names) {
+      const file = this.#files.get(name);
+      if (file === undefined) continue;
+      this.#files.delete(name);
+      for (const filter of this.#filters.get(file)?.values() ?? []) filter.release();
+      this.#filters.delete(file);
+      for (const cache of [this.guides, this.#smallRows, this.#largeRows]) cache.forget(file);
+      await file.handle.close().catch(() => {}); // all of it was synced
+    }
+  }
+}

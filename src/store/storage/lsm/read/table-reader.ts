@@ -1,0 +1,120 @@
+// Reads a table, given its runs: one key, or a range. Synchronous; a visitor may read again. Whatever it finds damaged
+// it throws as a DatabaseDamagedError.
+
+import { compareRanges, readUint32 } from "../../../../base/bytes.ts";
+import type { ScanRange } from "../../backend.ts";
+import { hashKey } from "../format/filter.ts";
+import { RowBlock } from "../format/row-block.ts";
+import type { Run, Segment } from "../format/version.ts";
+import { MergedRows } from "./merged-rows.ts";
+import type { OpenFiles } from "./open-files.ts";
+import { compareKeys, RunCursor, segmentIndexOf } from "./run-cursor.ts";
+import type { SegmentFilter } from "./segment-filter.ts";
+
+/** Finding one's place in one more run costs about what passing so many rows does. */
+const rowsPerSeek = 8;
+
+export class TableReader {
+  readonly #files: OpenFiles;
+  readonly #block = new RowBlock();
+  readonly #idle: RunCursor[] = [];
+  /** By run and segment. */
+  readonly #filters = new WeakMap<readonly Run[], SegmentFilter[][]>();
+  readonly #candidates: SegmentFilter[] = [];
+
+  constructor(files: OpenFiles) {
+    this.#files = files;
+  }
+
+  /** Valid until the next read. */
+  view(runs: readonly Run[], key: Uint8Array): Buffer | undefined {
+    const hash = hashKey(key, key.length);
+    const candidates = this.#candidates;
+    const count = this.#findCandidates(runs, key);
+    for (let at = 0; at < count; at++) (candidates[at] as SegmentFilter).prefetch(hash);
+    for (let at = 0; at < count; at++) {
+      const filter = candidates[at] as SegmentFilter;
+      if (!filter.mayHold(hash) || !this.#find(filter.segment, key)) continue;
+      const { bytes, valueStart, valueEnd, isTombstone } = this.#block;
+      return isTombstone ? undefined : bytes.subarray(valueStart, valueEnd);
+    }
+    return undefined;
+  }
+
+  /** Returns what it would have been spared by one run without tombstones, in rows. */
+  scan(
+    runs: readonly Run[],
+    range: ScanRange,
+    visit: (row: RunCursor) => boolean | undefined,
+    withTombstones = false,
+  ): number {
+    const { start, end, reverse = false, limit = Number.POSITIVE_INFINITY } = range;
+    const direction = reverse ? -1 : 1;
+    const rows = new MergedRows(direction);
+    const cursors: RunCursor[] = [];
+    for (const { segments } of runs) {
+      if (!overlaps(segments, start, end)) continue;
+      const cursor = this.#idle.pop() ?? new RunCursor(this.#files);
+      cursor.age = cursors.push(cursor);
+      if (cursor.begin(segments, direction, reverse ? end : start)) rows.add(cursor);
+    }
+    const far = reverse ? start : end;
+    let tombstones = 0;
+    let left = limit;
+    for (let row = rows.row; row !== undefined && left > 0; row = rows.row) {
+      if (far !== undefined) {
+        const isBelow = compareRanges(row.key, 0, row.keyLength, far, 0, far.length) < 0;
+        if (isBelow === reverse) break;
+      }
+      if (row.isTombstone) tombstones++;
+      if ((withTombstones || !row.isTombstone) && (visit(row) === false || --left === 0)) break;
+      rows.next();
+    }
+    this.#idle.push(...cursors);
+    return tombstones + rows.hidden + Math.max(0, cursors.length - 1) * rowsPerSeek;
+  }
+
+  /** Of each run the segment whose range has the key, newest first. Returns how many there are. */
+  #findCandidates(runs: readonly Run[], key: Uint8Array): number {
+    const filters = this.#filtersOf(runs);
+    let count = 0;
+    for (let age = 0; age < runs.length; age++) {
+      const { segments } = runs[age] as Run;
+      const index = segmentIndexOf(segments, key);
+      if (index === segments.length || compareKeys(key, (segments[index] as Segment).firstKey) < 0)
+        continue;
+      this.#candidates[count++] = filters[age]?.[index] as SegmentFilter;
+    }
+    return count;
+  }
+
+  #filtersOf(runs: readonly Run[]): SegmentFilter[][] {
+    let filters = this.#filters.get(runs);
+    if (filters === undefined) {
+      filters = runs.map(({ segments }) => segments.map((one) => this.#files.filterOf(one)));
+      this.#filters.set(runs, filters);
+    }
+    return filters;
+  }
+
+  /** `key` must not lie above the segment's last. */
+  #find(segment: Segment, key: Uint8Array): boolean {
+    const file = this.#files.get(segment.file);
+    const block = this.#block;
+    let { rootOffset: offset, rootBytes: length } = segment;
+    for (let level = segment.height; level > 0; level--) {
+      block.open(this.#files.guides.get(file, offset, length), length);
+      block.goTo(block.search(key));
+      offset = readUint32(block.bytes, block.valueStart);
+      length = readUint32(block.bytes, block.valueStart + 4);
+    }
+    block.open(this.#files.rowsOf(segment).get(file, offset, length), length).search(key);
+    return block.isExact;
+  }
+}
+
+function overlaps(segments: readonly Segment[], start?: Uint8Array, end?: Uint8Array): boolean {
+  if (start !== undefined && compareKeys((segments.at(-1) as Segment).lastKey, start) < 0)
+    return false;
+  return end === undefined || compareKeys((segments[0] as Segment).firstKey, end) < 0;
+}

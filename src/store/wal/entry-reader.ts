@@ -1,0 +1,133 @@
+// Reads committed entries back from the segments of an open WAL, in order and in bounded pages.
+//
+// A segment may also hold entries that a later leader replaced, and they precede their replacements. A reader that
+// moves forward cannot recognize them from the file alone, so the caller supplies the committed term of each index.
+// Raft guarantees that an index and a term identify one entry, so a record that matches both is the right one.
+
+import { join } from "node:path";
+import { FieldReader } from "../../base/varint.ts";
+import type { Disk, DiskFile } from "../../io/disk.ts";
+import { WalCorruptError } from "./errors.ts";
+import { RecordType, type SegmentName, segmentFileName, type WalEntry } from "./format.ts";
+import { SegmentReader } from "./segment-reader.ts";
+
+/** A page costs at least one turn of the event loop, so it must be larger than what clients write in a turn. */
+const pageBytes = 4 * 1024 * 1024;
+/** Limits the time for which a page of small entries blocks the event loop. */
+const pageEntriesMax = 16_384;
+
+/** The live state of the WAL that is being read. */
+export interface EntrySource {
+  readonly disk: Disk;
+  readonly folder: string;
+  readonly segments: readonly SegmentName[];
+  /** The durable length of the last segment. */
+  tailBytes(): number;
+}
+
+interface OpenSegment {
+  readonly sequence: number;
+  readonly path: string;
+  readonly file: DiskFile;
+  readonly records: SegmentReader;
+}
+
+export class EntryReader {
+  readonly #source: EntrySource;
+  readonly #fields = new FieldReader(Buffer.alloc(0));
+  #segment: OpenSegment | undefined;
+  /** The index at which the last page ended. A read from any other index searches again. */
+  #next = 0;
+
+  constructor(source: EntrySource) {
+    this.#source = source;
+  }
+
+  /**
+   * Returns one page of the durable entries from `first` to `last`: at least one entry, without gaps. Rejects if an
+   * entry is damaged or was released. Calls, including `close`, must not overlap.
+   */
+  async read(
+    first: number,
+    last: number,
+    termOf: (index: number) => number | undefined,
+  ): Promise<WalEntry[]> {
+    let segment = this.#segment;
+    const oldest = this.#source.segments[0] as SegmentName;
+    if (segment === undefined || first !== this.#next || segment.sequence < oldest.sequence) {
+      // A segment's name shows that the log ended before `first` when it began, so the entry is in it or later.
+      const name = this.#source.segments.findLast(({ firstIndex }) => firstIndex <= first);
+      if (name === undefined) throw new Error(`entry ${first} is no longer in the WAL`);
+      segment = await this.#open(name, undefined);
+    }
+    const entries: WalEntry[] = [];
+    let next = first;
+    this.#next = 0;
+    for (let bytes = 0; next <= last && bytes < pageBytes && entries.length < pageEntriesMax; ) {
+      if (!(await segment.records.next())) {
+        segment = await this.#advance(segment, next);
+      } else if (segment.records.type === RecordType.entry) {
+        const entry = this.#decode(segment.records);
+        if (entry.index !== next || entry.term !== termOf(next)) continue;
+        entries.push(entry);
+        bytes += entry.data.length;
+        next++;
+      }
+    }
+    this.#next = next;
+    return entries;
+  }
+
+  async close(): Promise<void> {
+    const segment = this.#segment;
+    this.#segment = undefined;
+    await segment?.file.close();
+  }
+
+  /** Continues where the records stopped: in the part that was appended since, or in the next segment. */
+  async #advance(segment: OpenSegment, wanted: number): Promise<OpenSegment> {
+    const { sequence, path, file, records } = segment;
+    const { stop } = records;
+    if (stop.kind === "broken") throw new WalCorruptError(path, records.offset, stop.text);
+    const following = this.#source.segments.find((name) => name.sequence === sequence + 1);
+    const sizeBytes = await this.#sizeOf(sequence, file);
+    if (stop.kind === "end" && sizeBytes > records.sizeBytes) {
+      records.sizeBytes = sizeBytes;
+      return segment;
+    }
+    if (following === undefined) {
+      throw new WalCorruptError(path, records.offset, `expected entry ${wanted}, found no more`);
+    }
+    // The checksum continues across segments, so it reveals any record that was skipped here.
+    return this.#open(following, records.crc);
+  }
+
+  async #open({ sequence, firstIndex }: SegmentName, crc: number | undefined) {
+    await this.close();
+    const path = join(this.#source.folder, segmentFileName(sequence, firstIndex));
+    const file = await this.#source.disk.open(path, "read");
+    const records = new SegmentReader(file, 0, crc, pageBytes);
+    this.#segment = { sequence, path, file, records };
+    records.sizeBytes = await this.#sizeOf(sequence, file);
+    return this.#segment;
+  }
+
+  /** The last segment is read only as far as it is durable, because a write may be in flight behind that point. */
+  async #sizeOf(sequence: number, file: DiskFile): Promise<number> {
+    const isTail = sequence === this.#source.segments.at(-1)?.sequence;
+    return isTail ? this.#source.tailBytes() : file.size();
+  }
+
+  /** The entry's data is a view of the reader's window, which is never overwritten. */
+  #decode({ source, dataStart, dataEnd }: SegmentReader): WalEntry {
+    const fields = this.#fields.reset(source, dataStart, dataEnd);
+    let [type, term, index, start, end] = [0, 0, 0, 0, 0];
+    while (fields.next()) {
+      if (fields.field === 1) type = fields.int32();
+      else if (fields.field === 2) term = fields.uint64();
+      else if (fields.field === 3) index = fields.uint64();
+      else if (fields.field === 4) [start, end] = [fields.valueStart, fields.valueEnd];
+    }
+    return { term, index, type, data: source.subarray(start, end) };
+  }
+}

@@ -1,0 +1,394 @@
+// The log on disk, in etcd's format: what makes a write durable. Each call is one write, durable when it resolves,
+// and calls take turns. Gathering them into batches is the caller's business.
+// Invariant: position, checksum and last index are those of what is durable; a batch that fails changes none.
+
+import { dirname, join } from "node:path";
+import { assert } from "../../base/assert.ts";
+import { failpoints } from "../../base/failpoint.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import type { Disk } from "../../io/disk.ts";
+import { EntryReader } from "./entry-reader.ts";
+import { refusalOf, WalFailedError } from "./errors.ts";
+import {
+  type SegmentName,
+  segmentBytesDefault,
+  segmentFileName,
+  type WalEntry,
+  type WalHardState,
+  type WalMetadata,
+  type WalSnapshot,
+} from "./format.ts";
+import { RecordEncoder } from "./record-encoder.ts";
+import {
+  listSegments,
+  recover,
+  type WalRecovered,
+  type WalStart,
+  type WalTail,
+} from "./recover.ts";
+import { RoomProbe } from "./room-probe.ts";
+import { SegmentFile } from "./segment-file.ts";
+import { SpareSegment } from "./spare-segment.ts";
+
+export { WalCorruptError, WalFailedError, WalFullError } from "./errors.ts";
+export type { WalEntry, WalHardState, WalSnapshot } from "./format.ts";
+export type { WalRecovered, WalStart } from "./recover.ts";
+
+export interface WalOptions {
+  readonly folder: string;
+  /** A segment that reaches this size is followed by a new one; 64 MB unless a test wants less. */
+  readonly segmentBytes?: number | undefined;
+  /** Segments that `release` leaves at least, for those who read the log's past; 1 unless told. 0: all. */
+  readonly keptSegments?: number | undefined;
+}
+
+export interface WalDependencies {
+  readonly disk: Disk;
+}
+
+/** What becomes durable with one write. */
+interface Batch {
+  readonly entries?: readonly WalEntry[];
+  readonly hardState?: WalHardState | undefined;
+  readonly snapshot?: WalSnapshot;
+}
+
+export class Wal {
+  readonly #disk: Disk;
+  readonly #folder: string;
+  readonly #segmentBytes: number;
+  readonly #keptSegments: number;
+  readonly #metadata: WalMetadata;
+  readonly #segments: SegmentName[];
+  readonly #probe: RoomProbe;
+  #tail: SegmentFile;
+  #position: number;
+  #crc: number;
+  #lastIndex: number;
+  #snapshotIndex: number;
+  #hardState: WalHardState | undefined;
+  /** Handed in without mustSync: goes out with the next write. */
+  #deferredState: WalHardState | undefined;
+  readonly #records = new RecordEncoder();
+  #lastCall = Promise.resolve();
+  #calls = 0;
+  readonly #spare: SpareSegment;
+  #finishing: Promise<void> = Promise.resolve();
+  #failure: WalFailedError | undefined;
+  #closed = false;
+
+  private constructor(
+    options: WalOptions,
+    dependencies: WalDependencies,
+    metadata: WalMetadata,
+    state: { tail: SegmentFile; at: WalTail; recovered: WalRecovered | undefined },
+  ) {
+    this.#disk = dependencies.disk;
+    this.#folder = options.folder;
+    this.#segmentBytes = options.segmentBytes ?? segmentBytesDefault;
+    this.#keptSegments = options.keptSegments ?? 1;
+    this.#probe = new RoomProbe(options.folder, dependencies.disk);
+    this.#spare = new SpareSegment(options.folder, dependencies.disk);
+    this.#metadata = metadata;
+    this.#segments = [...state.at.segments];
+    this.#tail = state.tail;
+    this.#position = state.at.position;
+    this.#crc = state.at.crc;
+    this.#lastIndex = state.recovered?.lastIndex ?? 0;
+    this.#snapshotIndex = state.recovered?.snapshot.index ?? 0;
+    this.#hardState = state.recovered?.hardState;
+  }
+
+  /** True when the folder holds a log. */
+  static async exists(folder: string, dependencies: WalDependencies): Promise<boolean> {
+    return (await listSegments(dependencies.disk, folder)).length > 0;
+  }
+
+  /** Makes a new log; it appears in `folder` complete or, after a crash, not at all. Other files there stay. */
+  static async create(
+    options: WalOptions & { readonly nodeId: bigint; readonly clusterId: bigint },
+    dependencies: WalDependencies,
+  ): Promise<Wal> {
+    const { disk } = dependencies;
+    const { folder, nodeId, clusterId } = options;
+    if (await Wal.exists(folder, dependencies)) {
+      throw new StatusError(Status.ALREADY_EXISTS, `Cannot create a log: ${folder} holds one`);
+    }
+    // One that is there is somebody's choice: a mount point, a link, or shared with other things.
+    const isGiven = await disk.exists(folder);
+    const building = isGiven ? join(folder, "first.tmp") : `${folder.replace(/\/+$/, "")}.tmp`;
+    await disk.remove(building);
+    await disk.makeFolder(building);
+    const name = { sequence: 0, firstIndex: 0 };
+    const fileName = segmentFileName(0, 0);
+    const head = new RecordEncoder();
+    head.openingCrc();
+    head.metadata({ nodeId, clusterId });
+    head.snapshot({ index: 0, term: 0, confState: Buffer.alloc(0) });
+    const tail = await SegmentFile.create(disk, join(building, fileName));
+    try {
+      await tail.write(head.buffer, head.length, 0);
+      await disk.syncFolder(building);
+      if (isGiven) {
+        await disk.rename(tail.path, join(folder, fileName));
+        await disk.syncFolder(folder);
+        await disk.remove(building);
+      } else await disk.rename(building, folder);
+      await disk.syncFolder(dirname(folder));
+    } catch (error) {
+      await tail.close();
+      throw error;
+    }
+    tail.path = join(folder, fileName);
+    const at = { segments: [name], position: head.length, garbageEnd: 0, crc: head.crc };
+    return new Wal(
+      options,
+      dependencies,
+      { nodeId, clusterId },
+      { tail, at, recovered: undefined },
+    );
+  }
+
+  /**
+   * Opens an existing log for appending and returns what it holds. A torn last write is wiped out; any other
+   * mismatch rejects with WalCorruptError and changes nothing. Without `from`, all retained entries are returned.
+   */
+  static async open(
+    options: WalOptions & { readonly from?: WalStart | undefined },
+    dependencies: WalDependencies,
+  ): Promise<{ wal: Wal; recovered: WalRecovered }> {
+    const { disk } = dependencies;
+    const { folder } = options;
+    const { recovered, tail: at } = await recover(disk, folder, options.from);
+    for (const name of await disk.list(folder)) {
+      if (/^(0|1|first|room)\.tmp$/.test(name)) await disk.remove(join(folder, name));
+    }
+    const last = at.segments[at.segments.length - 1] as SegmentName;
+    const path = join(folder, segmentFileName(last.sequence, last.firstIndex));
+    const tail = await SegmentFile.open(disk, path);
+    if (at.garbageEnd > at.position) await tail.erase(at.position, at.garbageEnd);
+    const wal = new Wal(options, dependencies, recovered, { tail, at, recovered });
+    return { wal, recovered };
+  }
+
+  get segmentCount(): number {
+    return this.#segments.length;
+  }
+
+  /** Index of the last durable entry. */
+  get lastIndex(): number {
+    return this.#lastIndex;
+  }
+
+  /** Bytes in use: full segments count whole. */
+  get sizeBytes(): number {
+    return (this.#segments.length - 1) * this.#segmentBytes + this.#position;
+  }
+
+  /** Bytes of the segments that follow the one with entry `index`; 0 if that is the last. Counted as in `sizeBytes`. */
+  bytesAfter(index: number): number {
+    const at = this.#segments.findLastIndex(({ firstIndex }) => firstIndex <= index);
+    const following = this.#segments.length - 1 - Math.max(0, at);
+    return following === 0 ? 0 : (following - 1) * this.#segmentBytes + this.#position;
+  }
+
+  /** Returns a reader of committed entries. The caller closes it, and must not release what it is going to read. */
+  openReader(): EntryReader {
+    return new EntryReader({
+      disk: this.#disk,
+      folder: this.#folder,
+      segments: this.#segments,
+      tailBytes: () => this.#position,
+    });
+  }
+
+  /**
+   * Resolves when the entries, and the hard state if given, are durable. Entries with an index that is there
+   * already replace it and all after it.
+   * A hard state alone may go without `mustSync`: it is written with what comes next.
+   *
+   * Rejects with WalRefusedError: nothing of it is in the log; append again later.
+   * Rejects with WalFailedError: the disk failed, what is on it is unknown, and the log takes nothing more.
+   */
+  append(
+    entries: readonly WalEntry[],
+    hardState: WalHardState | undefined,
+    mustSync: boolean,
+  ): Promise<void> {
+    return this.#inTurn(() => {
+      if (mustSync || entries.length > 0) return this.#write({ entries, hardState });
+      this.#deferredState = hardState ?? this.#deferredState;
+      return undefined;
+    });
+  }
+
+  /** Notes durably that everything up to this entry is kept elsewhere; `release` goes no further than the newest. */
+  saveSnapshot(snapshot: WalSnapshot): Promise<void> {
+    // Recovery trusts the last record. An older one must not follow the record of a snapshot that is being installed.
+    return this.#inTurn(() =>
+      snapshot.index < this.#snapshotIndex ? undefined : this.#write({ snapshot }),
+    );
+  }
+
+  /**
+   * Removes segments that are not needed to read on from `index`, or from the newest saved snapshot if that is
+   * earlier. The last segments stay, as many as were asked for, and one at least.
+   */
+  async release(index: number): Promise<void> {
+    if (this.#keptSegments === 0) return;
+    const limit = Math.min(index, this.#snapshotIndex);
+    let removed = 0;
+    while (
+      this.#segments.length > this.#keptSegments &&
+      (this.#segments[1] as SegmentName).firstIndex <= limit
+    ) {
+      const { sequence, firstIndex } = this.#segments.shift() as SegmentName;
+      await this.#finishing; // the file may still be being cut
+      const path = join(this.#folder, segmentFileName(sequence, firstIndex));
+      await (this.#disk.removeGently?.(path) ?? this.#disk.remove(path));
+      removed++;
+    }
+    if (removed > 0) await this.#disk.syncFolder(this.#folder);
+  }
+
+  /** Writes what was deferred, waits for the disk, and closes. Later calls are bugs, except another close. */
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    const last = this.#inTurn(() => this.#deferredState && this.#write({}));
+    this.#closed = true;
+    await last.catch(() => undefined); // a deferred hard state is not promised to anyone
+    await this.#finishing;
+    await this.#probe.close();
+    await this.#tail.close();
+    await this.#spare.close();
+  }
+
+  /** When no other call is under way, the disk has begun before this returns. */
+  #inTurn(work: () => Promise<void> | undefined): Promise<void> {
+    assert(!this.#closed || this.#failure !== undefined, "a write to a closed log");
+    const run = async () => {
+      try {
+        if (this.#failure !== undefined) throw this.#failure;
+        await work();
+      } finally {
+        this.#calls--;
+      }
+    };
+    this.#lastCall = this.#calls++ === 0 ? run() : this.#lastCall.then(run, run);
+    return this.#lastCall;
+  }
+
+  async #write({ entries = [], hardState = this.#deferredState, snapshot }: Batch): Promise<void> {
+    const records = this.#records;
+    const cuts = this.#position >= this.#segmentBytes;
+    records.reset(this.#crc);
+    if (cuts) {
+      records.openingCrc();
+      records.metadata(this.#metadata);
+      if (this.#hardState !== undefined) records.hardState(this.#hardState);
+    }
+    const headBytes = records.length;
+    const lastIndex = this.#encode(entries);
+    if (snapshot !== undefined) records.snapshot(snapshot);
+    if (hardState !== undefined) records.hardState(hardState);
+    const end = (cuts ? 0 : this.#position) + records.length;
+    try {
+      await (cuts ? this.#cut(records, headBytes) : this.#extend(records, end));
+    } catch (error) {
+      throw await this.#takeBack(error, cuts ? undefined : end);
+    }
+    this.#position = end;
+    this.#crc = records.crc;
+    this.#lastIndex = Math.max(lastIndex, snapshot?.index ?? 0);
+    this.#snapshotIndex = Math.max(this.#snapshotIndex, snapshot?.index ?? 0);
+    this.#hardState = hardState ?? this.#hardState;
+    this.#deferredState = undefined;
+    this.#layAhead();
+  }
+
+  /** Returns what will be the last index. */
+  #encode(entries: readonly WalEntry[]): number {
+    let lastIndex = this.#lastIndex;
+    for (const { term, index, type, data } of entries) {
+      assert(index <= lastIndex + 1, "the log has no gaps");
+      this.#records.entry(term, index, type, data, 0, data.length);
+      lastIndex = index;
+    }
+    return lastIndex;
+  }
+
+  async #extend(records: RecordEncoder, end: number): Promise<void> {
+    if (this.#tail.zeroedTo < end) await this.#tail.ensure(end);
+    if (failpoints.walBeforeSync !== undefined) await failpoints.walBeforeSync.reach();
+    await this.#tail.write(records.buffer, records.length, this.#position);
+    if (failpoints.walAfterSync !== undefined) await failpoints.walAfterSync.reach();
+  }
+
+  /** Writes the batch as the beginning of a new segment, which appears under its name when it is durable. */
+  async #cut(records: RecordEncoder, headBytes: number): Promise<void> {
+    const file = await this.#spare.take();
+    const last = this.#segments[this.#segments.length - 1] as SegmentName;
+    const name = { sequence: last.sequence + 1, firstIndex: this.#lastIndex + 1 };
+    const path = join(this.#folder, segmentFileName(name.sequence, name.firstIndex));
+    try {
+      await file.ensure(records.length);
+      await file.write(records.buffer, records.length, 0);
+      await this.#disk.rename(file.path, path);
+      file.path = path;
+      await this.#disk.syncFolder(this.#folder);
+    } catch (error) {
+      await this.#discard(file, file.path === path ? headBytes : undefined);
+      throw error;
+    }
+    const finished = this.#tail;
+    const finishedBytes = this.#position;
+    this.#tail = file;
+    // A reader must never see the new segment with the length of the old one.
+    this.#position = records.length;
+    this.#segments.push(name);
+    // Zeros behind a finished segment do no harm, so it does not matter whether this succeeds.
+    this.#finishing = this.#finishing
+      .then(() => finished.finish(finishedBytes))
+      .catch(() => undefined);
+  }
+
+  /** A segment that had its name may come back with it after a crash: then with its head alone, not with the batch. */
+  async #discard(file: SegmentFile, headBytes: number | undefined): Promise<void> {
+    if (headBytes === undefined) await file.close();
+    else {
+      await file.finish(headBytes).catch((cause: unknown) => {
+        throw new Error(`a refused batch could not be taken out of ${file.path}`, { cause });
+      });
+    }
+    await this.#disk.remove(file.path);
+  }
+
+  /** Of a failed write: erases what may have got into the last segment, up to `end`, and returns what to tell the caller. */
+  async #takeBack(error: unknown, end: number | undefined): Promise<Error> {
+    try {
+      const refusal = refusalOf(this.#tail.path, error);
+      if (refusal === undefined) throw error;
+      const sizeBytes = this.#records.length;
+      refusal.hasPassed = () => this.#probe.hasRoom(sizeBytes);
+      if (end !== undefined)
+        await this.#tail.erase(this.#position, Math.min(end, this.#tail.zeroedTo));
+      return refusal;
+    } catch (cause) {
+      this.#failure = new WalFailedError(this.#tail.path, cause);
+      return this.#failure;
+    }
+  }
+
+  /**
+   * Keeps zeros ahead of the log: a young segment grows by four as it fills, and the next segment is made when this
+   * one is half full. A member that writes little costs the disk little.
+   */
+  #layAhead(): void {
+    const { zeroedTo } = this.#tail;
+    if (this.#position > zeroedTo / 2) {
+      this.#tail.fillTo(Math.min(this.#segmentBytes, zeroedTo * 4));
+    }
+    if (this.#position < this.#segmentBytes / 2 || this.#closed) return;
+    this.#spare.prepare(this.#segmentBytes);
+  }
+}
