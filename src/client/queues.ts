@@ -1,4 +1,4 @@
-// How the client reaches the queues that locks and elections are (src/wire/key-queue.ts), and takes a seat in one: with a
+// How the client reaches the queues that locks and elections are (src/client/recipes/key-queue.ts), and takes a seat in one: with a
 // lease, for as long as the caller wants to wait, and so that nothing is left behind by who does not get its turn.
 
 import { anySignal } from "../base/any-signal.ts";
@@ -6,14 +6,6 @@ import { latin1 } from "../base/bytes.ts";
 import { typeName } from "../base/given-bytes.ts";
 import { Kind } from "../base/option-rules.ts";
 import { leaseSecondsOf } from "../base/ttl.ts";
-import {
-  KeyQueue,
-  leave,
-  proclaim,
-  type QueueStore,
-  type Seat,
-  sessionTtlSeconds,
-} from "../wire/key-queue.ts";
 import { toBytes } from "./bytes.ts";
 import type { CallOptions } from "./call-options.ts";
 import { ClientRules, callKinds } from "./call-options.ts";
@@ -31,6 +23,14 @@ import {
 import { Keyspace } from "./keyspace.ts";
 import type { Lease } from "./lease.ts";
 import type { Leases } from "./leases.ts";
+import {
+  KeyQueue,
+  leave,
+  proclaim,
+  type QueueStore,
+  type Seat,
+  sessionTtlSeconds,
+} from "./recipes/key-queue.ts";
 import { SeatGates } from "./seat-gates.ts";
 import type { TurnParts } from "./turn.ts";
 import type { WatchMultiplexer } from "./watch-multiplexer.ts";

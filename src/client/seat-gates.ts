@@ -9,8 +9,8 @@
 
 import { listenForAbort } from "../base/listen-for-abort.ts";
 import { Status } from "../base/status.ts";
-import type { Seat } from "../wire/key-queue.ts";
 import { cancelled, LeaseLostError, PortalError } from "./errors.ts";
+import type { Seat } from "./recipes/key-queue.ts";
 
 const waitersMax = 100_000;
 

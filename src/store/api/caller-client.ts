@@ -5,6 +5,7 @@
 import type { PeerCertificate } from "node:tls";
 import { Status, StatusError } from "../../base/status.ts";
 import { Wakeup } from "../../base/wakeup.ts";
+import type { QueueChange, QueueKeys, QueueStore } from "../../client/recipes/key-queue.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { CallContext, MessageType } from "../../rpc/grpc/types.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
@@ -22,7 +23,6 @@ import {
   WatchRequest,
   WatchResponse,
 } from "../../wire/generated/rpc.ts";
-import type { QueueChange, QueueKeys, QueueStore } from "../../wire/key-queue.ts";
 import { LocalCall, LocalSession } from "./gateway/local-call.ts";
 
 export type LocalServer = Pick<GrpcServer, "onStream">;

@@ -2,13 +2,13 @@
 // proclaims. A candidate that goes away while it waits leaves no key behind.
 
 import { StatusError } from "../../base/status.ts";
+import { KeyQueue, leave, proclaim, type Seat } from "../../client/recipes/key-queue.ts";
 import type { ServiceHandlers } from "../../rpc/grpc/types.ts";
 import type {
   ElectionDefinition,
   LeaderKey,
   LeaderResponse,
 } from "../../wire/generated/election.ts";
-import { KeyQueue, leave, proclaim, type Seat } from "../../wire/key-queue.ts";
 import { CallerClient, type LocalServer, unknown } from "./caller-client.ts";
 import { leaseOrNew, waitInQueue } from "./wait-in-queue.ts";
 

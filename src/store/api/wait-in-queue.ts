@@ -1,8 +1,13 @@
 // A call of the Lock or the Election service that waits for its turn. A caller that goes away meanwhile leaves no key behind.
 
+import {
+  KeyQueue,
+  leave,
+  sessionTtlSeconds,
+  type TakenSeat,
+} from "../../client/recipes/key-queue.ts";
 import type { CallContext } from "../../rpc/grpc/types.ts";
 import type { ResponseHeader } from "../../wire/generated/rpc.ts";
-import { KeyQueue, leave, sessionTtlSeconds, type TakenSeat } from "../../wire/key-queue.ts";
 import { CallerClient, type LocalServer } from "./caller-client.ts";
 
 /** The header is that of the answer which said that it is the caller's turn; undefined when its lease has ended before. */

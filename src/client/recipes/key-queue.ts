@@ -2,8 +2,8 @@
 // has a key `<name>/<lease in hexadecimal>` on its lease, and the oldest key holds the lock or leads. The client and the
 // member's Lock and Election services both stand on this. Invariant: a seat is ours while its key exists with our revision.
 
-import { prefixEnd } from "../base/bytes.ts";
-import type { KeyValue } from "./generated/kv.ts";
+import { prefixEnd } from "../../base/bytes.ts";
+import type { KeyValue } from "../../wire/generated/kv.ts";
 import {
   Compare_CompareResult as CompareResult,
   Compare_CompareTarget as CompareTarget,
@@ -15,7 +15,7 @@ import {
   RangeRequest_SortTarget as SortTarget,
   type TxnRequest,
   type TxnResponse,
-} from "./generated/rpc.ts";
+} from "../../wire/generated/rpc.ts";
 
 /** Of a lease that is made for a contender who brings none. */
 export const sessionTtlSeconds = 60;
