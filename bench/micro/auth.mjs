@@ -9,7 +9,7 @@ const changes = await load("store/auth/auth-changes");
 const { AuthGate } = await load("store/member/apply/auth-gate");
 const { Askers } = await load("store/member/apply/askers");
 const { encodeCommand, CommandView } = await load("store/member/apply/command");
-const { Lessor } = await load("lease/lessor");
+const { Lessor } = await load("store/lease/lessor");
 const { MemoryBackend } = await load("store/storage/memory-backend");
 
 const rounds = 2_000_000;

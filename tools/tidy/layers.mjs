@@ -7,28 +7,46 @@ export const layers = {
   wire: [],
   io: [],
   launch: ["io"],
-  raft: [],
-  mvcc: [],
-  lease: [],
-  auth: [],
-  recipes: [],
-  wal: ["io"],
-  storage: ["io"],
+  "store/raft": [],
+  "store/mvcc": [],
+  "store/lease": [],
+  "store/auth": [],
+  "client/recipes": [],
+  "store/wal": ["io"],
+  "store/storage": ["io"],
   rpc: ["io"],
-  frames: ["io"],
-  native: ["frames", "io"],
-  peer: ["io"],
-  config: ["io"],
-  node: ["raft", "wal", "storage", "mvcc", "lease", "auth", "peer", "io"],
-  api: ["node", "recipes", "rpc"],
-  server: ["api", "config", "native", "frames", "node", "peer", "rpc", "io"],
-  client: ["recipes", "rpc", "io"],
-  micro: ["client", "frames", "rpc", "io"],
+  "rpc/frames": ["io"],
+  "rpc/native": ["rpc/frames", "io"],
+  "store/peer": ["io"],
+  "store/config": ["io"],
+  "store/member": [
+    "store/raft",
+    "store/wal",
+    "store/storage",
+    "store/mvcc",
+    "store/lease",
+    "store/auth",
+    "store/peer",
+    "io",
+  ],
+  "store/api": ["store/member", "client/recipes", "rpc"],
+  "store/server": [
+    "store/api",
+    "store/config",
+    "rpc/native",
+    "rpc/frames",
+    "store/member",
+    "store/peer",
+    "rpc",
+    "io",
+  ],
+  client: ["client/recipes", "rpc", "io"],
+  micro: ["client", "rpc/frames", "rpc", "io"],
   groupcache: ["client", "rpc", "io"],
   // rpc: for gRPC health checks of workers.
   scheduler: ["client", "rpc", "io"],
   dashboard: ["client", "scheduler", "io"],
-  proxy: ["api", "client", "config", "rpc", "io"],
+  "store/proxy": ["store/api", "client", "store/config", "rpc", "io"],
   cli: "*",
   // Files directly in src/: main.ts and index.ts put everything together.
   "": "*",
@@ -39,24 +57,24 @@ export const openToAll = ["base", "wire"];
 /** Folders whose types alone may be imported, beyond what the table reaches through other folders. */
 export const typeExceptions = {
   // They are handed a Backend and call nothing else of storage/.
-  mvcc: ["storage"],
-  lease: ["storage"],
+  "store/mvcc": ["store/storage"],
+  "store/lease": ["store/storage"],
   // Messages are plain data; it knows nothing of the core.
-  peer: ["raft"],
+  "store/peer": ["store/raft"],
 };
 
 /** Files that a folder may use although the table does not give it their folder. */
 export const fileExceptions = {
   // The interface of the backend and its batch: plain data, no I/O.
-  mvcc: ["src/store/storage/backend.ts"],
+  "store/mvcc": ["src/store/storage/backend.ts"],
   // The messages' shape and numbers: plain data.
-  peer: ["src/store/raft/message.ts"],
+  "store/peer": ["src/store/raft/message.ts"],
   // Where the threads for passwords find bcrypt.
-  api: ["src/io/installation.ts"],
+  "store/api": ["src/io/installation.ts"],
 };
 
 /** No clock, chance, I/O or timers: the same input gives the same output, on every member and in the simulator. */
-export const pureFolders = ["raft", "mvcc", "lease", "auth"];
+export const pureFolders = ["store/raft", "store/mvcc", "store/lease", "store/auth"];
 
 /** What a pure folder may not name, and what to do instead. */
 export const impureNames = [
@@ -64,8 +82,8 @@ export const impureNames = [
   [/\bperformance\b/, "performance", "take the time as an argument"],
   [/\bMath\s*\.\s*random\b/, "Math.random", "take a random source (base/random) as an argument"],
   [/\bcrypto\b/, "crypto", "take random or hashed bytes as an argument"],
-  [/\bset(?:Timeout|Interval|Immediate)\b/, "a timer", "let node/ call in with ticks"],
-  [/\bqueueMicrotask\b/, "queueMicrotask", "let node/ decide when to go on"],
+  [/\bset(?:Timeout|Interval|Immediate)\b/, "a timer", "let store/member call in with ticks"],
+  [/\bqueueMicrotask\b/, "queueMicrotask", "let store/member schedule the next step"],
   [/\bprocess\s*\./, "process", "take what is needed as an argument"],
   [/\bconsole\s*\./, "console", "return it, or take a logger as an argument"],
   [/\bfetch\s*\(/, "fetch", "leave I/O to io/"],
@@ -77,12 +95,12 @@ export const nodeModuleOwners = [
   [/^node:(net|tls|dgram|dns)(\/|$)/, ["io", "cli"], "use the Network of src/io/network.ts"],
   [
     /^node:https?$/,
-    ["rpc", "peer", "proxy", "micro", "cli"],
+    ["rpc", "store/peer", "store/proxy", "micro", "cli"],
     "HTTP/1.1 is served by src/rpc/http2/listener.ts",
   ],
   [
     /^node:fs(\/|$)/,
-    ["io", "storage", "config", "launch", "cli", ""],
+    ["io", "store/storage", "store/config", "launch", "cli", ""],
     "use the Disk of src/io/disk.ts, so that tests can make it fail",
   ],
   [/^node:child_process$/, ["io", "cli", "scheduler", ""], "processes belong to src/io"],
@@ -95,12 +113,12 @@ export const nodeModuleOwners = [
 /** npm packages and the folders that may import them. A package that is not here may not be imported. */
 export const packageOwners = {
   "@bufbuild/protobuf": ["wire"],
-  "@node-rs/bcrypt": ["api", "micro"],
+  "@node-rs/bcrypt": ["store/api", "micro"],
   "@node-rs/crc32": ["base"],
-  "@peculiar/x509": ["config"],
-  "reflect-metadata": ["config"],
-  yaml: ["config", "cli", "micro"],
-  commander: ["cli", "config"],
+  "@peculiar/x509": ["store/config"],
+  "reflect-metadata": ["store/config"],
+  yaml: ["store/config", "cli", "micro"],
+  commander: ["cli", "store/config"],
   "cli-table3": ["cli"],
   picocolors: ["cli"],
   zod: ["scheduler", "dashboard", "micro"],

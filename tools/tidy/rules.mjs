@@ -25,11 +25,17 @@ const machinePaths = new RegExp(
   "m",
 );
 
-/** "src/rpc/http2/hpack.ts" -> "rpc"; "src/main.ts" -> ""; outside src/ undefined. */
+/**
+ * Returns the layer that a file belongs to: "rpc" for src/rpc/http2/hpack.ts, "store/wal" for
+ * src/store/wal/wal.ts and "" for src/main.ts. Returns undefined for a file outside src/.
+ */
 export function folderOf(path) {
   const parts = path.split("/");
   if (parts[0] !== "src") return undefined;
-  return parts.length > 2 ? parts[1] : "";
+  if (parts.length === 2) return "";
+  const subfolder = `${parts[1]}/${parts[2]}`;
+  // Every folder in store/ is a layer, so a new one must be added to the table.
+  return subfolder in layers || parts[1] === "store" ? subfolder : parts[1];
 }
 
 const isTest = (path) =>

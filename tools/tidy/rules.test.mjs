@@ -11,26 +11,29 @@ const messages = (path, body) => checkFile(path, header + body).map((problem) =>
 
 describe("imports", () => {
   it("lets a folder import what the table says", () => {
-    expect(messages("src/store/wal/wal.ts", 'import { a } from "../io/disk.ts";\n')).toEqual([]);
-    expect(messages("src/store/raft/raft.ts", 'import { a } from "../base/assert.ts";\n')).toEqual(
-      [],
-    );
+    expect(messages("src/store/wal/wal.ts", 'import { a } from "../../io/disk.ts";\n')).toEqual([]);
+    expect(
+      messages("src/store/raft/raft.ts", 'import { a } from "../../base/assert.ts";\n'),
+    ).toEqual([]);
     expect(messages("src/main.ts", 'import { a } from "./api/kv.ts";\n')).toEqual([]);
   });
 
   it("refuses an import upward and says what may be imported", () => {
-    const [message] = messages("src/store/wal/wal.ts", 'import { a } from "../node/replica.ts";\n');
+    const [message] = messages(
+      "src/store/wal/wal.ts",
+      'import { a } from "../member/replica.ts";\n',
+    );
     expect(message).toContain("src/store/wal may not import src/store/member");
     expect(message).toContain("base, wire, io");
   });
 
   it("sees imports over several lines, re-exports and dynamic imports", () => {
     const upward = [
-      'import {\n  a,\n  b,\n} from "../node/replica.ts";\n',
-      'export * from "../node/replica.ts";\n',
-      'export { a } from "../node/replica.ts";\n',
-      'import "../node/replica.ts";\n',
-      'const a = await import("../node/replica.ts");\n',
+      'import {\n  a,\n  b,\n} from "../member/replica.ts";\n',
+      'export * from "../member/replica.ts";\n',
+      'export { a } from "../member/replica.ts";\n',
+      'import "../member/replica.ts";\n',
+      'const a = await import("../member/replica.ts");\n',
     ];
     for (const body of upward) expect(messages("src/store/wal/wal.ts", body)).toHaveLength(1);
   });
@@ -51,7 +54,9 @@ describe("imports", () => {
     expect(
       messages("src/store/mvcc/a.ts", 'import { S } from "../storage/memory-backend.ts";\n'),
     ).toHaveLength(1);
-    expect(messages("src/io/disk.ts", 'import type { S } from "../node/a.ts";\n')).toHaveLength(1);
+    expect(messages("src/io/disk.ts", 'import type { S } from "../member/a.ts";\n')).toHaveLength(
+      1,
+    );
   });
 
   it("keeps packages and parts of Node to their owners", () => {
