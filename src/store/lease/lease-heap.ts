@@ -1,5 +1,7 @@
-// A binary heap of leases by time. Entries are never moved when a lease is renewed: whoever takes one out
-// compares it with the lease and puts it back when it came too early. So renewing costs nothing here.
+// A binary min-heap of leases, ordered by time.
+//
+// Renewing a lease does not move its entry, so a renewal costs nothing here. Instead, the caller
+// compares each popped entry with the lease's current expiry and pushes it again if it was early.
 
 import type { Lease } from "./lease.ts";
 
@@ -15,7 +17,7 @@ export class LeaseHeap {
     return this.#entries.length;
   }
 
-  /** The time of the first entry; Infinity when empty. */
+  /** The earliest time in the heap, or Infinity if the heap is empty. */
   get firstTimeMs(): number {
     return this.#entries[0]?.timeMs ?? Number.POSITIVE_INFINITY;
   }
@@ -24,7 +26,7 @@ export class LeaseHeap {
     this.#entries.length = 0;
   }
 
-  /** Drops the entries of all other leases. */
+  /** Removes the entries of every lease for which `isKept` returns false. */
   keepOnly(isKept: (lease: Lease) => boolean): void {
     for (const { lease, timeMs } of this.#entries.splice(0)) {
       if (isKept(lease)) this.push(lease, timeMs);
@@ -56,7 +58,7 @@ export class LeaseHeap {
     return first.lease;
   }
 
-  /** Puts `entry` at the top and lets it sink to its place. */
+  /** Places `entry` at the root and sifts it down. */
   #sink(entry: Entry): void {
     const entries = this.#entries;
     const count = entries.length;
