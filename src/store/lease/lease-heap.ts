@@ -27,7 +27,7 @@ export class LeaseHeap {
   }
 
   /** Removes the entries of every lease for which `isKept` returns false. */
-  keepOnly(isKept: (lease: Lease) => boolean): void {
+  retain(isKept: (lease: Lease) => boolean): void {
     for (const { lease, timeMs } of this.#entries.splice(0)) {
       if (isKept(lease)) this.push(lease, timeMs);
     }
@@ -36,16 +36,16 @@ export class LeaseHeap {
   push(lease: Lease, timeMs: number): void {
     const entries = this.#entries;
     const entry = { timeMs, lease };
-    let at = entries.length;
+    let index = entries.length;
     entries.push(entry);
-    while (at > 0) {
-      const parent = (at - 1) >> 1;
+    while (index > 0) {
+      const parent = (index - 1) >> 1;
       const above = entries[parent] as Entry;
       if (above.timeMs <= timeMs) break;
-      entries[at] = above;
-      at = parent;
+      entries[index] = above;
+      index = parent;
     }
-    entries[at] = entry;
+    entries[index] = entry;
   }
 
   /** Removes and returns the lease with the earliest time; undefined when empty. */
@@ -54,17 +54,17 @@ export class LeaseHeap {
     const first = entries[0];
     const last = entries.pop();
     if (first === undefined || last === undefined) return undefined;
-    if (entries.length > 0) this.#sink(last);
+    if (entries.length > 0) this.#siftDown(last);
     return first.lease;
   }
 
   /** Places `entry` at the root and sifts it down. */
-  #sink(entry: Entry): void {
+  #siftDown(entry: Entry): void {
     const entries = this.#entries;
     const count = entries.length;
-    let at = 0;
+    let index = 0;
     for (;;) {
-      let child = at * 2 + 1;
+      let child = index * 2 + 1;
       if (child >= count) break;
       const right = child + 1;
       if (right < count && (entries[right] as Entry).timeMs < (entries[child] as Entry).timeMs) {
@@ -72,9 +72,9 @@ export class LeaseHeap {
       }
       const below = entries[child] as Entry;
       if (below.timeMs >= entry.timeMs) break;
-      entries[at] = below;
-      at = child;
+      entries[index] = below;
+      index = child;
     }
-    entries[at] = entry;
+    entries[index] = entry;
   }
 }

@@ -199,7 +199,7 @@ export class Lessor {
     release(lease, true);
     // Else leases that are revoked long before their time would stay in memory until then.
     for (const heap of [this.#expiries, this.#checkpoints]) {
-      if (heap.size > 2 * this.size + looksMax) heap.keepOnly((one) => !one.isRevoked);
+      if (heap.size > 2 * this.size + looksMax) heap.retain((one) => !one.isRevoked);
     }
   }
 
