@@ -5,7 +5,7 @@
 
 const bits63 = (1n << 63n) - 1n;
 
-export class LeaseIds {
+export class LeaseIdGenerator {
   readonly #prefix: bigint;
   #next: bigint;
 

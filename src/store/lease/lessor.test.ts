@@ -5,7 +5,7 @@ import { LeaseGrantRequest } from "../../wire/generated/rpc.ts";
 import { Store } from "../mvcc/store.ts";
 import { type Backend, backendKeyBytesMax } from "../storage/backend.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
-import { LeaseIds } from "./lease-id.ts";
+import { LeaseIdGenerator } from "./lease-id.ts";
 import type { ClockReading } from "./lease-timeline.ts";
 import {
   type LeaseRows,
@@ -257,12 +257,12 @@ describe("checkpoints", () => {
 });
 
 test("ids are positive, distinct and carry on over a restart", () => {
-  const ids = new LeaseIds(0xffff_ffff_ffff_ffffn, 1_700_000_000_000);
+  const ids = new LeaseIdGenerator(0xffff_ffff_ffff_ffffn, 1_700_000_000_000);
   const seen = new Set<bigint>();
   for (let i = 0; i < 1000; i++) seen.add(ids.next());
   expect(seen.size).toBe(1000);
   for (const id of seen) expect(id > 0n && id < 1n << 63n).toBe(true);
-  const later = new LeaseIds(0xffff_ffff_ffff_ffffn, 1_700_000_000_010);
+  const later = new LeaseIdGenerator(0xffff_ffff_ffff_ffffn, 1_700_000_000_010);
   expect(seen.has(later.next())).toBe(false);
 });
 
