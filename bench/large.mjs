@@ -24,7 +24,10 @@ const text = (value) => ({ type: "string", ...(value && { default: value }) });
 const { values: options } = parseArgs({
   allowPositionals: true,
   options: {
-    ...{ only: text(), times: text("1,10"), server: text("portal"), "limit-mb": text() },
+    only: text(),
+    times: text("1,10"),
+    server: text("portal"),
+    "limit-mb": text(),
     members: text("1"),
     out: text(join(root, "bench/RESULTS.md")),
   },

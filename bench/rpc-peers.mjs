@@ -20,7 +20,9 @@ import {
 const type = ".google.protobuf.BytesValue";
 const method = { inputType: type, outputType: type };
 const file = protobuf.create(FileDescriptorProtoSchema, {
-  ...{ name: "echo.proto", package: "bench", syntax: "proto3" },
+  name: "echo.proto",
+  package: "bench",
+  syntax: "proto3",
   dependency: ["google/protobuf/wrappers.proto"],
   service: [
     {
@@ -128,9 +130,13 @@ function grpcJsLibrary(grpc) {
   const write = (value) => Buffer.from(protobuf.toBinary(BytesValueSchema, value));
   const read = (bytes) => protobuf.fromBinary(BytesValueSchema, bytes);
   const define = (name, isStream) => ({
-    ...{ path: `/bench.Echo/${name}`, requestStream: isStream, responseStream: isStream },
-    ...{ requestSerialize: write, requestDeserialize: read },
-    ...{ responseSerialize: write, responseDeserialize: read },
+    path: `/bench.Echo/${name}`,
+    requestStream: isStream,
+    responseStream: isStream,
+    requestSerialize: write,
+    requestDeserialize: read,
+    responseSerialize: write,
+    responseDeserialize: read,
   });
   const service = { unary: define("Unary", false), stream: define("Stream", true) };
   return {

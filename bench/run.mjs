@@ -132,7 +132,10 @@ async function measureNatives() {
     for (const kind of ["redis", "portal"]) {
       say(`native protocol, round ${round} of ${rounds}: ${kind}`);
       await measureNative({
-        ...{ kind, seconds, rows: wantedNatives, nodeFlags: servingFlags },
+        kind,
+        seconds,
+        rows: wantedNatives,
+        nodeFlags: servingFlags,
         found: (row, value) => {
           measurements.push({ row, server: kind, value });
           const { title } = nativeRows.find(({ id }) => id === row);
@@ -152,7 +155,11 @@ async function measureClusters() {
     for (const kind of servers) {
       say(`three members, round ${round} of ${rounds}: ${kind}`);
       await measureCluster({
-        ...{ kind, tools, seconds, keys, values },
+        kind,
+        tools,
+        seconds,
+        keys,
+        values,
         rates: wantedClusterRates,
         samples: options.quick ? 5 : 20,
         say: (text) => say(`  ${text}`),

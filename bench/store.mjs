@@ -25,8 +25,13 @@ const text = (value) => ({ type: "string", ...(value && { default: value }) });
 const { values: options } = parseArgs({
   allowPositionals: true,
   options: {
-    ...{ millions: text("20"), "etcd-millions": text(), rounds: text("3"), "limit-mb": text() },
-    ...{ server: text(), only: text(), out: text(join(root, "bench/RESULTS.md")) },
+    millions: text("20"),
+    "etcd-millions": text(),
+    rounds: text("3"),
+    "limit-mb": text(),
+    server: text(),
+    only: text(),
+    out: text(join(root, "bench/RESULTS.md")),
   },
 });
 ensureBuilt();

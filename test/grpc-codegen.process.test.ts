@@ -75,8 +75,14 @@ test.each(["With ts-proto", "With protoc-gen-es"])(
 );
 
 const compilerOptions = {
-  ...{ strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true },
-  ...{ target: "es2022", module: "nodenext", types: ["node"], outDir: "dist", rootDir: "src" },
+  strict: true,
+  exactOptionalPropertyTypes: true,
+  noUncheckedIndexedAccess: true,
+  target: "es2022",
+  module: "nodenext",
+  types: ["node"],
+  outDir: "dist",
+  rootDir: "src",
   // Everything that the package's own types need must be there.
   skipLibCheck: false,
 };

@@ -69,8 +69,12 @@ test("a bundle needs no node_modules, with the layer or with protobuf's own file
   const sources = { "a.proto": 'import "google/protobuf/descriptor.proto";' };
   const contents = `require("portal-kv/grpc").loadProto("a.proto", ${JSON.stringify({ sources })}).then(() => require("./main.cjs"));`;
   await build({
-    ...{ stdin: { contents, resolveDir: project }, absWorkingDir: project, outfile: "all.cjs" },
-    ...{ bundle: true, platform: "node", logLevel: "error" },
+    stdin: { contents, resolveDir: project },
+    absWorkingDir: project,
+    outfile: "all.cjs",
+    bundle: true,
+    platform: "node",
+    logLevel: "error",
     alias: { "@grpc/grpc-js": "portal-kv/grpc-js" },
   });
   rmSync(join(project, "node_modules"), { recursive: true });

@@ -34,9 +34,14 @@ function isAlive(pid: number): boolean {
 test("npm start runs workers and serves the dashboard, and ends all of it at a signal", async () => {
   const [clients, peers, dashboard] = [await freePort(), await freePort(), await freePort()];
   const args = [
-    ...["--data-dir", join(folder, "data"), "--transfer-listen", `127.0.0.1:${dashboard}`],
-    ...["--listen-client-urls", `http://127.0.0.1:${clients}`],
-    ...["--listen-peer-urls", `http://127.0.0.1:${peers}`],
+    "--data-dir",
+    join(folder, "data"),
+    "--transfer-listen",
+    `127.0.0.1:${dashboard}`,
+    "--listen-client-urls",
+    `http://127.0.0.1:${clients}`,
+    "--listen-peer-urls",
+    `http://127.0.0.1:${peers}`,
   ];
   const started = spawn(process.execPath, [join(root, "tools/start.mjs"), ...args]);
   let text = "";

@@ -198,7 +198,10 @@ async function runBlock(code: string, endpoints: string): Promise<string[]> {
     {
       clock: systemClock,
       link: { send: () => undefined, listen: (listener) => listeners.push(listener) },
-      ...{ exit: end, reportError: log, onSignal: () => undefined, getsSignals: true },
+      exit: end,
+      reportError: log,
+      onSignal: () => undefined,
+      getsSignals: true,
     },
   );
   const scope = { worker, op, console: { log } };

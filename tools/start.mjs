@@ -69,7 +69,9 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
   function schedulerArguments({ clientUrls: [url = ""], dataDir }) {
     const endpoint = url.replace(/\/\/(0\.0\.0\.0|\[::\])/, "//127.0.0.1");
     return [
-      ...["--endpoints", endpoint, "--quiet"],
+      "--endpoints",
+      endpoint,
+      "--quiet",
       // The certificate is that of a process next to it.
       ...(url.startsWith("https:") ? ["--insecure-skip-tls-verify"] : []),
       ...(address ? ["--listen", address] : ["--no-http"]),

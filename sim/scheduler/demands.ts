@@ -22,7 +22,9 @@ function firstWorkers(random: Random): WorkerSpecInput[] {
     { name: "stubborn", run, whenCutOff: "run-on", update },
     { name: "job", run, kind: "job", count: count() },
     {
-      ...{ name: "clockwork", run, kind: "job" },
+      name: "clockwork",
+      run,
+      kind: "job",
       schedule: {
         cron: "*/5 * * * * *",
         overlap: random.pick(["skip", "allow", "replace"] as const),

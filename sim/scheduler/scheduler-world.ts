@@ -68,7 +68,13 @@ class SchedulerWorld {
   readonly queue = new EventQueue();
   readonly story: Story;
   readonly counts: SchedulerCounts = {
-    ...{ processes: 0, faults: 0, changes: 0, lostAgents: 0, planners: 0, runs: 0, revisions: 0 },
+    processes: 0,
+    faults: 0,
+    changes: 0,
+    lostAgents: 0,
+    planners: 0,
+    runs: 0,
+    revisions: 0,
   };
   violation: Violation | undefined;
   readonly #random: Random;
@@ -91,7 +97,9 @@ class SchedulerWorld {
     this.#demands = new Demands(this.#store, random.fork());
     const leaseTtlMs = random.pick([6_000, 10_000, 20_000]);
     const machineWorld = {
-      ...{ queue: this.queue, random: random.fork(), store: this.#store },
+      queue: this.queue,
+      random: random.fork(),
+      store: this.#store,
       onCommit: this.#latePlans.note,
       onBegin: (machine: string, started: InstanceOptions) => this.#onBegin(machine, started),
     };

@@ -110,7 +110,9 @@ export class SimMachine {
     const life = new ProcessLife();
     const clock = new MemberClock(queue, life, this.time);
     const client = store.client({
-      ...{ clock, timeoutMs: 3_000, electionTtlMs: 8_000 },
+      clock,
+      timeoutMs: 3_000,
+      electionTtlMs: 8_000,
       delayMs: () => random.between(0, this.slowMs > 0 && random.chance(0.2) ? this.slowMs : 20),
       losesReply: () => this.loss > 0 && random.chance(this.loss),
     });
@@ -126,12 +128,22 @@ export class SimMachine {
     const { name, labels, leaseTtlMs } = this.#options;
     const agent = new Agent(
       {
-        ...{ name, labels, leaseTtlMs, version: "1", endpoints: "", reserveCpu: 0 },
+        name,
+        labels,
+        leaseTtlMs,
+        version: "1",
+        endpoints: "",
+        reserveCpu: 0,
         reserveMemoryBytes: 0,
       },
       {
-        ...{ store: client, clock, disk: this.#disk, folder, log: silentLogger },
-        ...{ guard: this.#guard, leftovers: this.processes.leftovers },
+        store: client,
+        clock,
+        disk: this.#disk,
+        folder,
+        log: silentLogger,
+        guard: this.#guard,
+        leftovers: this.processes.leftovers,
         machine: { read: () => idleMachine },
         createInstance: throughLife(this.processes.creatorBy(clock), life),
         openChannel: async () => ({ path: "", send() {}, configure() {}, async close() {} }),
@@ -203,6 +215,13 @@ function throughLife(createInstance: CreateInstance, life: ProcessLife): CreateI
 }
 
 const idleMachine = {
-  ...{ host: "sim", platform: "sim", cpus: 4, memoryBytes: 2 ** 33, cpuUsed: 0 },
-  ...{ memoryUsedBytes: 0, diskBytes: 1, diskUsedBytes: 0, load: [0, 0, 0] as const },
+  host: "sim",
+  platform: "sim",
+  cpus: 4,
+  memoryBytes: 2 ** 33,
+  cpuUsed: 0,
+  memoryUsedBytes: 0,
+  diskBytes: 1,
+  diskUsedBytes: 0,
+  load: [0, 0, 0] as const,
 };

@@ -14,8 +14,12 @@ test("two readings make rates and quantiles, one only what a member has", () => 
   const first = readMetrics(page(10, 0, 1), 1_000);
   const second = readMetrics(page(109, 1, 1.5), 3_000);
   expect(sampleBetween(first, second)).toMatchObject({
-    ...{ writes: 50, reads: 0, cpu: 0.25, memoryBytes: 1.5e8 },
-    ...{ writeMs50: 0.505, writeMs99: 1 },
+    writes: 50,
+    reads: 0,
+    cpu: 0.25,
+    memoryBytes: 1.5e8,
+    writeMs50: 0.505,
+    writeMs99: 1,
   });
   const alone = { writes: null, writeMs99: null, cpu: null, memoryBytes: 1.5e8 };
   expect(sampleBetween(undefined, first)).toMatchObject(alone);

@@ -84,7 +84,9 @@ test("does not blame an endpoint that is away when another one answers", async (
   await new Promise<void>((resolve) => hangsUp.listen(0, "127.0.0.1", resolve));
   const { port } = hangsUp.address() as AddressInfo;
   const { err } = await run([
-    ...["get", "a", `--endpoints=127.0.0.1:1,127.0.0.1:${port}`],
+    "get",
+    "a",
+    `--endpoints=127.0.0.1:1,127.0.0.1:${port}`,
     "--command-timeout=500ms",
   ]);
   hangsUp.close();

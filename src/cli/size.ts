@@ -1,8 +1,20 @@
 // Sizes as people type them: "512MiB", "2GB", "64k".
 
 const units: Readonly<Record<string, number>> = {
-  ...{ "": 1, b: 1, k: 1_024, kib: 1_024, kb: 1_000, m: 1_024 ** 2, mib: 1_024 ** 2, mb: 1e6 },
-  ...{ g: 1_024 ** 3, gib: 1_024 ** 3, gb: 1e9, t: 1_024 ** 4, tib: 1_024 ** 4, tb: 1e12 },
+  "": 1,
+  b: 1,
+  k: 1_024,
+  kib: 1_024,
+  kb: 1_000,
+  m: 1_024 ** 2,
+  mib: 1_024 ** 2,
+  mb: 1e6,
+  g: 1_024 ** 3,
+  gib: 1_024 ** 3,
+  gb: 1e9,
+  t: 1_024 ** 4,
+  tib: 1_024 ** 4,
+  tb: 1e12,
 };
 
 /** Bytes, or undefined for what is not a size. */

@@ -82,8 +82,13 @@ test("workers share only the fixed ports of servers whose address does not ident
     isWorker: true,
     free: ["grpc, not exclusive"],
     fixed: [
-      ...["grpc", "grpc, not exclusive", "grpc-js", "frames"],
-      ...["GrpcTransport", "HttpTransport", "TcpTransport"],
+      "grpc",
+      "grpc, not exclusive",
+      "grpc-js",
+      "frames",
+      "GrpcTransport",
+      "HttpTransport",
+      "TcpTransport",
     ],
   });
 });

@@ -137,8 +137,15 @@ export class MemoryProcesses implements Processes {
     const one: MemoryProcess = {
       pid: this.#nextPid++,
       startTime: String(this.#clock.now()),
-      ...{ options, signals: [], isReleased: false, isAlive: true, children: 0 },
-      ...{ ignoresSignals: false, stopTakesMs: 1, cpuMs: 0, memoryBytes: 0 },
+      options,
+      signals: [],
+      isReleased: false,
+      isAlive: true,
+      children: 0,
+      ignoresSignals: false,
+      stopTakesMs: 1,
+      cpuMs: 0,
+      memoryBytes: 0,
       end: (end) => {
         if (!one.isAlive) return;
         one.isAlive = false;
@@ -164,7 +171,10 @@ function rowsOf(one: MemoryProcess): ProcessRow[] {
   const common = { name: "program", group: pid, session: pid, startTime, marks: [markOf(one)] };
   const children = Array.from({ length: one.children }, (_, at) => ({
     ...common,
-    ...{ pid: pid + (at + 1) * CHILD_PIDS, parent: isAlive ? pid : 1, cpuMs: 0, memoryBytes: 0 },
+    pid: pid + (at + 1) * CHILD_PIDS,
+    parent: isAlive ? pid : 1,
+    cpuMs: 0,
+    memoryBytes: 0,
   }));
   return isAlive ? [{ ...common, pid, parent: 1, cpuMs, memoryBytes }, ...children] : children;
 }

@@ -177,7 +177,10 @@ test("the table of processes is read as Linux and ps write it", () => {
   const rest = "S 1 42 42 0 -1 4194304 1 0 0 0 5 6 7 8 20 0 1 0 98765 1000000 250 99";
   expect(parseStat(7, `7 (a) b) ${rest}`, 4_096)).toEqual({
     pid: 7,
-    ...{ name: "a) b", parent: 1, group: 42, session: 42 },
+    name: "a) b",
+    parent: 1,
+    group: 42,
+    session: 42,
     startTime: "98765",
     cpuMs: 260,
     memoryBytes: 1_024_000,
@@ -190,7 +193,10 @@ test("the table of processes is read as Linux and ps write it", () => {
   expect(parsePs(lines.join("\n"))).toEqual([
     {
       pid: 501,
-      ...{ name: "", parent: 1, group: 501, session: 501 },
+      name: "",
+      parent: 1,
+      group: 501,
+      session: 501,
       startTime: "Mon Jan  5 10:20:30 2026",
       cpuMs: 93_784_500,
       memoryBytes: 2_097_152,

@@ -16,10 +16,23 @@ const int64 = fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n);
 const uint64 = fc.bigInt(0n, 2n ** 64n - 1n);
 /** By the type's number; 11 is a message, 14 an enum. */
 const values: Record<number, fc.Arbitrary<unknown>> = {
-  ...{ 1: fc.double(), 2: fc.float(), 3: int64, 4: uint64, 5: int32, 6: uint64, 7: fc.nat() },
-  ...{ 8: fc.boolean(), 9: fc.string({ unit: "binary" }), 12: fc.uint8Array(), 13: fc.nat() },
-  ...{ 11: fc.constantFrom({}, { one9: "0", one1: -0, many11: [{ one9: "x".repeat(900) }] }) },
-  ...{ 14: fc.nat(1), 15: int32, 16: int64, 17: int32, 18: int64 },
+  1: fc.double(),
+  2: fc.float(),
+  3: int64,
+  4: uint64,
+  5: int32,
+  6: uint64,
+  7: fc.nat(),
+  8: fc.boolean(),
+  9: fc.string({ unit: "binary" }),
+  12: fc.uint8Array(),
+  13: fc.nat(),
+  11: fc.constantFrom({}, { one9: "0", one1: -0, many11: [{ one9: "x".repeat(900) }] }),
+  14: fc.nat(1),
+  15: int32,
+  16: int64,
+  17: int32,
+  18: int64,
 };
 const types = Object.keys(values).map(Number);
 
@@ -39,7 +52,8 @@ function everything(syntax: string) {
     ];
   });
   const file = create(FileDescriptorProtoSchema, {
-    ...{ name: "all.proto", syntax },
+    name: "all.proto",
+    syntax,
     messageType: [{ name: "All", field, oneofDecl: [{ name: "choice" }] }],
     enumType: [{ name: "E", value: ["A", "B"].map((name, number) => ({ name, number })) }],
   });

@@ -132,7 +132,11 @@ async function sameMemberLists(cluster) {
     cluster.members.map(async ({ client }) => {
       const { header, members } = await client.call("memberList", { linearizable: true });
       const sorted = members.map(({ ID, name, peerURLs, clientURLs, isLearner }) => [
-        ...[String(ID), name, peerURLs, clientURLs, isLearner],
+        String(ID),
+        name,
+        peerURLs,
+        clientURLs,
+        isLearner,
       ]);
       return [String(header.clusterId), sorted.sort()];
     }),

@@ -35,12 +35,23 @@ const services = [
 /** What is described, by the file that it is in. */
 const symbols = {
   "shop.proto": [
-    ...["shop.v1.Orders", "shop.v1.Orders.Trade", "shop.v1.Order", "shop.v1.Order.Line"],
-    ...["shop.v1.Order.Line.Kind", "shop.v1.State", "shop.v1.Money", "google.protobuf.Timestamp"],
+    "shop.v1.Orders",
+    "shop.v1.Orders.Trade",
+    "shop.v1.Order",
+    "shop.v1.Order.Line",
+    "shop.v1.Order.Line.Kind",
+    "shop.v1.State",
+    "shop.v1.Money",
+    "google.protobuf.Timestamp",
   ],
   "library.proto": [
-    ...["library.Books", "library.Book", "library.Book.Kind", "library.Book.Cover"],
-    ...["library.shelf", "library.Book.sequel", "google.protobuf.Struct"],
+    "library.Books",
+    "library.Book",
+    "library.Book.Kind",
+    "library.Book.Cover",
+    "library.shelf",
+    "library.Book.sequel",
+    "google.protobuf.Struct",
   ],
   "editions.proto": ["editions.Notes", "editions.Mood"],
 };

@@ -7,7 +7,11 @@ import { compilePrograms, runPrograms } from "./run-programs.mjs";
 
 const recorded = releases().flatMap(({ number: release, folder }) =>
   JSON.parse(readFileSync(join(folder, "programs/runs.json"), "utf8")).map(({ run, prints }) => ({
-    ...{ release, folder, run, prints, title: run.join(", ") },
+    release,
+    folder,
+    run,
+    prints,
+    title: run.join(", "),
   })),
 );
 

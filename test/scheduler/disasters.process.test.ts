@@ -70,7 +70,13 @@ function agentCalled(name: string | undefined): Part {
 test("three instances by one command, or by one REST call, one on each machine", async () => {
   const command = ["--", process.execPath, "examples/worker/hello.mjs"];
   const printed = await scheduler.portal(
-    ...["worker", "create", "demo", "--count", "3", "--wait", ...command],
+    "worker",
+    "create",
+    "demo",
+    "--count",
+    "3",
+    "--wait",
+    ...command,
   );
   expect(printed).toContain("demo is running: 3 of 3 ready");
   expect(await scheduler.portal("worker", "logs", "demo")).toContain("hello from demo/2");

@@ -70,7 +70,9 @@ test("what the files say reaches the programs word for word", async () => {
   write("say", 'printf "<%s>" "$@" "$WORD"; echo; exec sleep 1000');
   write(".env", "PORT=7000\nWORD=a b");
   await scheduler.portal(
-    ...["worker", "import", write("Procfile", "web: sh say $PORT\nrelease: true")],
+    "worker",
+    "import",
+    write("Procfile", "web: sh say $PORT\nrelease: true"),
     write(
       "queue.conf",
       `[program:queue]\ncommand=sh say 80%(process_num)02d "it's $(id)"\nnumprocs=2\nnumprocs_start=8\nenvironment=WORD="* %(process_num)s"`,

@@ -124,8 +124,15 @@ export class Churn {
     await this.#call(
       "GET",
       this.#seeded.pick([
-        ...["/manage/workers", "/manage/agents", "/manage/events", "/manage/jobs", "/openapi.json"],
-        ...["/api/cluster", "/api/keys?prefix=", "/api/keys?prefix=scheduler/", "/api/leases"],
+        "/manage/workers",
+        "/manage/agents",
+        "/manage/events",
+        "/manage/jobs",
+        "/openapi.json",
+        "/api/cluster",
+        "/api/keys?prefix=",
+        "/api/keys?prefix=scheduler/",
+        "/api/leases",
         "/api/locks",
       ]),
     );

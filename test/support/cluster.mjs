@@ -48,7 +48,11 @@ export class Cluster {
     const { hasProxies } = this.#options;
     if (hasProxies) await this.network.addProxy(name, proxyPort, peerPort);
     const member = new Member({
-      ...{ name, kind, port, peerPort, failpointPort },
+      name,
+      kind,
+      port,
+      peerPort,
+      failpointPort,
       peerUrl: `http://127.0.0.1:${hasProxies ? proxyPort : peerPort}`,
       dataDir: join(this.#folder, name),
       options: this.#options,

@@ -3,10 +3,19 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 const endings = [
-  ...["raftBeforeSave", "raftAfterSave", "walBeforeSync", "walAfterSync"],
-  ...["raftBeforeLeaderSend", "raftBeforeFollowerSend"],
-  ...["beforeStartDBTxn", "beforeCommit", "afterCommit", "beforeWritebackBuf", "afterWritebackBuf"],
-  ...["commitBeforePreCommitHook", "commitAfterPreCommitHook"],
+  "raftBeforeSave",
+  "raftAfterSave",
+  "walBeforeSync",
+  "walAfterSync",
+  "raftBeforeLeaderSend",
+  "raftBeforeFollowerSend",
+  "beforeStartDBTxn",
+  "beforeCommit",
+  "afterCommit",
+  "beforeWritebackBuf",
+  "afterWritebackBuf",
+  "commitBeforePreCommitHook",
+  "commitAfterPreCommitHook",
 ];
 
 export const disasters = {

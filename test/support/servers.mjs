@@ -64,7 +64,11 @@ async function startServer(name, command, options) {
     name,
     command: [command[0], ...args],
     env: options.env,
-    ...{ port, peerPort, endpoint, dataDir, folder },
+    port,
+    peerPort,
+    endpoint,
+    dataDir,
+    folder,
   });
   await server.waitUntilReady(startedAt, options.readyTimeoutMs ?? 120_000);
   return server;

@@ -7,7 +7,9 @@ export async function runVitest({ files, length, vitestOptions }, scope, tally) 
   const journal = join(scope.folder, "journal");
   writeFileSync(journal, "");
   const command = [
-    ...[process.execPath, join(root, "node_modules/vitest/vitest.mjs"), "run"],
+    process.execPath,
+    join(root, "node_modules/vitest/vitest.mjs"),
+    "run",
     ...files.map((file) => join(root, file)),
     "--reporter=default",
     `--reporter=${join(root, "tools/test/journal-reporter.mjs")}`,

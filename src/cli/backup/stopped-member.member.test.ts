@@ -97,7 +97,11 @@ test("every command includes the writes that are only in the log, and changes no
   const log = `--wal-dir=${killedLog}`;
   expect(await snapshot("status", killed, log)).toMatch(/^\w+, 4, 3, /);
   expect(JSON.parse(await snapshot("verify", killed, log, "-w", "json"))).toMatchObject({
-    ...{ sound: true, revision: 4, liveKeys: 3, leases: 1, users: 1 },
+    sound: true,
+    revision: 4,
+    liveKeys: 3,
+    leases: 1,
+    users: 1,
   });
   expect(await restored(killed, `--from-wal-dir=${killedLog}`)).toEqual(wanted);
   for (const format of [[], ["--archive"]]) {

@@ -120,11 +120,18 @@ async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Pr
     log.info(`${name}: looking for the cluster at ${endpoints}`);
     const agent = await openAgent(
       {
-        ...{ name, endpoints, version: PORTAL_VERSION, labels: flags.labels },
-        ...{ dataFolder: flags.dataDir, leaseTtlMs: flags.leaseTtl, environment: run.cli.io.env },
-        ...{ plans: flags.plan, workersAs: flags.workersAs },
+        name,
+        endpoints,
+        version: PORTAL_VERSION,
+        labels: flags.labels,
+        dataFolder: flags.dataDir,
+        leaseTtlMs: flags.leaseTtl,
+        environment: run.cli.io.env,
+        plans: flags.plan,
+        workersAs: flags.workersAs,
         ...(await accessOf(run.globals)),
-        ...{ reserveCpu: flags.reserveCpu, reserveMemoryBytes: flags.reserveMemory },
+        reserveCpu: flags.reserveCpu,
+        reserveMemoryBytes: flags.reserveMemory,
       },
       { store: new ClientStore(client), log, clock },
     ).catch(explainStart);

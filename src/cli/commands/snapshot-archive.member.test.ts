@@ -49,8 +49,13 @@ test("verify and status say the same of both", async () => {
   expect(await readFile(archive, "latin1")).toMatch(/^Portal archive\n/);
   for (const file of [archive, rows]) {
     expect(JSON.parse(await snapshot("verify", file, "-w", "json"))).toMatchObject({
-      ...{ sound: true, revision: 303, compactRevision: 252 },
-      ...{ liveKeys: 200, leases: 1, users: 1, roles: 1 },
+      sound: true,
+      revision: 303,
+      compactRevision: 252,
+      liveKeys: 200,
+      leases: 1,
+      users: 1,
+      roles: 1,
     });
     expect(await snapshot("status", file)).toMatch(/^\w+, 303, 200, [\d.]+ kB, 3\.7\.0\n$/);
   }

@@ -118,14 +118,15 @@ async function startAgent(
   try {
     const agent = await openAgent(
       {
-        ...{
-          name,
-          dataFolder,
-          leaseTtlMs,
-          endpoints: endpoints.join(","),
-          version: PORTAL_VERSION,
-        },
-        ...{ labels: {}, environment: run.cli.io.env, reserveCpu: 0, reserveMemoryBytes: 0 },
+        name,
+        dataFolder,
+        leaseTtlMs,
+        endpoints: endpoints.join(","),
+        version: PORTAL_VERSION,
+        labels: {},
+        environment: run.cli.io.env,
+        reserveCpu: 0,
+        reserveMemoryBytes: 0,
         ...(await accessOf(run.globals)),
         // This process stands for planning already.
         plans: false,

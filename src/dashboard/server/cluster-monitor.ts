@@ -32,16 +32,21 @@ interface Watched {
 }
 
 const NOTHING: MemberSample = {
-  ...{
-    reads: null,
-    writes: null,
-    readMs99: null,
-    writeMs50: null,
-    writeMs99: null,
-    fsyncMs99: null,
-  },
-  ...{ watchEvents: null, receivedBytes: null, sentBytes: null, lag: null, dbBytes: null },
-  ...{ memoryBytes: null, cpu: null, keys: null, watchers: null },
+  reads: null,
+  writes: null,
+  readMs99: null,
+  writeMs50: null,
+  writeMs99: null,
+  fsyncMs99: null,
+  watchEvents: null,
+  receivedBytes: null,
+  sentBytes: null,
+  lag: null,
+  dbBytes: null,
+  memoryBytes: null,
+  cpu: null,
+  keys: null,
+  watchers: null,
 };
 
 export class ClusterMonitor {

@@ -65,7 +65,10 @@ test("finds locks and elections by the leases they hang on", async () => {
       return locks
         .filter(({ name }) => name.startsWith(prefix))
         .map(({ name, kind, holder, waiting }) => [
-          ...[name.slice(prefix.length), kind, holder.value, waiting.length],
+          name.slice(prefix.length),
+          kind,
+          holder.value,
+          waiting.length,
         ]);
     })
     .toEqual([

@@ -23,7 +23,12 @@ const get = async <Body>(path: string, query: Record<string, string | number> = 
 test("browses level by level, with counts, in pages, over folders of any size", async () => {
   const names = [
     ...Array.from({ length: 700 }, (_, index) => `big/${String(index).padStart(4, "0")}/x`),
-    ...["a", "big", "few/1", "few/2", "z/one/two/three", "zz"],
+    "a",
+    "big",
+    "few/1",
+    "few/2",
+    "z/one/two/three",
+    "zz",
   ];
   for (let index = 0; index < names.length; index += 100) {
     await Promise.all(names.slice(index, index + 100).map((name) => client.put(root + name, "1")));
@@ -134,7 +139,8 @@ test("tells of changes as they happen", async () => {
   controller.abort();
   const data = JSON.parse(/event: changes\ndata: (.*)\n/.exec(text)![1]!);
   expect(data.changes[0]).toMatchObject({
-    ...{ type: "put", key: `${watched}a` },
+    type: "put",
+    key: `${watched}a`,
     value: { bytes: 2000, truncated: true },
   });
 });

@@ -12,7 +12,10 @@ export function definitionOf({ fullName, methods }: Generated): ServiceDefinitio
       return [
         name,
         {
-          ...{ path: `/${fullName}/${name}`, originalName, requestStream, responseStream },
+          path: `/${fullName}/${name}`,
+          originalName,
+          requestStream,
+          responseStream,
           requestSerialize: writer(requestType),
           requestDeserialize: (bytes) => requestType.decode(bytes),
           responseSerialize: writer(responseType),

@@ -138,7 +138,14 @@ test("a repeated block gives the same object until the table changes", () => {
   expect(decodeHex(decoder, "8286 84be")).toBe(first);
   decodeHex(decoder, "4001 6101 62");
   expect(decodeHex(decoder, "8286 84be")).toEqual([
-    ...[":method", "GET", ":scheme", "http", ":path", "/", "a", "b"],
+    ":method",
+    "GET",
+    ":scheme",
+    "http",
+    ":path",
+    "/",
+    "a",
+    "b",
   ]);
 });
 

@@ -14,8 +14,18 @@ import type { Http2Options, Http2Stream, StreamReceiver } from "./types.ts";
 export const grpcHeaders = prepareHeaders([":status", "200", "content-type", "application/grpc"]);
 export const grpcTrailers = prepareHeaders(["grpc-status", "0"]);
 export const requestHeaders = [
-  ...[":method", "POST", ":scheme", "http", ":path", "/s/m", ":authority", "test"],
-  ...["content-type", "application/grpc", "te", "trailers"],
+  ":method",
+  "POST",
+  ":scheme",
+  "http",
+  ":path",
+  "/s/m",
+  ":authority",
+  "test",
+  "content-type",
+  "application/grpc",
+  "te",
+  "trailers",
 ];
 
 /** Collects a stream's input. */

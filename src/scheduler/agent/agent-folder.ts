@@ -95,7 +95,9 @@ export class AgentFolder {
       return undefined;
     }
     return {
-      ...{ agent, id: BigInt(`0x${id}`), isOfThisBoot: bootId === this.#bootId },
+      agent,
+      id: BigInt(`0x${id}`),
+      isOfThisBoot: bootId === this.#bootId,
       ...(typeof refusedAs === "string" && { refusedAs }),
     };
   }

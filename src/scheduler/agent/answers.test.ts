@@ -42,7 +42,9 @@ function open(logs = {}) {
     rmSync(path, { recursive: true, force: true });
   });
   return {
-    ...{ store, usage, signal },
+    store,
+    usage,
+    signal,
     append(file: string, text: string) {
       mkdirSync(dirname(join(path, file)), { recursive: true });
       appendFileSync(join(path, file), text);

@@ -122,7 +122,11 @@ export class Assignment {
     const { worker, slot, generation } = this.#order;
     const none = {
       phase: this.#wanted === "run" ? ("starting" as const) : ("stopping" as const),
-      ...{ ready: false, restarts: 0, message: this.#message, cpuUsed: 0, memoryBytes: 0 },
+      ready: false,
+      restarts: 0,
+      message: this.#message,
+      cpuUsed: 0,
+      memoryBytes: 0,
     };
     if (this.#instance === undefined) return { worker, slot, generation, ...none };
     // What ends for a new generation tells of its own: its restarts are no failure of its successor.
@@ -278,7 +282,8 @@ export class Assignment {
     }
     this.#isChannelForOthers = isForOthers;
     this.#channel ??= await this.#dependencies.openChannel({
-      ...{ name: `${this.id}/${this.createRevision}`, isForOthers },
+      name: `${this.id}/${this.createRevision}`,
+      isForOthers,
       onMessage: (message) => this.#instance?.receive(message),
     });
     return this.#channel;

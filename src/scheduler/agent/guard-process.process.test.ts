@@ -29,8 +29,16 @@ test.runIf(process.platform === "linux")(
       const bootId = await systemProcesses().bootId();
       const gone = { pid: 2 ** 30, startTime: "1" };
       write(join("instances/web/0", RUN_FILE), {
-        ...{ worker: "web", slot: "0", generation: 1, fencingToken: 1, whenCutOff: "stop", bootId },
-        ...{ ...gone, startedAt: 1, restarts: 0, restartsAsked: 0 },
+        worker: "web",
+        slot: "0",
+        generation: 1,
+        fencingToken: 1,
+        whenCutOff: "stop",
+        bootId,
+        ...gone,
+        startedAt: 1,
+        restarts: 0,
+        restartsAsked: 0,
       });
       write(GUARD_FILE, { pid: process.pid, startTime: "1" });
       // Opening it goes well, and reading fails.

@@ -26,7 +26,11 @@ export function agentRecord(
   const { name, identity, version, labels, reserveCpu, reserveMemoryBytes } = options;
   const facts = machine.read();
   return {
-    ...{ name, identity, version, labels: { ...labels }, startedAt },
+    name,
+    identity,
+    version,
+    labels: { ...labels },
+    startedAt,
     reportedAt: Math.round(clock.wallNow()),
     ...facts,
     load: [...facts.load],

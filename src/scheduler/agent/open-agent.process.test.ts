@@ -26,9 +26,16 @@ beforeEach(async () => {
   store = new MemoryStore(systemClock);
   agent = await openAgent(
     {
-      ...{ name: "one", version: "1", labels: {}, endpoints: "", leaseTtlMs: 60_000 },
-      ...{ reserveCpu: 0, reserveMemoryBytes: 0, plans: false },
-      ...{ dataFolder, environment: process.env },
+      name: "one",
+      version: "1",
+      labels: {},
+      endpoints: "",
+      leaseTtlMs: 60_000,
+      reserveCpu: 0,
+      reserveMemoryBytes: 0,
+      plans: false,
+      dataFolder,
+      environment: process.env,
     },
     { store: store.client(), log: silentLogger },
   );

@@ -57,7 +57,11 @@ export async function openAgent(
     );
     const common = { clock, disk, processes };
     const agent = new Agent(options, {
-      ...{ store, log, clock, disk, folder },
+      store,
+      log,
+      clock,
+      disk,
+      folder,
       duty: options.plans
         ? new PlannerDuty({ name: `agent ${options.name}` }, { store, clock, log })
         : undefined,

@@ -17,7 +17,8 @@ test("who sends nonsense is not heard, who sends without end or comes too often 
   const heard: WorkerMessage[] = [];
   const open = channelsIn({ folder: "/c", secret: "s" }, { network, disk: new MemoryDisk(1) });
   const channel = await open({
-    ...{ name: "web/0/7", isForOthers: false },
+    name: "web/0/7",
+    isForOthers: false,
     onMessage: (message) => heard.push(message),
   });
   const connect = () => {

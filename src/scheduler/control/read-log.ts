@@ -34,7 +34,10 @@ export async function* readLog(
   const lines = all ? LINES_MAX : options.lines;
   if (place.isTailOnly && tail) return yield textOfTail(tail, { ...options, lines });
   const chunks = askAgent<LogRequest>(store, {
-    ...{ agent, keyOf: keys.logRequest, about: instanceId(worker, slot), signal },
+    agent,
+    keyOf: keys.logRequest,
+    about: instanceId(worker, slot),
+    signal,
     request: { worker, slot, lines, follow, all, stderr, search },
     // An agent that follows a log to which nothing is added has nothing to say.
     patienceMs: follow ? undefined : search ? SEARCH_MS : ANSWER_MS,

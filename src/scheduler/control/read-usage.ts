@@ -71,7 +71,8 @@ export function usageView(
     sums.delete(last);
   const at = Array.from({ length: steps }, (_, step) => last - (steps - 1 - step) * stepMs);
   return {
-    ...{ stepMs, at },
+    stepMs,
+    at,
     cpuUsed: at.map((begin) => sums.get(begin)?.[0] ?? null),
     memoryBytes: at.map((begin) => sums.get(begin)?.[1] ?? null),
     missing: [...answers.keys()].filter((agent) => !answers.get(agent)).sort(),

@@ -271,7 +271,11 @@ async function change(
     const generation = before.generation + (runsAnew ? 1 : 0);
     const record: WorkerRecord = {
       ...before,
-      ...{ spec, generation, stopped, changedAt: author.now(), changedBy: author.by },
+      spec,
+      generation,
+      stopped,
+      changedAt: author.now(),
+      changedBy: author.by,
       ...(runsAnew && { sameAs: next.sameAs }),
     };
     const changes: Change[] = [putWorker(record)];

@@ -45,7 +45,11 @@ export function createInstances(
   return (instance, host) =>
     new ProcessInstance(instance, host, {
       ...dependencies,
-      ...{ controlGroups, random, threadRunner, cutFront, rotations },
+      controlGroups,
+      random,
+      threadRunner,
+      cutFront,
+      rotations,
       inherited: inherit(options.environment, instance.spec.user !== undefined),
       files: new RunFiles(instance.folder, dependencies.disk),
       createProbes: (surroundings) => createProbes(surroundings, dependencies),

@@ -61,7 +61,12 @@ export class ProcessInstance implements Instance {
   readonly #logs: InstanceLogs;
   #configured: Readonly<Record<string, string>> = {};
   #facts: InstanceFacts = {
-    ...{ phase: "starting", ready: false, restarts: 0, message: "", cpuUsed: 0, memoryBytes: 0 },
+    phase: "starting",
+    ready: false,
+    restarts: 0,
+    message: "",
+    cpuUsed: 0,
+    memoryBytes: 0,
   };
   #intent: Intent = "run";
   #restartsAsked: number;
@@ -347,7 +352,11 @@ export class ProcessInstance implements Instance {
     const isTooOften = !end.succeeded && mayRestart && !end.isMachines;
     const limit = `${attempts} restarts within ${describeMs(windowMs)} are its limit`;
     const outcome: InstanceOutcome = {
-      ...{ succeeded: end.succeeded, exitCode, signal, startedAt, endedAt: clock.wallNow() },
+      succeeded: end.succeeded,
+      exitCode,
+      signal,
+      startedAt,
+      endedAt: clock.wallNow(),
       ...(lastLines && !end.succeeded && { lastLines }),
       ...(end.isMachines && { lacksResources: true }),
       message: isTooOften ? `${end.message}; ${limit}` : end.message,

@@ -49,12 +49,22 @@ export async function launch(
   try {
     const controlGroup = await limit(options, held.pid, dependencies.controlGroups);
     const record: RunRecord = {
-      ...{ worker, slot, generation, fencingToken, whenCutOff: spec.whenCutOff },
-      ...{ restarts, restartsAsked },
-      ...{ pid: held.pid, startTime: held.startTime, bootId: await processes.bootId() },
+      worker,
+      slot,
+      generation,
+      fencingToken,
+      whenCutOff: spec.whenCutOff,
+      restarts,
+      restartsAsked,
+      pid: held.pid,
+      startTime: held.startTime,
+      bootId: await processes.bootId(),
       startedAt: clock.wallNow(),
       ...(controlGroup && { cgroup: controlGroup.path }),
-      ...{ mark: held.mark, isWrapper: held.isWrapper, stop: spec.stop, logPositions },
+      mark: held.mark,
+      isWrapper: held.isWrapper,
+      stop: spec.stop,
+      logPositions,
     };
     await files.writeRun(record);
     return { record, held };

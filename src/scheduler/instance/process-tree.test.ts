@@ -10,9 +10,19 @@ const [child, grandchild, daemon, stranger] = [main + 1, main + 2, main + 3, mai
 function open(more: Partial<RunRecord> = {}) {
   const machine = new TableMachine();
   const record: RunRecord = {
-    ...{ worker: "web", slot: "0", generation: 1, fencingToken: 1, whenCutOff: "stop" },
-    ...{ pid: main, startTime: `start of ${main}`, bootId: "boot", mark: "ours" },
-    ...{ startedAt: 0, restarts: 0, restartsAsked: 0, ...more },
+    worker: "web",
+    slot: "0",
+    generation: 1,
+    fencingToken: 1,
+    whenCutOff: "stop",
+    pid: main,
+    startTime: `start of ${main}`,
+    bootId: "boot",
+    mark: "ours",
+    startedAt: 0,
+    restarts: 0,
+    restartsAsked: 0,
+    ...more,
   };
   const group: Partial<ControlGroup> = { pids: async () => [daemon], kill: () => undefined };
   const controlGroups = { open: () => group as ControlGroup };

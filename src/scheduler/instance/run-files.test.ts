@@ -4,9 +4,18 @@ import { readTextFile, writeTextFile } from "../../io/text-file.ts";
 import { forgetEnvironment, RunFiles } from "./run-files.ts";
 
 const record = {
-  ...{ worker: "demo", slot: "0", generation: 2, fencingToken: 7, whenCutOff: "stop" as const },
-  ...{ restarts: 1, restartsAsked: 3, pid: 4711, startTime: "88", bootId: "boot" },
-  ...{ startedAt: 1_700_000_000_000, readySince: 1_700_000_000_500 },
+  worker: "demo",
+  slot: "0",
+  generation: 2,
+  fencingToken: 7,
+  whenCutOff: "stop" as const,
+  restarts: 1,
+  restartsAsked: 3,
+  pid: 4711,
+  startTime: "88",
+  bootId: "boot",
+  startedAt: 1_700_000_000_000,
+  readySince: 1_700_000_000_500,
 };
 
 test("records with the environment in them are read as before, and written anew without it", async () => {

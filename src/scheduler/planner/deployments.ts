@@ -48,7 +48,8 @@ export function reviewDeployment(planning: Planning, staff: Staff): void {
     const isTakenBack = deployment.takesBack !== undefined;
     return write(planning, staff, {
       ...deployment,
-      ...{ healthy, goodGeneration: record.generation },
+      healthy,
+      goodGeneration: record.generation,
       state: isTakenBack ? "rolled-back" : "succeeded",
       message: isTakenBack ? deployment.message : message,
       lastWords: isTakenBack ? deployment.lastWords : undefined,
@@ -91,10 +92,15 @@ function begin(planning: Planning, staff: Staff): void {
   const before = worker.deployment?.value;
   const at = Math.floor(planning.now.wallMs);
   write(planning, staff, {
-    ...{ generation: record.generation, state: "rolling", startedAt: at, progressAt: at },
+    generation: record.generation,
+    state: "rolling",
+    startedAt: at,
+    progressAt: at,
     ...(before && !wasDown(staff) && { goodGeneration: goodOf(before) }),
     dependencies: dependencyGenerations(planning.picture, worker.name),
-    ...{ healthy: 0, message: "", history: before ? historyAfter(before, at) : [] },
+    healthy: 0,
+    message: "",
+    history: before ? historyAfter(before, at) : [],
   });
 }
 
@@ -176,8 +182,14 @@ function rollBack(planning: Planning, staff: Staff, good: RevisionRecord, why: O
   const reason = `rolled back to ${good.generation}: ${why.message}`;
   const revision: RevisionRecord = { spec, generation, at, by: "planner", reason };
   const deployment: DeploymentRecord = {
-    ...{ generation, state: "rolling", startedAt: at, progressAt: at, healthy: 0 },
-    ...{ goodGeneration: good.generation, takesBack: record.generation, message: why.message },
+    generation,
+    state: "rolling",
+    startedAt: at,
+    progressAt: at,
+    healthy: 0,
+    goodGeneration: good.generation,
+    takesBack: record.generation,
+    message: why.message,
     serving: servingGeneration(staff),
     lastWords: why.lastWords,
     history: historyAfter({ ...kept.value, ...why }, at),
@@ -215,7 +227,8 @@ function write(planning: Planning, staff: Staff, record: DeploymentRecord): void
     ...(isNews && {
       event: {
         kind: "deployment",
-        ...{ worker: name, message: `${text}${message && `: ${message}`}` },
+        worker: name,
+        message: `${text}${message && `: ${message}`}`,
       },
     }),
   });

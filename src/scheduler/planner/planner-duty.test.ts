@@ -17,9 +17,21 @@ function worker(store: MemoryStore, name: string, count = 1): void {
 
 function agent(store: MemoryStore, name: string): void {
   const record = {
-    ...{ name, identity: name, host: name, version: "1", platform: "linux", labels: {} },
-    ...{ startedAt: 0, reportedAt: 0, cpus: 4, memoryBytes: 2 ** 32, cpuUsed: 0 },
-    ...{ memoryUsedBytes: 0, diskBytes: 1, diskUsedBytes: 0, load: [0, 0, 0] },
+    name,
+    identity: name,
+    host: name,
+    version: "1",
+    platform: "linux",
+    labels: {},
+    startedAt: 0,
+    reportedAt: 0,
+    cpus: 4,
+    memoryBytes: 2 ** 32,
+    cpuUsed: 0,
+    memoryUsedBytes: 0,
+    diskBytes: 1,
+    diskUsedBytes: 0,
+    load: [0, 0, 0],
   };
   store.commit([], [{ put: keys.agent(name), value: JSON.stringify(record) }]);
 }

@@ -217,7 +217,9 @@ export function replace(planning: Planning, staff: Staff, placed: Placed): boole
       changes: [{ put: key, value: JSON.stringify(next) }],
       event: {
         kind: "update",
-        ...{ worker: worker.name, agent: order.agent, slot },
+        worker: worker.name,
+        agent: order.agent,
+        slot,
         message: `${id} on agent ${order.agent} changes to generation ${record.generation}`,
       },
     });

@@ -143,7 +143,9 @@ function releaseLost(planning: Planning, of: WorkerPicture, placed: Placed): voi
     ],
     event: {
       kind: "lost",
-      ...{ worker, agent, slot },
+      worker,
+      agent,
+      slot,
       message: `${instanceId(worker, slot)} is lost with agent ${agent}, and gets a new place`,
     },
   });

@@ -75,8 +75,11 @@ function place(planning: Planning, vacancy: Vacancy, machine: Machine, spec: str
   ];
   if (resultKey !== undefined) conditions.push({ missing: resultKey });
   const head = JSON.stringify({
-    ...{ worker: worker.name, slot, generation: record.generation },
-    ...{ stop: false, restarts: 0 },
+    worker: worker.name,
+    slot,
+    generation: record.generation,
+    stop: false,
+    restarts: 0,
   });
   planning.act({
     conditions,
@@ -87,7 +90,9 @@ function place(planning: Planning, vacancy: Vacancy, machine: Machine, spec: str
     ],
     event: {
       kind: "place",
-      ...{ worker: worker.name, agent, slot },
+      worker: worker.name,
+      agent,
+      slot,
       message: `${instanceId(worker.name, slot)} gets a place on agent ${agent}`,
     },
   });

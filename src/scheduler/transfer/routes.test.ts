@@ -241,7 +241,8 @@ test("a worker whose orders would fill the store is refused", async () => {
   const environment = { TEXT: "a".repeat(100_000) };
   const { status, body } = await call(first, "POST", "/manage/create", {
     ...demo,
-    ...{ count: 1_000, environment },
+    count: 1_000,
+    environment,
   });
   expect(status).toBe(400);
   expect(body.message).toContain("too large: 1000 instances");

@@ -65,9 +65,16 @@ export class ThreadSet {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#places = Array.from({ length: options.threadCount }, (_, index) => ({
-      ...{ index, policy: new RestartPolicy(options.restart, dependencies.random) },
-      ...{ thread: undefined, tell: () => undefined, startedMs: 0, listens: false, isReady: false },
-      ...{ progress: 0, heartbeatMs: undefined, outcome: undefined },
+      index,
+      policy: new RestartPolicy(options.restart, dependencies.random),
+      thread: undefined,
+      tell: () => undefined,
+      startedMs: 0,
+      listens: false,
+      isReady: false,
+      progress: 0,
+      heartbeatMs: undefined,
+      outcome: undefined,
     }));
     dependencies.link?.listen((message) => {
       if (message.type === "stopping") this.stop(message.graceMs);

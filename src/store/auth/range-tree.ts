@@ -35,8 +35,11 @@ export class RangeTree {
 
   #insert(range: KeyRange): void {
     const node: Node = {
-      ...{ range, max: range.end, parent: undefined },
-      ...{ children: [undefined, undefined], isRed: true },
+      range,
+      max: range.end,
+      parent: undefined,
+      children: [undefined, undefined],
+      isRed: true,
     };
     let side: Side = 0;
     for (let next = this.#root; next; next = next.children[side]) {

@@ -54,8 +54,13 @@ export function parseLimits(settings: unknown, path: string): LimitRules {
 }
 
 const rateKeys = [
-  ...["prefix", "user", "client"],
-  ...["writes-per-second", "reads-per-second", "write-burst", "read-burst"],
+  "prefix",
+  "user",
+  "client",
+  "writes-per-second",
+  "reads-per-second",
+  "write-burst",
+  "read-burst",
 ];
 
 function rate(value: unknown, where: string): RateRule {

@@ -78,7 +78,8 @@ function appends(seed: number, count: number): Message[] {
 test("what etcd wrote is understood, wherever it is cut, and written again the same", () => {
   const messages = decode("message", capturedMessageStream, [capturedMessageStream.length]);
   expect(messages.map(({ type }) => type)).toEqual([
-    ...[MessageType.preVote, MessageType.vote],
+    MessageType.preVote,
+    MessageType.vote,
     ...Array(9).fill(MessageType.heartbeat),
   ]);
   expect(encode("message", messages, 20).subarray(0, -10)).toEqual(capturedMessageStream);
@@ -128,8 +129,14 @@ test("appends pass a stream as they were, mostly without saying what follows", (
   }
   const steady = Array.from({ length: 20 }, (_, i) =>
     aMessage({
-      ...{ type: MessageType.app, from: 1n, to: 2n, term: 5, logTerm: 5, index: 100 + i },
-      ...{ entries: entriesFrom(100 + i, 1, 5), commit: 100 },
+      type: MessageType.app,
+      from: 1n,
+      to: 2n,
+      term: 5,
+      logTerm: 5,
+      index: 100 + i,
+      entries: entriesFrom(100 + i, 1, 5),
+      commit: 100,
     }),
   );
   const [first, ...rest] = steady.map(

@@ -84,7 +84,10 @@ test("an endpoint that is gone is left out, and used again when it is back", asy
 
 test("the lowest priority that works is picked, in it by weight", () => {
   const endpoint = (port: number, priority: number, weight: number) => ({
-    ...{ host: "h", port, priority, weight },
+    host: "h",
+    port,
+    priority,
+    weight,
   });
   const [first, second, backup] = [endpoint(1, 0, 10), endpoint(2, 0, 30), endpoint(3, 5, 0)];
   let chance = 0;

@@ -81,7 +81,9 @@ export function memberServices(
     admission: limits.inFlight,
     interceptors: [
       ...(tracing === undefined ? [] : [tracing.tracer]),
-      ...[...interceptors, guard, auth.guard],
+      ...interceptors,
+      guard,
+      auth.guard,
       ...(rules === undefined ? [] : [rules.guard]),
     ],
     maxReceiveMessageBytes: config.maxRequestBytes + messageOverheadBytes,

@@ -39,9 +39,16 @@ function generate(name, protoFolder) {
   const require = createRequire(import.meta.url);
   const plugin = join(dirname(require.resolve("ts-proto/package.json")), "protoc-gen-ts_proto");
   const options = [
-    ...["forceLong=bigint", "esModuleInterop=true", "importSuffix=.ts", "enumsAsLiterals=true"],
-    ...["oneof=unions-value", "snakeToCamel=true", "outputServices=generic-definitions"],
-    ...["outputJsonMethods=false", "outputPartialMethods=true", "useExactTypes=false"],
+    "forceLong=bigint",
+    "esModuleInterop=true",
+    "importSuffix=.ts",
+    "enumsAsLiterals=true",
+    "oneof=unions-value",
+    "snakeToCamel=true",
+    "outputServices=generic-definitions",
+    "outputJsonMethods=false",
+    "outputPartialMethods=true",
+    "useExactTypes=false",
   ];
   const template = {
     version: "v2",

@@ -190,9 +190,20 @@ export class InteractionHarness {
 
   #sendSnapshot(member: Member, to: bigint): undefined {
     const message: Message = {
-      ...{ type: MessageType.snap, to, from: member.id, term: member.raft.term },
-      ...{ logTerm: 0, index: 0, entries: [], commit: 0, vote: 0n, snapshot: member.snapshot() },
-      ...{ reject: false, rejectHint: 0, context: new Uint8Array(0), responses: [] },
+      type: MessageType.snap,
+      to,
+      from: member.id,
+      term: member.raft.term,
+      logTerm: 0,
+      index: 0,
+      entries: [],
+      commit: 0,
+      vote: 0n,
+      snapshot: member.snapshot(),
+      reject: false,
+      rejectHint: 0,
+      context: new Uint8Array(0),
+      responses: [],
     };
     this.#messages.push(message);
     this.#write(describeMessage(message));

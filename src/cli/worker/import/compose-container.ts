@@ -18,12 +18,28 @@ export const CONTAINER = '"portal-$PORTAL_WORKER-$PORTAL_SLOT"';
 
 /** Settings that are a flag of `docker run`, once for each of their values. */
 const flags: Variables = {
-  ...{ user: "user", working_dir: "workdir", hostname: "hostname", platform: "platform" },
-  ...{ cap_add: "cap-add", cap_drop: "cap-drop", security_opt: "security-opt", dns: "dns" },
-  ...{ privileged: "privileged", read_only: "read-only", init: "init", devices: "device" },
-  ...{ tmpfs: "tmpfs", shm_size: "shm-size", extra_hosts: "add-host", sysctls: "sysctl" },
-  ...{ labels: "label", mem_limit: "memory", cpus: "cpus", pids_limit: "pids-limit" },
-  ...{ "deploy.resources.limits.memory": "memory", "deploy.resources.limits.cpus": "cpus" },
+  user: "user",
+  working_dir: "workdir",
+  hostname: "hostname",
+  platform: "platform",
+  cap_add: "cap-add",
+  cap_drop: "cap-drop",
+  security_opt: "security-opt",
+  dns: "dns",
+  privileged: "privileged",
+  read_only: "read-only",
+  init: "init",
+  devices: "device",
+  tmpfs: "tmpfs",
+  shm_size: "shm-size",
+  extra_hosts: "add-host",
+  sysctls: "sysctl",
+  labels: "label",
+  mem_limit: "memory",
+  cpus: "cpus",
+  pids_limit: "pids-limit",
+  "deploy.resources.limits.memory": "memory",
+  "deploy.resources.limits.cpus": "cpus",
 };
 
 /** They would mislead the docker command itself. */
@@ -49,7 +65,10 @@ export function containerOf(draft: Draft, service: string, project: Project, var
     // By name alone, so that values stand in no list of processes.
     ...pairs.map(([name, it]) => `--env=${READ_BY_DOCKER.test(name) ? `${name}=${it}` : name}`),
     ...(hasEntrypoint ? [`--entrypoint=${entrypoint}`] : []),
-    ...["--", image, ...leading, ...wordsOf(draft.take("command"))],
+    "--",
+    image,
+    ...leading,
+    ...wordsOf(draft.take("command")),
   ];
   const steps = [
     ...buildOf(draft, image, project),

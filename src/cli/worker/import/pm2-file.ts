@@ -24,7 +24,11 @@ function runScript(path: string, text: string): unknown {
   // From the text and not by `require`, which knows UTF-8 alone and refuses this form in a package of ES modules.
   const module = { exports: {} };
   const scope = {
-    ...{ module, exports: module.exports, require, __filename: path, __dirname: dirname(path) },
+    module,
+    exports: module.exports,
+    require,
+    __filename: path,
+    __dirname: dirname(path),
     console: new Console(process.stderr),
   };
   new Function(...Object.keys(scope), text.replace(/^#!.*/, ""))(...Object.values(scope));

@@ -24,8 +24,16 @@ import { readPm2File } from "./pm2-file.ts";
 import { runAfter } from "./shell-words.ts";
 
 const interpreters: Variables = {
-  ...{ ".js": "node", ".cjs": "node", ".mjs": "node", ".ts": "bun", ".tsx": "bun" },
-  ...{ ".sh": "bash", ".py": "python", ".rb": "ruby", ".php": "php", ".pl": "perl" },
+  ".js": "node",
+  ".cjs": "node",
+  ".mjs": "node",
+  ".ts": "bun",
+  ".tsx": "bun",
+  ".sh": "bash",
+  ".py": "python",
+  ".rb": "ruby",
+  ".php": "php",
+  ".pl": "perl",
 };
 
 /** What the primary of a cluster takes of its instance's memory. */

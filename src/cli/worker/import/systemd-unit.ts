@@ -38,9 +38,22 @@ export function withSpecifiers(text: string, path: string): string {
   const name = full.replace(/\.\w+$/, "");
   const [prefix = "", instance = ""] = name.split("@");
   const known: Variables = {
-    ...{ "%": "%", n: full, N: name, p: prefix, i: instance, h: homedir(), H: hostname() },
-    ...{ I: unescaped(instance.replaceAll("-", "/")), U: String(process.getuid?.()), T: "/tmp" },
-    ...{ t: "/run", S: "/var/lib", C: "/var/cache", L: "/var/log", E: "/etc", V: "/var/tmp" },
+    "%": "%",
+    n: full,
+    N: name,
+    p: prefix,
+    i: instance,
+    h: homedir(),
+    H: hostname(),
+    I: unescaped(instance.replaceAll("-", "/")),
+    U: String(process.getuid?.()),
+    T: "/tmp",
+    t: "/run",
+    S: "/var/lib",
+    C: "/var/cache",
+    L: "/var/log",
+    E: "/etc",
+    V: "/var/tmp",
   };
   return text.replace(/%([%A-Za-z])/g, (all, letter: string) => {
     const value = letter === "u" ? userInfo().username : known[letter];
@@ -103,8 +116,15 @@ export function parseSpanMs(text: string): number | undefined {
 
 const shorthands = new Map(
   Object.entries({
-    ...{ minutely: "*:*", hourly: "*:0", daily: "0:0", weekly: "Mon", monthly: "*-1" },
-    ...{ quarterly: "1,4,7,10-1", semiannually: "1,7-1", yearly: "1-1", annually: "1-1" },
+    minutely: "*:*",
+    hourly: "*:0",
+    daily: "0:0",
+    weekly: "Mon",
+    monthly: "*-1",
+    quarterly: "1,4,7,10-1",
+    semiannually: "1,7-1",
+    yearly: "1-1",
+    annually: "1-1",
   }),
 );
 

@@ -5,13 +5,24 @@ const plain = (text: string) => text.replaceAll("\u202f", " ");
 
 test("sizes, times and shares have three digits and a unit", () => {
   expect([0, 999, 1000, 12_345, 2.5e9].map(formatBytes).map(plain)).toEqual([
-    ...["0 B", "999 B", "1 KB", "12.3 KB", "2.5 GB"],
+    "0 B",
+    "999 B",
+    "1 KB",
+    "12.3 KB",
+    "2.5 GB",
   ]);
   expect([0.123, 9.99, 45.67, 812.4, 1500].map(formatMs).map(plain)).toEqual([
-    ...["0.12 ms", "9.99 ms", "45.7 ms", "812 ms", "1.5 s"],
+    "0.12 ms",
+    "9.99 ms",
+    "45.7 ms",
+    "812 ms",
+    "1.5 s",
   ]);
   expect([0.004, 0.0512, 0.5, 2.2].map(formatShare).map(plain)).toEqual([
-    ...["0.4 %", "5.1 %", "50 %", "220 %"],
+    "0.4 %",
+    "5.1 %",
+    "50 %",
+    "220 %",
   ]);
   expect([3, 1234, 12_345, 2.5e6].map(compact)).toEqual(["3", "1,234", "12.3k", "2.5M"]);
 });
@@ -22,5 +33,5 @@ test("durations have two units at most", () => {
     [900, 90_000, 5 * minute, 60 * minute, 125 * minute, 1500 * minute]
       .map(formatDuration)
       .map(plain),
-  ).toEqual([...["1 s", "90 s", "5 min", "1 h", "2 h 5 min", "1 d 1 h"]]);
+  ).toEqual(["1 s", "90 s", "5 min", "1 h", "2 h 5 min", "1 d 1 h"]);
 });

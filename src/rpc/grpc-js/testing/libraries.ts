@@ -17,9 +17,14 @@ export const encode = (value: unknown) => Buffer.from(JSON.stringify(value));
 export const decode = (bytes: Buffer) => JSON.parse(String(bytes));
 
 const method = (name: string, requestStream: boolean, responseStream: boolean) => ({
-  ...{ path: `/test.Json/${name}`, originalName: name, requestStream, responseStream },
-  ...{ requestSerialize: encode, responseSerialize: encode },
-  ...{ requestDeserialize: decode, responseDeserialize: decode },
+  path: `/test.Json/${name}`,
+  originalName: name,
+  requestStream,
+  responseStream,
+  requestSerialize: encode,
+  responseSerialize: encode,
+  requestDeserialize: decode,
+  responseDeserialize: decode,
 });
 
 export const service = {

@@ -128,14 +128,18 @@ describe("channelz", () => {
     const at = expect.any(Date);
     expect((await ours())?.data).toMatchObject({
       ...streams,
-      ...{ messagesSent: 3, messagesReceived: 1 },
-      ...{ lastLocalStreamCreatedTimestamp: at, lastRemoteStreamCreatedTimestamp: undefined },
+      messagesSent: 3,
+      messagesReceived: 1,
+      lastLocalStreamCreatedTimestamp: at,
+      lastRemoteStreamCreatedTimestamp: undefined,
     });
     await vi.waitFor(async () => {
       expect((await theirs())?.data).toMatchObject({
         ...streams,
-        ...{ messagesSent: 1, messagesReceived: 3 },
-        ...{ lastLocalStreamCreatedTimestamp: undefined, lastRemoteStreamCreatedTimestamp: at },
+        messagesSent: 1,
+        messagesReceived: 3,
+        lastLocalStreamCreatedTimestamp: undefined,
+        lastRemoteStreamCreatedTimestamp: at,
       });
     }, patience);
   });

@@ -71,10 +71,22 @@ export class RequestHeaders {
     let headers = ofSession.get(path);
     if (headers === undefined) {
       const plain = prepareHeaders([
-        ...[":method", "POST", ":scheme", session.secure ? "https" : "http"],
-        ...[":path", path, ":authority", this.#authority ?? authorityOf(session)],
-        ...["content-type", "application/grpc", "te", "trailers"],
-        ...["user-agent", this.#userAgent, "grpc-accept-encoding", acceptEncoding],
+        ":method",
+        "POST",
+        ":scheme",
+        session.secure ? "https" : "http",
+        ":path",
+        path,
+        ":authority",
+        this.#authority ?? authorityOf(session),
+        "content-type",
+        "application/grpc",
+        "te",
+        "trailers",
+        "user-agent",
+        this.#userAgent,
+        "grpc-accept-encoding",
+        acceptEncoding,
       ]);
       headers = { plain, timed: new Map(), lastTimeout: "" };
       if (ofSession.size < methodsMax) ofSession.set(path, headers);

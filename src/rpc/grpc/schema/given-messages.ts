@@ -146,7 +146,11 @@ export class GivenMessages {
     const plainForm = plainFormOf(type.fullName);
     const isAny = type.fullName === anyName;
     const plan: Plan = {
-      ...{ type, fields, passed, plainForm, isAny },
+      type,
+      fields,
+      passed,
+      plainForm,
+      isAny,
       Message: type.ctor,
       oneofs: type.oneofsArray
         .map(({ name, fieldsArray }) => ({

@@ -122,8 +122,12 @@ describe("loadProto", () => {
     const type = (await load()).message("shop.v1.Order");
     const bytes = type.encode(type.fromPartial({ lines: [{}], prices: { a: {} } })).finish();
     expect(type.decode(bytes)).toEqual({
-      ...{ orderId: "", serial: 0n, state: "OPEN", note: Buffer.alloc(0) },
-      ...{ lines: [{ what: "", count: 0 }], prices: { a: { currency: "", cents: 0n } } },
+      orderId: "",
+      serial: 0n,
+      state: "OPEN",
+      note: Buffer.alloc(0),
+      lines: [{ what: "", count: 0 }],
+      prices: { a: { currency: "", cents: 0n } },
     });
   });
 

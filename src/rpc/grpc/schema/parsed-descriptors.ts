@@ -13,9 +13,24 @@ type ServiceInit = NonNullable<FileInit["service"]>[number];
 
 /** google.protobuf.FieldDescriptorProto.Type. */
 const fieldTypes: Readonly<Record<string, number>> = {
-  ...{ double: 1, float: 2, int64: 3, uint64: 4, int32: 5, fixed64: 6, fixed32: 7, bool: 8 },
-  ...{ string: 9, group: 10, message: 11, bytes: 12, uint32: 13, enum: 14, sfixed32: 15 },
-  ...{ sfixed64: 16, sint32: 17, sint64: 18 },
+  double: 1,
+  float: 2,
+  int64: 3,
+  uint64: 4,
+  int32: 5,
+  fixed64: 6,
+  fixed32: 7,
+  bool: 8,
+  string: 9,
+  group: 10,
+  message: 11,
+  bytes: 12,
+  uint32: 13,
+  enum: 14,
+  sfixed32: 15,
+  sfixed64: 16,
+  sint32: 17,
+  sint64: 18,
 };
 const label = { optional: 1, required: 2, repeated: 3 } as const;
 /** google.protobuf.Edition. */
@@ -71,9 +86,14 @@ class FileWriter {
       else if (one instanceof Field) extension.push(this.#field(one));
     }
     return {
-      ...{ name, package: packageName, dependency },
+      name,
+      package: packageName,
+      dependency,
       publicDependency: dependency.flatMap((one, index) => (publicNames.has(one) ? [index] : [])),
-      ...{ messageType, enumType, service, extension },
+      messageType,
+      enumType,
+      service,
+      extension,
       ...(syntax === "proto3" && { syntax }),
       ...(this.#hasEdition && { syntax: "editions", edition: editions[syntax] as number }),
       ...this.#options({ features }),
@@ -100,7 +120,10 @@ class FileWriter {
       if (field instanceof MapField) nestedType.push(this.#mapEntry(field));
     }
     return {
-      ...{ name: type.name, nestedType, enumType, extension },
+      name: type.name,
+      nestedType,
+      enumType,
+      extension,
       field: fields.map((field) => this.#field(field)),
       oneofDecl: oneofsOf(type).map((oneof) => ({ name: this.#oneofName(oneof) })),
       extensionRange: (type.extensions ?? []).map((range) => {
@@ -125,7 +148,9 @@ class FileWriter {
     const extendee = field.extensionField?.parent?.fullName ?? field.extend;
 
     return {
-      ...{ name, number: field.id, jsonName: isGroup ? name : (field.jsonName ?? field.name) },
+      name,
+      number: field.id,
+      jsonName: isGroup ? name : (field.jsonName ?? field.name),
       label: isRepeated ? label.repeated : isRequired ? label.required : label.optional,
       ...(field.map
         ? { type: fieldTypes.message as number, typeName: `${owner?.fullName}.${entryName(name)}` }

@@ -66,12 +66,22 @@ export class AgentWorld {
     );
     const agent = new Agent(
       {
-        ...{ name: "one", version: "1", labels: {}, endpoints: "127.0.0.1:2379" },
-        ...{ reserveCpu: 0, reserveMemoryBytes: 0, leaseTtlMs: 20_000 },
+        name: "one",
+        version: "1",
+        labels: {},
+        endpoints: "127.0.0.1:2379",
+        reserveCpu: 0,
+        reserveMemoryBytes: 0,
+        leaseTtlMs: 20_000,
         ...options,
       },
       {
-        ...{ store: client, clock, disk: this.disk, folder, log, guard: this.guard },
+        store: client,
+        clock,
+        disk: this.disk,
+        folder,
+        log,
+        guard: this.guard,
         machine: { read: () => idleMachine },
         createInstance: this.processes.createInstance,
         leftovers: this.processes.leftovers,
@@ -141,13 +151,13 @@ export class AgentWorld {
 }
 
 const idleMachine = {
-  ...{
-    host: "here",
-    platform: "test",
-    cpus: 4,
-    memoryBytes: 8e9,
-    cpuUsed: 0,
-    memoryUsedBytes: 1e9,
-  },
-  ...{ diskBytes: 1e11, diskUsedBytes: 1e10, load: [0, 0, 0] as const },
+  host: "here",
+  platform: "test",
+  cpus: 4,
+  memoryBytes: 8e9,
+  cpuUsed: 0,
+  memoryUsedBytes: 1e9,
+  diskBytes: 1e11,
+  diskUsedBytes: 1e10,
+  load: [0, 0, 0] as const,
 };

@@ -98,7 +98,12 @@ export class FakeProcesses {
     this.started++;
     const { worker, slot, generation, fencingToken, restartsAsked, environment } = options;
     const process: FakeProcess = {
-      ...{ worker, slot, generation, fencingToken, restartsAsked, environment },
+      worker,
+      slot,
+      generation,
+      fencingToken,
+      restartsAsked,
+      environment,
       whenCutOff: options.spec.whenCutOff,
       pid: this.#nextPid++,
       startTime: String(this.#clock.now()),
@@ -119,7 +124,12 @@ export class FakeProcesses {
 
 class FakeInstance implements Instance {
   facts: InstanceFacts = {
-    ...{ phase: "starting", ready: false, restarts: 0, message: "", cpuUsed: 0, memoryBytes: 0 },
+    phase: "starting",
+    ready: false,
+    restarts: 0,
+    message: "",
+    cpuUsed: 0,
+    memoryBytes: 0,
   };
   readonly ended: Promise<InstanceOutcome>;
   readonly #options: InstanceOptions;

@@ -68,9 +68,14 @@ export class InstanceWorld {
     const history: InstanceFacts[] = [];
     const sent: AgentMessage[] = [];
     const options: InstanceOptions = {
-      ...{ worker: "demo", slot: "0", generation: 1, fencingToken: 7, restartsAsked: 0 },
+      worker: "demo",
+      slot: "0",
+      generation: 1,
+      fencingToken: 7,
+      restartsAsked: 0,
       spec: workerSpecSchema.parse({ name: "demo", run: { command: ["demo"] }, ...spec }),
-      ...{ environment: { COLOR: "red" }, folder: "/i" },
+      environment: { COLOR: "red" },
+      folder: "/i",
       ...more,
     };
     const left = new AbortController();

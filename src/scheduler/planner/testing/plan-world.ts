@@ -63,9 +63,22 @@ export class PlanWorld {
 
   agent(name: string, facts: Partial<AgentRecord> = {}): void {
     const record: AgentRecord = {
-      ...{ name, identity: name, host: name, version: "1", platform: "linux", labels: {} },
-      ...{ startedAt: 0, reportedAt: 0, cpus: 4, memoryBytes: 2 ** 32, cpuUsed: 0 },
-      ...{ memoryUsedBytes: 0, diskBytes: 1, diskUsedBytes: 0, load: [0, 0, 0], ...facts },
+      name,
+      identity: name,
+      host: name,
+      version: "1",
+      platform: "linux",
+      labels: {},
+      startedAt: 0,
+      reportedAt: 0,
+      cpus: 4,
+      memoryBytes: 2 ** 32,
+      cpuUsed: 0,
+      memoryUsedBytes: 0,
+      diskBytes: 1,
+      diskUsedBytes: 0,
+      load: [0, 0, 0],
+      ...facts,
     };
     this.put(keys.agent(name), record);
   }
@@ -223,10 +236,16 @@ export class PlanWorld {
       const restarts = fate === "restarting" ? 5 : 0;
       const phase = phases[fate] ?? fate;
       const state: StateRecord = {
-        ...{ worker, slot, generation, ready: isReady, restarts },
+        worker,
+        slot,
+        generation,
+        ready: isReady,
+        restarts,
         ...(isReady && { pid: 1 }),
         phase: phase as StateRecord["phase"],
-        ...{ message: isReady ? "" : `it is ${fate}`, cpuUsed: 0, memoryBytes: 0 },
+        message: isReady ? "" : `it is ${fate}`,
+        cpuUsed: 0,
+        memoryBytes: 0,
         ...(fate === "exited" && { isDone: true }),
         ...(["failed", "backoff"].includes(phase) && { lastLines: [`words of ${generation}`] }),
       };

@@ -239,7 +239,10 @@ test("a damaged database is named", async () => {
 function adopt(on: Disk = disk) {
   const databases = new SortedDatabases();
   return adoptEtcdData(memberFolder, segment, {
-    ...{ disk: on, databases, clock: systemClock, logger: undefined },
+    disk: on,
+    databases,
+    clock: systemClock,
+    logger: undefined,
   });
 }
 

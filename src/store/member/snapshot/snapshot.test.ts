@@ -122,8 +122,11 @@ async function filledStore(backend: Backend, puts = 50): Promise<Store> {
 
 function rootUser(): Uint8Array {
   return encodeUser({
-    ...{ name: "root", passwordHash: "$2a$04$hash", roles: ["root"] },
-    ...{ noPassword: false, hasOptions: true },
+    name: "root",
+    passwordHash: "$2a$04$hash",
+    roles: ["root"],
+    noPassword: false,
+    hasOptions: true,
   });
 }
 
