@@ -6,7 +6,7 @@ import { EntryReader } from "../src/store/wal/entry-reader.ts";
 import { byLength, isShort } from "../test/support/length.ts";
 import { runClusterSeed } from "./cluster.ts";
 
-const seedsMax = byLength({ short: 8, full: 60 });
+const maxSeeds = byLength({ short: 8, full: 60 });
 
 it.skipIf(isShort)("a seed is the same run every time", async () => {
   const first = await runClusterSeed(7);
@@ -21,21 +21,21 @@ it("clusters keep what they promise, whatever happens to them", async () => {
   const total: Record<string, number> = {};
   const backlogReads = vi.spyOn(EntryReader.prototype, "read");
   onTestFinished(() => backlogReads.mockRestore());
-  for (let seed = 1; seed <= seedsMax; seed++) {
+  for (let seed = 1; seed <= maxSeeds; seed++) {
     const { violation, counts } = await runClusterSeed(seed);
     const text = `${violation?.property}: ${violation?.text}`;
     expect(violation, `npm run sim -- --seed ${seed}\n${text}`).toBeUndefined();
     for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
   }
   // The simulation is worth something only if all of this happens in it.
-  expect(total.ok).toBeGreaterThan(100 * seedsMax);
-  expect(total.unknown).toBeGreaterThan(seedsMax);
-  expect(total.terms).toBeGreaterThan(2 * seedsMax);
-  expect(total.starts).toBeGreaterThan(4 * seedsMax);
-  expect(total.snapshots).toBeGreaterThan(seedsMax / 6);
-  expect(backlogReads.mock.calls.length).toBeGreaterThanOrEqual(Math.floor(seedsMax / 20));
-  expect(total.permissionRounds).toBeGreaterThan(seedsMax / 2);
-  expect(total.membershipChanges).toBeGreaterThan(seedsMax / 6);
+  expect(total.ok).toBeGreaterThan(100 * maxSeeds);
+  expect(total.unknown).toBeGreaterThan(maxSeeds);
+  expect(total.terms).toBeGreaterThan(2 * maxSeeds);
+  expect(total.starts).toBeGreaterThan(4 * maxSeeds);
+  expect(total.snapshots).toBeGreaterThan(maxSeeds / 6);
+  expect(backlogReads.mock.calls.length).toBeGreaterThanOrEqual(Math.floor(maxSeeds / 20));
+  expect(total.permissionRounds).toBeGreaterThan(maxSeeds / 2);
+  expect(total.membershipChanges).toBeGreaterThan(maxSeeds / 6);
 });
 
 it("reads beside long commands are linearizable", async () => {

@@ -5,7 +5,7 @@ import { byLength } from "../test/support/length.ts";
 import { type SimulationCounts, simulateCrashes } from "./member-crash.ts";
 
 const replayed = process.env.PORTAL_SIM_SEED;
-const seedsMax = byLength({ short: 20, full: 200 });
+const maxSeeds = byLength({ short: 20, full: 200 });
 
 it("one member loses nothing that it acknowledged, whenever the power goes", async () => {
   const total: SimulationCounts = {
@@ -15,7 +15,7 @@ it("one member loses nothing that it acknowledged, whenever the power goes", asy
     kept: 0,
     lost: 0,
   };
-  const seeds = replayed ? [Number(replayed)] : Array.from({ length: seedsMax }, (_, i) => i + 1);
+  const seeds = replayed ? [Number(replayed)] : Array.from({ length: maxSeeds }, (_, i) => i + 1);
   for (const seed of seeds) {
     const counts = await simulateCrashes(seed).catch((error: unknown) => {
       throw new Error(`seed ${seed} failed; again with: npm run sim -- ${seed}`, { cause: error });
@@ -25,5 +25,5 @@ it("one member loses nothing that it acknowledged, whenever the power goes", asy
   }
   if (replayed) return;
   // The simulation is worth something only if all of this happens in it.
-  for (const count of Object.values(total)) expect(count).toBeGreaterThan(seedsMax / 10);
+  for (const count of Object.values(total)) expect(count).toBeGreaterThan(maxSeeds / 10);
 });

@@ -7,7 +7,7 @@ interface StoryLine {
   readonly text: string;
 }
 
-const linesMax = 200_000;
+const maxLines = 200_000;
 
 export class Story {
   readonly isTold: boolean;
@@ -20,12 +20,12 @@ export class Story {
   }
 
   note(who: string, text: () => string): void {
-    if (!this.isTold || this.#lines.length >= linesMax) return;
+    if (!this.isTold || this.#lines.length >= maxLines) return;
     this.#lines.push({ atMs: this.#now(), who, text: text() });
   }
 
   /** One line each: the last `count` of those that are not about `without`. */
-  lines({ count = linesMax, without = [] }: StoryView = {}): string[] {
+  lines({ count = maxLines, without = [] }: StoryView = {}): string[] {
     const lines = this.#lines.filter(({ who }) => !without.includes(who)).slice(-count);
     const width = Math.max(0, ...lines.map(({ who }) => who.length));
     return lines.map(

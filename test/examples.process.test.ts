@@ -27,12 +27,12 @@ test("examples/cluster.mjs loses its leader and nothing else", async () => {
   expect(await runExample("cluster.mjs")).toBe("members: m1,m2,m3\nstill here\nstill here\n");
 });
 
-test.each([["docs/client.md", 6]])("%s prints what it says", async (name, blocksMin) => {
+test.each([["docs/client.md", 6]])("%s prints what it says", async (name, minBlocks) => {
   const portal = await portalKv.Portal.start({ memory: true });
   const page = readFileSync(join(root, name), "utf8");
   try {
     const blocks = [...page.matchAll(/^```js\n(.*?)^```$/gms)];
-    expect(blocks.length).toBeGreaterThanOrEqual(blocksMin);
+    expect(blocks.length).toBeGreaterThanOrEqual(minBlocks);
     // A reader runs the program again and again, on the same store.
     for (const [, code] of [...blocks, ...blocks]) {
       const promised = [...(code as string).matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]);
@@ -46,7 +46,7 @@ test.each([["docs/client.md", 6]])("%s prints what it says", async (name, blocks
 test.each([
   ["grpc", 6],
   ["proto-files", 3],
-])("docs/%s.md prints what it says", async (subject, linesMin) => {
+])("docs/%s.md prints what it says", async (subject, minLines) => {
   const page = readFileSync(join(root, `docs/${subject}.md`), "utf8");
   const project = join(folder, subject);
   for (const name of ["node_modules", "proto"]) {
@@ -61,7 +61,7 @@ test.each([
   const promised = [...program.matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]);
   const { stdout } = await promisify(execFile)(process.execPath, ["page.mjs"], { cwd: project });
   expect(stdout.trimEnd().split("\n")).toEqual(promised);
-  expect(promised.length).toBeGreaterThanOrEqual(linesMin);
+  expect(promised.length).toBeGreaterThanOrEqual(minLines);
 });
 
 /** Runs a block with `client` and the package's exports in scope; resolves to the lines that it prints. */

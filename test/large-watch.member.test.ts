@@ -5,7 +5,7 @@ import { Client, prefix } from "../src/index.ts";
 import { Portal } from "../src/portal.ts";
 import { NativeClient } from "../src/rpc/native/native-client.ts";
 import { NativeWatch } from "../src/rpc/native/native-watch.ts";
-import { watchFrameBytesMax } from "../src/store/server/native/native-watches.ts";
+import { maxWatchFrameBytes } from "../src/store/server/native/native-watches.ts";
 import { connect } from "./support/etcd-client.mjs";
 
 const [count, valueBytes] = [18, 1024 * 1024];
@@ -63,7 +63,7 @@ test("the JSON gateway: one line", async () => {
 });
 
 test("the native protocol: frames of a bounded size", async () => {
-  expect(count * valueBytes).toBeGreaterThan(watchFrameBytesMax);
+  expect(count * valueBytes).toBeGreaterThan(maxWatchFrameBytes);
   const frames = vi.spyOn(NativeWatch.prototype, "push");
   onTestFinished(() => frames.mockRestore());
   await using client = await NativeClient.connect({ address: portal.nativeEndpoints[0] as string });

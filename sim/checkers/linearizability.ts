@@ -38,11 +38,11 @@ interface Mark {
 
 const stepsMaxDefault = 1_000_000;
 
-/** Decides for one independent part of a history (see `partition`); gives up after `stepsMax` model steps. */
+/** Decides for one independent part of a history (see `partition`); gives up after `maxSteps` model steps. */
 export function checkLinearizable<State, Input, Output>(
   model: SequentialModel<State, Input, Output>,
   calls: readonly TimedCall<Input, Output>[],
-  stepsMax = stepsMaxDefault,
+  maxSteps = stepsMaxDefault,
 ): LinearizabilityResult {
   const head = markList(calls);
   let open = calls.filter((call) => call.returnedAt !== Number.POSITIVE_INFINITY).length;
@@ -56,7 +56,7 @@ export function checkLinearizable<State, Input, Output>(
   while (open > 0) {
     if (at !== undefined && !at.isReturn) {
       const call = calls[at.call] as TimedCall<Input, Output>;
-      if (++steps > stepsMax) return { verdict: "gaveUp", steps };
+      if (++steps > maxSteps) return { verdict: "gaveUp", steps };
       const after = model.step(state, call.input, call.output);
       if (after !== undefined && isNew(tried, placed, at.call, model.keyOf(after))) {
         path.push({ mark: at, before: state });

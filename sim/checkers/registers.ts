@@ -10,13 +10,13 @@ interface RegisterCall extends TimedCall<RegisterInput, RegisterOutput> {
   readonly call: Call;
 }
 
-const stepsMax = 300_000;
+const maxSteps = 300_000;
 
 /** Keys that begin with `r` are registers. A history that is too hard to decide passes. */
 export function checkRegisters(calls: readonly Call[], report: Report): void {
   const registerCalls = calls.map(toRegisterCall).filter((call) => call !== undefined);
   for (const [key, group] of partition(registerCalls, (call) => call.key)) {
-    const result = checkLinearizable(registerModel, group, stepsMax);
+    const result = checkLinearizable(registerModel, group, maxSteps);
     if (result.verdict !== "violated") continue;
     const placed = new Set(result.longest);
     const stuck = group.find((_, i) => !placed.has(i));

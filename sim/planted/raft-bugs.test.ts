@@ -7,7 +7,7 @@ import { runRaftSeed } from "../raft/raft-world.ts";
 import { findSeed } from "./find-seed.ts";
 import { type PlantedRaftBug, plantedRaftBugs } from "./raft-bugs.ts";
 
-const quickSeedsMax = 100;
+const maxQuickSeeds = 100;
 
 async function seedsNeeded(bug: PlantedRaftBug): Promise<number | undefined> {
   const { plant, memberClass } = bug;
@@ -24,7 +24,7 @@ async function seedsNeeded(bug: PlantedRaftBug): Promise<number | undefined> {
 
 describe("bugs planted in a raft group are found", () => {
   for (const bug of plantedRaftBugs) {
-    it.skipIf(bug.seedsMax > quickSeedsMax && isShort)(bug.name, async () => {
+    it.skipIf(bug.seedsMax > maxQuickSeeds && isShort)(bug.name, async () => {
       const needed = await seedsNeeded(bug);
       expect(needed, `not found within ${bug.seedsMax} seeds`).toBeDefined();
       expect(runRaftSeed(needed as number).violation).toBeUndefined();

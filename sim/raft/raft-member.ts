@@ -64,7 +64,7 @@ export const noConfState: ConfState = {
   autoLeave: false,
 };
 
-const readyRoundsMax = 10_000;
+const maxReadyRounds = 10_000;
 const nothing = Buffer.alloc(0);
 
 export class RaftMember {
@@ -260,7 +260,7 @@ export class RaftMember {
     this.#draining = true;
     this.guard(() => {
       for (let rounds = 0; this.isRunning && this.node.hasReady(); rounds++) {
-        if (rounds === readyRoundsMax) throw new Error("the core always wants something more");
+        if (rounds === maxReadyRounds) throw new Error("the core always wants something more");
         this.#handleReady();
       }
     });

@@ -4,15 +4,15 @@ import { expect, it } from "vitest";
 import { byLength } from "../../test/support/length.ts";
 import { runRaftSeed } from "./raft-world.ts";
 
-const seedsMax = byLength({ short: 50, full: 500 });
+const maxSeeds = byLength({ short: 50, full: 500 });
 
 it("groups keep the properties of figure 3, whatever happens to them", () => {
   const total: Record<string, number> = {};
-  for (let seed = 1; seed <= seedsMax; seed++) {
+  for (let seed = 1; seed <= maxSeeds; seed++) {
     const { violation, counts } = runRaftSeed(seed);
     const text = `${violation?.property}: ${violation?.text}`;
     expect(violation, `npm run sim -- --raft --seed ${seed}\n${text}`).toBeUndefined();
     for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
   }
-  for (const [name, count] of Object.entries(total)) expect(count, name).toBeGreaterThan(seedsMax);
+  for (const [name, count] of Object.entries(total)) expect(count, name).toBeGreaterThan(maxSeeds);
 });

@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { byLength } from "../../test/support/length.ts";
 import { runSchedulerSeed } from "./scheduler-world.ts";
 
-const seedsMax = byLength({ short: 4, full: 12 });
+const maxSeeds = byLength({ short: 4, full: 12 });
 
 it("a seed is the same run every time", async () => {
   const first = await runSchedulerSeed(3, { isTold: true });
@@ -15,15 +15,15 @@ it("a seed is the same run every time", async () => {
 
 it("never two of what must be one, and all again when it is over, whatever happens", async () => {
   const total: Record<string, number> = {};
-  for (let seed = 1; seed <= seedsMax; seed++) {
+  for (let seed = 1; seed <= maxSeeds; seed++) {
     const { violation, counts } = await runSchedulerSeed(seed);
     const text = `${violation?.property}: ${violation?.text}`;
     expect(violation, `npm run sim -- --scheduler --seed ${seed}\n${text}`).toBeUndefined();
     for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
   }
   // The simulation is worth something only if all of this happens in it.
-  expect(total.processes).toBeGreaterThan(30 * seedsMax);
-  expect(total.faults).toBeGreaterThan(10 * seedsMax);
-  expect(total.planners).toBeGreaterThan(2 * seedsMax);
-  expect(total.runs).toBeGreaterThan(10 * seedsMax);
+  expect(total.processes).toBeGreaterThan(30 * maxSeeds);
+  expect(total.faults).toBeGreaterThan(10 * maxSeeds);
+  expect(total.planners).toBeGreaterThan(2 * maxSeeds);
+  expect(total.runs).toBeGreaterThan(10 * maxSeeds);
 });

@@ -9,7 +9,7 @@ interface QueuedTurn {
   readonly values: unknown[];
 }
 
-const turnsMax = 100_000;
+const maxTurns = 100_000;
 
 export class Turns {
   readonly #original = { set: globalThis.setImmediate, clear: globalThis.clearImmediate };
@@ -44,7 +44,7 @@ export class Turns {
 
   /** Until no promise can go on and no turn is asked for. Throws when that does not end. */
   async settle(): Promise<void> {
-    for (let turn = 0; turn < turnsMax; turn++) {
+    for (let turn = 0; turn < maxTurns; turn++) {
       // A real turn: all that promises can do has been done when it comes.
       await new Promise<void>((resolve) => this.#original.set(resolve));
       this.taken++;
@@ -53,6 +53,6 @@ export class Turns {
       this.#queue = [];
       for (const { callback, values } of due) callback?.(...values);
     }
-    throw new Error(`the event loop did not come to rest within ${turnsMax} turns`);
+    throw new Error(`the event loop did not come to rest within ${maxTurns} turns`);
   }
 }

@@ -4,14 +4,14 @@ import { listenForAbort } from "./listen-for-abort.ts";
 import { Status, StatusError } from "./status.ts";
 
 export class ConcurrencyLimit {
-  readonly #runningMax: number;
-  readonly #waitingMax: number;
+  readonly #maxRunning: number;
+  readonly #maxWaiting: number;
   readonly #waiting = new Set<() => void>();
   #running = 0;
 
   constructor(options: { readonly runningMax: number; readonly waitingMax: number }) {
-    this.#runningMax = options.runningMax;
-    this.#waitingMax = options.waitingMax;
+    this.#maxRunning = options.runningMax;
+    this.#maxWaiting = options.waitingMax;
   }
 
   /**
@@ -19,7 +19,7 @@ export class ConcurrencyLimit {
    * task is dropped and the call rejects with the signal's reason. A task that has started keeps its slot until it settles.
    */
   async run<Result>(task: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
-    if (this.#running < this.#runningMax) this.#running++;
+    if (this.#running < this.#maxRunning) this.#running++;
     else await this.#waitForSlot(signal);
     try {
       return await task();
@@ -34,8 +34,8 @@ export class ConcurrencyLimit {
   #waitForSlot(signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
-      if (this.#waiting.size >= this.#waitingMax) {
-        const text = `${this.#waitingMax} tasks are waiting already; try again later`;
+      if (this.#waiting.size >= this.#maxWaiting) {
+        const text = `${this.#maxWaiting} tasks are waiting already; try again later`;
         throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
       }
       const start = (): void => {

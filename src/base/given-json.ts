@@ -16,7 +16,7 @@ const writtenTags: ReadonlySet<string> = new Set([
 ]);
 
 /** Deeper values are taken for ones that contain themselves. */
-const depthMax = 200;
+const maxDepth = 200;
 
 /**
  * As JSON.stringify, but loses nothing. Throws a StatusError INVALID_ARGUMENT for a promise, Map, Set, iterator or bare Error,
@@ -55,8 +55,8 @@ function needsHelp(value: unknown, field: string, depth: number): boolean {
     if (wouldBeLost(value))
       throw refusal(typeName(value), field, "turn it into an object or an array");
   }
-  if (depth === depthMax) {
-    throw refusal("the value", "", `it contains itself, or is more than ${depthMax} levels deep`);
+  if (depth === maxDepth) {
+    throw refusal("the value", "", `it contains itself, or is more than ${maxDepth} levels deep`);
   }
   // That form may hold anything.
   if (hasOwnForm(value)) return true;

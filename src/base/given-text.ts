@@ -3,12 +3,12 @@
 import { typeName } from "./given-bytes.ts";
 import { Status, StatusError } from "./status.ts";
 
-/** Throws INVALID_ARGUMENT unless `text` is Unicode text of 1 to `charactersMax`; `what` says what it is, as in "A key". */
-export function checkText(what: string, text: unknown, charactersMax: number): void {
+/** Throws INVALID_ARGUMENT unless `text` is Unicode text of 1 to `maxCharacters`; `what` says what it is, as in "A key". */
+export function checkText(what: string, text: unknown, maxCharacters: number): void {
   const isText = typeof text === "string";
   const length = isText ? text.length : 0;
-  if (length >= 1 && length <= charactersMax && !/\p{Surrogate}/u.test(text as string)) return;
+  if (length >= 1 && length <= maxCharacters && !/\p{Surrogate}/u.test(text as string)) return;
   const state = isText ? `this one has ${length}` : `this is ${typeName(text)}`;
-  const why = `${what} is Unicode text of 1 to ${charactersMax} characters, ${state}`;
+  const why = `${what} is Unicode text of 1 to ${maxCharacters} characters, ${state}`;
   throw new StatusError(Status.INVALID_ARGUMENT, why, { notExecuted: true });
 }

@@ -12,7 +12,7 @@ export interface RingOwner {
 /** Places of an owner with average weight, as long as the whole ring may be that large. */
 const placesEach = 160;
 
-const placesMax = 65_536;
+const maxPlaces = 65_536;
 
 export class HashRing {
   /** Sorted. `#owners` has whose place it is, at the same index. */
@@ -21,7 +21,7 @@ export class HashRing {
 
   constructor(owners: readonly RingOwner[]) {
     const total = owners.reduce((sum, owner) => sum + owner.weight, 0);
-    const each = Math.min(placesEach, placesMax / Math.max(1, owners.length));
+    const each = Math.min(placesEach, maxPlaces / Math.max(1, owners.length));
     const places: { hash: number; owner: number }[] = [];
     owners.forEach(({ name, weight }, owner) => {
       const count = Math.max(1, Math.round((each * owners.length * weight) / total));

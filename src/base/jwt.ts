@@ -34,7 +34,7 @@ export interface UnverifiedJwt {
 type SignedPart = Pick<UnverifiedJwt, "signed" | "signature">;
 
 /** Header lists are bounded anyway; this bounds the work. */
-const tokenLengthMax = 16_384;
+const maxTokenLength = 16_384;
 
 export class Jwt {
   readonly #keys: JwtKeys;
@@ -56,7 +56,7 @@ export class Jwt {
 
   /** What the token claims, when all but the signature is right at this time. */
   read(token: string, nowWallMs: number): UnverifiedJwt | undefined {
-    if (token.length > tokenLengthMax) return undefined;
+    if (token.length > maxTokenLength) return undefined;
     const parts = token.split(".");
     if (parts.length !== 3) return undefined;
     const header = decodeJson(parts[0] as string);

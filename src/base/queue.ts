@@ -4,14 +4,14 @@
 import { assert } from "./assert.ts";
 
 export class BoundedQueue<T> {
-  readonly #itemsMax: number;
+  readonly #maxItems: number;
   #slots: (T | undefined)[] = new Array(8);
   #head = 0;
   #length = 0;
 
-  constructor(itemsMax: number) {
-    assert(Number.isInteger(itemsMax) && itemsMax > 0, "a queue needs a bound of at least 1");
-    this.#itemsMax = itemsMax;
+  constructor(maxItems: number) {
+    assert(Number.isInteger(maxItems) && maxItems > 0, "a queue needs a bound of at least 1");
+    this.#maxItems = maxItems;
   }
 
   get length(): number {
@@ -19,12 +19,12 @@ export class BoundedQueue<T> {
   }
 
   get isFull(): boolean {
-    return this.#length === this.#itemsMax;
+    return this.#length === this.#maxItems;
   }
 
   /** Appends; false, and nothing happens, when the bound is reached. */
   push(item: T): boolean {
-    if (this.#length === this.#itemsMax) return false;
+    if (this.#length === this.#maxItems) return false;
     if (this.#length === this.#slots.length) this.#grow();
     this.#slots[(this.#head + this.#length) & (this.#slots.length - 1)] = item;
     this.#length++;

@@ -2,7 +2,7 @@
 // a push; the first ordered read after it places what is new into blocks, so its cost follows the number
 // of new keys, never the size of the set. Order is by UTF-16 unit: byte order for latin1 keys.
 
-const blockKeysMax = 256;
+const maxBlockKeys = 256;
 
 export class SortedKeys {
   /** Sorted, none empty; every key of a block is below those of the next. */
@@ -92,7 +92,7 @@ export class SortedKeys {
     const fresh = this.#fresh;
     if (fresh.length === 0) return;
     this.#fresh = [];
-    if (fresh.length >= blockKeysMax / 2 && this.#placeAsRun(fresh)) return;
+    if (fresh.length >= maxBlockKeys / 2 && this.#placeAsRun(fresh)) return;
     // Many at once are cheaper to merge as a whole than to insert one by one.
     if (fresh.length > 64 && fresh.length * 4 > this.#size) this.#rebuild(fresh);
     else for (const key of fresh) this.#insert(key);
@@ -110,8 +110,8 @@ export class SortedKeys {
       if ((block[at] as string) < (run.at(-1) as string)) return false;
       if (at > 0) this.#blocks.splice(++b, 0, block.splice(at));
     }
-    for (let i = 0; i < run.length; i += blockKeysMax) {
-      this.#blocks.splice(b++, 0, run.slice(i, i + blockKeysMax));
+    for (let i = 0; i < run.length; i += maxBlockKeys) {
+      this.#blocks.splice(b++, 0, run.slice(i, i + maxBlockKeys));
     }
     return true;
   }
@@ -121,8 +121,8 @@ export class SortedKeys {
     for (const key of fresh) all.push(key);
     all.sort(ascending);
     const blocks: string[][] = [];
-    for (let i = 0; i < all.length; i += blockKeysMax / 2) {
-      blocks.push(all.slice(i, i + blockKeysMax / 2));
+    for (let i = 0; i < all.length; i += maxBlockKeys / 2) {
+      blocks.push(all.slice(i, i + maxBlockKeys / 2));
     }
     this.#blocks = blocks;
   }
@@ -138,7 +138,7 @@ export class SortedKeys {
     const at = lowerBound(block, key);
     if (at === block.length) block.push(key);
     else block.splice(at, 0, key);
-    if (block.length > blockKeysMax) blocks.splice(b + 1, 0, block.splice(blockKeysMax / 2));
+    if (block.length > maxBlockKeys) blocks.splice(b + 1, 0, block.splice(maxBlockKeys / 2));
   }
 }
 

@@ -28,7 +28,7 @@ export function asLogger(given: Logger): Logger {
 
 const quietMs = 60_000;
 /** With more, some are told again early. */
-const kindsMax = 1_000;
+const maxKinds = 1_000;
 
 /** For what must not pass without a word where there is no log: lines from `least` on, each kind once a minute at most. */
 export function warningLog(clock: { now(): number }, least: "warn" | "error" = "error"): Logger {
@@ -37,7 +37,7 @@ export function warningLog(clock: { now(): number }, least: "warn" | "error" = "
     if (level !== "error" && level !== least) return;
     const kind = `${message} ${fields.topic} ${fields.group}`;
     if (clock.now() - (toldAtMs.get(kind) ?? Number.NEGATIVE_INFINITY) < quietMs) return;
-    if (toldAtMs.size >= kindsMax) toldAtMs.clear();
+    if (toldAtMs.size >= maxKinds) toldAtMs.clear();
     toldAtMs.set(kind, clock.now());
     process.emitWarning(lineOf(message, fields));
   }, {});

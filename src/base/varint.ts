@@ -5,7 +5,7 @@
 import { Status, StatusError } from "./status.ts";
 
 const two32 = 0x1_0000_0000;
-const groupDepthMax = 32;
+const maxGroupDepth = 32;
 
 export const WireType = {
   varint: 0,
@@ -233,7 +233,7 @@ export class FieldReader {
   }
 
   #skipGroup(depth: number): void {
-    if (depth > groupDepthMax) throw malformed("groups are nested too deeply");
+    if (depth > maxGroupDepth) throw malformed("groups are nested too deeply");
     const opened = this.field;
     while (this.#at < this.#end) {
       this.#readTag();

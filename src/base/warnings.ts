@@ -1,13 +1,13 @@
 // Process warnings about what a program hands over: one for each subject, and few in all, since subjects may be data.
 
-const subjectsMax = 20;
+const maxSubjects = 20;
 
 export class Warnings {
   readonly #told = new Set<string>();
 
   /** `describe` is called only when there is to be a warning; without a text there is none. */
   once(subject: string, describe: () => string | undefined): void {
-    if (this.#told.has(subject) || this.#told.size >= subjectsMax) return;
+    if (this.#told.has(subject) || this.#told.size >= maxSubjects) return;
     const text = describe();
     if (text === undefined) return;
     this.#told.add(subject);

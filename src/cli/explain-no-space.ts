@@ -6,7 +6,7 @@ import type { MemberStatus } from "../client/maintenance.ts";
 type Space = Pick<MemberStatus, "errors" | "dbSizeBytes" | "dbQuotaBytes">;
 
 /** So near to the quota, the refused request itself may have been too much; its alarm is still on its way. */
-const requestBytesMax = 10 * 1024 * 1024;
+const maxRequestBytes = 10 * 1024 * 1024;
 const forQuota = "compact and defragment the store, or raise --quota-backend-bytes of the server";
 const forDisk = "make room on the disk of the member's data directory";
 export const fullDiskHint = `the disk is full, not the store's quota: ${forDisk}; writes then go on by themselves`;
@@ -20,7 +20,7 @@ export function hasFullDisk(status: Pick<MemberStatus, "errors"> | undefined): b
 export function noSpaceHint(space: Space | undefined): string {
   if (hasFullDisk(space)) return fullDiskHint;
   if (space?.errors.some((error) => error.includes("NOSPACE"))) return forQuota;
-  if (space !== undefined && space.dbSizeBytes + requestBytesMax < space.dbQuotaBytes) {
+  if (space !== undefined && space.dbSizeBytes + maxRequestBytes < space.dbQuotaBytes) {
     return fullDiskHint;
   }
   return `if \`portal alarm list\` shows NOSPACE, ${forQuota}; else ${forDisk}`;

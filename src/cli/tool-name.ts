@@ -13,7 +13,7 @@ export interface Invocation {
 }
 
 const projectCommands = join("node_modules", ".bin");
-const shimBytesMax = 16 * 1024;
+const maxShimBytes = 16 * 1024;
 
 /** "portal", "npx portal", "bin/portal", "./portal", or a whole path; quoted for a shell. */
 export function toolName({ path, environment, folder = "." }: Invocation): string {
@@ -56,7 +56,7 @@ function lastingPath({ PATH = "" }: Invocation["environment"]): string[] {
 function leadsTo(file: string, path: string): boolean {
   try {
     if (realpathSync(file).replace(/\.cjs$/, "") === realpathSync(path)) return true;
-    const isShort = statSync(file).size <= shimBytesMax;
+    const isShort = statSync(file).size <= maxShimBytes;
     return isShort && readFileSync(file, "utf8").includes("portal-kv/bin/portal");
   } catch {
     return false;

@@ -46,7 +46,7 @@ const rules = new ClientRules<KeptKeysOptions>("KeptKeys", {
 });
 
 /** etcd takes 128 steps in a transaction. */
-const stepsMax = 100;
+const maxSteps = 100;
 
 /**
  * ```ts
@@ -155,7 +155,7 @@ export class KeptKeys implements AsyncDisposable {
     await this.#erase();
     while (this.#unwritten.size > 0 && !this.#isClosed) {
       const lease = this.#lease ?? (await this.#takeLease());
-      const keys = [...this.#unwritten].slice(0, stepsMax);
+      const keys = [...this.#unwritten].slice(0, maxSteps);
       const values = keys.map((key) => this.#wanted.get(key) as Uint8Array);
       const puts = keys.map((key, i) => op.put(key, values[i] as Uint8Array, { lease }));
       try {
@@ -179,7 +179,7 @@ export class KeptKeys implements AsyncDisposable {
   async #erase(): Promise<void> {
     while (this.#unwanted.size > 0 && this.#lease !== undefined) {
       const { id } = this.#lease;
-      const keys = [...this.#unwanted].slice(0, stepsMax / 2);
+      const keys = [...this.#unwanted].slice(0, maxSteps / 2);
       const deletions = keys.map((key) => {
         const isOurs = compare.lease(key, "=", id);
         return this.#client.txn().when(isOurs).do(op.delete(key));
@@ -217,9 +217,9 @@ export class KeptKeys implements AsyncDisposable {
     await this.#turns
       .run(async () => {
         const keys = [...this.#wanted.keys()];
-        for (let i = 0; i < keys.length && this.#lease !== undefined; i += stepsMax / 2) {
+        for (let i = 0; i < keys.length && this.#lease !== undefined; i += maxSteps / 2) {
           const lease = this.#lease;
-          const repairs = keys.slice(i, i + stepsMax / 2).flatMap((key) => {
+          const repairs = keys.slice(i, i + maxSteps / 2).flatMap((key) => {
             const value = this.#wanted.get(key);
             if (value === undefined) return []; // Deleted meanwhile.
             const repair = this.#client.txn().when(compare.missing(key));

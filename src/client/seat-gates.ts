@@ -12,7 +12,7 @@ import { Status } from "../base/status.ts";
 import { cancelled, LeaseLostError, PortalError } from "./errors.ts";
 import type { Seat } from "./recipes/key-queue.ts";
 
-const waitersMax = 100_000;
+const maxWaiters = 100_000;
 
 /** Admits a waiting task, or rejects it with the error. */
 type Waiter = (error?: Error) => void;
@@ -55,8 +55,8 @@ export class SeatGates {
 
   #wait(waiters: Set<Waiter>, signal: AbortSignal): Promise<void> {
     if (signal.aborted) throw cancelled(signal);
-    if (waiters.size >= waitersMax) {
-      const message = `Cannot wait for the lock or election: ${waitersMax} tasks with the same lease are already waiting. Try again later`;
+    if (waiters.size >= maxWaiters) {
+      const message = `Cannot wait for the lock or election: ${maxWaiters} tasks with the same lease are already waiting. Try again later`;
       throw new PortalError(Status.RESOURCE_EXHAUSTED, message, { notExecuted: true });
     }
     return new Promise((resolve, reject) => {

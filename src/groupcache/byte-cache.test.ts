@@ -32,11 +32,11 @@ function* requests(count: number): Generator<string, void> {
 
 describe.each(evictions)("ByteCache, %s", (eviction) => {
   it("has more hits than one list where scans come between", () => {
-    const [bytesMax, count] = [200_000, 40_000];
-    const cache = new ByteCache(bytesMax, eviction);
+    const [maxBytes, count] = [200_000, 40_000];
+    const cache = new ByteCache(maxBytes, eviction);
     const entry = entryOf(100);
     const list = new LRUCache<string, CacheEntry>({
-      maxSize: bytesMax,
+      maxSize: maxBytes,
       sizeCalculation: (_entry, key) => 256 + 2 * key.length + 100,
     });
     let listHits = 0;
@@ -57,10 +57,10 @@ describe.each(evictions)("ByteCache, %s", (eviction) => {
   });
 
   it("never gives what is old, never takes more than its bytes, and counts exactly", () => {
-    const bytesMax = 10_000;
+    const maxBytes = 10_000;
     for (let seed = 1; seed <= 4; seed++) {
       const random = new Random(seed);
-      const cache = new ByteCache(bytesMax, eviction);
+      const cache = new ByteCache(maxBytes, eviction);
       // All that was set and not deleted since, evicted or not.
       const model = new Map<string, CacheEntry>();
       const counted = { gets: 0, hits: 0, evictions: 0 };
@@ -95,7 +95,7 @@ describe.each(evictions)("ByteCache, %s", (eviction) => {
           model.set(key, entry);
           const isKept = cache.peek(key) === entry;
           // The memory of what had to go takes a little.
-          if (sizeOf(entry, key) < 0.98 * bytesMax) expect(isKept, `seed ${seed}`).toBe(true);
+          if (sizeOf(entry, key) < 0.98 * maxBytes) expect(isKept, `seed ${seed}`).toBe(true);
           if (!isKept) expect(cache.peek(key)).toBeUndefined();
           gone = Number(wasThere) - Number(isKept);
         }
@@ -104,7 +104,7 @@ describe.each(evictions)("ByteCache, %s", (eviction) => {
         counted.evictions += items - gone - stats.items;
         items = stats.items;
         expect(stats, `seed ${seed}`).toMatchObject(counted);
-        expect(stats.bytes).toBeLessThanOrEqual(bytesMax);
+        expect(stats.bytes).toBeLessThanOrEqual(maxBytes);
         expect(new Set(cache.keys()).size).toBe(items);
       }
       expect(counted.evictions).toBeGreaterThan(100);

@@ -30,7 +30,7 @@ export const evictions = Object.keys(policies) as readonly Eviction[];
 export class ByteCache {
   /** What the policy leaves for entries. */
   readonly entryBytesMax: number;
-  readonly #bytesMax: number;
+  readonly #maxBytes: number;
   readonly #eviction: Eviction;
   #entries: Entries;
   #gets = 0;
@@ -38,8 +38,8 @@ export class ByteCache {
   /** Of entries before the last `clear`. */
   #evictionsBefore = 0;
 
-  constructor(bytesMax: number, eviction: Eviction = "lru") {
-    this.#bytesMax = bytesMax;
+  constructor(maxBytes: number, eviction: Eviction = "lru") {
+    this.#maxBytes = maxBytes;
     this.#eviction = eviction;
     this.#entries = this.#makeEntries();
     this.entryBytesMax = this.freeBytes;
@@ -52,7 +52,7 @@ export class ByteCache {
   }
 
   get freeBytes(): number {
-    return this.#bytesMax - this.#entries.bytes;
+    return this.#maxBytes - this.#entries.bytes;
   }
 
   /** Undefined, too, when the entry has expired or was loaded before `trustedFromMs`. */
@@ -94,6 +94,6 @@ export class ByteCache {
   }
 
   #makeEntries(): Entries {
-    return new policies[this.#eviction](this.#bytesMax);
+    return new policies[this.#eviction](this.#maxBytes);
   }
 }

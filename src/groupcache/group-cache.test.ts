@@ -261,8 +261,8 @@ describe("GroupCache", () => {
 
   it("has room for as many groups as it was given bytes", async () => {
     const cache = await start({ bytesMax: 1024 * 1024 });
-    const make = (name: string, bytesMax: number) => () =>
-      cache.group(name, { bytesMax, load: () => undefined });
+    const make = (name: string, maxBytes: number) => () =>
+      cache.group(name, { bytesMax: maxBytes, load: () => undefined });
     const withCode = (code: number) => expect.objectContaining({ code });
     make("a", 600_000)();
     expect(make("a", 100_000)).toThrow(withCode(Status.ALREADY_EXISTS));

@@ -19,7 +19,7 @@ import { evictions } from "./byte-cache.ts";
 import type { PeerDirectory, PeerMembership } from "./discovery.ts";
 import type { Group, GroupOptions } from "./group.ts";
 import type { GroupStats } from "./group-stats.ts";
-import { defaultGroupBytesMax, LocalGroup } from "./local-group.ts";
+import { defaultMaxGroupBytes, LocalGroup } from "./local-group.ts";
 import { addMetrics } from "./metrics.ts";
 import type { PeerLink } from "./peer-link.ts";
 import { PeerService } from "./peer-service.ts";
@@ -57,7 +57,7 @@ export interface GroupCacheDependencies {
   readonly network?: Network;
 }
 
-const groupBytesMin = 64 * 1024;
+const minGroupBytes = 64 * 1024;
 
 const cacheRules = new LenientRules<GroupCacheOptions>(
   "a cache",
@@ -208,7 +208,7 @@ export class GroupCache implements AsyncDisposable {
     checkName(name);
     const options = givenOptions(groupRules.read(given));
     const cannot = `Cannot make the group ${JSON.stringify(name)}`;
-    const { bytesMax = defaultGroupBytesMax, eviction = "lru" } = options;
+    const { bytesMax = defaultMaxGroupBytes, eviction = "lru" } = options;
     if (this.#closing !== undefined) {
       throw new StatusError(Status.CANCELLED, `${cannot}: the cache is closed`);
     }
@@ -218,8 +218,8 @@ export class GroupCache implements AsyncDisposable {
         `${cannot}: there is one; keep what group() gave`,
       );
     }
-    if (!(bytesMax >= groupBytesMin)) {
-      const text = `${cannot}: its bytesMax is ${bytesMax}, and the least is ${groupBytesMin}`;
+    if (!(bytesMax >= minGroupBytes)) {
+      const text = `${cannot}: its bytesMax is ${bytesMax}, and the least is ${minGroupBytes}`;
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
     if (!evictions.includes(eviction)) {
@@ -290,13 +290,13 @@ export class GroupCache implements AsyncDisposable {
   /** In the background, and as much as leaves room for what others have. */
   #takeOver(group: LocalGroup, link: PeerLink): void {
     const share = group.store.freeBytes / Math.max(1, this.#peers.links.length);
-    this.#warmUp.add(group, link, Math.min(takeOverBytesMax, Math.floor(share)));
+    this.#warmUp.add(group, link, Math.min(maxTakeOverBytes, Math.floor(share)));
   }
 }
 
 const defaultPeerTimeoutMs = 5_000;
 /** From one peer for one group. */
-const takeOverBytesMax = 64 * 1024 * 1024;
+const maxTakeOverBytes = 64 * 1024 * 1024;
 /** For calls whose answer is ready. */
 const closeGraceMs = 1_000;
 

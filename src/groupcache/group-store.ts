@@ -155,12 +155,12 @@ export class GroupStore {
   }
 }
 
-const wireTtlMax = 0xffff_ffff;
+const maxWireTtl = 0xffff_ffff;
 
 /** Zero says "for ever": what ends right now has one millisecond left. */
 export function toWireTtl(ttlMs: number): number {
   if (ttlMs === Number.POSITIVE_INFINITY) return 0;
-  return Math.min(wireTtlMax, Math.max(1, Math.floor(ttlMs)));
+  return Math.min(maxWireTtl, Math.max(1, Math.floor(ttlMs)));
 }
 
 export function fromWireTtl(ttlMs: number): number {

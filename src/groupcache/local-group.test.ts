@@ -78,15 +78,15 @@ describe("LocalGroup", () => {
   it.each(evictions)(
     "stays within its bytes whatever the keys and values, and keeps what is used: %s",
     async (eviction) => {
-      const bytesMax = 1024 * 1024;
+      const maxBytes = 1024 * 1024;
       const { group, loads } = makeGroup(
         (key) =>
           key.startsWith("none") ? undefined : new Uint8Array(Number(key.split(":")[1] ?? 1)),
-        { bytesMax, eviction },
+        { bytesMax: maxBytes, eviction },
       );
       const within = () => {
         const { main, copies } = group.stats;
-        expect(main.bytes + copies.bytes).toBeLessThanOrEqual(bytesMax);
+        expect(main.bytes + copies.bytes).toBeLessThanOrEqual(maxBytes);
       };
       await group.get("used");
       for (let i = 0; i < 6_000; i++) {

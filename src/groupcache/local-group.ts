@@ -44,8 +44,8 @@ export interface GroupDependencies {
   readonly copiesSettleMs: number;
 }
 
-export const defaultGroupBytesMax = 64 * 1024 * 1024;
-const keyLengthMax = 32 * 1024;
+export const defaultMaxGroupBytes = 64 * 1024 * 1024;
+const maxKeyLength = 32 * 1024;
 /** What the way to the owner and back may take beyond loading. */
 const fetchSlackMs = 5_000;
 
@@ -76,7 +76,7 @@ export class LocalGroup implements Group {
     this.#options = options;
     this.#dependencies = dependencies;
     const { load, loadTimeoutMs: timeoutMs = 30_000 } = options;
-    const { bytesMax = defaultGroupBytesMax, eviction = "lru" } = options;
+    const { bytesMax = defaultMaxGroupBytes, eviction = "lru" } = options;
     const { clock, peers, copiesSettleMs } = dependencies;
     const cannot = `Cannot make the group ${JSON.stringify(name)}`;
     if (typeof load !== "function") {
@@ -345,8 +345,8 @@ export class LocalGroup implements Group {
         notExecuted: true,
       });
     }
-    if (key.length > keyLengthMax) {
-      const text = `${cannot}: the key has ${key.length} characters, and ${keyLengthMax} are allowed`;
+    if (key.length > maxKeyLength) {
+      const text = `${cannot}: the key has ${key.length} characters, and ${maxKeyLength} are allowed`;
       throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
     }
     if (/\p{Surrogate}/u.test(key)) {

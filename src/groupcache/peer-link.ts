@@ -33,9 +33,9 @@ interface Waiting {
 }
 
 /** What one call takes of the waiting changes, how many may wait, and how many removals are remembered; in bytes. */
-const callBytesMax = 1024 * 1024;
-const waitingBytesMax = 16 * 1024 * 1024;
-const missedBytesMax = 2 * 1024 * 1024;
+const maxCallBytes = 1024 * 1024;
+const maxWaitingBytes = 16 * 1024 * 1024;
+const maxMissedBytes = 2 * 1024 * 1024;
 const takeOverTimeoutMs = 30_000;
 
 export class PeerLink implements Owner {
@@ -102,13 +102,13 @@ export class PeerLink implements Owner {
   /** Entries of the peer that belong to this process now. */
   takeOver(
     group: LocalGroup,
-    bytesMax: number,
+    maxBytes: number,
     signal: AbortSignal,
   ): AsyncIterable<TakeOverResponse> {
     const { ownAddress: address } = this.#options;
     const { name: groupname, epoch } = group;
     const options = { signal, timeoutMs: takeOverTimeoutMs };
-    return this.#client.takeOver({ address, groupname, bytesMax, epoch }, options);
+    return this.#client.takeOver({ address, groupname, bytesMax: maxBytes, epoch }, options);
   }
 
   /** Resolves when the peer has acted on the change. False: it can not be reached now, and will be told later. */
@@ -120,7 +120,7 @@ export class PeerLink implements Owner {
     }
     return new Promise((settle) => {
       const bytes = sizeOf(change);
-      if (this.#waitingBytes + bytes > waitingBytesMax) {
+      if (this.#waitingBytes + bytes > maxWaitingBytes) {
         this.#missedEverything = true;
         this.#waiting.push({ change: undefined, settle });
       } else {
@@ -222,7 +222,7 @@ export class PeerLink implements Owner {
     let count = 0;
     for (const { change } of this.#waiting) {
       const more = change === undefined ? 0 : sizeOf(change);
-      if (count > 0 && bytes + more > callBytesMax) break;
+      if (count > 0 && bytes + more > maxCallBytes) break;
       bytes += more;
       count++;
     }
@@ -246,7 +246,7 @@ export class PeerLink implements Owner {
     const onlyCopies = change.onlyCopies && known?.onlyCopies !== false;
     if (known === undefined) this.#missedBytes += sizeOf({ ...change, entry: undefined });
     this.#missed.set(id, { ...change, onlyCopies, entry: undefined });
-    if (this.#missedBytes <= missedBytesMax) return;
+    if (this.#missedBytes <= maxMissedBytes) return;
     this.#missed.clear();
     this.#missedBytes = 0;
     this.#missedEverything = true;

@@ -75,7 +75,7 @@ export class PeerService {
         !(error.notExecuted && error.code === Status.INVALID_ARGUMENT);
       const code = isAnswer ? error.code : Status.UNKNOWN;
       const message = errorText(error);
-      const failure = { code, message: message.slice(0, failureLengthMax) };
+      const failure = { code, message: message.slice(0, maxFailureLength) };
       return { value: undefined, ttlMs: 0, mayKeep: false, epoch: group.epoch, failure };
     }
   }
@@ -126,4 +126,4 @@ export class PeerService {
   }
 }
 
-const failureLengthMax = 4_096;
+const maxFailureLength = 4_096;

@@ -44,9 +44,9 @@ interface Peer {
   hasLeft: boolean;
 }
 
-const peersMax = 1_000;
+const maxPeers = 1_000;
 /** Changes that are told again one by one; with more of them it is the whole group. */
-const againMax = 1_000;
+const maxAgain = 1_000;
 
 export class Peers implements GroupPeers {
   readonly #options: PeersOptions;
@@ -172,8 +172,8 @@ export class Peers implements GroupPeers {
 
   #add(address: string): Peer {
     const { address: ownAddress, timeoutMs, channel, onGap, onPeer } = this.#options;
-    if (this.#peers.size >= peersMax) {
-      const text = `Cannot take ${address} as a peer: there are ${peersMax} already`;
+    if (this.#peers.size >= maxPeers) {
+      const text = `Cannot take ${address} as a peer: there are ${maxPeers} already`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     const link = new PeerLink(
@@ -224,7 +224,7 @@ export class Peers implements GroupPeers {
    */
   #tellAgain(change: Change): void {
     const { groupname } = change;
-    const key = this.#again.size < againMax ? change.key : undefined;
+    const key = this.#again.size < maxAgain ? change.key : undefined;
     const id = JSON.stringify([groupname, key]);
     // At the end, so that the map is in the order of time.
     this.#again.delete(id);

@@ -13,20 +13,20 @@ interface Slot {
 }
 
 const smallShare = 0.1;
-const usesMax = 3;
+const maxUses = 3;
 /** Uses in `small` that make an entry one for `main`. */
 const usesForMain = 2;
 
 export class S3Fifo implements Entries {
-  readonly #bytesMax: number;
+  readonly #maxBytes: number;
   readonly #small = new Queue();
   readonly #main = new Queue();
   readonly #ghosts: Ghosts;
   #evictions = 0;
 
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
-    this.#ghosts = new Ghosts(bytesMax);
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+    this.#ghosts = new Ghosts(maxBytes);
   }
 
   get size(): number {
@@ -48,7 +48,7 @@ export class S3Fifo implements Entries {
   use(key: string): CacheEntry | undefined {
     const slot = this.#main.get(key) ?? this.#small.get(key);
     if (slot === undefined) return undefined;
-    if (slot.uses < usesMax) slot.uses++;
+    if (slot.uses < maxUses) slot.uses++;
     return slot.entry;
   }
 
@@ -56,15 +56,15 @@ export class S3Fifo implements Entries {
     const bytes = sizeOf(entry, key);
     let queue = this.#main.get(key) === undefined ? this.#small : this.#main;
     const old = queue.get(key);
-    if (old !== undefined && this.bytes - old.bytes + bytes <= this.#bytesMax) {
+    if (old !== undefined && this.bytes - old.bytes + bytes <= this.#maxBytes) {
       queue.replace(old, entry, bytes);
       return;
     }
     // Out of the way first, so that it is not the one that has to go.
     if (old !== undefined) queue.take(key);
     else if (this.#ghosts.take(hashText(key))) queue = this.#main;
-    if (bytes > this.#bytesMax - this.#ghosts.bytes) return;
-    while (this.bytes + bytes > this.#bytesMax) this.#makeRoom();
+    if (bytes > this.#maxBytes - this.#ghosts.bytes) return;
+    while (this.bytes + bytes > this.#maxBytes) this.#makeRoom();
     queue.add(key, { entry, bytes, uses: old?.uses ?? 0 });
   }
 
@@ -79,7 +79,7 @@ export class S3Fifo implements Entries {
 
   /** One step: an entry goes, or gets another chance, of which each has a few. */
   #makeRoom(): void {
-    const isSmall = this.#main.size === 0 || this.#small.bytes > smallShare * this.#bytesMax;
+    const isSmall = this.#main.size === 0 || this.#small.bytes > smallShare * this.#maxBytes;
     const [key, slot] = (isSmall ? this.#small : this.#main).takeFirst();
     if (isSmall && slot.uses >= usesForMain) {
       slot.uses = 0;

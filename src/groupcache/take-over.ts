@@ -5,7 +5,7 @@ import type { Entry } from "../wire/generated/groupcache.ts";
 import type { CacheEntry } from "./entries.ts";
 
 /** Changes that are remembered during one take-over; with more it ends. */
-const changesMax = 10_000;
+const maxChanges = 10_000;
 
 /** What the receiving side remembers for as long as it takes. */
 export class TakeOver {
@@ -18,7 +18,7 @@ export class TakeOver {
 
   onChange(key: string): void {
     this.#changed.add(key);
-    if (this.#changed.size > changesMax) this.stop();
+    if (this.#changed.size > maxChanges) this.stop();
   }
 
   stop(): void {
@@ -39,26 +39,26 @@ export interface Offered {
 }
 
 /** Keys that are looked at, whoever they belong to, and how many between two pauses. */
-const keysMax = 200_000;
+const maxKeys = 200_000;
 const keysPerStep = 2_000;
 const batchBytes = 64 * 1024;
 
 /**
- * Batches of the entries that `isWanted`, up to `bytesMax`. Empty batches are pauses: the caller lets others run before it
+ * Batches of the entries that `isWanted`, up to `maxBytes`. Empty batches are pauses: the caller lets others run before it
  * goes on.
  */
 export function* offerEntries(
   offered: Offered,
   isWanted: (key: string) => boolean,
   toEntry: (key: string, entry: CacheEntry) => Entry | undefined,
-  bytesMax: number,
+  maxBytes: number,
 ): Generator<Entry[], void> {
   const keys: string[] = [];
   // A copy of the order: the cache changes it with every get.
-  for (const key of offered.keys()) if (keys.push(key) === keysMax) break;
+  for (const key of offered.keys()) if (keys.push(key) === maxKeys) break;
   let batch: Entry[] = [];
   let bytes = 0;
-  let leftBytes = bytesMax;
+  let leftBytes = maxBytes;
   for (const [i, key] of keys.entries()) {
     if (i % keysPerStep === keysPerStep - 1 && batch.length === 0) yield [];
     if (!isWanted(key)) continue;

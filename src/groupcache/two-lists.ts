@@ -7,15 +7,15 @@ import { type CacheEntry, type Entries, sizeOf } from "./entries.ts";
 const provenShare = 0.8;
 
 export class TwoLists implements Entries {
-  readonly #bytesMax: number;
+  readonly #maxBytes: number;
   readonly #seen: LRUCache<string, CacheEntry>;
   readonly #proven: LRUCache<string, CacheEntry>;
   #evictions = 0;
 
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
     this.#seen = new LRUCache<string, CacheEntry>({
-      maxSize: bytesMax,
+      maxSize: maxBytes,
       sizeCalculation: sizeOf,
       dispose: (_entry, _key, reason) => {
         if (reason === "evict") this.#evictions++;
@@ -23,7 +23,7 @@ export class TwoLists implements Entries {
     });
     // What it has no room for gets another chance.
     this.#proven = new LRUCache<string, CacheEntry>({
-      maxSize: Math.ceil(bytesMax * provenShare),
+      maxSize: Math.ceil(maxBytes * provenShare),
       sizeCalculation: sizeOf,
       dispose: (entry, key, reason) => {
         if (reason === "evict") this.#seen.set(key, entry);
@@ -64,9 +64,9 @@ export class TwoLists implements Entries {
     // Also when it has become too large for the other list, which has let go of it then.
     if (!this.#proven.has(key)) this.#seen.set(key, entry);
     // The latest one stays, be it at the cost of proven ones.
-    const seenMin = this.#proven.has(key) ? 0 : 1;
-    while (this.bytes > this.#bytesMax) {
-      if (this.#seen.size > seenMin) this.#seen.pop();
+    const minSeen = this.#proven.has(key) ? 0 : 1;
+    while (this.bytes > this.#maxBytes) {
+      if (this.#seen.size > minSeen) this.#seen.pop();
       else this.#dropProven();
     }
   }

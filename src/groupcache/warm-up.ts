@@ -6,9 +6,9 @@ import { BoundedQueue } from "../base/queue.ts";
 import type { LocalGroup } from "./local-group.ts";
 import type { PeerLink } from "./peer-link.ts";
 
-const waitingMax = 10_000;
+const maxWaiting = 10_000;
 /** The least that is worth a call. */
-const bytesMin = 1_024;
+const minBytes = 1_024;
 
 interface Job {
   readonly group: LocalGroup;
@@ -18,7 +18,7 @@ interface Job {
 
 export class WarmUp {
   readonly #log: Logger;
-  readonly #waiting = new BoundedQueue<Job>(waitingMax);
+  readonly #waiting = new BoundedQueue<Job>(maxWaiting);
   readonly #abort = new AbortController();
   #isRunning = false;
 
@@ -52,7 +52,7 @@ export class WarmUp {
 
   async #take({ group, link, bytesMax }: Job): Promise<void> {
     const limit = Math.min(bytesMax, group.store.freeBytes);
-    if (limit < bytesMin || this.#abort.signal.aborted) return;
+    if (limit < minBytes || this.#abort.signal.aborted) return;
     try {
       const batches = link.takeOver(group, limit, this.#abort.signal)[Symbol.asyncIterator]();
       const first = await batches.next();

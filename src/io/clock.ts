@@ -15,14 +15,14 @@ export interface Clock {
 }
 
 /** What Node's timers can count to, some 25 days. They fire at once when it is more. */
-const timerMsMax = 2 ** 31 - 1;
+const maxTimerMs = 2 ** 31 - 1;
 
 /** The machine's clock. */
 export const systemClock: Clock = {
   now: () => performance.now(),
   wallNow: () => Date.now(),
   setTimer(delayMs, callback, options) {
-    const handle = setTimeout(callback, Math.min(delayMs, timerMsMax));
+    const handle = setTimeout(callback, Math.min(delayMs, maxTimerMs));
     if (options?.unref) handle.unref();
     return { cancel: () => clearTimeout(handle) };
   },

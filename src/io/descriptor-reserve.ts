@@ -11,10 +11,10 @@ import { type RejectedConnection, socketAddress } from "./tls-door.ts";
 export type Visitors = "clients" | "peers";
 
 /** etcd's number. Of a low limit a third is kept. */
-const reserveMax = 150;
+const maxReserve = 150;
 /** Of what is to spare, a listener gives away this part before it counts again: others do so at the same time. */
 const partPerCount = 1 / 8;
-const countHoldsMsMax = 5000;
+const maxCountHoldsMs = 5000;
 /** Before Linux 6.2 counting lists them all, so the more there are, the longer a count has to do. */
 const countHoldsMsPerDescriptor = 0.1;
 
@@ -51,14 +51,14 @@ export class DescriptorReserve {
     return !this.#isReached;
   }
 
-  #count(nowMs: number, lastMax: number): void {
+  #count(nowMs: number, maxLast: number): void {
     // To count takes a descriptor too.
-    const { open, max } = this.#read() ?? { open: lastMax, max: lastMax };
+    const { open, max } = this.#read() ?? { open: maxLast, max: maxLast };
     this.#max = max;
-    const spare = max - open - Math.min(reserveMax, max / 3) * this.#share;
+    const spare = max - open - Math.min(maxReserve, max / 3) * this.#share;
     this.#isReached = spare < 0;
     this.#allowance = spare * partPerCount;
-    this.#countHoldsUntilMs = nowMs + Math.min(countHoldsMsMax, open * countHoldsMsPerDescriptor);
+    this.#countHoldsUntilMs = nowMs + Math.min(maxCountHoldsMs, open * countHoldsMsPerDescriptor);
   }
 }
 

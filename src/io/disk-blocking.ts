@@ -9,7 +9,7 @@ import { type Disk, type DiskFile, readNow } from "./disk.ts";
 const aheadBytes = 64 * 1024;
 /** The log's writes wait behind each piece. On a disk where even that takes long, more syncs would only add to it. */
 const pieceBytes = 256 * 1024;
-const pieceMsMax = 2;
+const maxPieceMs = 2;
 
 export const blockingDisk: Pick<Disk, "open"> = {
   async open(path, mode) {
@@ -32,7 +32,7 @@ export const blockingDisk: Pick<Disk, "open"> = {
             position + at - start,
           );
           fs.fdatasyncSync(descriptor);
-          if (performance.now() - startedMs > pieceMsMax) most = end - at;
+          if (performance.now() - startedMs > maxPieceMs) most = end - at;
         }
       },
       datasync: async () => fs.fdatasyncSync(descriptor),

@@ -27,7 +27,7 @@ const ipv6GraceMs = 500;
 /** An attempt waits as long as glibc does, but the next attempt starts beside it after `nextAttemptMs`. */
 const attemptOptions = { timeout: 5_000, tries: 1 };
 const nextAttemptMs = 1_000;
-const attemptsMax = 4;
+const maxAttempts = 4;
 /**
  * The search continues with the next candidate after `candidateMs`, and straight to the last one after `searchMs`. The last is
  * usually the name as it was given, which must not be lost to search domains that are silent.
@@ -90,11 +90,11 @@ function queryServers(
   return new Promise<Answer>((resolve) => {
     const startNext = (): void => {
       timer?.cancel();
-      if (started === attemptsMax) return;
+      if (started === maxAttempts) return;
       const attempt = started++;
       timer = clock.setTimer(nextAttemptMs, startNext);
       void queryBothFamilies(() => createResolver(attempt), name, clock, signal).then((answer) => {
-        if (answer !== "EAI_AGAIN" || signal.aborted || ++failed === attemptsMax) resolve(answer);
+        if (answer !== "EAI_AGAIN" || signal.aborted || ++failed === maxAttempts) resolve(answer);
         else startNext();
       });
     };

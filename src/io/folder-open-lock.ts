@@ -45,7 +45,7 @@ const lockFlags: Readonly<Record<string, number>> = {
 };
 const { O_RDONLY, O_RDWR, O_CREAT } = fs.constants;
 /** Windows also refuses a file for a moment while a virus scanner has it open, or while its removal is pending. */
-const windowsAttemptsMax = 5;
+const maxWindowsAttempts = 5;
 const windowsRetryMs = 50;
 
 /** A descriptor that holds a verified lock; or another process holds it; or this kind of lock does not work here. */
@@ -117,7 +117,7 @@ async function lockFile(file: string, system: OpenLockSystem): Promise<Opened> {
     // A file that cannot be written, as on a read-only disk, can still be locked.
     if (opened === "unavailable") opened = openLocked(file, O_RDONLY, system);
     const isFinal = typeof opened === "number" || system.platform !== "win32";
-    if (isFinal || attempt === windowsAttemptsMax) return opened;
+    if (isFinal || attempt === maxWindowsAttempts) return opened;
     await delay(systemClock, windowsRetryMs);
   }
 }

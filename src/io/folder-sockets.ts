@@ -25,7 +25,7 @@ export interface HeldSocket extends HeldFolder {
 }
 
 /** Two contenders at the same moment may both give way. They try again after random pauses. */
-const attemptsMax = 5;
+const maxAttempts = 5;
 const pauseMs = 100;
 
 /** A socket has this suffix until it listens. Before that it refuses connections, as a dead process's does. */
@@ -34,7 +34,7 @@ const socketName = /^lock-[0-9a-f]{12}(\.new)?$/;
 /** Any other failure to connect, such as a full backlog or another user's socket, does not prove that the owner is dead. */
 const deadCodes: ReadonlySet<string | undefined> = new Set(["ECONNREFUSED", "ENOENT", "ENOTSOCK"]);
 /** An address (sockaddr_un) holds 103 bytes on macOS and the BSDs, and libuv may cut a longer one without an error. */
-const folderBytesMax = 103 - "/lock-0123456789ab.new".length;
+const maxFolderBytes = 103 - "/lock-0123456789ab.new".length;
 
 /** Resolves to undefined if another process of this machine holds the directory. */
 export function holdFolder(path: string): Promise<HeldSocket | undefined> {
@@ -43,7 +43,7 @@ export function holdFolder(path: string): Promise<HeldSocket | undefined> {
     if (short === undefined) return { isListening: false, release: async () => {} };
     for (let attempt = 1; ; attempt++) {
       const held = await tryToHold(folder, short);
-      if (held || attempt === attemptsMax) return held;
+      if (held || attempt === maxAttempts) return held;
       await delay(systemClock, Math.random() * attempt * pauseMs);
     }
   });
@@ -127,7 +127,7 @@ async function withShortPath<Result>(
   folder: string,
   use: (short: string | undefined) => Promise<Result>,
 ): Promise<Result> {
-  const fits = (path: string) => Buffer.byteLength(path) <= folderBytesMax;
+  const fits = (path: string) => Buffer.byteLength(path) <= maxFolderBytes;
   if (fits(folder)) return use(folder);
   if (process.platform === "win32") return use(undefined);
   if (process.platform === "linux" && existsSync("/proc/self/fd")) {

@@ -8,7 +8,7 @@ import { OneAtATime } from "../base/one-at-a-time.ts";
 const pieceBytes = 1024 * 1024;
 const pauseMs = 3;
 /** Each holds a descriptor and its space. */
-const waitingMax = 64;
+const maxWaiting = 64;
 
 export class GentleRemoval {
   #waiting = 0;
@@ -22,7 +22,7 @@ export class GentleRemoval {
   ): Promise<void> {
     // Whatever keeps it from being opened, it can still go at once.
     const file =
-      this.#waiting < waitingMax ? await open(path, "r+").catch(() => undefined) : undefined;
+      this.#waiting < maxWaiting ? await open(path, "r+").catch(() => undefined) : undefined;
     try {
       await unlink();
     } finally {

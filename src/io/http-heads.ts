@@ -6,10 +6,10 @@ import type { Duplex } from "node:stream";
 import { ByteBudget } from "../base/byte-budget.ts";
 
 /** Go adds a page to what it promises. */
-export const headBytesMax = (1 << 20) + 4096;
+export const maxHeadBytes = (1 << 20) + 4096;
 /** One read of a socket, which may bring the start of the body as well. */
 const uncountedHeadBytes = 64 << 10;
-const allHeadsBytesMax = 64 << 20;
+const maxAllHeadsBytes = 64 << 20;
 /** Most clients read a refusal only when they have sent everything; closed sooner, they see a broken pipe. */
 export const farewellMs = 10_000;
 
@@ -27,9 +27,9 @@ type WordRefusal = (
   reason: string,
 ) => { readonly headers: Readonly<Record<string, string>>; readonly body: string };
 
-/** For a server of node:http or node:https with `maxHeaderSize: headBytesMax`. Answers whatever never becomes a request. */
+/** For a server of node:http or node:https with `maxHeaderSize: maxHeadBytes`. Answers whatever never becomes a request. */
 export function guardHeads(server: http.Server, word: WordRefusal = plainRefusal): void {
-  const budget = new ByteBudget(allHeadsBytesMax);
+  const budget = new ByteBudget(maxAllHeadsBytes);
   const heads = new WeakMap<Duplex, Heads>();
   const event = "setSecureContext" in server ? "secureConnection" : "connection";
   server.on(event, (socket: Duplex) => heads.set(socket, new Heads(socket, budget, word)));

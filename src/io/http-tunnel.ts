@@ -21,7 +21,7 @@ export interface HttpProxy extends HostPort {
   readonly source: string;
 }
 
-const answerBytesMax = 16_384;
+const maxAnswerBytes = 16_384;
 
 export function tunnelledNetwork(proxy: HttpProxy, direct: Network): Network {
   return {
@@ -66,9 +66,9 @@ function readAnswer(connection: Connection): Promise<Duplex> {
     const onClose = (error?: Error) => reject(error ?? new Error("it closed without an answer"));
     const onData = (chunk: Buffer): void => {
       seen = Buffer.concat([seen, chunk]);
-      const text = seen.toString("latin1", 0, answerBytesMax);
+      const text = seen.toString("latin1", 0, maxAnswerBytes);
       const end = /\r?\n\r?\n/.exec(text);
-      const isBegun = "HTTP/".startsWith(text.slice(0, 5)) && text.length < answerBytesMax;
+      const isBegun = "HTTP/".startsWith(text.slice(0, 5)) && text.length < maxAnswerBytes;
       if (end === null && isBegun) return;
       const status = /^HTTP\/1\.[01] (\d{3}[\x20-\x7e]{0,80})/.exec(text)?.[1];
       if (end === null || status === undefined) reject(new Error("its answer is not HTTP"));

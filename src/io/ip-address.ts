@@ -22,9 +22,9 @@ export function isOwnMachine(host: string): boolean {
 /** `network` is "10.0.0.0/8" or one address. False where either is something else. */
 export function isInNetwork(address: string, network: string): boolean {
   const family = isIP(address);
-  const bitsMax = family === 4 ? 32 : 128;
-  const [, first = "", bits = bitsMax] = /^([^/]+)(?:\/(\d+))?$/.exec(network) ?? [];
-  if (family === 0 || isIP(first) !== family || Number(bits) > bitsMax) return false;
+  const maxBits = family === 4 ? 32 : 128;
+  const [, first = "", bits = maxBits] = /^([^/]+)(?:\/(\d+))?$/.exec(network) ?? [];
+  if (family === 0 || isIP(first) !== family || Number(bits) > maxBits) return false;
   const type = family === 4 ? "ipv4" : "ipv6";
   const list = new BlockList();
   list.addSubnet(first, Number(bits), type);

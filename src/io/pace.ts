@@ -7,10 +7,10 @@ import type { Steps } from "../base/steps.ts";
 import type { Clock } from "./clock.ts";
 
 /** A write meets three: before the loop takes it, before the log has it, and before its reply. */
-const sliceMsMin = 0.15;
-const sliceMsMax = 8;
+const minSliceMs = 0.15;
+const maxSliceMs = 8;
 /** A clock that stands still, as in tests, must not keep everyone else waiting. */
-const piecesMax = 64;
+const maxPieces = 64;
 
 export class Pace {
   readonly #clock: Pick<Clock, "now">;
@@ -22,7 +22,7 @@ export class Pace {
   constructor(clock: Pick<Clock, "now">, signal?: AbortSignal) {
     this.#clock = clock;
     this.#signal = signal;
-    this.#endMs = clock.now() + sliceMsMin;
+    this.#endMs = clock.now() + minSliceMs;
   }
 
   async run<Result>(steps: Steps<Result>): Promise<Result> {
@@ -40,7 +40,7 @@ export class Pace {
   async rest(): Promise<void> {
     if (this.#signal?.aborted) throw cancelled(this.#signal);
     const stoppedMs = this.#clock.now();
-    if (stoppedMs < this.#endMs && ++this.#pieces < piecesMax) return;
+    if (stoppedMs < this.#endMs && ++this.#pieces < maxPieces) return;
     await new Promise<void>((resolve) => setImmediate(resolve));
     const nowMs = this.#clock.now();
     this.#endMs = nowMs + sliceMsAfter(nowMs - stoppedMs);
@@ -50,8 +50,8 @@ export class Pace {
 }
 
 /** The length of a slice after others have taken `othersMs`: a little less, or two that take turns would drive each other's up. */
-export function sliceMsAfter(othersMs: number, minMs = sliceMsMin): number {
-  return Math.min(sliceMsMax, Math.max(minMs, 0.75 * othersMs));
+export function sliceMsAfter(othersMs: number, minMs = minSliceMs): number {
+  return Math.min(maxSliceMs, Math.max(minMs, 0.75 * othersMs));
 }
 
 function cancelled({ reason }: AbortSignal): StatusError {

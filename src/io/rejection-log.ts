@@ -5,7 +5,7 @@ import type { Logger } from "../base/log.ts";
 import type { Clock } from "./clock.ts";
 import type { RejectedConnection } from "./tls-door.ts";
 
-const linesPerSecondMax = 20;
+const maxLinesPerSecond = 20;
 
 export class RejectionLog {
   readonly #log: Logger;
@@ -27,7 +27,7 @@ export class RejectionLog {
     const second = Math.floor(this.#clock.now() / 1000);
     if (second !== this.#second) this.#lines = 0;
     this.#second = second;
-    if (++this.#lines > linesPerSecondMax) {
+    if (++this.#lines > maxLinesPerSecond) {
       this.#untold++;
       return;
     }

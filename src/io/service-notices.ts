@@ -6,7 +6,7 @@ import { writeSync } from "node:fs";
 import type { Logger } from "../base/log.ts";
 import { type Clock, systemClock } from "./clock.ts";
 
-const helperMsMax = 10_000;
+const maxHelperMs = 10_000;
 
 /** Does nothing where nobody asks to be told. */
 export class ServiceNotices {
@@ -60,7 +60,7 @@ export class ServiceNotices {
     const { execFile } = await import("node:child_process");
     const env = { PATH: `${process.env.PATH}:/usr/bin:/bin`, NOTIFY_SOCKET: this.#address };
     await new Promise<void>((resolve, reject) => {
-      const options = { env, timeout: helperMsMax };
+      const options = { env, timeout: maxHelperMs };
       execFile("systemd-notify", [notice], options, (error) => (error ? reject(error) : resolve()));
     }).catch((error: unknown) => {
       if (!this.#hasWarned) this.#log.warn("failed to notify systemd", { notice, error });

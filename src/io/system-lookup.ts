@@ -22,16 +22,16 @@ type Lane = "fast" | "slow";
 
 /** A call that takes longer than this has blocked. */
 const blockedMs = 1_000;
-const rememberedNamesMax = 1_024;
+const maxRememberedNames = 1_024;
 /** NameResolver runs no more look-ups than this, so the queues do not fill. */
-const waitingMax = 1_024;
+const maxWaiting = 1_024;
 
 export class SystemLookup {
   readonly #clock: Clock;
   readonly #calls: SystemCalls;
-  readonly #fastLane = new ConcurrencyLimit({ runningMax: 1, waitingMax });
-  readonly #slowLane = new ConcurrencyLimit({ runningMax: 1, waitingMax });
-  readonly #children = new ConcurrencyLimit({ runningMax: 32, waitingMax });
+  readonly #fastLane = new ConcurrencyLimit({ runningMax: 1, waitingMax: maxWaiting });
+  readonly #slowLane = new ConcurrencyLimit({ runningMax: 1, waitingMax: maxWaiting });
+  readonly #children = new ConcurrencyLimit({ runningMax: 32, waitingMax: maxWaiting });
   /**
    * Names for which DNS predicts the wrong lane, by their last call. The system may answer at once although DNS is silent
    * (a VPN), or block although DNS answers (a dead host of mDNS). The oldest entry is dropped at the limit.
@@ -78,7 +78,7 @@ export class SystemLookup {
       if (this.#clock.now() - startMs > blockedMs) this.#lanes.set(name, "slow");
       else if (isFound && predicted === "slow") this.#lanes.set(name, "fast");
       const [oldest = ""] = this.#lanes.keys();
-      if (this.#lanes.size > rememberedNamesMax) this.#lanes.delete(oldest);
+      if (this.#lanes.size > maxRememberedNames) this.#lanes.delete(oldest);
     }
   }
 }

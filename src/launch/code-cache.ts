@@ -9,7 +9,7 @@ import zlib from "node:zlib";
 type Environment = Readonly<Record<string, string | undefined>>;
 
 const sumBytes = 4;
-const fileBytesMax = 32 * 1024 * 1024;
+const maxFileBytes = 32 * 1024 * 1024;
 
 export class CodeCache {
   readonly #folder: string;
@@ -84,7 +84,7 @@ function readOwnFile(path: string): Buffer | undefined {
   const descriptor = fs.openSync(path, "r");
   try {
     const facts = fs.fstatSync(descriptor);
-    if (!isOwn(facts) || facts.size > fileBytesMax) return undefined;
+    if (!isOwn(facts) || facts.size > maxFileBytes) return undefined;
     const file = Buffer.allocUnsafe(facts.size);
     return file.subarray(0, fs.readSync(descriptor, file));
   } finally {

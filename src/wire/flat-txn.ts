@@ -5,7 +5,7 @@
 import { FieldReader } from "../base/varint.ts";
 
 /** The default of `--max-txn-ops`. */
-export const flatOperationsMax = 128;
+export const maxFlatOperations = 128;
 
 export class FlatCompare {
   keyStart = 0;
@@ -42,7 +42,7 @@ export class FlatList<Item> {
 
   /** Undefined when it is full. */
   add(): Item | undefined {
-    if (this.length === flatOperationsMax) return undefined;
+    if (this.length === maxFlatOperations) return undefined;
     if (this.length === this.#items.length) this.#items.push(new this.#make());
     return this.#items[this.length++];
   }

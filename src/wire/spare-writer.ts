@@ -11,7 +11,7 @@ interface WriterState {
 }
 
 /** Below this Node cuts buffers from its pool. */
-const pooledBytesMax = 4_096;
+const maxPooledBytes = 4_096;
 
 export interface WritingType<Message> {
   encode(message: Message, writer?: BinaryWriter): { finish(): Uint8Array };
@@ -27,7 +27,7 @@ export class SpareWriter {
     this.#spare = undefined;
     const writer = type.encode(message, spare);
     const state = writer as unknown as WriterState;
-    const isSmall = state.pos < pooledBytesMax && state.stackPos !== undefined;
+    const isSmall = state.pos < maxPooledBytes && state.stackPos !== undefined;
     if (!isSmall) return writer.finish();
     // One from a program's own copy of the package may be of another version, and is asked for its bytes.
     const bytes = writer.constructor === BinaryWriter ? takeBytes(state) : writer.finish();

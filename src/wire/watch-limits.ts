@@ -4,9 +4,9 @@
 // without it as a normal end, so Kubernetes and similar callers would resume at the same revision for ever. With it
 // they list the keys again, which is the correct recovery.
 
-export function tooLargeRevisionText(revision: number, bytesMax: number): string {
+export function tooLargeRevisionText(revision: number, maxBytes: number): string {
   return (
-    `portal: the events of revision ${revision} do not fit a watch response of at most ${bytesMax} bytes: ` +
+    `portal: the events of revision ${revision} do not fit a watch response of at most ${maxBytes} bytes: ` +
     "watch with the fragment option, or read the keys again and watch from a later revision"
   );
 }

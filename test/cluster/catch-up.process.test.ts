@@ -9,7 +9,7 @@ import { electionFlags } from "../support/stretch.ts";
 
 const writers = 16;
 /** It takes one; another leader, on a slow machine, would begin anew. */
-const snapshotsMax = 2;
+const maxSnapshots = 2;
 
 async function snapshotsSentBy({ endpoint }: Member): Promise<number> {
   const page = await (await fetch(`http://${endpoint}/metrics`)).text();
@@ -48,7 +48,7 @@ test("a member catches up by snapshot while others write faster than it can take
     }
     const sent = await snapshotsSentBy(leader);
     expect(sent).toBeGreaterThan(0);
-    expect(sent).toBeLessThanOrEqual(snapshotsMax);
+    expect(sent).toBeLessThanOrEqual(maxSnapshots);
   } finally {
     await cluster.stop();
   }

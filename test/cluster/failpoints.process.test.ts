@@ -11,7 +11,7 @@ import { judgeHistory } from "./judge-history.ts";
 
 /** More entries than the leader keeps, so that a member that was away gets a snapshot. */
 const entriesAway = 900;
-const attemptsMax = 20;
+const maxAttempts = 20;
 const args = ["--snapshot-count=200", "--snapshot-catchup-entries=100"];
 
 const everywhere: readonly FailpointName[] = [
@@ -53,7 +53,7 @@ test("a member that ends anywhere in taking over a snapshot takes it over afterw
       const follower = await cluster.follower();
       // A leader that still retains its log for the previous round's catch-up sends entries instead of a snapshot.
       // The follower then serves without reaching the failpoint, and the round is repeated.
-      for (let attempt = 0; attempt < attemptsMax && follower.isRunning; attempt++) {
+      for (let attempt = 0; attempt < maxAttempts && follower.isRunning; attempt++) {
         await follower.kill();
         await write(await cluster.leader(), entriesAway);
         await follower.start({ env: { GOFAIL_FAILPOINTS: `${name}=panic` } }).catch((error) => {

@@ -12,7 +12,7 @@ import { Client } from "../../src/client/client.ts";
 import { freePorts } from "../support/free-ports.mjs";
 
 const main = join(import.meta.dirname, "../../dist/src/main.js");
-const descriptorsMax = 256;
+const maxDescriptors = 256;
 
 describe.skipIf(process.platform !== "linux")("with few descriptors", () => {
   test.each([
@@ -51,14 +51,14 @@ describe.skipIf(process.platform !== "linux")("with few descriptors", () => {
       [web, transfer],
     ] as const) {
       await crowd(`${address}`);
-      expect(readdirSync(`/proc/${pid}/fd`).length, address).toBeLessThan(descriptorsMax - 20);
+      expect(readdirSync(`/proc/${pid}/fd`).length, address).toBeLessThan(maxDescriptors - 20);
     }
     await expect.poll(() => client.put("after", "1")).toBeDefined();
   });
 });
 
 function start(words: readonly string[], redirection: string, cwd: string) {
-  const script = `ulimit -n ${descriptorsMax}; exec "$@" ${redirection}`;
+  const script = `ulimit -n ${maxDescriptors}; exec "$@" ${redirection}`;
   const child = spawn("sh", ["-c", script, "sh", process.execPath, main, ...words], { cwd });
   child.stdout.destroy();
   child.stderr.destroy();
@@ -83,7 +83,7 @@ async function answers(page: string): Promise<void> {
 function crowd(address: string): Promise<void> {
   const port = Number(address.split(":")[1]);
   return new Promise((resolve) => {
-    for (let i = 0; i < descriptorsMax; i++) {
+    for (let i = 0; i < maxDescriptors; i++) {
       const socket = connect(port, "127.0.0.1").resume();
       socket.on("error", () => {}).on("close", () => resolve());
       onTestFinished(() => void socket.destroy());

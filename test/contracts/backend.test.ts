@@ -6,7 +6,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { MemoryDisk } from "../../src/io/disk-memory.ts";
-import { type Backend, backendKeyBytesMax, WriteBatch } from "../../src/store/storage/backend.ts";
+import { type Backend, maxBackendKeyBytes, WriteBatch } from "../../src/store/storage/backend.ts";
 import { SortedDatabases } from "../../src/store/storage/lsm/sorted-databases.ts";
 import { MemoryBackend } from "../../src/store/storage/memory-backend.ts";
 import { tinyTuning } from "../../src/store/storage/testing/tiny-tuning.ts";
@@ -190,7 +190,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
   });
 
   it("keeps empty values, large values and the longest keys", async () => {
-    const longest = Buffer.alloc(backendKeyBytesMax, 0xff);
+    const longest = Buffer.alloc(maxBackendKeyBytes, 0xff);
     const large = Buffer.alloc(2_000_000, 7);
     const batch = new WriteBatch();
     batch.put("current", bytes("empty"), Buffer.alloc(0));

@@ -33,7 +33,7 @@ interface World {
   readonly close: () => Promise<void>;
 }
 
-const messagesMax = 50;
+const maxMessages = 50;
 const wall = { aheadMs: 0 };
 const clock = { ...systemClock, wallNow: () => Date.now() + wall.aheadMs };
 const dayMs = 24 * 60 * 60 * 1_000;
@@ -43,7 +43,7 @@ function overClient(endpoints: readonly string[], end?: () => Promise<void>): Wo
   return {
     open: (options) => {
       const client = new Client({ endpoints });
-      const all = { messagesMax, ttlSeconds: 30, ...options };
+      const all = { messagesMax: maxMessages, ttlSeconds: 30, ...options };
       const topics = new PortalTopics(all, { client, clock });
       clients.set(topics, client);
       return topics;
@@ -59,9 +59,9 @@ function overClient(endpoints: readonly string[], end?: () => Promise<void>): Wo
 
 const worlds: Record<string, () => Promise<World>> = {
   memory: async () => {
-    const topics = new MemoryTopics({ messagesMax }, { clock });
+    const topics = new MemoryTopics({ messagesMax: maxMessages }, { clock });
     const open = (options?: OpenOptions) =>
-      options ? new MemoryTopics({ messagesMax, ...options }, { clock }) : topics;
+      options ? new MemoryTopics({ messagesMax: maxMessages, ...options }, { clock }) : topics;
     return { open, close: async () => {} };
   },
   portal: async () => {
@@ -324,8 +324,8 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     const group = await consume({ group: "g" });
     for (let i = 0; i < 120; i++) await events.publish(topic, i);
     const kept = await events.read(topic, "beginning", 1_000);
-    expect(kept.length).toBeGreaterThanOrEqual(messagesMax);
-    expect(kept.length).toBeLessThanOrEqual(messagesMax * 1.2);
+    expect(kept.length).toBeGreaterThanOrEqual(maxMessages);
+    expect(kept.length).toBeLessThanOrEqual(maxMessages * 1.2);
     const late = await consume({ from: "beginning" });
     const first = (await values(late, 1))[0] as number;
     expect(first).toBe(120 - kept.length);
@@ -349,9 +349,9 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect(await kept()).toEqual(Array.from({ length: 29 }, (_, i) => i));
     await publish(40, 0);
     const latest = await kept();
-    expect(latest.length).toBeGreaterThanOrEqual(messagesMax);
+    expect(latest.length).toBeGreaterThanOrEqual(maxMessages);
     expect(latest).toEqual(Array.from(latest, (_, i) => sent - latest.length + i));
-    expect(latest.length).toBeLessThanOrEqual(messagesMax * 1.2);
+    expect(latest.length).toBeLessThanOrEqual(maxMessages * 1.2);
   });
 
   it("goes on after an event that is gone, whatever its publisher's clock said", async () => {

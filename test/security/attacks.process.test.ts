@@ -11,8 +11,8 @@ import { Bystander, memoryOf } from "./bystander.ts";
 import { bytesField, callWithBytes, framed, openSocket, varint } from "./raw-client.ts";
 
 /** Others wait no longer than this for the server. */
-const waitMsMax = 5_000;
-const growthMegabytesMax = 250;
+const maxWaitMs = 5_000;
+const maxGrowthMegabytes = 250;
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 let server: Server;
@@ -29,8 +29,8 @@ async function whileOthersWork<Result>(attack: () => Promise<Result>): Promise<R
   await sleep(50);
   await bystander.stop();
   expect(bystander.calls).toBeGreaterThan(0);
-  expect(bystander.slowestMs).toBeLessThan(waitMsMax);
-  expect(memoryOf(server.pid) - memoryBefore).toBeLessThan(growthMegabytesMax);
+  expect(bystander.slowestMs).toBeLessThan(maxWaitMs);
+  expect(memoryOf(server.pid) - memoryBefore).toBeLessThan(maxGrowthMegabytes);
   return result;
 }
 

@@ -6,7 +6,7 @@ import { connect } from "../support/etcd-client.mjs";
 import { type Server, startPortal } from "../support/servers.mjs";
 import { memoryOf, unqueuedNow } from "./bystander.ts";
 
-const waitMsMax = 5_000;
+const maxWaitMs = 5_000;
 const attackMs = 2_000;
 
 let server: Server;
@@ -69,6 +69,6 @@ test("a flood of wrong passwords slows nobody but its sender", async () => {
   await expect(login).resolves.toMatchObject({ token: expect.any(String) });
   honest.close();
   expect(answers.get("in")).toBeUndefined();
-  expect(slowestMs).toBeLessThan(waitMsMax);
+  expect(slowestMs).toBeLessThan(maxWaitMs);
   expect(memoryOf(server.pid) - memoryBefore).toBeLessThan(200);
 });

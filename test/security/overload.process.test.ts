@@ -9,7 +9,7 @@ import { Bystander, memoryOf } from "./bystander.ts";
 import { bytesField, framed } from "./raw-client.ts";
 
 /** Others wait no longer than this for the server. */
-const waitMsMax = 5_000;
+const maxWaitMs = 5_000;
 const rangeReplyMegabytes = 3;
 
 let server: Server | undefined;
@@ -115,7 +115,7 @@ test("a thousand long ranges that nobody reads, and some that are read", async (
   );
   clearInterval(watch);
   await bystander.stop();
-  expect(bystander.slowestMs).toBeLessThan(waitMsMax);
+  expect(bystander.slowestMs).toBeLessThan(maxWaitMs);
   expect(most - before).toBeLessThan(500);
   unread.destroy();
   await expect
@@ -142,7 +142,7 @@ test("ten thousand watchers of one client, and one too many", async () => {
   await client.call("put", { key, value: Buffer.from("an event") });
   await expect.poll(() => text).toContain("an event");
   await bystander.stop();
-  expect(bystander.slowestMs).toBeLessThan(waitMsMax);
+  expect(bystander.slowestMs).toBeLessThan(maxWaitMs);
   expect(memoryOf(server.pid) - before).toBeLessThan(250);
   client.close();
 });
@@ -179,6 +179,6 @@ test("a client that floods is refused what is too much; others are not", async (
   await bystander.stop();
   expect(counts.served).toBeGreaterThan(500);
   expect(counts.refused).toBeGreaterThan(100);
-  expect(bystander.slowestMs).toBeLessThan(waitMsMax);
+  expect(bystander.slowestMs).toBeLessThan(maxWaitMs);
   expect(memoryOf(server.pid) - before).toBeLessThan(250);
 });

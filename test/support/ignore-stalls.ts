@@ -5,7 +5,7 @@ import { afterAll, beforeAll } from "vitest";
 import { type Clock, systemClock } from "../../src/io/clock.ts";
 
 const turnMs = 2;
-const turnMsMax = 4;
+const maxTurnMs = 4;
 
 /** Holds for the whole file; call it before any hook. */
 export function ignoreStalls(): void {
@@ -27,7 +27,7 @@ export function ignoreStalls(): void {
 function withoutStalls(real: Clock) {
   let turnedAtMs = real.now();
   let countedMs = turnedAtMs;
-  const now = () => countedMs + Math.min(real.now() - turnedAtMs, turnMsMax);
+  const now = () => countedMs + Math.min(real.now() - turnedAtMs, maxTurnMs);
   const turn = () => {
     countedMs = now();
     turnedAtMs = real.now();

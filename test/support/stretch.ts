@@ -4,7 +4,7 @@
 const sampleMs = 50;
 /** The usual times have room for a machine that is this many times slower. */
 const slownessBorne = 4;
-const stretchMax = 10;
+const maxStretch = 10;
 
 /** What to multiply such times by: 1 on a machine that is calm, or busy with these tests alone. */
 export function measureStretch(): number {
@@ -14,7 +14,7 @@ export function measureStretch(): number {
     usedMs = (user + system) / 1_000;
   }
   const slowness = (performance.now() - startedMs) / sampleMs;
-  return Math.max(1, Math.min(stretchMax, Math.floor(slowness / slownessBorne)));
+  return Math.max(1, Math.min(maxStretch, Math.floor(slowness / slownessBorne)));
 }
 
 /** Flags for members whose leader is not to be voted out for want of a processor. */

@@ -21,7 +21,7 @@ export interface FailpointWorld {
   readonly write: (line: string) => void;
 }
 
-const termBytesMax = 4096;
+const maxTermBytes = 4096;
 
 /** Switches on what the environment names and listens where it says. Rejects when it can not. */
 export async function serveFailpoints(
@@ -169,7 +169,7 @@ async function readBody(request: http.IncomingMessage): Promise<string> {
   let body = "";
   for await (const chunk of request) {
     body += String(chunk);
-    if (body.length > termBytesMax) throw new Error("too long");
+    if (body.length > maxTermBytes) throw new Error("too long");
   }
   return body;
 }

@@ -21,7 +21,7 @@ const flags = {
   "retry-delay": duration(60_000, "So often a member that could not be reached is tried again."),
 };
 
-const connectionsMax = 100_000;
+const maxConnections = 100_000;
 const defaultRetryMs = 5 * 60_000;
 
 export function runGateway(argv: readonly string[], io: ServerIo): Promise<ServerEnd> {
@@ -39,7 +39,7 @@ export function runGateway(argv: readonly string[], io: ServerIo): Promise<Serve
         await refuseItself(listen, endpoints);
         const retryDelayMs = values["retry-delay"] > 0 ? values["retry-delay"] : defaultRetryMs;
         return TcpGateway.open(
-          { listen, endpoints, retryDelayMs, connectionsMax },
+          { listen, endpoints, retryDelayMs, connectionsMax: maxConnections },
           { network: systemNetwork, clock: systemClock, log, random: Math.random },
         );
       },

@@ -16,7 +16,7 @@ import type { ServerEnd, ServerIo } from "./server-command.ts";
 
 type Flags = FlagValues<typeof grpcProxyFlags>;
 
-const concurrentStreamsMax = 100_000;
+const maxConcurrentStreams = 100_000;
 
 export function runGrpcProxy(argv: readonly string[], io: ServerIo): Promise<ServerEnd> {
   return runProxyCommand(
@@ -92,7 +92,7 @@ async function proxyOptions(flags: Flags, log: Logger): Promise<GrpcProxyOptions
       permitWithoutStream: true,
     },
     keepaliveMinTimeMs: flags["grpc-keepalive-min-time"],
-    maxConcurrentStreams: Math.min(flags["max-concurrent-streams"], concurrentStreamsMax),
+    maxConcurrentStreams: Math.min(flags["max-concurrent-streams"], maxConcurrentStreams),
   };
 }
 

@@ -10,7 +10,7 @@ import { followClusterWorker } from "../../io/cluster-worker.ts";
 import { keepDescriptorReserve } from "../../io/descriptor-reserve.ts";
 import { tcpKeepAliveMs } from "../../io/dial.ts";
 import { addressToBind } from "../../io/host-names.ts";
-import { guardHeads, headBytesMax } from "../../io/http-heads.ts";
+import { guardHeads, maxHeadBytes } from "../../io/http-heads.ts";
 import { RejectionLog } from "../../io/rejection-log.ts";
 import { trustIntermediates } from "../../io/tls-trust.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
@@ -44,8 +44,8 @@ const limits = {
   /** For a part of it to start. None: on a busy machine 10 s may not do, and nothing is wrong then. */
   pluginTimeout: 0,
 } as const;
-const connectionsMax = 10_000;
-const bodiesBytesMax = 128 * 1024 * 1024;
+const maxConnections = 10_000;
+const maxBodiesBytes = 128 * 1024 * 1024;
 
 /** Rejects with the system's error when the address can not be had. The client stays the caller's to close. */
 export async function openTransferServer(
@@ -53,7 +53,7 @@ export async function openTransferServer(
   { client, log }: { readonly client: Client; readonly log: Logger },
 ): Promise<RunningTransfer> {
   const { host, port, tls, hosts, hasDashboard, tool } = options;
-  const http = { maxHeaderSize: headBytesMax };
+  const http = { maxHeaderSize: maxHeadBytes };
   const common = {
     ...limits,
     http,
@@ -66,12 +66,12 @@ export async function openTransferServer(
   const server: FastifyInstance = fastify({ ...common, ...(https && { https }) } as typeof common);
   if (tls) trustIntermediates(server.server as unknown as TlsServer, tls);
   server.server.on("connection", (socket) => socket.setKeepAlive(true, tcpKeepAliveMs));
-  server.server.maxConnections = connectionsMax;
+  server.server.maxConnections = maxConnections;
   guardHeads(server.server, (status, message) => ({
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ code: status === 503 ? "unavailable" : "invalid", message }),
   }));
-  limitBodies(server, { bodyLimit: limits.bodyLimit, bytesMax: bodiesBytesMax });
+  limitBodies(server, { bodyLimit: limits.bodyLimit, bytesMax: maxBodiesBytes });
   server.setNotFoundHandler((request, reply) =>
     reply.code(404).send({
       code: "not-found",

@@ -21,7 +21,7 @@ import { decodeEndpoint, endpointPrefix, weightOf } from "./endpoint-record.ts";
 /** Between two lists. */
 const pauseMs = 20;
 /** More than any list of endpoints that is meant. */
-const bytesMax = 16 * 1024 * 1024;
+const maxBytes = 16 * 1024 * 1024;
 
 /**
  * Resolvers for `etcd:///service` and `portal:///service`, which mean the same. The client must stay open as long as channels
@@ -66,7 +66,7 @@ class ServiceResolver implements Resolver {
       listener.onFailed(`cannot read the endpoints of ${service}: ${reason}`),
     );
     this.#view = new LiveView(
-      { prefixes: [this.#prefix], bytesMax, onChange: () => this.#tell() },
+      { prefixes: [this.#prefix], bytesMax: maxBytes, onChange: () => this.#tell() },
       { ...dependencies, store },
     );
     // A service without any endpoint is news too, and no change.

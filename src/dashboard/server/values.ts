@@ -11,10 +11,10 @@ export const VALUE_BYTES_MAX = 1024 * 1024;
 /** All control characters but tab and the ends of lines. */
 const CONTROL = /[^\P{Cc}\t\r\n]/u;
 
-export function valueView(value: Uint8Array, bytesMax = VALUE_BYTES_MAX): ValueView {
-  const truncated = value.length > bytesMax;
+export function valueView(value: Uint8Array, maxBytes = VALUE_BYTES_MAX): ValueView {
+  const truncated = value.length > maxBytes;
   const facts = { bytes: value.length, truncated };
-  const shown = truncated ? value.subarray(0, bytesMax) : value;
+  const shown = truncated ? value.subarray(0, maxBytes) : value;
   try {
     // With `stream` a character that the limit cuts in two is left out, and is no error.
     const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -27,13 +27,13 @@ export function valueView(value: Uint8Array, bytesMax = VALUE_BYTES_MAX): ValueV
   return { ...facts, base64: Buffer.from(shown).toString("base64") };
 }
 
-export function keyVersion(kv: KeyValue, bytesMax = VALUE_BYTES_MAX): KeyVersion {
+export function keyVersion(kv: KeyValue, maxBytes = VALUE_BYTES_MAX): KeyVersion {
   return {
     createRevision: kv.createRevision,
     modRevision: kv.modRevision,
     version: kv.version,
     ...(kv.lease !== 0n && { lease: leaseText(kv.lease) }),
-    value: valueView(kv.value, bytesMax),
+    value: valueView(kv.value, maxBytes),
   };
 }
 

@@ -21,7 +21,7 @@ interface VerifiedToken {
 }
 
 /** Of tokens that were verified: a signature costs more than a call. */
-const rememberedCharactersMax = 16 << 20;
+const maxRememberedCharacters = 16 << 20;
 
 export class AccountTokens {
   readonly #jwt: Jwt;
@@ -29,7 +29,7 @@ export class AccountTokens {
   readonly #times: Required<TokenTimes>;
   readonly #clock: Clock;
   readonly #verified = new LRUCache<string, VerifiedToken>({
-    maxSize: rememberedCharactersMax,
+    maxSize: maxRememberedCharacters,
     sizeCalculation: (_, token) => token.length,
   });
 

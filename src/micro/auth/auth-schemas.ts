@@ -5,8 +5,8 @@ import { Status } from "../../base/status.ts";
 import { checkMessage } from "../contract/check-message.ts";
 
 /** Of scopes and metadata as JSON: with the rest, a token has to fit into a header. */
-const accountBytesMax = 2_048;
-const secretBytesMax = 72; // bcrypt looks at no more
+const maxAccountBytes = 2_048;
+const maxSecretBytes = 72; // bcrypt looks at no more
 
 /** No spaces or control characters: names are shown in errors and logs. */
 export const nameSchema = z
@@ -18,8 +18,8 @@ export const nameSchema = z
 export const secretSchema = z
   .string()
   .min(8)
-  .max(secretBytesMax)
-  .refine((text) => Buffer.byteLength(text) <= secretBytesMax, `at most ${secretBytesMax} bytes`);
+  .max(maxSecretBytes)
+  .refine((text) => Buffer.byteLength(text) <= maxSecretBytes, `at most ${maxSecretBytes} bytes`);
 
 /** Strict, as rules are: who misspells a name must not get something else than he meant. */
 export const accountSchema = z
@@ -30,8 +30,8 @@ export const accountSchema = z
   })
   .refine(
     ({ scopes, metadata }) =>
-      Buffer.byteLength(JSON.stringify([scopes, metadata])) <= accountBytesMax,
-    `scopes and metadata have more than ${accountBytesMax} bytes together`,
+      Buffer.byteLength(JSON.stringify([scopes, metadata])) <= maxAccountBytes,
+    `scopes and metadata have more than ${maxAccountBytes} bytes together`,
   );
 
 export const ruleSchema = z.strictObject({
@@ -44,7 +44,7 @@ export const ruleSchema = z.strictObject({
 });
 
 export const credentialsSchema = z.union([
-  z.object({ id: nameSchema, secret: z.string().max(secretBytesMax) }),
+  z.object({ id: nameSchema, secret: z.string().max(maxSecretBytes) }),
   z.object({ refreshToken: z.string().max(16_384) }),
 ]);
 

@@ -13,8 +13,8 @@ import {
 import type { Rule } from "./auth.ts";
 import { RuleTable } from "./rule-table.ts";
 
-const accountsMax = 100_000;
-const rulesMax = 10_000;
+const maxAccounts = 100_000;
+const maxRules = 10_000;
 
 const rules = new PartRules<AuthOptions>("a MemoryAuth", { ...authKinds });
 
@@ -30,7 +30,7 @@ class MemoryRecords implements AuthRecords {
 
   async addAccount(account: AccountRecord): Promise<boolean> {
     if (this.#accounts.has(account.id)) return false;
-    if (this.#accounts.size >= accountsMax) throw tooMany("accounts", accountsMax);
+    if (this.#accounts.size >= maxAccounts) throw tooMany("accounts", maxAccounts);
     this.#accounts.set(account.id, account);
     return true;
   }
@@ -44,8 +44,8 @@ class MemoryRecords implements AuthRecords {
   }
 
   async setRule(rule: Rule): Promise<void> {
-    if (this.#rules.size >= rulesMax && !this.#rules.has(rule.id)) {
-      throw tooMany("rules", rulesMax);
+    if (this.#rules.size >= maxRules && !this.#rules.has(rule.id)) {
+      throw tooMany("rules", maxRules);
     }
     this.#rules.set(rule.id, rule);
   }

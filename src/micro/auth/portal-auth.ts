@@ -35,7 +35,7 @@ export interface PortalAuthDependencies {
   readonly log?: Logger;
 }
 
-const rulesBytesMax = 16 * 1024 * 1024;
+const maxRulesBytes = 16 * 1024 * 1024;
 /** How long a decision waits for the rules to be read for the first time. */
 const firstReadMs = 5_000;
 
@@ -120,7 +120,7 @@ class PortalRecords implements AuthRecords {
     return new LiveView(
       {
         prefixes: [ruleKey("")],
-        bytesMax: rulesBytesMax,
+        bytesMax: maxRulesBytes,
         onChange: (changes) => {
           for (const change of changes) this.#take(change);
         },

@@ -4,12 +4,12 @@ import { LRUCache } from "lru-cache";
 import type { Account, Resource, Rule } from "./auth.ts";
 
 /** Of endpoints whose rules are remembered. */
-const endpointsMax = 1_000;
+const maxEndpoints = 1_000;
 
 export class RuleTable {
   readonly #rules = new Map<string, Rule>();
   /** Those that decide first come first. */
-  readonly #byEndpoint = new LRUCache<string, readonly Rule[]>({ max: endpointsMax });
+  readonly #byEndpoint = new LRUCache<string, readonly Rule[]>({ max: maxEndpoints });
 
   get size(): number {
     return this.#rules.size;

@@ -7,7 +7,7 @@ import { OneAtATime } from "../../base/one-at-a-time.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
 const cost = 10;
-const waitingMax = 100;
+const maxWaiting = 100;
 
 export class Secrets {
   readonly #turns = new OneAtATime();
@@ -33,8 +33,8 @@ export class Secrets {
   }
 
   async #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
-    if (this.#waiting >= waitingMax) {
-      const text = `${waitingMax} others wait for their secrets to be looked at: try again later`;
+    if (this.#waiting >= maxWaiting) {
+      const text = `${maxWaiting} others wait for their secrets to be looked at: try again later`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     this.#waiting++;

@@ -5,7 +5,7 @@ import { typeName } from "../../base/given-bytes.ts";
 import type { JwtKeys } from "../../base/jwt.ts";
 
 /** Shorter ones can be found by trying. */
-const secretBytesMin = 32;
+const minSecretBytes = 32;
 
 /** Throws a TypeError, which does not show the key. */
 export function tokenKeys(key: string | KeyObject): JwtKeys {
@@ -16,8 +16,8 @@ export function tokenKeys(key: string | KeyObject): JwtKeys {
     );
   }
   if (found.type === "secret") {
-    if ((found.symmetricKeySize ?? 0) < secretBytesMin) {
-      throw new TypeError(`The key for tokens has less than ${secretBytesMin} bytes`);
+    if ((found.symmetricKeySize ?? 0) < minSecretBytes) {
+      throw new TypeError(`The key for tokens has less than ${minSecretBytes} bytes`);
     }
     return { method: "HS256", signKey: found, verifyKey: found };
   }

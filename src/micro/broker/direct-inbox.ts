@@ -32,25 +32,25 @@ interface Place {
 }
 
 /** For each subscriber. */
-const waitingMax = 1_000;
-const waitingBytesMax = 32 * 1024 * 1024;
+const maxWaiting = 1_000;
+const maxWaitingBytes = 32 * 1024 * 1024;
 /** Says in the topic of a subscription which message it is. */
 const keyHeader = "key";
 const nothing: Reply = { headers: {}, body: new Uint8Array(0) };
 
 export class DirectInbox implements CallHandler {
   readonly #sender: DirectSender;
-  readonly #attemptsMax: number;
+  readonly #maxAttempts: number;
   readonly #log: Logger | undefined;
   readonly #lost: LostMessages;
   readonly #subscribers = new Map<string, Subscriber>();
   /** Each subscription has a topic of its own, with its id as the name. */
-  readonly #topics = new MemoryTopics({ messagesMax: waitingMax });
+  readonly #topics = new MemoryTopics({ messagesMax: maxWaiting });
   readonly #local: TopicBroker;
 
   constructor(options: ConsumerOptions, { sender, clock, log }: DirectInboxDependencies) {
     this.#sender = sender;
-    this.#attemptsMax = options.attemptsMax ?? 10;
+    this.#maxAttempts = options.attemptsMax ?? 10;
     this.#log = log;
     this.#lost = new LostMessages(clock, log);
     this.#local = new TopicBroker(options, {
@@ -79,7 +79,7 @@ export class DirectInbox implements CallHandler {
         this.#subscribers.delete(place.id);
         await subscription.close();
         // What was handled is still there: without it the topic can go.
-        const kept = await this.#topics.read(place.id, { from: "beginning", limit: waitingMax });
+        const kept = await this.#topics.read(place.id, { from: "beginning", limit: maxWaiting });
         await this.#topics.remove(
           place.id,
           kept.map(({ id }) => id),
@@ -145,7 +145,7 @@ export class DirectInbox implements CallHandler {
       tellOfFailure(error, given, options, this.#log);
       const next = { ...message, attempt: attempt + 1 };
       const { queue } = options;
-      const isLast = attempt >= this.#attemptsMax;
+      const isLast = attempt >= this.#maxAttempts;
       const isTaken =
         !isLast && queue !== undefined && (await this.#passOn(subscriber.place, queue, next));
       if (isLast || isTaken) subscriber.forget(key);
@@ -198,7 +198,7 @@ class Subscriber {
     const key = `${message.id}/${message.attempt}`;
     if (this.#messages.has(key)) return undefined;
     const bytes = this.#bytes + message.body.length;
-    if (this.#messages.size >= waitingMax || bytes > waitingBytesMax) {
+    if (this.#messages.size >= maxWaiting || bytes > maxWaitingBytes) {
       return `The subscriber has ${this.#messages.size} messages waiting: send less, or share them in a queue`;
     }
     this.#bytes = bytes;

@@ -171,10 +171,10 @@ export class HttpBroker implements Broker {
 
   async #listen(): Promise<TransportListener> {
     try {
-      const messageBytesMax = 2 * 1024 * 1024;
+      const maxMessageBytes = 2 * 1024 * 1024;
       const { listen = "127.0.0.1:0", tls } = this.#options;
       // Publishers send to this address what this process has subscribed to.
-      const options = { messageBytesMax, exclusive: true, ...(tls && { tls }) };
+      const options = { messageBytesMax: maxMessageBytes, exclusive: true, ...(tls && { tls }) };
       return await this.#transport.listen(listen, this.#inbox, options);
     } catch (error) {
       this.#listening = undefined;

@@ -30,7 +30,7 @@ const failureCodes: ReadonlySet<StatusCode> = new Set([
 /** The window is counted in so many parts, the oldest of which is let go at a time. */
 const parts = 6;
 /** Of breakers; the one that was used longest ago goes. */
-const breakersMax = 10_000;
+const maxBreakers = 10_000;
 
 const rules = new PartRules<BreakerOptions>("breaker", {
   failures: Kind.number,
@@ -61,7 +61,7 @@ export class CircuitBreakers {
     if (breaker !== undefined) this.#byName.delete(name);
     else breaker = new Breaker(this.#options);
     this.#byName.set(name, breaker);
-    if (this.#byName.size > breakersMax) {
+    if (this.#byName.size > maxBreakers) {
       const [oldest] = this.#byName.keys();
       this.#byName.delete(oldest as string);
     }

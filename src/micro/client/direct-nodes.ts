@@ -7,10 +7,10 @@ import type { Clock } from "../../io/clock.ts";
 import { atMost } from "../../io/delay.ts";
 import type { Registry, ServiceNode } from "../registry/registry.ts";
 
-const addressesMax = 10_000;
+const maxAddresses = 10_000;
 const answerMs = 1_000;
 /** That are searched for an instance which is called by a contract that no registry lists. */
-const servicesMax = 1_000;
+const maxServices = 1_000;
 
 interface Entry {
   node: ServiceNode;
@@ -24,7 +24,7 @@ export class DirectNodes {
   readonly #transports: readonly string[];
   readonly #clock: Clock;
   readonly #entries = new LRUCache<string, Entry>({
-    maxSize: addressesMax,
+    maxSize: maxAddresses,
     sizeCalculation: () => 1,
   });
 
@@ -79,7 +79,7 @@ async function findNode(
   const nodes = await nodesOf(service);
   if (nodes.length > 0) return nodes.find(isThere);
   // Health and debug are served by instances of other services.
-  for (const name of (await registry.listServices()).slice(0, servicesMax)) {
+  for (const name of (await registry.listServices()).slice(0, maxServices)) {
     const found = (await nodesOf(name)).find(isThere);
     if (found !== undefined) return found;
   }

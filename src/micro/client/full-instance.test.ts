@@ -18,8 +18,8 @@ test.each([new MemoryTransport(), new HttpTransport(), new TcpTransport(), new G
     const registry = new MemoryRegistry();
     const finish: (() => void)[] = [];
     const servers: NetworkServer[] = [];
-    for (const callsMax of [1, 100]) {
-      const server = new NetworkServer({ registry, transport, callsMax, propagateMs: 1 });
+    for (const maxCalls of [1, 100]) {
+      const server = new NetworkServer({ registry, transport, callsMax: maxCalls, propagateMs: 1 });
       server.handle(jobs, { run: () => new Promise<void>((done) => finish.push(done)) });
       await server.start();
       servers.push(server);

@@ -1,7 +1,7 @@
 // What a caller streams, kept from its beginning until the first reply comes, so that the call can begin again at another node.
-// At most `keptBytesMax` are kept; after more it can not be repeated.
+// At most `maxKeptBytes` are kept; after more it can not be repeated.
 
-const keptBytesMax = 256 * 1024;
+const maxKeptBytes = 256 * 1024;
 
 export class RepeatableMessages {
   readonly #source: AsyncIterator<Uint8Array>;
@@ -43,7 +43,7 @@ export class RepeatableMessages {
         await this.#coming;
       }
       yield this.#kept[at - this.#dropped] as Uint8Array;
-      if (this.#isKeeping && this.#keptBytes <= keptBytesMax) continue;
+      if (this.#isKeeping && this.#keptBytes <= maxKeptBytes) continue;
       this.#isKeeping = false;
       const count = at + 1 - this.#dropped;
       this.#kept.splice(0, count);

@@ -4,7 +4,7 @@ import { LRUCache } from "lru-cache";
 import { type Clock, systemClock } from "../../io/clock.ts";
 import type { Reply } from "../transport/transport.ts";
 
-const bytesMax = 32 << 20;
+const maxBytes = 32 << 20;
 /** What an entry takes beside its texts. */
 const entryBytes = 256;
 
@@ -13,7 +13,7 @@ export class ReplyCache {
 
   constructor(clock: Clock = systemClock) {
     this.#replies = new LRUCache({
-      maxSize: bytesMax,
+      maxSize: maxBytes,
       sizeCalculation: ({ body }, key) => entryBytes + key.length + body.length,
       perf: clock,
       ttlResolution: 0,

@@ -17,7 +17,7 @@ export interface NamedText {
 }
 
 /** No configuration is deeper; what is, is cut off. */
-const depthMax = 32;
+const maxDepth = 32;
 
 export function isTree(value: unknown): value is ConfigTree {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
@@ -35,7 +35,7 @@ export function flawIn(
 ): string | undefined {
   if (isThenable(value)) return `${path} is a promise; await it first`;
   if (above.includes(value)) return `${path} contains itself`;
-  if (!isTree(value) || above.length >= depthMax) return undefined;
+  if (!isTree(value) || above.length >= maxDepth) return undefined;
   const prototype: unknown = Object.getPrototypeOf(value);
   if (above.length > 0 && prototype !== null && prototype !== Object.prototype) return undefined;
   for (const [name, inner] of Object.entries(value)) {
@@ -55,7 +55,7 @@ export function merge(
   const merged: Record<string, unknown> = { ...below };
   for (const [name, value] of Object.entries(above)) {
     // It would change what every object of the process is.
-    if (name === "__proto__" || outer.length >= depthMax || value === undefined) continue;
+    if (name === "__proto__" || outer.length >= maxDepth || value === undefined) continue;
     const known = childOf(below, name);
     // A circle would be followed to the greatest depth, on each of its ways.
     const isMerged = isTree(value) && !within.includes(value);

@@ -23,7 +23,7 @@ export interface ConfigOptions {
 }
 
 /** Of which the last good value is remembered. */
-const pathsMax = 10_000;
+const maxPaths = 10_000;
 
 const rules = new PartRules<ConfigOptions>("Config.open", { schema: Kind.any, log: Kind.object });
 
@@ -197,7 +197,7 @@ export class Config implements AsyncDisposable {
   }
 
   #note(path: string, value: unknown): void {
-    if (this.#good.size < pathsMax || this.#good.has(path)) this.#good.set(path, value);
+    if (this.#good.size < maxPaths || this.#good.has(path)) this.#good.set(path, value);
   }
 
   #change(signal: AbortSignal | undefined): Promise<void> {

@@ -5,7 +5,7 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { type StatusCode, StatusError } from "../../base/status.ts";
 
 /** Of the things that are wrong, told in an error. */
-const issuesMax = 10;
+const maxIssues = 10;
 
 /** The message as the schema gives it. Throws a StatusError with `code` that names each path, after `what`. */
 export async function checkMessage(
@@ -33,7 +33,7 @@ export function validValue<Value>(
   what: string,
 ): Value {
   if (result.issues === undefined) return result.value;
-  const told = result.issues.slice(0, issuesMax).map(describe);
+  const told = result.issues.slice(0, maxIssues).map(describe);
   const more = result.issues.length - told.length;
   if (more > 0) told.push(`${more} more`);
   throw new StatusError(code, `${what}: ${told.join("; ")}`);

@@ -12,7 +12,7 @@ interface Issue extends StandardSchemaV1.Issue {
 }
 
 /** A schema may come to further parts once the first ones pass. */
-const roundsMax = 3;
+const maxRounds = 3;
 const isoDate = /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/;
 const wantedType = /(?:^|[(|] ?|an? |of |or )(date|bigint|uint8array|buffer)\b(?! string)/i;
 
@@ -28,7 +28,7 @@ export async function checkReceived(
   for (let round = 0; ; round++) {
     const result = await schema["~standard"].validate(root.message);
     const isFinal =
-      !result.issues || round === roundsMax || !restore(root, "message", result.issues);
+      !result.issues || round === maxRounds || !restore(root, "message", result.issues);
     if (isFinal) return validValue(result, code, what);
   }
 }

@@ -17,8 +17,8 @@ export class CallRecord {
   readonly spans: Recent<DebugSpan>;
   readonly #clock: Clock;
 
-  constructor(spansMax: number, clock: Clock) {
-    this.spans = new Recent(spansMax);
+  constructor(maxSpans: number, clock: Clock) {
+    this.spans = new Recent(maxSpans);
     this.#clock = clock;
   }
 

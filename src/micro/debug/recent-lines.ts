@@ -5,8 +5,8 @@ import type { Clock } from "../../io/clock.ts";
 import type { LogRequest } from "./debug-contract.ts";
 import { Recent } from "./recent.ts";
 
-const lineCharactersMax = 4_096;
-const readersMax = 100;
+const maxLineCharacters = 4_096;
+const maxReaders = 100;
 
 interface Line {
   readonly atMs: number;
@@ -19,14 +19,14 @@ export class RecentLines {
   /** Wake those who wait for the next line. */
   readonly #waiting = new Set<() => void>();
 
-  constructor(linesMax: number, clock: Clock) {
-    this.#lines = new Recent(linesMax);
+  constructor(maxLines: number, clock: Clock) {
+    this.#lines = new Recent(maxLines);
     this.#clock = clock;
   }
 
   push(text: string): void {
-    const isLong = text.length > lineCharactersMax;
-    const shown = isLong ? `${text.slice(0, lineCharactersMax)}...` : text;
+    const isLong = text.length > maxLineCharacters;
+    const shown = isLong ? `${text.slice(0, maxLineCharacters)}...` : text;
     this.#lines.push({ atMs: this.#clock.now(), text: shown });
     for (const wake of [...this.#waiting]) wake();
   }
@@ -54,8 +54,8 @@ export class RecentLines {
   }
 
   #next(signal: AbortSignal): Promise<void> {
-    if (this.#waiting.size >= readersMax) {
-      const text = `${readersMax} others follow this log: try again later`;
+    if (this.#waiting.size >= maxReaders) {
+      const text = `${maxReaders} others follow this log: try again later`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     return new Promise((resolve) => {

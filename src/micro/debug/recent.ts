@@ -7,8 +7,8 @@ export class Recent<Item> {
   /** How many there ever were: the number of the next one. */
   #end = 0;
 
-  constructor(itemsMax: number) {
-    this.#items = new BoundedQueue(itemsMax);
+  constructor(maxItems: number) {
+    this.#items = new BoundedQueue(maxItems);
   }
 
   get end(): number {

@@ -6,7 +6,7 @@ import type { TakenMessage, TopicMessage, Topics } from "./topics.ts";
 import { deadLetterTopic, type StartAt } from "./topics.ts";
 
 const headerPrefix = "dead-letter-";
-const errorCharactersMax = 500;
+const maxErrorCharacters = 500;
 const pageLetters = 100;
 
 export function deadLetter(
@@ -20,7 +20,7 @@ export function deadLetter(
     ...message.headers,
     [`${headerPrefix}id`]: message.id,
     [`${headerPrefix}attempts`]: String(attempt),
-    [`${headerPrefix}error`]: text.slice(0, errorCharactersMax).replaceAll(/[^ -~]/g, "?"),
+    [`${headerPrefix}error`]: text.slice(0, maxErrorCharacters).replaceAll(/[^ -~]/g, "?"),
   };
   return { topic: deadLetterTopic(topic, group), message: { headers, body: message.body } };
 }

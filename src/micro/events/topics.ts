@@ -75,22 +75,22 @@ export interface Topics {
   close(): Promise<void>;
 }
 
-const nameCharactersMax = 255;
-const bodyBytesMax = 1024 * 1024;
-const headerBytesMax = 16 * 1024;
+const maxNameCharacters = 255;
+const maxBodyBytes = 1024 * 1024;
+const maxHeaderBytes = 16 * 1024;
 /** Room for what a dead letter says beside the headers that it had. */
 const deadLetterHeaderBytes = 1024;
 const deadInfix = "/dead/";
 
 /** Throws INVALID_ARGUMENT for a topic or group that no store takes. */
 export function checkName(what: "topic" | "group", name: string): void {
-  checkText(`The name of a ${what}`, name, nameCharactersMax);
+  checkText(`The name of a ${what}`, name, maxNameCharacters);
 }
 
 /** As `checkName`. The dead letters of a group are named after both their topic and the group. */
 export function checkTopic(name: string): void {
   const isDead = typeof name === "string" && isDeadLetterTopic(name);
-  checkText("The name of a topic", name, (isDead ? 3 : 1) * nameCharactersMax);
+  checkText("The name of a topic", name, (isDead ? 3 : 1) * maxNameCharacters);
 }
 
 /** The message with its body as bytes. Throws RESOURCE_EXHAUSTED for what is larger than every store takes. */
@@ -110,9 +110,9 @@ export function checkMessage(topic: string, message: TopicMessage): TopicMessage
     headerBytes += name.length + value.length;
   }
   if (isDeadLetterTopic(topic)) headerBytes -= deadLetterHeaderBytes;
-  if (body.length <= bodyBytesMax && headerBytes <= headerBytesMax)
+  if (body.length <= maxBodyBytes && headerBytes <= maxHeaderBytes)
     return { headers: Object.fromEntries(headerEntries(headers)), body };
-  const sizes = `${body.length} bytes and ${headerBytes} of headers, ${bodyBytesMax} and ${headerBytesMax} are allowed`;
+  const sizes = `${body.length} bytes and ${headerBytes} of headers, ${maxBodyBytes} and ${maxHeaderBytes} are allowed`;
   const text = `Cannot publish to ${topic}: the message has ${sizes}. Publish where its content is instead`;
   throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
 }

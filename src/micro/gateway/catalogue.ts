@@ -8,7 +8,7 @@ import type { Endpoint } from "../contract/contract.ts";
 import type { Registry, ServiceRecord } from "../registry/registry.ts";
 
 /** Of services; more are not found. */
-const servicesMax = 10_000;
+const maxServices = 10_000;
 const retryMs = 1_000;
 
 export interface CatalogueDependencies {
@@ -37,7 +37,7 @@ export class Catalogue {
     const events = this.#registry.watch({ signal });
     this.#following = this.#follow(events);
     const names = await this.#registry.listServices();
-    await Promise.all(names.slice(0, servicesMax).map((name) => this.#read(name)));
+    await Promise.all(names.slice(0, maxServices).map((name) => this.#read(name)));
   }
 
   find(service: string, endpoint: string): Endpoint | undefined {
@@ -73,7 +73,7 @@ export class Catalogue {
   async #read(name: string): Promise<void> {
     const records = await this.#registry.getService(name);
     if (records.length === 0) this.#services.delete(name);
-    else if (this.#services.size < servicesMax || this.#services.has(name)) {
+    else if (this.#services.size < maxServices || this.#services.has(name)) {
       this.#services.set(name, records);
     }
   }

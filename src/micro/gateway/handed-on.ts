@@ -2,7 +2,7 @@
 // transport can carry: they stay behind, and do not fail the call.
 
 import { type Middleware, runThrough } from "../call/middleware.ts";
-import { canTravel, headersBytesMax } from "../transport/calls/call-head.ts";
+import { canTravel, maxHeadersBytes } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 
 /** What belongs to the connection is left out by the transport already. */
@@ -27,10 +27,10 @@ function leaveBehind(headers: Record<string, string>, received: Headers): void {
   const sizeOf = (name: string) => name.length + (headers[name]?.length ?? 0);
   let bytes = 0;
   for (const name in headers) bytes += sizeOf(name);
-  if (bytes <= headersBytesMax) return;
+  if (bytes <= maxHeadersBytes) return;
   // The longest first: so the fewest are missing.
   for (const name of Object.keys(headers).sort((a, b) => sizeOf(b) - sizeOf(a))) {
-    if (bytes <= headersBytesMax) return;
+    if (bytes <= maxHeadersBytes) return;
     if (headers[name] !== received[name]) continue;
     bytes -= sizeOf(name);
     delete headers[name];

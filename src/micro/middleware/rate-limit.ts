@@ -18,7 +18,7 @@ export interface RateLimitOptions {
 }
 
 /** Callers who stay away are forgotten; when so many are active, they share what is left of the oldest. */
-const bucketsMax = 10_000;
+const maxBuckets = 10_000;
 
 const rules = new PartRules<RateLimitOptions>("rateLimit", {
   perSecond: Kind.number,
@@ -42,7 +42,7 @@ export function rateLimit(given: RateLimitOptions): Middleware {
     const nowMs = clock.now();
     let bucket = buckets.get(name);
     if (bucket === undefined) {
-      if (buckets.size >= bucketsMax) forgetOne(buckets, nowMs);
+      if (buckets.size >= maxBuckets) forgetOne(buckets, nowMs);
       bucket = new TokenBucket(perSecond, burst, nowMs);
       buckets.set(name, bucket);
     }

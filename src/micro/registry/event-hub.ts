@@ -9,7 +9,7 @@ import type { Registry, RegistryEvent } from "./registry.ts";
 export type WatchOptions = NonNullable<Parameters<Registry["watch"]>[0]>;
 
 /** Events that one watch keeps for its reader. */
-const eventsMax = 100_000;
+const maxEvents = 100_000;
 
 export class EventHub {
   readonly #feeds = new Set<EventFeed>();
@@ -38,7 +38,7 @@ export class EventHub {
 export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined> {
   readonly #options: WatchOptions;
   readonly #onEnd: () => void;
-  readonly #events = new BoundedQueue<RegistryEvent>(eventsMax);
+  readonly #events = new BoundedQueue<RegistryEvent>(maxEvents);
   readonly #end = () => this.end();
   readonly #news = new Wakeup();
   #isOver = false;
@@ -62,7 +62,7 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
       this.#news.wake();
       return;
     }
-    const what = `Watching the registry ended: its reader is ${eventsMax} events behind`;
+    const what = `Watching the registry ended: its reader is ${maxEvents} events behind`;
     this.end(new StatusError(Status.RESOURCE_EXHAUSTED, `${what}. Read faster, and watch again`));
   }
 

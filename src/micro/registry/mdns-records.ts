@@ -11,7 +11,7 @@ import type { NodeRecord } from "./service-record.ts";
 export const serviceType = "_portal-micro._tcp.local";
 
 /** Larger packets than 9,000 bytes are not for multicast DNS. */
-const jsonBytesMax = 8_000;
+const maxJsonBytes = 8_000;
 /** A text has 255 bytes at most, its number included. */
 const pieceBytes = 250;
 
@@ -27,12 +27,12 @@ export interface Announced {
  * Endpoints' schemas are left out where they do not fit into a packet. Throws INVALID_ARGUMENT when the rest does not fit either.
  */
 export function fitToPacket(record: NodeRecord): NodeRecord {
-  if (Buffer.byteLength(encodeRecord(record)) <= jsonBytesMax) return record;
+  if (Buffer.byteLength(encodeRecord(record)) <= maxJsonBytes) return record;
   const endpoints = record.endpoints.map(({ name, metadata }) => ({ name, metadata }));
   const shorter = { ...record, endpoints };
   const length = Buffer.byteLength(encodeRecord(shorter));
-  if (length <= jsonBytesMax) return shorter;
-  const limit = `${length} bytes, and multicast DNS has room for ${jsonBytesMax}`;
+  if (length <= maxJsonBytes) return shorter;
+  const limit = `${length} bytes, and multicast DNS has room for ${maxJsonBytes}`;
   const advice = "Leave out metadata, or use another registry";
   throw new StatusError(
     Status.INVALID_ARGUMENT,

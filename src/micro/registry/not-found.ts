@@ -4,7 +4,7 @@
 import { Status, StatusError } from "../../base/status.ts";
 import type { Registry, ServiceRecord } from "./registry.ts";
 
-const namesMax = 10;
+const maxNames = 10;
 
 /** Never rejects: when the registry can not tell its services, the error says so. */
 export async function serviceNotFound(registry: Registry, service: string): Promise<StatusError> {
@@ -37,6 +37,6 @@ export function nameOf({ name, address }: Registry): string {
 }
 
 function listed(items: readonly string[]): string {
-  const more = items.length - namesMax;
-  return items.slice(0, namesMax).join(", ") + (more > 0 ? ` and ${more} more` : "");
+  const more = items.length - maxNames;
+  return items.slice(0, maxNames).join(", ") + (more > 0 ? ` and ${more} more` : "");
 }

@@ -9,9 +9,9 @@ export interface NodeRecord extends ServiceRecord {
   readonly nodes: readonly [ServiceNode];
 }
 
-const nameCharactersMax = 255;
+const maxNameCharacters = 255;
 /** Schemas of many endpoints fit; a store's limit for one value (1.5 MiB) is far. */
-const recordCharactersMax = 512 * 1024;
+const maxRecordCharacters = 512 * 1024;
 
 /** One record for each node. Throws INVALID_ARGUMENT for what no registry could list. */
 export function nodeRecords(service: ServiceRecord): readonly NodeRecord[] {
@@ -30,16 +30,16 @@ export function nodeRecords(service: ServiceRecord): readonly NodeRecord[] {
   }
   const records = service.nodes.map((node): NodeRecord => ({ ...service, nodes: [node] }));
   const { length } = JSON.stringify(records[0]);
-  if (length > recordCharactersMax) {
-    const limit = `at most ${recordCharactersMax} are allowed. Leave out metadata or schemas`;
+  if (length > maxRecordCharacters) {
+    const limit = `at most ${maxRecordCharacters} are allowed. Leave out metadata or schemas`;
     throw refusal(`The record of ${service.name} has ${length} characters, ${limit}`);
   }
   return records;
 }
 
 function checkName(what: string, name: string): void {
-  if (name.length > 0 && name.length <= nameCharactersMax) return;
-  throw refusal(`${what} has ${name.length} characters: give it 1 to ${nameCharactersMax}`);
+  if (name.length > 0 && name.length <= maxNameCharacters) return;
+  throw refusal(`${what} has ${name.length} characters: give it 1 to ${maxNameCharacters}`);
 }
 
 function refusal(why: string): StatusError {

@@ -34,7 +34,7 @@ interface Pool {
 }
 
 /** Services of which marks are kept. The one whose nodes changed longest ago is forgotten first. */
-const poolsMax = 1_000;
+const maxPools = 1_000;
 
 const rules = new PartRules<
   NodeSelectorOptions & Pick<NodeSelectorDependencies, "random"> & Surroundings
@@ -147,7 +147,7 @@ export class NodeSelector implements Selector {
     this.#pools.delete(service);
     this.#pools.set(service, pool);
     const [oldest] = this.#pools.keys();
-    if (this.#pools.size > poolsMax && oldest !== undefined) this.#pools.delete(oldest);
+    if (this.#pools.size > maxPools && oldest !== undefined) this.#pools.delete(oldest);
     return pool;
   }
 }

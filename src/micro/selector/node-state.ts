@@ -11,7 +11,7 @@ import type { Candidate } from "./strategies.ts";
 const rest = { initialMs: 1_000, maxMs: 30_000 } as const;
 /** Whoever tries a node may never say how that went; then somebody else tries. */
 const trialMs = 5_000;
-const failuresMax = 5;
+const maxFailures = 5;
 /** A failure counts as an answer that took so long: else those who fail fast would seem the best. */
 const failureLatencyMs = 1_000;
 /** How far back the average of latencies reaches. */
@@ -78,7 +78,7 @@ export class NodeState implements Candidate {
 
   #failed(code: StatusCode, nowMs: number): void {
     this.#failuresInRow++;
-    const isEnough = code === Status.UNAVAILABLE || this.#failuresInRow >= failuresMax;
+    const isEnough = code === Status.UNAVAILABLE || this.#failuresInRow >= maxFailures;
     if (isEnough || this.#isTried) this.#rest(nowMs);
   }
 

@@ -5,7 +5,7 @@ import type { Contract, Endpoint } from "../contract/contract.ts";
 import type { EndpointRecord } from "../registry/registry.ts";
 
 /** Of one schema as JSON; longer ones are left out, since every watcher gets them. */
-const schemaCharactersMax = 8_192;
+const maxSchemaCharacters = 8_192;
 
 export function describeEndpoints(contract: Contract): readonly EndpointRecord[] {
   return Object.values<Endpoint>(contract.endpoints).map((endpoint) => {
@@ -35,7 +35,7 @@ function jsonSchemaOf(schema: StandardSchemaV1 | undefined, side: "input" | "out
   const { jsonSchema } = (schema?.["~standard"] ?? {}) as JsonSchemas;
   try {
     const found = jsonSchema?.[side]({ target: "draft-2020-12" });
-    return JSON.stringify(found ?? null).length <= schemaCharactersMax ? found : undefined;
+    return JSON.stringify(found ?? null).length <= maxSchemaCharacters ? found : undefined;
   } catch {
     // There are types that JSON schema has no form for.
     return undefined;

@@ -88,7 +88,7 @@ export class HandlerTable {
   readonly #services = new Map<string, Map<string, Served>>();
   readonly #contracts: Contract[] = [];
   readonly #middleware: readonly Middleware[];
-  readonly #callsMax: number;
+  readonly #maxCalls: number;
   readonly #checksReplies: boolean;
   readonly #clock: Clock;
   readonly #log: Logger | undefined;
@@ -97,7 +97,7 @@ export class HandlerTable {
 
   constructor(options: ServerOptions = {}, dependencies: HandlerTableDependencies = {}) {
     this.#middleware = options.middleware ?? [];
-    this.#callsMax = options.callsMax ?? 10_000;
+    this.#maxCalls = options.callsMax ?? 10_000;
     this.#checksReplies = options.checkReplies ?? false;
     this.#clock = dependencies.clock ?? systemClock;
     this.#log = dependencies.log;
@@ -105,7 +105,7 @@ export class HandlerTable {
   }
 
   get isFull(): boolean {
-    return this.#running >= this.#callsMax;
+    return this.#running >= this.#maxCalls;
   }
 
   get contracts(): readonly Contract[] {
@@ -140,8 +140,8 @@ export class HandlerTable {
     incoming: IncomingCall,
     request: unknown,
   ): Promise<{ readonly reply: unknown; readonly headers: Headers }> {
-    if (this.#running >= this.#callsMax) {
-      const text = `The server has ${this.#callsMax} calls under way: try again later`;
+    if (this.#running >= this.#maxCalls) {
+      const text = `The server has ${this.#maxCalls} calls under way: try again later`;
       throw new StatusError(Status.UNAVAILABLE, text);
     }
     const { endpoint } = served;

@@ -49,7 +49,7 @@ const ending = ".record";
 const asideEnding = ".parked";
 const lockEnding = ".locked";
 /** File systems take names of 255 bytes. */
-const nameBytesMax = 255 - ending.length;
+const maxNameBytes = 255 - ending.length;
 
 const rules = new PartRules<FileStoreOptions>("a FileStore", { folder: Kind.text, ...storeKinds });
 
@@ -189,8 +189,8 @@ export class FileStore implements Store {
 /** A name that is no path, whatever is in it. */
 function nameOf(text: string): string {
   const name = encodeURIComponent(text).replaceAll("*", "%2A").replace(/^\./, "%2E");
-  if (name.length <= nameBytesMax) return name;
-  const size = `${name.length} characters as a file name, ${nameBytesMax} are allowed`;
+  if (name.length <= maxNameBytes) return name;
+  const size = `${name.length} characters as a file name, ${maxNameBytes} are allowed`;
   throw mistake(`The key ${text.slice(0, 50)}... has ${size}`);
 }
 

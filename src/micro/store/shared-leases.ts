@@ -16,7 +16,7 @@ interface SharedLease {
 }
 
 /** Leases of different lengths that are remembered. */
-const leasesMax = 1_000;
+const maxLeases = 1_000;
 
 export class SharedLeases {
   readonly #client: KeyspaceClient;
@@ -52,7 +52,7 @@ export class SharedLeases {
 
     const granted = this.#client.leases.grant({ ttlMs: ttlMs + slackMs, keepAlive: false });
     const lease = { id: granted.then(({ id }) => id), untilMs: now + slackMs };
-    if (this.#leases.size >= leasesMax) this.#leases.clear();
+    if (this.#leases.size >= maxLeases) this.#leases.clear();
     this.#leases.set(ttlMs, lease);
     lease.id.catch(() => this.#forget(ttlMs, lease));
     return lease;

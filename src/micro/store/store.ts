@@ -69,10 +69,10 @@ export interface Store {
   close(): Promise<void>;
 }
 
-const keyCharactersMax = 1_024;
-const valueBytesMax = 512 * 1024;
+const maxKeyCharacters = 1_024;
+const maxValueBytes = 512 * 1024;
 /** A hundred years: more means for ever, and no lease lasts much longer. */
-const ttlMsMax = 100 * 365 * 24 * 60 * 60 * 1_000;
+const maxTtlMs = 100 * 365 * 24 * 60 * 60 * 1_000;
 /** How many `list` gives when it is not told. */
 export const listLimit = 1_000;
 
@@ -115,20 +115,20 @@ export function checkRecord(
   if (typeof value === "string" && /\p{Surrogate}/u.test(value))
     throw mistake(`Cannot write ${key}: half a character is in its value; use toWellFormed()`);
   const bytes = bytesOf(value, `Cannot write ${key}`);
-  if (bytes.length > valueBytesMax) {
-    const text = `Cannot write ${key}: it has ${bytes.length} bytes, ${valueBytesMax} are allowed. Divide it`;
+  if (bytes.length > maxValueBytes) {
+    const text = `Cannot write ${key}: it has ${bytes.length} bytes, ${maxValueBytes} are allowed. Divide it`;
     throw mistake(text);
   }
 
   const { ttlMs = Number.POSITIVE_INFINITY } = writeRules.read(ttlOptions(options));
   if (ttlMs > 0)
-    return { bytes: new Uint8Array(bytes), ttlMs: ttlMs <= ttlMsMax ? ttlMs : undefined };
+    return { bytes: new Uint8Array(bytes), ttlMs: ttlMs <= maxTtlMs ? ttlMs : undefined };
   const text = `Cannot write ${key} for ${ttlMs} ms: give a time above 0, or none`;
   throw mistake(text);
 }
 
 export function checkKey(key: string): void {
-  checkText("A key", key, keyCharactersMax);
+  checkText("A key", key, maxKeyCharacters);
 }
 
 /** Of sorted keys those that `options` asks for. */

@@ -14,7 +14,7 @@ import {
 /** Who wait for one thing, the holder first. */
 type Line = Turn[];
 
-const waitingMax = 10_000;
+const maxWaiting = 10_000;
 
 export class MemorySync implements Sync {
   readonly name = "memory";
@@ -51,7 +51,7 @@ export class MemorySync implements Sync {
   async #join(key: string, name: string, signal: AbortSignal | undefined): Promise<Turn> {
     signal?.throwIfAborted();
     const line = this.#lines.get(key) ?? [];
-    if (line.length >= waitingMax) {
+    if (line.length >= maxWaiting) {
       const text = `Cannot wait for ${key}: ${line.length} others do already. Try again later`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }

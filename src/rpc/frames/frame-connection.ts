@@ -9,7 +9,7 @@ import { Wakeup } from "../../base/wakeup.ts";
 import type { Connection } from "../../io/network.ts";
 import { FrameLink, type FrameLinkOwner, type FrameLinkParts } from "./frame-link.ts";
 import { frameHeaderBytes } from "./frame-reader.ts";
-import { hasRoom, outputBytesMax } from "./output-room.ts";
+import { hasRoom, maxOutputBytes } from "./output-room.ts";
 
 export interface Frame {
   /** What the two programs agree on: 0 to 4,294,967,295. */
@@ -18,9 +18,9 @@ export interface Frame {
   readonly payload: Buffer;
 }
 
-const typeMax = 0xffff_ffff;
+const maxType = 0xffff_ffff;
 /** With more than this unread, the other end is held up. */
-const unreadBytesMax = 64 * 1024;
+const maxUnreadBytes = 64 * 1024;
 
 /** One end of a connection; both ends can do the same. Failures are StatusErrors. */
 export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
@@ -84,7 +84,7 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
 class Wire implements FrameLinkOwner {
   readonly #link: FrameLink;
   readonly #remoteAddress: string;
-  readonly #payloadBytesMax: number;
+  readonly #maxPayloadBytes: number;
   readonly #readable = new Wakeup();
   readonly #writable = new Wakeup();
   readonly #closed = new Wakeup();
@@ -100,7 +100,7 @@ class Wire implements FrameLinkOwner {
 
   constructor(connection: Connection, parts: FrameLinkParts) {
     this.#remoteAddress = connection.remoteAddress;
-    this.#payloadBytesMax = parts.payloadBytesMax;
+    this.#maxPayloadBytes = parts.payloadBytesMax;
     this.#link = new FrameLink(connection, this, parts);
   }
 
@@ -117,16 +117,16 @@ class Wire implements FrameLinkOwner {
   }
 
   #refusalOf(type: number, payload: Uint8Array): StatusError | undefined {
-    const payloadBytesMax = this.#payloadBytesMax;
-    if (!Number.isInteger(type) || type < 0 || type > typeMax) {
-      const text = `its type is ${type}; 0 to ${typeMax} are possible`;
+    const maxPayloadBytes = this.#maxPayloadBytes;
+    if (!Number.isInteger(type) || type < 0 || type > maxType) {
+      const text = `its type is ${type}; 0 to ${maxType} are possible`;
       return this.#unsent(Status.INVALID_ARGUMENT, text);
     }
-    if (payload.length > payloadBytesMax) {
-      const sizes = `it has ${payload.length} bytes, at most ${payloadBytesMax}`;
+    if (payload.length > maxPayloadBytes) {
+      const sizes = `it has ${payload.length} bytes, at most ${maxPayloadBytes}`;
       return this.#unsent(Status.INVALID_ARGUMENT, `${sizes} are allowed (payloadBytesMax)`);
     }
-    if (this.#link.output.pendingBytes < outputBytesMax + payloadBytesMax) return undefined;
+    if (this.#link.output.pendingBytes < maxOutputBytes + maxPayloadBytes) return undefined;
     const text = "too many are on their way; wait for each call of send";
     return this.#unsent(Status.RESOURCE_EXHAUSTED, text);
   }
@@ -174,13 +174,13 @@ class Wire implements FrameLinkOwner {
 
   onFrame(type: number, source: Buffer, start: number, end: number): void {
     this.#unread.push({ type, payload: source.subarray(start, end) });
-    if (this.#unreadBytes > unreadBytesMax) this.#link.pauseSocket();
+    if (this.#unreadBytes > maxUnreadBytes) this.#link.pauseSocket();
     this.#unreadBytes += frameHeaderBytes + end - start;
     this.#readable.wake();
   }
 
   onTooLong(_type: number, length: number): void {
-    const sizes = `${length} bytes, at most ${this.#payloadBytesMax} are allowed`;
+    const sizes = `${length} bytes, at most ${this.#maxPayloadBytes} are allowed`;
     const text = `A frame from ${this.#remoteAddress} is too long: ${sizes}. Perhaps the other end does not speak in frames`;
     this.#refuse(new StatusError(Status.INVALID_ARGUMENT, text));
   }
@@ -192,7 +192,7 @@ class Wire implements FrameLinkOwner {
   }
 
   onWritable(): void {
-    if (this.#link.output.pendingBytes < outputBytesMax) this.#writable.wake();
+    if (this.#link.output.pendingBytes < maxOutputBytes) this.#writable.wake();
   }
 
   onEnd(): void {

@@ -64,7 +64,7 @@ const connectRules = new LenientRules<FrameConnectOptions>("connectFrames", {
 const payloadBytes = 1024 * 1024;
 const connections = 10_000;
 /** What the unfinished frames of one listener's connections may hold together. */
-const unfinishedBytesMax = 64 * 1024 * 1024;
+const maxUnfinishedBytes = 64 * 1024 * 1024;
 /** After such a silence the system asks whether the other end is still there. */
 const keepAliveMs = 60_000;
 
@@ -127,6 +127,6 @@ async function listen(address: HostPort, accept: (connection: Connection) => voi
 }
 
 function partsOf({ payloadBytesMax = payloadBytes }: FrameOptions): FrameLinkParts {
-  const budget = new ByteBudget(Math.max(unfinishedBytesMax, 2 * payloadBytesMax));
+  const budget = new ByteBudget(Math.max(maxUnfinishedBytes, 2 * payloadBytesMax));
   return { host: new OutputHost(systemClock), budget, payloadBytesMax };
 }

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { ByteBudget } from "../../base/byte-budget.ts";
 import { FrameReader } from "./frame-reader.ts";
 
-const payloadBytesMax = 1000;
+const maxPayloadBytes = 1000;
 
 function frame(type: number, payload: Uint8Array): Buffer {
   const header = Buffer.alloc(8);
@@ -31,16 +31,16 @@ function readAll(reader: FrameReader, bytes: Buffer, cuts: readonly number[]): s
 
 test("finds the same frames wherever the chunks end, and skips those that are too long", () => {
   const frames = fc.array(
-    fc.record({ type: fc.nat(200), payload: fc.uint8Array({ maxLength: payloadBytesMax + 200 }) }),
+    fc.record({ type: fc.nat(200), payload: fc.uint8Array({ maxLength: maxPayloadBytes + 200 }) }),
     { maxLength: 12 },
   );
   fc.assert(
     fc.property(frames, fc.array(fc.nat(700), { maxLength: 60 }), (sent, cuts) => {
       const budget = new ByteBudget(1_000_000);
-      const reader = new FrameReader(payloadBytesMax, budget);
+      const reader = new FrameReader(maxPayloadBytes, budget);
       const bytes = Buffer.concat(sent.map(({ type, payload }) => frame(type, payload)));
       const expected = sent.map(({ type, payload }) => {
-        const isTooLong = payload.length > payloadBytesMax;
+        const isTooLong = payload.length > maxPayloadBytes;
         return `${type}:${isTooLong ? "too long" : Buffer.from(payload).toString("hex")}`;
       });
       expect(readAll(reader, bytes, cuts)).toEqual(expected);

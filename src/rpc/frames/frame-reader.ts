@@ -25,7 +25,7 @@ export class FrameReader {
   source: Buffer = noBytes;
   start = 0;
   end = 0;
-  readonly #payloadBytesMax: number;
+  readonly #maxPayloadBytes: number;
   readonly #budget: ByteBudget;
   #chunk: Buffer = noBytes;
   #at = 0;
@@ -35,8 +35,8 @@ export class FrameReader {
   #skipBytes = 0;
 
   /** `budget`: what the unfinished frames of all connections may hold together. */
-  constructor(payloadBytesMax: number, budget: ByteBudget) {
-    this.#payloadBytesMax = payloadBytesMax;
+  constructor(maxPayloadBytes: number, budget: ByteBudget) {
+    this.#maxPayloadBytes = maxPayloadBytes;
     this.#budget = budget;
   }
 
@@ -62,7 +62,7 @@ export class FrameReader {
     this.type = readUint32(chunk, at);
     const length = readUint32(chunk, at + 4);
     this.length = length;
-    if (length > this.#payloadBytesMax) return this.#skipFrame(frameHeaderBytes, "too long");
+    if (length > this.#maxPayloadBytes) return this.#skipFrame(frameHeaderBytes, "too long");
     if (available - frameHeaderBytes < length) return this.#hold(available);
     this.source = chunk;
     this.start = at + frameHeaderBytes;
@@ -85,7 +85,7 @@ export class FrameReader {
     }
     this.type = readUint32(this.#held, 0);
     this.length = readUint32(this.#held, 4);
-    if (this.length > this.#payloadBytesMax) {
+    if (this.length > this.#maxPayloadBytes) {
       this.#drop();
       return this.#skipFrame(0, "too long");
     }
@@ -117,8 +117,8 @@ export class FrameReader {
   }
 
   #grow(needed: number): boolean {
-    const frameBytesMax = frameHeaderBytes + this.#payloadBytesMax;
-    const size = Math.min(Math.max(2 * needed, leastHeldBytes), Math.max(frameBytesMax, needed));
+    const maxFrameBytes = frameHeaderBytes + this.#maxPayloadBytes;
+    const size = Math.min(Math.max(2 * needed, leastHeldBytes), Math.max(maxFrameBytes, needed));
     if (!this.#budget.take(countedBytes(size) - countedBytes(this.#held.length))) return false;
     const grown = Buffer.allocUnsafeSlow(size);
     this.#held.copy(grown, 0, 0, this.#heldBytes);

@@ -4,12 +4,12 @@
 import type { Output } from "../../io/output.ts";
 
 /** With this much waiting for the client nothing more is read from it, and nothing long is answered. */
-export const outputBytesMax = 1024 * 1024;
+export const maxOutputBytes = 1024 * 1024;
 
 /** False: there will be once the output has drained. */
 export function hasRoom(output: Output): boolean {
-  if (output.pendingBytes < outputBytesMax) return true;
+  if (output.pendingBytes < maxOutputBytes) return true;
   // What was only gathered may be taken at once; else a write is under way now, whose end is told.
   output.flush();
-  return output.pendingBytes < outputBytesMax;
+  return output.pendingBytes < maxOutputBytes;
 }

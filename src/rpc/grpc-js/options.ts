@@ -50,7 +50,7 @@ export interface ChannelOptions
 export const unlimited = 0x7fffffff;
 
 /** grpc-js has no such bound, so programs begin whole batches at once. */
-const waitingCallsMax = 1_000_000;
+const maxWaitingCalls = 1_000_000;
 
 export function channelSettings(options: ChannelOptions): TransportOptions {
   const agents = [
@@ -74,8 +74,8 @@ export function channelSettings(options: ChannelOptions): TransportOptions {
     idleTimeoutMs: amountOf(options, "grpc.client_idle_timeout_ms"),
     retryBytesPerCallMax: amountOf(options, "grpc.per_rpc_retry_buffer_size"),
     retryBytesMax: amountOf(options, "grpc.retry_buffer_size"),
-    pendingCallsMax: waitingCallsMax,
-    http2Options: { ...http2Settings(options), pendingStreamsMax: waitingCallsMax },
+    pendingCallsMax: maxWaitingCalls,
+    http2Options: { ...http2Settings(options), pendingStreamsMax: maxWaitingCalls },
     allowPlainCredentials: true,
     proxy: numberOf(options, "grpc.enable_http_proxy") === 0 ? (false as const) : undefined,
   });

@@ -36,8 +36,8 @@ class Chance {
     return values[this.below(values.length)] as Value;
   }
 
-  bytes(lengthMax: number): Buffer {
-    const bytes = Buffer.alloc(this.below(lengthMax + 1));
+  bytes(maxLength: number): Buffer {
+    const bytes = Buffer.alloc(this.below(maxLength + 1));
     for (let i = 0; i < bytes.length; i++) bytes[i] = this.below(256);
     return bytes;
   }

@@ -102,7 +102,7 @@ export interface PingPolicy {
   readonly permitWithoutStream: boolean;
 }
 
-const strikesMax = 2;
+const maxStrikes = 2;
 const minTimeWithoutStreamMs = 2 * 60 * 60 * 1000;
 
 /** Counts the pings of one client. */
@@ -128,6 +128,6 @@ export class PingEnforcement {
     }
     const isIdle = session.activeStreams === 0 && !this.#policy.permitWithoutStream;
     if (sincePingMs < (isIdle ? minTimeWithoutStreamMs : this.#policy.minTimeMs)) this.#strikes++;
-    if (this.#strikes > strikesMax) session.goAway(ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings");
+    if (this.#strikes > maxStrikes) session.goAway(ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings");
   }
 }

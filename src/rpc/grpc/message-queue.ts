@@ -10,8 +10,8 @@ export interface QueueSource {
   onAbandoned(): void;
 }
 
-const itemsMax = 16;
-const bytesMax = 65_536;
+const maxItems = 16;
+const maxBytes = 65_536;
 
 /** A reader that waits; several are a list. */
 interface Waiter<Message> {
@@ -56,7 +56,7 @@ export class MessageQueue<Message> implements AsyncIterableIterator<Message, und
     }
     this.#items.push({ message, bytes });
     this.#bytes += bytes;
-    if (!this.#paused && (this.#items.length >= itemsMax || this.#bytes >= bytesMax)) {
+    if (!this.#paused && (this.#items.length >= maxItems || this.#bytes >= maxBytes)) {
       this.#paused = true;
       this.#source.pause();
     }
@@ -74,7 +74,7 @@ export class MessageQueue<Message> implements AsyncIterableIterator<Message, und
     const item = this.#items.shift();
     if (item !== undefined) {
       this.#bytes -= item.bytes;
-      if (this.#paused && this.#items.length <= itemsMax / 4 && this.#bytes <= bytesMax / 4) {
+      if (this.#paused && this.#items.length <= maxItems / 4 && this.#bytes <= maxBytes / 4) {
         this.#paused = false;
         this.#source.resume();
       }

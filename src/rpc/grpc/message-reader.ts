@@ -40,7 +40,7 @@ export class MessageReader {
   #creditBytes = 0;
   readonly #limitBytes: number;
   readonly #budget: ByteBudget;
-  readonly #flagMax: number;
+  readonly #maxFlag: number;
   /** What has not been read: the current chunk from #offset to #chunkEnd, then the queue behind it. */
   #chunk: Buffer | undefined;
   #offset = 0;
@@ -54,11 +54,11 @@ export class MessageReader {
   #assembledBytes = 0;
   #assemblyLength = 0;
 
-  /** `flagMax`: gRPC knows 0 and 1; protocols with the same frames know more. */
-  constructor(limitBytes: number, budget: ByteBudget, flagMax = 1) {
+  /** `maxFlag`: gRPC knows 0 and 1; protocols with the same frames know more. */
+  constructor(limitBytes: number, budget: ByteBudget, maxFlag = 1) {
     this.#limitBytes = limitBytes;
     this.#budget = budget;
-    this.#flagMax = flagMax;
+    this.#maxFlag = maxFlag;
   }
 
   /** Takes chunk[start, end), which must not change afterwards. */
@@ -133,7 +133,7 @@ export class MessageReader {
   }
 
   #begin(flag: number, length: number): boolean {
-    if (flag > this.#flagMax) {
+    if (flag > this.#maxFlag) {
       return this.#fail(Status.INTERNAL, `grpc: received unexpected payload format ${flag}`);
     }
     if (length > this.#limitBytes) {

@@ -8,7 +8,7 @@ import type { HeaderList, StreamReceiver } from "../http2/types.ts";
 import { GrpcServer } from "./server/server.ts";
 
 const reply = Buffer.alloc(1024 * 1024);
-const sessionBytesMax = 8 * reply.length;
+const maxSessionBytes = 8 * reply.length;
 
 it("refuses what a client that does not read asks for beyond the limit", async () => {
   const server = new GrpcServer();
@@ -16,7 +16,7 @@ it("refuses what a client that does not read asks for beyond the limit", async (
   const listener = await server.listen({
     host: "127.0.0.1",
     port: 0,
-    http2Options: { sessionBytesMax },
+    http2Options: { sessionBytesMax: maxSessionBytes },
   });
   const session = await connect(
     { host: "127.0.0.1", port: listener.port, http2Options: { streamWindowBytes: 1 } },
@@ -34,7 +34,7 @@ it("refuses what a client that does not read asks for beyond the limit", async (
     expect(new Set(statuses)).toEqual(new Set([String(Status.RESOURCE_EXHAUSTED)]));
     expect(statuses.length).toBeGreaterThan(85);
     for (const one of listener.sessions) {
-      expect(one.bufferedBytes).toBeLessThan(sessionBytesMax + 2 * reply.length);
+      expect(one.bufferedBytes).toBeLessThan(maxSessionBytes + 2 * reply.length);
     }
   } finally {
     session.destroy();

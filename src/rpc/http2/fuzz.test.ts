@@ -27,8 +27,8 @@ function randomOf(seed: number): (below: number) => number {
 
 type Random = (below: number) => number;
 
-function noise(random: Random, bytesMax: number): Buffer {
-  const bytes = Buffer.alloc(random(bytesMax + 1));
+function noise(random: Random, maxBytes: number): Buffer {
+  const bytes = Buffer.alloc(random(maxBytes + 1));
   for (let i = 0; i < bytes.length; i++) bytes[i] = random(256);
   return bytes;
 }

@@ -48,10 +48,10 @@ export class HpackDecoder {
   /** Why the last `decode` returned undefined. */
   failure: DecodeFailure = "compression";
 
-  readonly #listBytesMax: number;
+  readonly #maxListBytes: number;
   /** The most that a size update may ask for: our acknowledged SETTINGS_HEADER_TABLE_SIZE. */
   readonly #allowedTableBytes: number;
-  #tableBytesMax: number;
+  #maxTableBytes: number;
   #tableBytes = 0;
   // A ring: entry i (0 = newest) is at (#first - i) & mask.
   readonly #names: string[];
@@ -70,11 +70,11 @@ export class HpackDecoder {
   #at = 0;
   #end = 0;
 
-  constructor(tableBytesMax: number, listBytesMax: number) {
-    this.#listBytesMax = listBytesMax;
+  constructor(maxTableBytes: number, maxListBytes: number) {
+    this.#maxListBytes = maxListBytes;
     // Until our SETTINGS is acknowledged the peer may use the default size.
-    this.#allowedTableBytes = Math.max(tableBytesMax, DEFAULT_TABLE_BYTES);
-    this.#tableBytesMax = DEFAULT_TABLE_BYTES;
+    this.#allowedTableBytes = Math.max(maxTableBytes, DEFAULT_TABLE_BYTES);
+    this.#maxTableBytes = DEFAULT_TABLE_BYTES;
     let slots = 16;
     while (slots * ENTRY_OVERHEAD_BYTES < this.#allowedTableBytes) slots *= 2;
     this.#mask = slots - 1;
@@ -164,10 +164,10 @@ export class HpackDecoder {
       }
       fields++;
       listBytes += name.length + value.length + ENTRY_OVERHEAD_BYTES;
-      if (listBytes <= this.#listBytesMax) list.push(name, value);
-      else if (listBytes > this.#listBytesMax * FAR_TOO_LARGE) return this.#fail("far-too-large");
+      if (listBytes <= this.#maxListBytes) list.push(name, value);
+      else if (listBytes > this.#maxListBytes * FAR_TOO_LARGE) return this.#fail("far-too-large");
     }
-    return new HeaderBlock(list, listBytes, listBytes > this.#listBytesMax);
+    return new HeaderBlock(list, listBytes, listBytes > this.#maxListBytes);
   }
 
   #fail(failure: DecodeFailure): undefined {
@@ -178,9 +178,9 @@ export class HpackDecoder {
   /** A prefixed integer at the cursor; -1 when it is cut off or over 2^28. */
   #integer(prefixBits: number): number {
     const source = this.#source;
-    const prefixMax = (1 << prefixBits) - 1;
-    let value = (source[this.#at++] as number) & prefixMax;
-    if (value < prefixMax) return value;
+    const maxPrefix = (1 << prefixBits) - 1;
+    let value = (source[this.#at++] as number) & maxPrefix;
+    if (value < maxPrefix) return value;
     for (let shift = 0; shift <= 21; shift += 7) {
       if (this.#at >= this.#end) return -1;
       const byte = source[this.#at++] as number;
@@ -200,8 +200,8 @@ export class HpackDecoder {
     if (length < 0 || end > this.#end) return undefined;
     this.#at = end;
     if (!huffman) return this.#source.toString("latin1", start, end);
-    const bytesMax = huffmanDecodedBytesMax(length);
-    if (this.#scratch.length < bytesMax) this.#scratch = Buffer.allocUnsafeSlow(bytesMax);
+    const maxBytes = huffmanDecodedBytesMax(length);
+    if (this.#scratch.length < maxBytes) this.#scratch = Buffer.allocUnsafeSlow(maxBytes);
     const decoded = huffmanDecode(this.#source, start, end, this.#scratch);
     return decoded < 0 ? undefined : this.#scratch.toString("latin1", 0, decoded);
   }
@@ -221,8 +221,8 @@ export class HpackDecoder {
   #insert(name: string, value: string): void {
     this.#generation++;
     const size = name.length + value.length + ENTRY_OVERHEAD_BYTES;
-    this.#evictTo(this.#tableBytesMax - size);
-    if (size > this.#tableBytesMax) return;
+    this.#evictTo(this.#maxTableBytes - size);
+    if (size > this.#maxTableBytes) return;
     this.#first = (this.#first + 1) & this.#mask;
     this.#names[this.#first] = name;
     this.#values[this.#first] = value;
@@ -231,10 +231,10 @@ export class HpackDecoder {
     this.#tableBytes += size;
   }
 
-  #resize(tableBytesMax: number): void {
+  #resize(maxTableBytes: number): void {
     this.#generation++;
-    this.#tableBytesMax = tableBytesMax;
-    this.#evictTo(tableBytesMax);
+    this.#maxTableBytes = maxTableBytes;
+    this.#evictTo(maxTableBytes);
   }
 
   #evictTo(bytes: number): void {

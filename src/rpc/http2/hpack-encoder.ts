@@ -52,7 +52,7 @@ export class HpackEncoder implements EncodedBlock {
   length = 0;
 
   readonly #tableBytesLimit: number;
-  #tableBytesMax: number;
+  #maxTableBytes: number;
   #tableBytes = 0;
   /** The smallest size announced by the peer since the last block; -1 without a change. */
   #pendingShrinkBytes = -1;
@@ -75,18 +75,18 @@ export class HpackEncoder implements EncodedBlock {
   /** `tableBytesLimit`: the most we want to use, whatever the peer allows. */
   constructor(tableBytesLimit: number) {
     this.#tableBytesLimit = tableBytesLimit;
-    this.#tableBytesMax = DEFAULT_TABLE_BYTES;
+    this.#maxTableBytes = DEFAULT_TABLE_BYTES;
     if (tableBytesLimit < DEFAULT_TABLE_BYTES) this.setTableBytes(tableBytesLimit);
   }
 
   /** The peer's SETTINGS_HEADER_TABLE_SIZE. */
   setTableBytes(allowedBytes: number): void {
     const bytes = Math.min(allowedBytes, this.#tableBytesLimit);
-    if (bytes === this.#tableBytesMax) return;
+    if (bytes === this.#maxTableBytes) return;
     this.#pendingShrinkBytes =
       this.#pendingShrinkBytes < 0 ? bytes : Math.min(this.#pendingShrinkBytes, bytes);
     this.#sizeChanged = true;
-    this.#tableBytesMax = bytes;
+    this.#maxTableBytes = bytes;
     this.#evictTo(bytes);
     this.#generation++;
   }
@@ -120,11 +120,11 @@ export class HpackEncoder implements EncodedBlock {
 
   encode(list: HeaderList): EncodedBlock {
     assert(list.length % 2 === 0, "a header list alternates names and values");
-    let bytesMax = SIZE_UPDATE_BYTES_MAX;
+    let maxBytes = SIZE_UPDATE_BYTES_MAX;
     for (let i = 0; i < list.length; i++) {
-      bytesMax += (list[i] as string).length + FIELD_OVERHEAD_BYTES_MAX;
+      maxBytes += (list[i] as string).length + FIELD_OVERHEAD_BYTES_MAX;
     }
-    if (this.bytes.length < bytesMax) this.bytes = Buffer.allocUnsafeSlow(bytesMax * 2);
+    if (this.bytes.length < maxBytes) this.bytes = Buffer.allocUnsafeSlow(maxBytes * 2);
     this.length = 0;
     if (this.#sizeChanged) this.#writeSizeUpdates();
     for (let i = 0; i < list.length; i += 2) {
@@ -134,10 +134,10 @@ export class HpackEncoder implements EncodedBlock {
   }
 
   #writeSizeUpdates(): void {
-    if (this.#pendingShrinkBytes < this.#tableBytesMax) {
+    if (this.#pendingShrinkBytes < this.#maxTableBytes) {
       this.#integer(SIZE_UPDATE, 5, this.#pendingShrinkBytes);
     }
-    this.#integer(SIZE_UPDATE, 5, this.#tableBytesMax);
+    this.#integer(SIZE_UPDATE, 5, this.#maxTableBytes);
     this.#sizeChanged = false;
     this.#pendingShrinkBytes = -1;
   }
@@ -158,7 +158,7 @@ export class HpackEncoder implements EncodedBlock {
     if (
       VOLATILE.has(name) ||
       value.length > INDEXED_VALUE_BYTES_MAX ||
-      size > this.#tableBytesMax
+      size > this.#maxTableBytes
     ) {
       return this.#literal(LITERAL, 4, name, value);
     }
@@ -190,13 +190,13 @@ export class HpackEncoder implements EncodedBlock {
   }
 
   #integer(pattern: number, prefixBits: number, value: number): void {
-    const prefixMax = (1 << prefixBits) - 1;
-    if (value < prefixMax) {
+    const maxPrefix = (1 << prefixBits) - 1;
+    if (value < maxPrefix) {
       this.bytes[this.length++] = pattern | value;
       return;
     }
-    this.bytes[this.length++] = pattern | prefixMax;
-    let rest = value - prefixMax;
+    this.bytes[this.length++] = pattern | maxPrefix;
+    let rest = value - maxPrefix;
     while (rest >= 0x80) {
       this.bytes[this.length++] = (rest & 0x7f) | 0x80;
       rest >>>= 7;
@@ -210,7 +210,7 @@ export class HpackEncoder implements EncodedBlock {
 
   #insert(name: string, key: string, bytes: number): void {
     this.#generation++;
-    this.#evictTo(this.#tableBytesMax - bytes);
+    this.#evictTo(this.#maxTableBytes - bytes);
     const absolute = this.#dropped + this.#entries.length;
     this.#entries.push({ name, key, bytes });
     this.#byField.set(key, absolute);

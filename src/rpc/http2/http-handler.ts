@@ -12,11 +12,11 @@ import { type BodyRefusal, RequestBody } from "./request-body.ts";
 import type { HeaderList, Http2Stream, StreamReceiver } from "./types.ts";
 
 /** Of a request, where the listener does not say. */
-const defaultBodyBytesMax = 4 << 20;
+const defaultMaxBodyBytes = 4 << 20;
 /** Of all requests together that are not complete yet, or more when one may be very long. */
-const allBodiesBytesMax = 64 << 20;
+const maxAllBodiesBytes = 64 << 20;
 /** Of a reply, before its writer has to wait. */
-const bufferedBytesMax = 1 << 20;
+const maxBufferedBytes = 1 << 20;
 
 export interface HttpRequest {
   readonly method: string;
@@ -62,10 +62,10 @@ export class HttpEntrance {
   readonly bodyBytesMax: number;
   readonly bodies: ByteBudget;
 
-  constructor(handler: HttpHandler, bodyBytesMax = defaultBodyBytesMax) {
+  constructor(handler: HttpHandler, bodyBytesMax = defaultMaxBodyBytes) {
     this.handler = handler;
     this.bodyBytesMax = bodyBytesMax;
-    this.bodies = new ByteBudget(Math.max(allBodiesBytesMax, 8 * bodyBytesMax));
+    this.bodies = new ByteBudget(Math.max(maxAllBodiesBytes, 8 * bodyBytesMax));
   }
 
   newBody(): RequestBody {
@@ -205,7 +205,7 @@ class Http2Exchange implements StreamReceiver, HttpReply {
 
   async write(chunk: Uint8Array): Promise<void> {
     this.#stream.sendData(chunk, 0, chunk.length, false);
-    if (this.#stream.bufferedBytes <= bufferedBytesMax || this.#stream.writeEnded) return;
+    if (this.#stream.bufferedBytes <= maxBufferedBytes || this.#stream.writeEnded) return;
     await this.#room.wait();
   }
 

@@ -4,7 +4,7 @@
 import http from "node:http";
 import type { TLSSocket } from "node:tls";
 import { callAbortController } from "../../base/call-signal.ts";
-import { farewellMs, guardHeads, headBytesMax } from "../../io/http-heads.ts";
+import { farewellMs, guardHeads, maxHeadBytes } from "../../io/http-heads.ts";
 import { plainAddress } from "../../io/tls-door.ts";
 import type { HttpEntrance, HttpRefusal, HttpReply, HttpRequest } from "./http-handler.ts";
 import type { BodyRefusal } from "./request-body.ts";
@@ -12,7 +12,7 @@ import type { BodyRefusal } from "./request-body.ts";
 /** A node:http server without a socket of its own: connections are emitted into it. */
 export function makeHttp1Server(entrance: HttpEntrance): http.Server {
   const server = http.createServer({
-    maxHeaderSize: headBytesMax,
+    maxHeaderSize: maxHeadBytes,
     keepAliveTimeout: 0,
     connectionsCheckingInterval: 5_000,
     // Node would refuse without a word.

@@ -7,24 +7,24 @@ import type { ByteBudget } from "../../base/byte-budget.ts";
 /** The status of the refusal. */
 export type BodyRefusal = 413 | 503;
 
-const bytesMin = 1024;
+const minBytes = 1024;
 const nothing = Buffer.alloc(0);
 
 export class RequestBody {
-  readonly #bytesMax: number;
+  readonly #maxBytes: number;
   readonly #budget: ByteBudget;
   #held = nothing;
   #length = 0;
 
-  constructor(bytesMax: number, budget: ByteBudget) {
-    this.#bytesMax = bytesMax;
+  constructor(maxBytes: number, budget: ByteBudget) {
+    this.#maxBytes = maxBytes;
     this.#budget = budget;
   }
 
   /** Adds source[start, end). When it is refused, nothing is held any more. */
   add(source: Uint8Array, start: number, end: number): BodyRefusal | undefined {
     const length = this.#length + end - start;
-    if (length > this.#bytesMax) return this.#refuse(413);
+    if (length > this.#maxBytes) return this.#refuse(413);
     if (length > this.#held.length && !this.#grow(length)) return this.#refuse(503);
     this.#held.set(source.subarray(start, end), this.#length);
     this.#length = length;
@@ -44,7 +44,7 @@ export class RequestBody {
   }
 
   #grow(length: number): boolean {
-    const wanted = Math.min(Math.max(length, 2 * this.#held.length, bytesMin), this.#bytesMax);
+    const wanted = Math.min(Math.max(length, 2 * this.#held.length, minBytes), this.#maxBytes);
     if (!this.#budget.take(wanted)) return false;
     const grown = Buffer.allocUnsafeSlow(wanted);
     grown.set(this.bytes);

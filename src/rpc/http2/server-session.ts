@@ -17,7 +17,7 @@ const noRoomText = "too many bytes of headers are under way; try again";
 export class ServerSession extends Session {
   readonly isServer = true;
   readonly #handler: ServerHandler;
-  readonly #streamsMax: number;
+  readonly #maxStreams: number;
   /** Streams up to this id were open at the last sweep. */
   #sweptStreamId = 0;
   /** This session's part of the host's `headerBytes`: of the block that is coming in, and of open streams. */
@@ -33,7 +33,7 @@ export class ServerSession extends Session {
   ) {
     super(connection, handler, options, host, true);
     this.#handler = handler;
-    this.#streamsMax = this.options.maxConcurrentStreams;
+    this.#maxStreams = this.options.maxConcurrentStreams;
     this.writeGreeting();
   }
 
@@ -69,7 +69,7 @@ export class ServerSession extends Session {
       return this.#onClosedStream(streamId);
     }
     this.lastPeerStreamId = streamId;
-    if (streamId > this.lastServedStreamId || this.streams.size >= this.#streamsMax) {
+    if (streamId > this.lastServedStreamId || this.streams.size >= this.#maxStreams) {
       return this.streamError(streamId, ErrorCode.REFUSED_STREAM, "refused");
     }
     if (this.overLimit) {

@@ -26,7 +26,7 @@ interface PendingReply {
 }
 
 /** Replies may be as long as their length can say; memory grows only with what has come. */
-const replyBytesMax = 0xffff_ffff;
+const maxReplyBytes = 0xffff_ffff;
 /** No version of the protocol has such types; the first bytes of HTTP and TLS are read as one. */
 const foreignTypesFrom = 256;
 const foreignText =
@@ -50,7 +50,7 @@ export class ClientConnection implements FrameLinkOwner {
     this.link = new FrameLink(connection, this, {
       host: new OutputHost(systemClock),
       budget,
-      payloadBytesMax: replyBytesMax,
+      payloadBytesMax: maxReplyBytes,
     });
     this.#timeoutMs = timeoutMs;
   }

@@ -7,7 +7,7 @@ import type { Connection } from "../../io/network.ts";
 import type { Output } from "../../io/output.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
 import { FrameLink, type FrameLinkOwner, type FrameLinkParts } from "../frames/frame-link.ts";
-import { hasRoom, outputBytesMax } from "../frames/output-room.ts";
+import { hasRoom, maxOutputBytes } from "../frames/output-room.ts";
 import type { FrameTarget } from "../frames/write-frame.ts";
 import { type CallOwner, HeldFrame, NativeCall } from "./native-call.ts";
 import type { NativeSession, OpenSession } from "./native-session.ts";
@@ -16,9 +16,9 @@ import { writeError } from "./replies.ts";
 import { RequestView } from "./request-view.ts";
 
 /** Calls of one connection that are under way at a time. More wait in the socket. */
-const callsMax = 4096;
+const maxCalls = 4096;
 /** The same for the bytes of their requests; one longer request is let in when it is alone. */
-const requestBytesMax = 16 * 1024 * 1024;
+const maxRequestBytes = 16 * 1024 * 1024;
 
 const requestTypes: ReadonlySet<number> = new Set(
   Object.entries(MessageType)
@@ -54,7 +54,7 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
       certificate: connection.peerCertificate(),
       output: this.output,
     });
-    this.#ordered = new OrderedCalls(callsMax, {
+    this.#ordered = new OrderedCalls(maxCalls, {
       readsAtOnce: () => this.#session.readsAtOnce,
       hasRoom: () => hasRoom(this.output),
       begin: (call) => this.#begin(call),
@@ -94,7 +94,7 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
 
   onWritable(): void {
     // A connection that always has replies to send, as a busy one has with TLS, is never drained completely.
-    if (this.output.pendingBytes < outputBytesMax) this.#session.onDrained();
+    if (this.output.pendingBytes < maxOutputBytes) this.#session.onDrained();
     if (this.output.writing) return;
     this.#ordered.onDrained();
     this.#settleSoon();
@@ -144,10 +144,10 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
 
   get #isFull(): boolean {
     return (
-      this.#calls >= callsMax ||
+      this.#calls >= maxCalls ||
       this.#ordered.isFull ||
-      this.#requestBytes >= requestBytesMax ||
-      this.output.pendingBytes >= outputBytesMax
+      this.#requestBytes >= maxRequestBytes ||
+      this.output.pendingBytes >= maxOutputBytes
     );
   }
 

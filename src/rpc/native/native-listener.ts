@@ -23,7 +23,7 @@ export interface NativeListenOptions extends NetworkListenOptions {
 }
 
 /** What unfinished frames of all connections may hold. */
-const unfinishedBytesMax = 256 * 1024 * 1024;
+const maxUnfinishedBytes = 256 * 1024 * 1024;
 /** A frame that has begun goes on within this time. */
 const frameTimeoutMs = 30_000;
 const lookEveryMs = 5_000;
@@ -34,7 +34,7 @@ export class NativeListener {
   readonly connections = new Set<NativeConnection>();
   readonly #options: NativeListenOptions;
   readonly #host: OutputHost;
-  readonly #budget = new ByteBudget(unfinishedBytesMax);
+  readonly #budget = new ByteBudget(maxUnfinishedBytes);
   readonly #timer: Timer;
   #listener: NetworkListener | undefined;
   #whenEmpty: (() => void) | undefined;

@@ -11,7 +11,7 @@ export interface NativeWatchParts {
   cancel(): Promise<void>;
 }
 
-const waitingEventsMax = 10_000;
+const maxWaitingEvents = 10_000;
 
 export class NativeWatch implements AsyncIterableIterator<Event> {
   readonly #parts: NativeWatchParts;
@@ -38,7 +38,7 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
           ? `the revisions before ${compactRevision} are compacted: begin again from there`
           : cancelReason || "the server has ended the watch";
       this.end(new StatusError(compactRevision > 0 ? Status.OUT_OF_RANGE : Status.CANCELLED, text));
-    } else if (!this.#isFull && this.#events.length - this.#at > waitingEventsMax) {
+    } else if (!this.#isFull && this.#events.length - this.#at > maxWaitingEvents) {
       this.#isFull = true;
       this.#parts.onFull(true);
     }

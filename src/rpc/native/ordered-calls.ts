@@ -6,7 +6,7 @@
 import { assert } from "../../base/assert.ts";
 import { BoundedQueue } from "../../base/queue.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
-import { outputBytesMax } from "../frames/output-room.ts";
+import { maxOutputBytes } from "../frames/output-room.ts";
 import type { NativeCall } from "./native-call.ts";
 
 export interface OrderedCallsParts {
@@ -31,8 +31,8 @@ export class OrderedCalls {
   #heldBytes = 0;
   #isRunning = false;
 
-  constructor(callsMax: number, parts: OrderedCallsParts) {
-    this.#queue = new BoundedQueue(callsMax);
+  constructor(maxCalls: number, parts: OrderedCallsParts) {
+    this.#queue = new BoundedQueue(maxCalls);
     this.#parts = parts;
   }
 
@@ -106,7 +106,7 @@ export class OrderedCalls {
     if (next.type === MessageType.MsgSetReq) {
       if (this.#gets + this.#others > 0) return false;
     } else if (next.type === MessageType.MsgGetReq) {
-      if (this.#others > 0 || this.#heldBytes >= outputBytesMax) return false;
+      if (this.#others > 0 || this.#heldBytes >= maxOutputBytes) return false;
       if (!this.#parts.hasRoom()) return false;
       if (!isFirst && this.#parts.readsAtOnce()) {
         next.place = "its turn";

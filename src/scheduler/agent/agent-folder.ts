@@ -57,7 +57,7 @@ export class AgentFolder {
   /** Never leaves the machine. */
   readonly secret: string;
   readonly #disk: Disk;
-  readonly #endedMax: number;
+  readonly #maxEnded: number;
   readonly #bootId: string;
   /** Instances' folders that are not in use, oldest first. */
   readonly #ended = new Set<string>();
@@ -69,7 +69,7 @@ export class AgentFolder {
     this.identity = drawn.identity;
     this.secret = drawn.secret;
     this.#disk = disk;
-    this.#endedMax = options.endedMax ?? ENDED_MAX;
+    this.#maxEnded = options.endedMax ?? ENDED_MAX;
     this.#bootId = options.bootId ?? "";
   }
 
@@ -136,8 +136,8 @@ export class AgentFolder {
   tidy(): Promise<RemovedSlot[]> {
     return this.#turns.run(async () => {
       const removed: RemovedSlot[] = [];
-      for (const folder of this.#ended.size > this.#endedMax ? this.#leastMissed() : []) {
-        if (this.#ended.size <= this.#endedMax) break;
+      for (const folder of this.#ended.size > this.#maxEnded ? this.#leastMissed() : []) {
+        if (this.#ended.size <= this.#maxEnded) break;
         if (await this.#removeEnded(folder))
           removed.push({ worker: basename(dirname(folder)), slot: basename(folder) });
       }

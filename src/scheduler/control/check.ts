@@ -3,7 +3,7 @@
 import type { z } from "zod";
 import { ControlError, type WrongField } from "./control-error.ts";
 
-const fieldsMax = 10;
+const maxFields = 10;
 
 /** What `input` means by `schema`, with defaults. Throws a ControlError that names every wrong field. */
 export function check<Schema extends z.ZodType>(
@@ -17,7 +17,7 @@ export function check<Schema extends z.ZodType>(
 }
 
 export function wrongInput(error: z.ZodError, what: string): ControlError {
-  const fields = error.issues.flatMap((issue) => wrongFields(issue, [])).slice(0, fieldsMax);
+  const fields = error.issues.flatMap((issue) => wrongFields(issue, [])).slice(0, maxFields);
   const sentences = fields.map(({ field, message }) => (field ? `${field}: ${message}` : message));
   return new ControlError("invalid", `${what} is not right: ${sentences.join("; ")}`, { fields });
 }

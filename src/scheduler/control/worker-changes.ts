@@ -20,7 +20,7 @@ import {
 import { describeExcess } from "../model/worker-size.ts";
 import { type RequestedSpec, type WorkerSpec, withCount } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
-import { type Change, commitStepsMax, type Entry, type Store } from "../store/store.ts";
+import { type Change, type Entry, maxCommitSteps, type Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
 
 /** Who changes something, and where. */
@@ -60,7 +60,7 @@ export interface ReplaceOptions {
   readonly again?: boolean;
 }
 
-const attemptsMax = 8;
+const maxAttempts = 8;
 
 /** Whether the request describes the worker as it is. An omitted count matches every count. */
 export function matchesSpec(requested: RequestedSpec, current: WorkerSpec): boolean {
@@ -81,7 +81,7 @@ export async function createWorker(
   const spec = withCount(requested);
   const { name } = spec;
   const key = keys.worker(name);
-  for (let attempt = 0; attempt < attemptsMax; attempt++) {
+  for (let attempt = 0; attempt < maxAttempts; attempt++) {
     const existing = await findWorker(author.store, name);
     if (existing) {
       if (matchesSpec(requested, existing.record.spec)) return { ...existing, isNew: false };
@@ -209,7 +209,7 @@ export async function deleteWorker(
   expectedRevision?: number,
 ): Promise<WorkerRecord> {
   const key = keys.worker(name);
-  for (let attempt = 0; attempt < attemptsMax; attempt++) {
+  for (let attempt = 0; attempt < maxAttempts; attempt++) {
     const { record, revision } = await expectWorker(author.store, name, expectedRevision);
     const { committed } = await author.store.commit(
       [{ key, modRevision: revision }],
@@ -259,7 +259,7 @@ async function change(
   decide: (record: WorkerRecord) => Next,
 ): Promise<Changed> {
   const key = keys.worker(name);
-  for (let attempt = 0; attempt < attemptsMax; attempt++) {
+  for (let attempt = 0; attempt < maxAttempts; attempt++) {
     const found = await expectWorker(author.store, name, expectedRevision);
     const { record: before, revision } = found;
     const next = decide(before);
@@ -344,7 +344,7 @@ async function forget(store: Store, name: string): Promise<void> {
     `${prefixes.revisions}${name}/`,
     `${prefixes.results}${name}/`,
   ]);
-  const step = commitStepsMax - 1;
+  const step = maxCommitSteps - 1;
   for (let at = 0; at < entries.length; at += step) {
     const changes = entries.slice(at, at + step).map(({ key }) => ({ delete: key }));
     const { committed } = await store.commit([{ missing: keys.worker(name) }], changes);

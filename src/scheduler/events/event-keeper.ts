@@ -4,7 +4,7 @@
 import { type Logger, silentLogger } from "../../base/log.ts";
 import type { Clock, Timer } from "../../io/clock.ts";
 import { prefixes } from "../model/keys.ts";
-import { commitStepsMax, type Store } from "../store/store.ts";
+import { maxCommitSteps, type Store } from "../store/store.ts";
 
 export interface EventKeeperOptions {
   /** So many of the newest stay. Default 5,000. */
@@ -56,8 +56,8 @@ export class EventKeeper {
   async #deleteOldest(): Promise<void> {
     const { entries } = await this.#store.read([prefixes.events]);
     const old = entries.slice(0, Math.max(0, entries.length - this.#kept));
-    for (let from = 0; from < old.length && !this.#isClosed; from += commitStepsMax) {
-      const some = old.slice(from, from + commitStepsMax);
+    for (let from = 0; from < old.length && !this.#isClosed; from += maxCommitSteps) {
+      const some = old.slice(from, from + maxCommitSteps);
       await this.#store.commit(
         [],
         some.map(({ key }) => ({ delete: key })),

@@ -5,13 +5,13 @@ import { type Logger, silentLogger } from "../../base/log.ts";
 import type { Clock } from "../../io/clock.ts";
 import { keys } from "../model/keys.ts";
 import type { EventRecord } from "../model/records.ts";
-import { commitStepsMax, type Store, type StoreLease } from "../store/store.ts";
+import { maxCommitSteps, type Store, type StoreLease } from "../store/store.ts";
 
 const keptMs = 86_400_000;
 /** All events of an hour are on one lease. */
 const sameLeaseMs = 3_600_000;
 /** What happens in one go beyond this is only counted. */
-const eventsMax = 100;
+const maxEvents = 100;
 
 export class EventWriter {
   readonly #store: Store;
@@ -34,7 +34,7 @@ export class EventWriter {
 
   async write(events: readonly Omit<EventRecord, "at">[]): Promise<void> {
     if (events.length === 0) return;
-    const shown: Omit<EventRecord, "at">[] = events.slice(0, eventsMax);
+    const shown: Omit<EventRecord, "at">[] = events.slice(0, maxEvents);
     const more = events.length - shown.length;
     if (more > 0) {
       const message = `... and ${more} more of the kind at the same time`;
@@ -43,8 +43,8 @@ export class EventWriter {
     const at = Math.floor(this.#clock.wallNow());
     try {
       const lease = await this.#leaseOfTheHour();
-      for (let from = 0; from < shown.length; from += commitStepsMax) {
-        const changes = shown.slice(from, from + commitStepsMax).map((event) => ({
+      for (let from = 0; from < shown.length; from += maxCommitSteps) {
+        const changes = shown.slice(from, from + maxCommitSteps).map((event) => ({
           put: keys.event(at, `${this.#name}-${String(this.#count++).padStart(6, "0")}`),
           value: JSON.stringify({ at, ...event }),
           lease: lease.id,

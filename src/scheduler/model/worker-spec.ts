@@ -6,8 +6,8 @@ import { z } from "zod";
 import { nameSchema } from "./names.ts";
 
 /** A text, for which YAML's and JSON's `3000` and `true` will do. */
-function scalar(lengthMax: number) {
-  const text = z.string().max(lengthMax);
+function scalar(maxLength: number) {
+  const text = z.string().max(maxLength);
   const exact = z.number().refine((value) => Math.abs(value) <= Number.MAX_SAFE_INTEGER, {
     error: "has more digits than a number keeps: put it in quotes",
   });

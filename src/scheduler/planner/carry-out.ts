@@ -2,12 +2,12 @@
 // while we lead. When a condition of one does not hold any more, the others of its transaction are tried by themselves.
 
 import type { Change, Condition, Store } from "../store/store.ts";
-import { commitStepsMax } from "../store/store.ts";
+import { maxCommitSteps } from "../store/store.ts";
 import type { Action } from "./planning.ts";
 
 /** etcd takes requests of 1.5 MiB. */
-const bytesMax = 512 * 1024;
-const parallelMax = 4;
+const maxBytes = 512 * 1024;
+const maxParallel = 4;
 
 export interface Carried {
   /** Those that were committed, in their order. */
@@ -50,7 +50,7 @@ export async function carryOut(
   const work = async (): Promise<void> => {
     for (let batch = batches.shift(); batch; batch = batches.shift()) await commit(batch);
   };
-  await Promise.all(Array.from({ length: parallelMax }, work));
+  await Promise.all(Array.from({ length: maxParallel }, work));
   const refused = actions.length - done.size;
   return { done: actions.filter((action) => done.has(action)), revision, refused };
 }
@@ -69,8 +69,8 @@ function toBatches(actions: readonly Action[]): Batch[] {
         conditions.length +
         batch.changes.length +
         action.changes.length <=
-        commitStepsMax &&
-      batch.bytes + bytes <= bytesMax &&
+        maxCommitSteps &&
+      batch.bytes + bytes <= maxBytes &&
       !action.changes.some((change) => keys.has(keyOf(change)));
     if (batch === undefined || !fits) {
       batch = { actions: [], conditions: new Map(), changes: [], bytes: 0 };

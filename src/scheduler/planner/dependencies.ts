@@ -26,7 +26,7 @@ const pending = (text: string): UnmetDependency => ({ text, hasFailed: false });
 const failed = (text: string): UnmetDependency => ({ text, hasFailed: true });
 
 /** Limits the walk through the dependencies of one worker. */
-const dependenciesMax = 1_000;
+const maxDependencies = 1_000;
 
 /** Whether the plan must not start or replace instances of the worker. If so, adds the reason to the plan. */
 export function waitsForDependency(planning: Planning, worker: WorkerPicture): boolean {
@@ -139,7 +139,7 @@ export function dependenciesOf(picture: Picture, name: string): Map<string, stri
   const found = new Map([[name, name]]);
   // Iterating over a Map also visits the entries that are added meanwhile.
   for (const dependent of found.keys()) {
-    if (found.size > dependenciesMax) break;
+    if (found.size > maxDependencies) break;
     for (const dependency of picture.workers.get(dependent)?.record?.value.spec.dependsOn ?? []) {
       if (!found.has(dependency)) found.set(dependency, dependent);
     }

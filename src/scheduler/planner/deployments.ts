@@ -19,8 +19,8 @@ import { servingGeneration } from "./serving.ts";
 import { describe, isHealthy, isReady, lastWordsIn, type Staff } from "./staff.ts";
 
 /** Restarts without ever having been ready, after which a generation that can be taken back counts as failed. */
-const crashesMax = 3;
-const historyMax = 20;
+const maxCrashes = 3;
+const maxHistory = 20;
 
 type Outcome = Pick<DeploymentRecord, "state" | "message" | "lastWords">;
 
@@ -117,7 +117,7 @@ function crashing({ fresh, record, worker }: Staff): string | undefined {
   const crashed = fresh.find(
     (placed) =>
       placed.state?.generation === record.generation &&
-      placed.state.restarts >= crashesMax &&
+      placed.state.restarts >= maxCrashes &&
       !isReady(placed),
   );
   return crashed && `${describe(crashed)}, after ${crashed.state?.restarts} restarts`;
@@ -247,5 +247,5 @@ function goodOf({ state, generation, goodGeneration }: DeploymentRecord): number
 function historyAfter(before: DeploymentRecord, at: number): DeploymentRecord["history"] {
   const { generation, message } = before;
   const state = before.state === "rolling" ? ("replaced" as const) : before.state;
-  return [...before.history, { generation, state, at, message }].slice(-historyMax);
+  return [...before.history, { generation, state, at, message }].slice(-maxHistory);
 }

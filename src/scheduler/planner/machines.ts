@@ -162,7 +162,7 @@ export class Machines {
 
 const nothing = { cpu: 0, memoryBytes: 0 } as const;
 /** Full machines still differ in how many run there. */
-const freeShareMin = 0.05;
+const minFreeShare = 0.05;
 
 function isBetter(a: Machine, b: Machine, wish: Wish): boolean {
   if (wish.strategy === "pack") {
@@ -177,7 +177,7 @@ function isBetter(a: Machine, b: Machine, wish: Wish): boolean {
  * would go to one machine, since none of them changes it.
  */
 function crowding(machine: Machine, need: Need): number {
-  return (machine.instances + 1) / Math.max(1 - machine.loadWith(need), freeShareMin);
+  return (machine.instances + 1) / Math.max(1 - machine.loadWith(need), minFreeShare);
 }
 
 function describeNeed({ cpu, memoryBytes }: Need): string {

@@ -76,7 +76,7 @@ function review(planning: Planning, staff: Staff): Vacancy[] {
   return kind === "job" ? reviewJob(planning, staff) : reviewService(planning, staff);
 }
 
-const linesMax = 20;
+const maxLines = 20;
 
 /**
  * Why the worker is not (yet) as it should be, in whole sentences: as whoever plans would say it. Empty when all is
@@ -92,7 +92,7 @@ export function explain(picture: Picture, name: string, now: Now): string[] {
     const what = state === "failed" ? `Generation ${generation} has failed` : "It was rolled back";
     if (takesBack !== undefined || message !== "") lines.push(`${what}: ${message}.`);
   }
-  return lines.slice(0, linesMax);
+  return lines.slice(0, maxLines);
 }
 
 function instanceProblems(worker: WorkerPicture): string[] {

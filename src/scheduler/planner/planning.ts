@@ -24,7 +24,7 @@ export interface Action {
   readonly event?: Omit<EventRecord, "at">;
 }
 
-const reasonsMax = 20;
+const maxReasons = 20;
 
 export class Planning {
   readonly picture: Picture;
@@ -53,7 +53,7 @@ export class Planning {
   say(worker: string, text: string): void {
     const reasons = this.reasons.get(worker);
     if (reasons === undefined) this.reasons.set(worker, [text]);
-    else if (reasons.length < reasonsMax && !reasons.includes(text)) reasons.push(text);
+    else if (reasons.length < maxReasons && !reasons.includes(text)) reasons.push(text);
   }
 
   /** The plan may come out differently at that time, though nothing else changes. */

@@ -14,7 +14,7 @@ import type { Vacancy } from "./vacancies.ts";
 type Schedule = NonNullable<WorkerSpec["schedule"]>;
 
 /** With `allow`: more than these are not begun beside each other. */
-const runsMax = 100;
+const maxRuns = 100;
 /** The wall clock may jump: it is looked at so often at least. */
 const lookMs = 10_000;
 /** A record from further ahead was written by a clock that was wrong. */
@@ -109,7 +109,7 @@ function begin(now: {
     case "replace":
       return { next: [due], message: `${name} takes the place of the one before` };
     case "allow":
-      if (runs.length < runsMax) return { next: [...runs, due], message: undefined };
+      if (runs.length < maxRuns) return { next: [...runs, due], message: undefined };
       return { next: runs, message: `${name} is left out: ${runs.length} are still going` };
   }
 }

@@ -19,9 +19,9 @@ export interface Vacancy {
 }
 
 /** More places than this are given by the next plan, which follows at once. */
-const placesMax = 1_000;
+const maxPlaces = 1_000;
 /** Looking for lower priorities costs more than looking for room. */
-const preemptionsMax = 100;
+const maxPreemptions = 100;
 
 export function fillVacancies(planning: Planning, vacancies: Vacancy[]): void {
   vacancies.sort((a, b) => b.staff.spec.priority - a.staff.spec.priority);
@@ -34,7 +34,7 @@ export function fillVacancies(planning: Planning, vacancies: Vacancy[]): void {
       staff.unplaced++; // What there is no place for once, there is none for twice.
       continue;
     }
-    if (places >= placesMax) {
+    if (places >= maxPlaces) {
       staff.underWay++;
       planning.lookAgainMs = planning.now.ms;
       continue;
@@ -48,7 +48,7 @@ export function fillVacancies(planning: Planning, vacancies: Vacancy[]): void {
       const spec = specs.get(staff) ?? JSON.stringify(staff.spec);
       specs.set(staff, spec);
       place(planning, vacancy, machine, spec);
-    } else if (preemptions < preemptionsMax && makeRoom(planning, wish)) {
+    } else if (preemptions < maxPreemptions && makeRoom(planning, wish)) {
       preemptions++;
       staff.underWay++;
     } else {

@@ -49,7 +49,7 @@ export interface Mandate {
 export interface Store extends KeySource {
   /** These keys alone, as of one revision: also for who may read no others. 100 at most; missing ones are left out. */
   readKeys(keys: readonly string[]): Promise<Snapshot>;
-  /** All or nothing. 100 conditions and changes together at most (`commitStepsMax`), and one change of a key. */
+  /** All or nothing. 100 conditions and changes together at most (`maxCommitSteps`), and one change of a key. */
   commit(conditions: readonly Condition[], changes: readonly Change[]): Promise<Commit>;
   grantLease(ttlMs: number): Promise<StoreLease>;
   /** Takes up a lease that an earlier process has left; undefined when it is over. */
@@ -61,13 +61,13 @@ export interface Store extends KeySource {
 }
 
 /** etcd takes 128 of each. */
-export const commitStepsMax = 100;
+export const maxCommitSteps = 100;
 
 /** Throws INVALID_ARGUMENT for what no store takes, before it is sent. */
 export function checkCommit(conditions: readonly Condition[], changes: readonly Change[]): void {
   const steps = conditions.length + changes.length;
-  if (steps > commitStepsMax) {
-    const text = `A transaction has ${steps} conditions and changes, ${commitStepsMax} are allowed: divide it`;
+  if (steps > maxCommitSteps) {
+    const text = `A transaction has ${steps} conditions and changes, ${maxCommitSteps} are allowed: divide it`;
     throw new PortalError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
   }
   const seen = new Set<string>();

@@ -28,9 +28,9 @@ interface User {
   readonly client?: Client;
 }
 
-const usersMax = 1_000;
+const maxUsers = 1_000;
 /** In records. A store without users checks no name. */
-const nameLengthMax = 1_000;
+const maxNameLength = 1_000;
 
 export class Callers {
   readonly #options: CallersOptions;
@@ -71,7 +71,7 @@ export class Callers {
     const user = known ?? this.#signedIn(client.as(token));
     this.#users.set(token, user);
     const [oldest] = this.#users.keys();
-    if (this.#users.size > usersMax && oldest !== undefined) this.#users.delete(oldest);
+    if (this.#users.size > maxUsers && oldest !== undefined) this.#users.delete(oldest);
     return user;
   }
 
@@ -94,5 +94,5 @@ export class Callers {
 function nameOf(authorization = ""): string | undefined {
   const credentials = /^basic (\S+)$/i.exec(authorization)?.[1];
   if (credentials === undefined) return undefined;
-  return Buffer.from(credentials, "base64").toString().split(":", 1)[0]?.slice(0, nameLengthMax);
+  return Buffer.from(credentials, "base64").toString().split(":", 1)[0]?.slice(0, maxNameLength);
 }

@@ -2,7 +2,7 @@
 // each other: all who sign in here are one address to it. So here, too, one at a time of each address is passed on, and a
 // flood of guesses keeps nobody out but who sends it.
 
-const waitingMax = 100;
+const maxWaiting = 100;
 
 interface Line {
   waiting: number;
@@ -15,7 +15,7 @@ export class SignIns {
   /** Resolves as `signIn` does, once it had its turn. */
   async run(sender: string, signIn: () => Promise<string>): Promise<string> {
     const line = this.#lines.get(sender) ?? { waiting: 0, last: Promise.resolve() };
-    if (line.waiting >= waitingMax) {
+    if (line.waiting >= maxWaiting) {
       const message = `${line.waiting} sign-ins from your address are under way: try again later.`;
       throw Object.assign(new Error(message), { statusCode: 429 });
     }

@@ -4,9 +4,9 @@ import { ControlError } from "../control/control-error.ts";
 import { prefixes } from "../model/keys.ts";
 import { type RouteContext, type TransferServer, textReply } from "./route-context.ts";
 
-const readersMax = 1_000;
+const maxReaders = 1_000;
 /** A reader with more than this before him is cut off, and starts anew with a snapshot. */
-const unreadBytesMax = 8 * 1024 * 1024;
+const maxUnreadBytes = 8 * 1024 * 1024;
 
 export function watchRoute(server: TransferServer, { callers, feeds }: RouteContext): void {
   server.get(
@@ -27,8 +27,8 @@ export function watchRoute(server: TransferServer, { callers, feeds }: RouteCont
       const { store, token } = await callers.of(request);
       // Who may not read is told with a status.
       await store.read([prefixes.drains]);
-      if (feeds.readers >= readersMax) {
-        throw new ControlError("too-many", `${readersMax} readers watch this Transfer already`);
+      if (feeds.readers >= maxReaders) {
+        throw new ControlError("too-many", `${maxReaders} readers watch this Transfer already`);
       }
       reply.hijack();
       const { raw } = reply;
@@ -43,7 +43,7 @@ export function watchRoute(server: TransferServer, { callers, feeds }: RouteCont
       raw.write("retry: 1000\n\n");
       const remove = feeds.add(token, store, {
         send: (text) => {
-          if (raw.writableLength > unreadBytesMax) raw.destroy();
+          if (raw.writableLength > maxUnreadBytes) raw.destroy();
           else raw.write(text);
         },
         end: () => raw.end(),

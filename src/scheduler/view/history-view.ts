@@ -7,8 +7,8 @@ import { recordOf } from "../store/record.ts";
 import type { Entry, Store } from "../store/store.ts";
 import type { EventView, GenerationView, HistoryView } from "../transfer/api.ts";
 
-const changesMax = 20;
-const textMax = 200;
+const maxChanges = 20;
+const maxText = 200;
 
 /** Undefined when there is no such worker. */
 export async function readHistory(store: Store, name: string): Promise<HistoryView | undefined> {
@@ -24,7 +24,7 @@ export async function readHistory(store: Store, name: string): Promise<HistoryVi
     return {
       ...revision,
       isCurrent: revision.generation === last,
-      changes: before ? differences(before.spec, revision.spec, "").slice(0, changesMax) : [],
+      changes: before ? differences(before.spec, revision.spec, "").slice(0, maxChanges) : [],
     };
   });
   return { name, generations: generations.reverse() };
@@ -51,5 +51,5 @@ function isPlain(value: unknown): value is Readonly<Record<string, unknown>> {
 
 function text(value: unknown): string {
   const json = value === undefined ? "none" : JSON.stringify(value);
-  return json.length > textMax ? `${json.slice(0, textMax)}...` : json;
+  return json.length > maxText ? `${json.slice(0, maxText)}...` : json;
 }

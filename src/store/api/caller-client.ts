@@ -36,7 +36,7 @@ const passedOn: ReadonlySet<string> = new Set([
 ]);
 
 /** Changes that wait for a slow reader; with more it looks anew at what is there. */
-const waitingMax = 1024;
+const maxWaiting = 1024;
 
 type Init<Type> = Type extends { fromPartial(partial: infer Partial): unknown } ? Partial : never;
 
@@ -95,7 +95,7 @@ export class CallerClient implements QueueStore {
     };
     const call = this.#begin("/etcdserverpb.Watch/Watch", {
       onMessage: (source, from, to) => {
-        if (end !== undefined || waiting.length >= waitingMax) return endWith("missed");
+        if (end !== undefined || waiting.length >= maxWaiting) return endWith("missed");
         const response = WatchResponse.decode(source.subarray(from, to));
         if (response.compactRevision > 0) return endWith("missed");
         if (response.canceled)

@@ -6,23 +6,23 @@ import {
   type FlatList,
   type FlatOperation,
   FlatTxnView,
-  flatOperationsMax,
+  maxFlatOperations,
 } from "../../wire/flat-txn.ts";
 
 export class FlatTxnCheck {
-  readonly #operationsMax: number;
+  readonly #maxOperations: number;
   readonly #request = new FlatTxnView();
-  readonly #hashes = new Int32Array(flatOperationsMax);
+  readonly #hashes = new Int32Array(maxFlatOperations);
 
-  constructor(operationsMax: number) {
-    this.#operationsMax = operationsMax;
+  constructor(maxOperations: number) {
+    this.#maxOperations = maxOperations;
   }
 
   /** True when the encoded TxnRequest breaks no rule, and one of its branches writes. */
   isSoundWrite(source: Uint8Array, start: number, end: number): boolean {
     if (!this.#request.read(source, start, end)) return false;
     const { compares, success, failure } = this.#request;
-    if (Math.max(compares.length, success.length, failure.length) > this.#operationsMax)
+    if (Math.max(compares.length, success.length, failure.length) > this.#maxOperations)
       return false;
     const onSuccess = this.#distinctWrites(success, source);
     const onFailure = this.#distinctWrites(failure, source);

@@ -80,17 +80,17 @@ describe("hostile requests", () => {
   });
 
   it("may hold any int64", async () => {
-    const int64Max = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f];
-    const int64Min = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x01];
+    const maxInt64 = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f];
+    const minInt64 = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x01];
     const all = [0x0a, 0x01, 0x61, 0x12, 0x01, 0x7a];
-    for (const limit of [int64Max, int64Min]) {
+    for (const limit of [maxInt64, minInt64]) {
       const answer = await call("Range", Buffer.from([...all, 0x18, ...limit]));
       expect("reply" in answer && RangeResponse.decode(answer.reply).kvs).toHaveLength(3);
     }
-    expect(await call("Range", Buffer.from([...all, 0x20, ...int64Max]))).toEqual(futureRevision);
-    expect(await call("Range", Buffer.from([...all, 0x20, ...int64Min]))).toHaveProperty("reply");
-    expect(await call("Compact", Buffer.from([0x08, ...int64Max]))).toEqual(futureRevision);
-    expect(await call("Compact", Buffer.from([0x08, ...int64Min]))).toEqual(EtcdErrors.compacted);
+    expect(await call("Range", Buffer.from([...all, 0x20, ...maxInt64]))).toEqual(futureRevision);
+    expect(await call("Range", Buffer.from([...all, 0x20, ...minInt64]))).toHaveProperty("reply");
+    expect(await call("Compact", Buffer.from([0x08, ...maxInt64]))).toEqual(futureRevision);
+    expect(await call("Compact", Buffer.from([0x08, ...minInt64]))).toEqual(EtcdErrors.compacted);
   });
 
   it("that can not be read are refused as such by every method", async () => {

@@ -31,8 +31,8 @@ export interface KeepAliveShared {
 }
 
 /** At the leader they share entries of the log; elsewhere each takes a connection to the leader. */
-const waitingAtLeaderMax = 1024;
-const waitingElsewhereMax = 8;
+const maxWaitingAtLeader = 1024;
+const maxWaitingElsewhere = 8;
 
 interface Renewal {
   readonly id: bigint;
@@ -197,7 +197,7 @@ export class KeepAliveStream implements RawStreamHandler {
   }
 
   get #hasRoom(): boolean {
-    const max = this.#replica.lessor.isPrimary ? waitingAtLeaderMax : waitingElsewhereMax;
+    const max = this.#replica.lessor.isPrimary ? maxWaitingAtLeader : maxWaitingElsewhere;
     return this.#waiting.length < max;
   }
 }

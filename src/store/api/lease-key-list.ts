@@ -5,7 +5,7 @@ import { writeLatin1 } from "../../base/bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { writeVarint } from "../../base/varint.ts";
 import { bytesFieldSize } from "../../wire/reply-writer.ts";
-import { replyBytesMax } from "../member/apply/packed-key-values.ts";
+import { maxReplyBytes } from "../member/apply/packed-key-values.ts";
 
 const keysTag = 0x2a;
 const keysPerPiece = 512;
@@ -21,7 +21,7 @@ export async function encodeLeaseKeys(keys: Iterable<string>): Promise<Buffer[]>
   let [pendingBytes, totalBytes] = [0, 0];
   for (const key of keys) {
     pendingBytes += bytesFieldSize(key.length);
-    if (totalBytes + pendingBytes > replyBytesMax) {
+    if (totalBytes + pendingBytes > maxReplyBytes) {
       throw new StatusError(
         Status.RESOURCE_EXHAUSTED,
         "portal: the keys of this lease take over 2 GiB; ask for its time to live without the keys",

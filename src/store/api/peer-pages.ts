@@ -47,7 +47,7 @@ export interface PeerPagesSource {
 }
 
 /** A lease's id and a flag need a few bytes. */
-const leaseRequestBytesMax = 64 * 1024;
+const maxLeaseRequestBytes = 64 * 1024;
 /** A member's own certificate says nothing about who asks it to do this. */
 const unknownPeer = { address: "", secure: false, certificate: undefined };
 const promotePrefix = "/members/promote/";
@@ -143,7 +143,7 @@ export class PeerPages {
   }
 
   async #lease({ path, body }: PeerPageRequest): Promise<PeerPageReply> {
-    if (body.length > leaseRequestBytesMax) return failure(413, "request body too large");
+    if (body.length > maxLeaseRequestBytes) return failure(413, "request body too large");
     try {
       // Who is not the leader must not pass it on: two members could send it to and fro.
       if (!this.#source.replica.lessor.isPrimary) return notPrimary(path);

@@ -5,10 +5,10 @@
 import { getHeapStatistics } from "node:v8";
 import { getOnly, type Page, type PageReply, reply, textReply } from "./http-page.ts";
 
-const secondsMax = 60;
+const maxSeconds = 60;
 const defaultSeconds = 30;
 /** The text of a snapshot is held in memory. */
-const snapshotHeapBytesMax = 256 * 1024 * 1024;
+const maxSnapshotHeapBytes = 256 * 1024 * 1024;
 
 /** Both resolve to the text of the file. */
 export interface ProfileTakers {
@@ -65,14 +65,14 @@ async function processorProfile(
   seconds: string | null,
 ): Promise<PageReply> {
   const wanted = seconds === null ? defaultSeconds : Number(seconds);
-  if (!(wanted > 0 && wanted <= secondsMax)) {
-    return textReply(400, `seconds must be above 0 and at most ${secondsMax}`);
+  if (!(wanted > 0 && wanted <= maxSeconds)) {
+    return textReply(400, `seconds must be above 0 and at most ${maxSeconds}`);
   }
   return download("portal.cpuprofile", await take(wanted * 1000));
 }
 
 async function heapSnapshot(take: ProfileTakers["heap"]): Promise<PageReply> {
-  if (getHeapStatistics().used_heap_size > snapshotHeapBytesMax) {
+  if (getHeapStatistics().used_heap_size > maxSnapshotHeapBytes) {
     return textReply(503, "the heap is too large for a snapshot over HTTP");
   }
   return download("portal.heapsnapshot", await take());

@@ -166,8 +166,8 @@ test("a reply for which there is no memory is measured, read again while it is s
   put(store, "key-004000", 300_000);
   const revision = store.currentRevision;
   const kept = await send(store, all, new LongRanges(roomy)).whole;
-  for (const heldBytesMax of [0, 1 << 20, 3 << 20]) {
-    const long = new LongRanges({ ...roomy, heldBytesMax });
+  for (const maxHeldBytes of [0, 1 << 20, 3 << 20]) {
+    const long = new LongRanges({ ...roomy, heldBytesMax: maxHeldBytes });
     const client = send(store, all, long);
     let mostHeld = 0;
     // Between the pages the store goes on.
@@ -179,8 +179,8 @@ test("a reply for which there is no memory is measured, read again while it is s
     const { header: head, ...reply } = RangeResponse.decode(bytes);
     expect(head?.revision).toBeGreaterThanOrEqual(revision);
     expect(reply.kvs.length).toBe(6000);
-    if (heldBytesMax === 0) expect(bytes.equals(kept)).toBe(true);
-    expect(mostHeld).toBeLessThanOrEqual(heldBytesMax);
+    if (maxHeldBytes === 0) expect(bytes.equals(kept)).toBe(true);
+    expect(mostHeld).toBeLessThanOrEqual(maxHeldBytes);
     expect([long.heldBytes, long.count]).toEqual([0, 0]);
   }
 });
@@ -199,10 +199,10 @@ test("any range, limit and memory give what a plain read gives", async () => {
       minModRevision: fc.constantFrom(0, 500),
       heldBytesMax: fc.constantFrom(0, 70_000, 1 << 20, 4 << 20),
     }),
-    async ({ from, to, heldBytesMax, ...others }) => {
+    async ({ from, to, heldBytesMax: maxHeldBytes, ...others }) => {
       const name = (i: number): Buffer => Buffer.from(`key-${String(i).padStart(6, "0")}`);
       const options = { key: name(from), rangeEnd: name(to), ...others };
-      const long = new LongRanges({ ...roomy, heldBytesMax });
+      const long = new LongRanges({ ...roomy, heldBytesMax: maxHeldBytes });
       const { kvs, count, more } = RangeResponse.decode(await send(store, options, long).whole);
       const plain = store.range(options);
       if ("error" in plain) throw new Error(plain.error);

@@ -20,14 +20,14 @@ import { type LongRanges, stepsPerPiece } from "./limits/long-ranges.ts";
 
 const chunkBytes = 1024 * 1024;
 /** What one reply may hold. */
-const keptBytesMax = 64 * 1024 * 1024;
+const maxKeptBytes = 64 * 1024 * 1024;
 /** A reply of this size goes out at once; a longer one as the client takes it. */
 const promptBytes = 1024 * 1024;
 /** Within these and `promptBytes` a range is never refused for the number of long ones. */
-const shortKeysMax = 1000;
-const shortStepsMax = 64;
+const maxShortKeys = 1000;
+const maxShortSteps = 64;
 /** more (2 bytes) and count (at most 11). */
-const tailBytesMax = 13;
+const maxTailBytes = 13;
 
 /** Where the encoded response goes: in one piece, in several that follow one another, or paced by the client. */
 export interface RangeReceiver {
@@ -66,7 +66,7 @@ export function sendRange(
     if (receiver.cancelled) return;
     const scan = store.scan(options);
     if ("error" in scan) return receiver.refuse(rangeErrorOf(scan));
-    writer.begin(header.size(store.currentRevision, term) + tailBytesMax);
+    writer.begin(header.size(store.currentRevision, term) + maxTailBytes);
     header.write(writer, store.currentRevision, term);
     new RangeReply(store, scan, writer, receiver, long).read();
   };
@@ -143,7 +143,7 @@ class RangeReply {
     if (steps < stepsPerPiece) return false;
     const refusal = this.#enter();
     if (refusal === undefined) return true;
-    const isShort = steps < shortStepsMax && this.#readKeys <= shortKeysMax;
+    const isShort = steps < maxShortSteps && this.#readKeys <= maxShortKeys;
     if (!isShort || this.#readBytes > promptBytes) this.#refuse(refusal);
     return false;
   }
@@ -204,14 +204,14 @@ class RangeReply {
   }
 
   #hasRoom(size: number): boolean {
-    return this.#writer.end + size + tailBytesMax <= this.#writer.buffer.length;
+    return this.#writer.end + size + maxTailBytes <= this.#writer.buffer.length;
   }
 
   /** False when there is no memory for another one. */
   #takeChunk(size: number): boolean {
-    const bytes = Math.max(chunkBytes, size + tailBytesMax);
+    const bytes = Math.max(chunkBytes, size + maxTailBytes);
     if (!this.#scan.isOfOneKey) {
-      if (this.#keptBytes + bytes > keptBytesMax || !this.#long.hold(bytes)) return false;
+      if (this.#keptBytes + bytes > maxKeptBytes || !this.#long.hold(bytes)) return false;
       this.#keptBytes += bytes;
     }
     this.#parts.push(this.#writer.continueInNewBuffer(bytes));
@@ -293,7 +293,7 @@ class RangeReply {
   /** One step's bytes: no more than that waits for a client that does not read. */
   #readAgain(): Uint8Array[] {
     const writer = this.#writer;
-    writer.begin(tailBytesMax);
+    writer.begin(maxTailBytes);
     if (!this.#step()) {
       if (this.#state === "over") return [];
       this.#measured = undefined;
@@ -305,7 +305,7 @@ class RangeReply {
   #addAgain(source: Buffer, start: number, end: number): void {
     const size = bytesFieldSize(end - start);
     if (!this.#hasRoom(size))
-      this.#parts.push(this.#writer.continueInNewBuffer(size + tailBytesMax));
+      this.#parts.push(this.#writer.continueInNewBuffer(size + maxTailBytes));
     writeField(this.#writer, source, start, end);
   }
 

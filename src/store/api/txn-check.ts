@@ -16,20 +16,20 @@ import type {
 import { IntervalSet } from "./interval-set.ts";
 
 /** The first rule that `request` breaks, or undefined. */
-export function checkTxn(request: TxnRequest, operationsMax: number): EtcdError | undefined {
+export function checkTxn(request: TxnRequest, maxOperations: number): EtcdError | undefined {
   // Most have one operation in each branch, which can clash with nothing.
   if (isSingle(request.success) && isSingle(request.failure))
-    return checkOperations(request, operationsMax);
-  return finish(checkTxnInSteps(request, operationsMax));
+    return checkOperations(request, maxOperations);
+  return finish(checkTxnInSteps(request, maxOperations));
 }
 
 export function* checkTxnInSteps(
   request: TxnRequest,
-  operationsMax: number,
+  maxOperations: number,
 ): Steps<EtcdError | undefined> {
   const work = new StepCounter(keysPerStep);
   return (
-    checkOperations(request, operationsMax) ??
+    checkOperations(request, maxOperations) ??
     (yield* collectWrites(request.success, work)).error ??
     (yield* collectWrites(request.failure, work)).error
   );
@@ -41,25 +41,25 @@ function isSingle(operations: readonly RequestOp[]): boolean {
 
 const keysPerStep = 2048;
 const nestedTxnField = 4;
-const countedDepthMax = 128;
+const maxCountedDepth = 128;
 
 /** Of an encoded TxnRequest, before it is decoded: a million empty operations fit into one request. */
 export function hasFarTooManyOperations(
   source: Uint8Array,
   start: number,
   end: number,
-  operationsMax: number,
+  maxOperations: number,
   depth = 0,
 ): boolean {
   const txn = new FieldReader(source, start, end);
   const op = new FieldReader(source);
-  for (let fields = 1; depth < countedDepthMax && txn.next(); fields++) {
+  for (let fields = 1; depth < maxCountedDepth && txn.next(); fields++) {
     // Compares, and two branches.
-    if (fields > 3 * operationsMax) return true;
+    if (fields > 3 * maxOperations) return true;
     if (txn.wireType !== WireType.bytes || (txn.field !== 2 && txn.field !== 3)) continue;
     for (op.reset(source, txn.valueStart, txn.valueEnd); op.next(); ) {
       if (op.field !== nestedTxnField || op.wireType !== WireType.bytes) continue;
-      if (hasFarTooManyOperations(source, op.valueStart, op.valueEnd, operationsMax, depth + 1))
+      if (hasFarTooManyOperations(source, op.valueStart, op.valueEnd, maxOperations, depth + 1))
         return true;
     }
   }
@@ -107,28 +107,28 @@ function everyOperation(request: TxnRequest, holds: (op: RequestOp) => boolean):
   return request.success.every(holds) && request.failure.every(holds);
 }
 
-function checkOperations(request: TxnRequest, operationsMax: number): EtcdError | undefined {
+function checkOperations(request: TxnRequest, maxOperations: number): EtcdError | undefined {
   const operations = Math.max(
     request.compare.length,
     request.success.length,
     request.failure.length,
   );
-  if (operations > operationsMax) return EtcdErrors.tooManyOperations;
+  if (operations > maxOperations) return EtcdErrors.tooManyOperations;
   for (const compare of request.compare) {
     if (compare.key.length === 0) return EtcdErrors.emptyKey;
   }
   for (const op of request.success) {
-    const error = checkOperation(op, operationsMax - operations);
+    const error = checkOperation(op, maxOperations - operations);
     if (error) return error;
   }
   for (const op of request.failure) {
-    const error = checkOperation(op, operationsMax - operations);
+    const error = checkOperation(op, maxOperations - operations);
     if (error) return error;
   }
   return undefined;
 }
 
-function checkOperation(op: RequestOp, operationsMax: number): EtcdError | undefined {
+function checkOperation(op: RequestOp, maxOperations: number): EtcdError | undefined {
   const request = op.request;
   switch (request?.$case) {
     case "requestRange":
@@ -138,7 +138,7 @@ function checkOperation(op: RequestOp, operationsMax: number): EtcdError | undef
     case "requestDeleteRange":
       return request.value.key.length === 0 ? EtcdErrors.emptyKey : undefined;
     case "requestTxn":
-      return checkOperations(request.value, operationsMax);
+      return checkOperations(request.value, maxOperations);
     case undefined:
       return EtcdErrors.keyNotFound;
   }

@@ -2,10 +2,10 @@
 // written again: a large gathering gives its buffer away, a small one is copied into a chunk that all
 // streams share, so that an idle stream holds no memory.
 
-const gatherBytesMin = 4 * 1024;
-const shareBytesMax = 8 * 1024;
+const minGatherBytes = 4 * 1024;
+const maxShareBytes = 8 * 1024;
 const sharedChunkBytes = 64 * 1024;
-const idleBuffersMax = 16;
+const maxIdleBuffers = 16;
 
 /** What a gathering ends in: source[start, end). */
 export interface GatheredBytes {
@@ -23,8 +23,8 @@ export class OutputPool {
 
   /** A buffer of at least `sizeBytes`. */
   take(sizeBytes: number): Buffer {
-    if (sizeBytes <= gatherBytesMin) {
-      return this.#idle.pop() ?? Buffer.allocUnsafeSlow(gatherBytesMin);
+    if (sizeBytes <= minGatherBytes) {
+      return this.#idle.pop() ?? Buffer.allocUnsafeSlow(minGatherBytes);
     }
     return Buffer.allocUnsafeSlow(sizeBytes);
   }
@@ -32,7 +32,7 @@ export class OutputPool {
   /** Takes buffer[0, end) back in a form that may be sent. The result is valid until the next call. */
   finish(buffer: Buffer, end: number): GatheredBytes {
     const result = this.#result;
-    if (end > shareBytesMax) {
+    if (end > maxShareBytes) {
       result.source = buffer;
       result.start = 0;
       result.end = end;
@@ -53,7 +53,7 @@ export class OutputPool {
 
   /** A buffer whose bytes are not needed any more. */
   giveBack(buffer: Buffer): void {
-    if (buffer.length === gatherBytesMin && this.#idle.length < idleBuffersMax) {
+    if (buffer.length === minGatherBytes && this.#idle.length < maxIdleBuffers) {
       this.#idle.push(buffer);
     }
   }

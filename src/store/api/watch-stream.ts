@@ -23,7 +23,7 @@ import type { UnreadResponses } from "./watch-unread.ts";
 const noWatchId = -1;
 const framePrefixBytes = 5;
 /** What is gathered beyond this is sent at once. Events of this size are sent from their run, without a copy. */
-const gatherBytesMax = 64 * 1024;
+const maxGatherBytes = 64 * 1024;
 
 const emptyRange = "mvcc: watcher range is empty";
 const duplicateId = "mvcc: duplicate watch ID provided on the WatchStream";
@@ -141,7 +141,7 @@ export class WatchStream implements RawStreamHandler {
   takes(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean {
     if (this.#reservedFor !== undefined && this.#reservedFor !== subscription) return false;
     if (isLive ? this.#sender.isCongested : this.#sender.isFull) return false;
-    const isShared = run.sizeBytes - run.startOf(from) > gatherBytesMax;
+    const isShared = run.sizeBytes - run.startOf(from) > maxGatherBytes;
     return !isShared || this.#service.unread.admits(this, run.buffer);
   }
 
@@ -241,7 +241,7 @@ export class WatchStream implements RawStreamHandler {
   ): void {
     const header = this.#service.headerField(this.#service.hub.revision);
     const size = header.length + idField.length + (isFragment ? 2 : 0) + end - start;
-    const sharedBytes = run.isLarge && end - start > gatherBytesMax ? end - start : 0;
+    const sharedBytes = run.isLarge && end - start > maxGatherBytes ? end - start : 0;
     let at = this.#begin(header, idField, size, sharedBytes);
     const out = this.#gathered as Buffer;
     if (isFragment) {
@@ -271,12 +271,12 @@ export class WatchStream implements RawStreamHandler {
   /** Splits the events into responses below the fragment size. The last one is marked as a fragment only if `hasMore`. */
   writeFragments(idField: Buffer, run: EventRun, from: number, to: number, hasMore: boolean): void {
     const header = this.#service.headerField(this.#service.hub.revision);
-    const bytesMax = this.#service.fragmentBytes - header.length - idField.length - 2;
+    const maxBytes = this.#service.fragmentBytes - header.length - idField.length - 2;
     let first = from;
     while (first < to) {
       const start = run.startOf(first);
       let next = first + 1;
-      while (next < to && run.startOf(next + 1) - start < bytesMax) next++;
+      while (next < to && run.startOf(next + 1) - start < maxBytes) next++;
       this.writeEvents(idField, run, start, run.startOf(next), next < to || hasMore);
       first = next;
     }
@@ -419,7 +419,7 @@ export class WatchStream implements RawStreamHandler {
   #finish(end: number): void {
     this.#gatheredEnd = end;
     this.#gatheredMessages++;
-    if (end >= gatherBytesMax) this.send();
+    if (end >= maxGatherBytes) this.send();
   }
 
   #makeRoom(sizeBytes: number): Buffer {

@@ -18,21 +18,21 @@ export interface UnreadStream {
 
 export class UnreadResponses {
   bytes = 0;
-  readonly #bytesMax: number;
+  readonly #maxBytes: number;
   readonly #clock: Clock;
   readonly #buffersOf = new Map<UnreadStream, Set<Buffer>>();
   readonly #holders = new Map<Buffer, number>();
   readonly #waiting = new Set<UnreadStream>();
   #timer: Timer | undefined;
 
-  constructor(bytesMax: number, clock: Clock) {
-    this.#bytesMax = bytesMax;
+  constructor(maxBytes: number, clock: Clock) {
+    this.#maxBytes = maxBytes;
     this.#clock = clock;
   }
 
   /** Whether `stream` may send from `buffer` now; else it is resumed later. */
   admits(stream: UnreadStream, buffer: Buffer): boolean {
-    if (this.bytes < this.#bytesMax || this.#holders.has(buffer)) return true;
+    if (this.bytes < this.#maxBytes || this.#holders.has(buffer)) return true;
     this.#waiting.add(stream);
     this.#watchForStalls();
     return false;
@@ -60,7 +60,7 @@ export class UnreadResponses {
     }
     this.#buffersOf.delete(stream);
     // Not for the first free byte: all who wait would read their history again, and one would get to send it.
-    if (this.bytes <= this.#bytesMax / 2) this.#resumeAll();
+    if (this.bytes <= this.#maxBytes / 2) this.#resumeAll();
   }
 
   #watchForStalls(): void {

@@ -22,11 +22,11 @@ export const watchPath = "/etcdserverpb.Watch/Watch";
 export const fragmentAboveName = "portal-fragment-above-bytes";
 
 /** The length prefix of a gRPC message has 32 bits, and gRPC libraries read it as a signed number. */
-const messageBytesMax = 0x7fff_ffff;
-const progressIntervalMsMin = 100;
-const streamBytesMin = 64 * 1024;
+const maxMessageBytes = 0x7fff_ffff;
+const minProgressIntervalMs = 100;
+const minStreamBytes = 64 * 1024;
 const streamBytesMax = 1024 * 1024;
-const allStreamsBytesMax = 256 * 1024 * 1024;
+const maxAllStreamsBytes = 256 * 1024 * 1024;
 /** A few milliseconds each, for all streams together. */
 const requestsPerTurn = 256;
 const largeBytesPerTurn = 2 * 1024 * 1024;
@@ -64,7 +64,7 @@ export class WatchService {
   readonly fragmentBytes: number;
   readonly #parts: WatchServiceParts;
   readonly #progressIntervalMs: number;
-  readonly #responseBytesMax: number;
+  readonly #maxResponseBytes: number;
   readonly #encoder: HeaderEncoder;
   readonly #writer = new ReplyWriter();
   readonly #streams = new Map<WatchStream, ProgressTicker>();
@@ -82,9 +82,9 @@ export class WatchService {
     this.hub = parts.replica.watchHub;
     this.fragmentBytes = options.fragmentBytes ?? 2 * 1024 * 1024;
     this.unread = new UnreadResponses(options.unreadBytesMax ?? unreadBytesMaxDefault, parts.clock);
-    this.#responseBytesMax = Math.min(options.responseBytesMax ?? messageBytesMax, messageBytesMax);
+    this.#maxResponseBytes = Math.min(options.responseBytesMax ?? maxMessageBytes, maxMessageBytes);
     const intervalMs = options.progressIntervalMs ?? 600_000;
-    this.#progressIntervalMs = Math.max(intervalMs, progressIntervalMsMin);
+    this.#progressIntervalMs = Math.max(intervalMs, minProgressIntervalMs);
     this.#encoder = new HeaderEncoder(parts.replica.clusterId, parts.replica.memberId);
   }
 
@@ -113,8 +113,8 @@ export class WatchService {
   responseLimitOf(call: RawStreamCall): ResponseLimit {
     const bytes = Number(call.metadata.get(fragmentAboveName));
     if (bytes > 0)
-      return { bytesMax: Math.min(bytes, this.#responseBytesMax), beyond: "fragments" };
-    return { bytesMax: this.#responseBytesMax, beyond: "cancellation" };
+      return { bytesMax: Math.min(bytes, this.#maxResponseBytes), beyond: "fragments" };
+    return { bytesMax: this.#maxResponseBytes, beyond: "cancellation" };
   }
 
   callerOf(call: RawStreamCall): StreamCaller {
@@ -133,8 +133,8 @@ export class WatchService {
 
   /** Output of one stream, in bytes, beyond which it takes no more; the more streams, the less each. */
   get streamBytesMax(): number {
-    const share = Math.floor(allStreamsBytesMax / Math.max(1, this.#streams.size));
-    return Math.min(streamBytesMax, Math.max(streamBytesMin, share));
+    const share = Math.floor(maxAllStreamsBytes / Math.max(1, this.#streams.size));
+    return Math.min(streamBytesMax, Math.max(minStreamBytes, share));
   }
 
   /** Ends every stream; the service is of no use afterwards. */

@@ -17,7 +17,7 @@ import type {
   AuthUserGrantRoleRequest,
   AuthUserRevokeRoleRequest,
 } from "../../wire/generated/rpc.ts";
-import { compareNames, nameBytesMax, withoutRole } from "./auth-rows.ts";
+import { compareNames, maxNameBytes, withoutRole } from "./auth-rows.ts";
 import { type AuthStore, rootUser } from "./auth-store.ts";
 import { rootRole } from "./user-permissions.ts";
 
@@ -32,7 +32,7 @@ export const badPasswordHash: EtcdError = Object.freeze({
 /** Longer than a row can be named; etcd's limit is its own file's, and its member ends at it. */
 export const nameTooLong: EtcdError = Object.freeze({
   code: Status.INVALID_ARGUMENT,
-  message: `etcdserver: the name is longer than ${nameBytesMax} bytes`,
+  message: `etcdserver: the name is longer than ${maxNameBytes} bytes`,
 });
 
 export function enableAuth(store: AuthStore): Refusal {
@@ -175,7 +175,7 @@ function hashIn(request: { readonly password: string; readonly hashedPassword: s
 }
 
 function isTooLong(name: string): boolean {
-  return Buffer.byteLength(name) > nameBytesMax;
+  return Buffer.byteLength(name) > maxNameBytes;
 }
 
 /** The position of the first permission whose key is not below `key`. */

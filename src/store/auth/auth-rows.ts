@@ -35,7 +35,7 @@ export interface AuthRole {
 }
 
 /** What a table takes as a key. */
-export const nameBytesMax = 1978;
+export const maxNameBytes = 1978;
 
 export const AuthKey = {
   enabled: Buffer.from("authEnabled"),

@@ -24,7 +24,7 @@ type Granted = Pick<UserPermissions, "reads" | "writes">;
 type Roles = readonly (AuthRole | undefined)[];
 
 /** Beyond so many sets of roles all are forgotten. */
-const roleSetsMax = 4096;
+const maxRoleSets = 4096;
 
 /**
  * Users with the same roles share their ranges, and those outlast changes of other users and roles: else every change
@@ -47,7 +47,7 @@ export class PermissionCompiler {
     const roles = user.roles.map((role) => all.get(role));
     let known = this.#known.get(name);
     if (!known?.roles.every((role, i) => role === roles[i])) {
-      if (this.#known.size >= roleSetsMax) this.#known.clear();
+      if (this.#known.size >= maxRoleSets) this.#known.clear();
       known = { roles, granted: grantedBy(roles) };
       this.#known.set(name, known);
     }

@@ -3,7 +3,7 @@
 import { X509Certificate } from "node:crypto";
 import { type PemBlock, pemBlocks } from "../../io/pem.ts";
 
-const namedMax = 3;
+const maxNamed = 3;
 
 export function isCertificate({ label }: PemBlock): boolean {
   return /^(TRUSTED |X509 )?CERTIFICATE$/.test(label);
@@ -17,8 +17,8 @@ export function isPrivateKey({ label }: PemBlock): boolean {
 export function describeContents(bytes: Buffer): string {
   const blocks = pemBlocks(bytes);
   if (blocks.length > 0) {
-    const more = blocks.length > namedMax ? ` and ${blocks.length - namedMax} more` : "";
-    return `has ${blocks.slice(0, namedMax).map(describeBlock).join(", ")}${more}`;
+    const more = blocks.length > maxNamed ? ` and ${blocks.length - maxNamed} more` : "";
+    return `has ${blocks.slice(0, maxNamed).map(describeBlock).join(", ")}${more}`;
   }
   const text = bytes.toString("latin1").trim();
   if (text === "") return "is empty";

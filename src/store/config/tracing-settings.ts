@@ -12,7 +12,7 @@ export interface TracingSettings {
   readonly perMillion: number;
 }
 
-const perMillionMax = 1_000_000;
+const maxPerMillion = 1_000_000;
 
 /** Undefined when tracing is off. Throws a ConfigError. */
 export function tracingFrom(values: {
@@ -24,8 +24,8 @@ export function tracingFrom(values: {
 }): TracingSettings | undefined {
   if (!values["enable-distributed-tracing"]) return undefined;
   const perMillion = values["distributed-tracing-sampling-rate"];
-  if (perMillion > perMillionMax) {
-    throw new ConfigError(`tracing sampling rate must be less than ${perMillionMax}`);
+  if (perMillion > maxPerMillion) {
+    throw new ConfigError(`tracing sampling rate must be less than ${maxPerMillion}`);
   }
   return {
     address: values["distributed-tracing-address"],

@@ -15,7 +15,7 @@ export interface YamlFile {
   readonly remergedKeys: readonly string[];
 }
 
-const mendedLinesMax = 100;
+const maxMendedLines = 100;
 const deepIndent = " ".repeat(32);
 
 /** `flag` is who names the file. Throws ConfigError. */
@@ -67,7 +67,7 @@ function parse(text: string): YamlFile {
 function parseDocuments(given: string) {
   let source = given;
   let firstError: Error | undefined;
-  for (let mended = 0; mended <= mendedLinesMax; mended++) {
+  for (let mended = 0; mended <= maxMendedLines; mended++) {
     const documents = parseAllDocuments(source, {
       schema: "failsafe",
       customTags: ["null"],

@@ -7,7 +7,7 @@ import { decodeLeaseKey, encodeLeaseKey } from "./lease.ts";
 import { LeaseKeySet } from "./lease-key-set.ts";
 
 /** The longest name that a table takes. */
-const nameBytesMax = 1978;
+const maxNameBytes = 1978;
 const idBytes = 8;
 
 export interface LeaseKeyRow {
@@ -24,7 +24,7 @@ export class LeaseKeyRows {
 
   /** The row of a key (latin1) that comes to a lease; a key comes to the same lease once at a time. */
   add(id: bigint, key: string): LeaseKeyRow {
-    if (key.length < nameBytesMax - idBytes) {
+    if (key.length < maxNameBytes - idBytes) {
       return { name: encodeLeaseKey(id, key), value: empty };
     }
     const number = this.#nextNumber++;
@@ -34,7 +34,7 @@ export class LeaseKeyRows {
 
   /** The name of the row of a key that leaves its lease. */
   remove(id: bigint, key: string): Buffer {
-    if (key.length < nameBytesMax - idBytes) return encodeLeaseKey(id, key);
+    if (key.length < maxNameBytes - idBytes) return encodeLeaseKey(id, key);
     const prefix = prefixOf(key);
     const entry = this.#numbers.firstFrom(id, prefix);
     this.#numbers.delete(id, entry);
@@ -46,12 +46,12 @@ export class LeaseKeyRows {
     name: Buffer,
     load: (name: Buffer) => Buffer | undefined,
   ): { readonly id: bigint; readonly key: string } {
-    if (name.length < nameBytesMax) return decodeLeaseKey(name);
+    if (name.length < maxNameBytes) return decodeLeaseKey(name);
     const ownName = Buffer.from(name);
     const id = ownName.readBigInt64BE(0);
     const value = load(ownName) as Buffer;
     const key = value.latin1Slice(0, value.length);
-    const number = readUint64(ownName, nameBytesMax - 8);
+    const number = readUint64(ownName, maxNameBytes - 8);
     this.#numbers.add(id, prefixOf(key) + number);
     this.#nextNumber = Math.max(this.#nextNumber, number + 1);
     return { id, key };
@@ -64,9 +64,9 @@ export class LeaseKeyRows {
 }
 
 function longName(id: bigint, number: number): Buffer {
-  const name = Buffer.alloc(nameBytesMax);
+  const name = Buffer.alloc(maxNameBytes);
   name.writeBigInt64BE(BigInt.asIntN(64, id));
-  writeUint64(name, nameBytesMax - 8, number);
+  writeUint64(name, maxNameBytes - 8, number);
   return name;
 }
 

@@ -12,20 +12,20 @@ import { compareRanges, copyRange, writeLatin1, writeUint64Big } from "../../bas
 import { partitionPoint } from "../../base/sorted-keys.ts";
 
 const idBytes = 8;
-const pageEntriesMax = 512;
+const maxPageEntries = 512;
 /** A page with more bytes is split, unless it has only one entry. */
-const pageBytesMax = 64 * 1024;
-const pageBytesMin = 1024;
+const maxPageBytes = 64 * 1024;
+const minPageBytes = 1024;
 
 class Page {
   count = 0;
   isShared = false;
   bytes: Buffer;
   /** Entry i is bytes[offsets[i], offsets[i + 1]). */
-  readonly offsets = new Uint32Array(pageEntriesMax + 2);
+  readonly offsets = new Uint32Array(maxPageEntries + 2);
 
   constructor(capacity: number) {
-    this.bytes = Buffer.allocUnsafeSlow(Math.max(pageBytesMin, capacity));
+    this.bytes = Buffer.allocUnsafeSlow(Math.max(minPageBytes, capacity));
   }
 
   get usedBytes(): number {
@@ -115,7 +115,7 @@ class KeySnapshot implements Iterable<string> {
 export class LeaseKeySet {
   readonly #pages: Page[] = [];
   /** The entry that was last looked up is #probe[0, #length). It is, or belongs, at position #at of page #pageAt. */
-  #probe = Buffer.allocUnsafeSlow(pageBytesMin);
+  #probe = Buffer.allocUnsafeSlow(minPageBytes);
   #length = 0;
   #pageAt = 0;
   #at = 0;
@@ -127,7 +127,7 @@ export class LeaseKeySet {
     const page = this.#writablePage();
     page.insert(this.#at, this.#probe, this.#length);
     const { count } = page;
-    if (count > pageEntriesMax || (count > 1 && page.usedBytes > pageBytesMax)) {
+    if (count > maxPageEntries || (count > 1 && page.usedBytes > maxPageBytes)) {
       this.#pages.splice(this.#pageAt, 1, page.copy(0, count >> 1), page.copy(count >> 1, count));
     }
     return true;
@@ -139,7 +139,7 @@ export class LeaseKeySet {
     const page = this.#writablePage();
     page.remove(this.#at);
     if (page.count === 0) this.#pages.splice(this.#pageAt, 1);
-    else if (page.bytes.length > 8 * Math.max(pageBytesMin, page.usedBytes)) {
+    else if (page.bytes.length > 8 * Math.max(minPageBytes, page.usedBytes)) {
       this.#pages[this.#pageAt] = page.copy(0, page.count);
     }
     return true;

@@ -23,7 +23,7 @@ interface Anchor {
 }
 
 /** Another member that gets this database goes on from the anchor, so it must not be much older than any end. */
-const anchorAgeMsMax = 500;
+const maxAnchorAgeMs = 500;
 
 export class LeaseTimeline {
   readonly #read: () => ClockReading;
@@ -61,7 +61,7 @@ export class LeaseTimeline {
 
   /** The row to be stored together with a time; undefined while the last one will do. */
   dueAnchor(atMs: number): Buffer | undefined {
-    if (atMs - this.#anchoredMs < anchorAgeMsMax) return undefined;
+    if (atMs - this.#anchoredMs < maxAnchorAgeMs) return undefined;
     this.#anchoredMs = atMs;
     const { memberId, nowMs, wallMs, uptimeMs } = this.#read();
     const anchor: Anchor = {

@@ -10,7 +10,7 @@ import type { LeaseTimeline } from "./lease-timeline.ts";
 const endField = 15;
 const renewedFlag = 1;
 const sparedFlag = 2;
-const rowBytesMax = 44;
+const maxRowBytes = 44;
 
 export class Lease {
   readonly id: bigint;
@@ -70,7 +70,7 @@ export function decodeLeaseKey(row: Buffer): { readonly id: bigint; readonly key
 }
 
 export function encodeLease(lease: Lease, timeline: LeaseTimeline): Buffer {
-  const row = Buffer.allocUnsafe(rowBytesMax);
+  const row = Buffer.allocUnsafe(maxRowBytes);
   row[0] = 0x08;
   let at = writeVarintBig(row, 1, lease.id);
   row[at] = 0x10;

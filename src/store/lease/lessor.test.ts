@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { finish } from "../../base/steps.ts";
 import { LeaseGrantRequest } from "../../wire/generated/rpc.ts";
 import { Store } from "../mvcc/store.ts";
-import { type Backend, backendKeyBytesMax } from "../storage/backend.ts";
+import { type Backend, maxBackendKeyBytes } from "../storage/backend.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { LeaseIdGenerator } from "./lease-id.ts";
 import type { ClockReading } from "./lease-timeline.ts";
@@ -11,7 +11,7 @@ import {
   type LeaseRows,
   Lessor,
   type LessorOptions,
-  leaseTtlMax,
+  maxLeaseTtl,
   RenewResult,
   renewalSlackMs,
 } from "./lessor.ts";
@@ -76,9 +76,9 @@ function expectEnd(lessor: Lessor, endMs: number): void {
 describe("grant, renew, revoke", () => {
   test("bounds and refusals, in etcd's order", () => {
     const { lessor } = open();
-    expect(lessor.grant(0n, leaseTtlMax + 1, 0)).toEqual({ error: "notFound" });
-    expect(lessor.grant(1n, leaseTtlMax + 1, 0)).toEqual({ error: "ttlTooLarge" });
-    expect(lessor.grant(1n, leaseTtlMax, 0)).toEqual({ ttl: leaseTtlMax });
+    expect(lessor.grant(0n, maxLeaseTtl + 1, 0)).toEqual({ error: "notFound" });
+    expect(lessor.grant(1n, maxLeaseTtl + 1, 0)).toEqual({ error: "ttlTooLarge" });
+    expect(lessor.grant(1n, maxLeaseTtl, 0)).toEqual({ ttl: maxLeaseTtl });
     expect(lessor.grant(1n, 5, 0)).toEqual({ error: "exists" });
     expect(lessor.grant(2n, 0, 0)).toEqual({ ttl: 2 });
     expect(lessor.grant(3n, -7, 0)).toEqual({ ttl: 2 });
@@ -368,7 +368,7 @@ test("keys that are too long for a row's name are kept all the same", async () =
   lessor = new Lessor({ minTtlSeconds: 1 }, { rows: store, backend, readClocks });
   expect(keysOf()).toEqual([long("c"), long("d"), "short"]);
   backend.scanKeys("leaseKeys", {}, (name) => {
-    expect(name.length).toBeLessThanOrEqual(backendKeyBytesMax);
+    expect(name.length).toBeLessThanOrEqual(maxBackendKeyBytes);
     return undefined;
   });
   lessor.revoke(5n);

@@ -16,17 +16,17 @@ import { stampOf, withStamp } from "./lease-stamp.ts";
 import { type ClockReading, LeaseTimeline } from "./lease-timeline.ts";
 
 /** Seconds; a longer one is refused. */
-export const leaseTtlMax = 9_000_000_000;
+export const maxLeaseTtl = 9_000_000_000;
 
 /** A renewal in the log counts for this much longer, and those that follow within it need no entry. */
 export const renewalSlackMs = 250;
 
-const checkpointBatchMax = 1000;
+const maxCheckpointBatch = 1000;
 /** The longest key that is kept in a Lease object. It bounds the heap that one lease takes. */
-const onlyKeyBytesMax = 128;
+const maxOnlyKeyBytes = 128;
 const leasesPerStep = 256;
 /** Of a heap's entries, in one call: most belong to leases that were renewed since. */
-const looksMax = 8192;
+const maxLooks = 8192;
 const anchorRow = latin1Bytes("leaseAnchor");
 const pledgeRow = latin1Bytes("leasePledge");
 /** Of the table `meta`: what the ends of leases are reckoned by. */
@@ -178,7 +178,7 @@ export class Lessor {
     nowMs: number,
   ): { readonly ttl: number } | { readonly error: "notFound" | "ttlTooLarge" | "exists" } {
     if (id === 0n) return { error: "notFound" };
-    if (ttl > leaseTtlMax) return { error: "ttlTooLarge" };
+    if (ttl > maxLeaseTtl) return { error: "ttlTooLarge" };
     if (this.#leases.has(id)) return { error: "exists" };
     const lease = new Lease(id, Math.max(ttl, this.#minTtl), 0);
     this.#leases.set(id, lease);
@@ -199,7 +199,7 @@ export class Lessor {
     release(lease, true);
     // Else leases that are revoked long before their time would stay in memory until then.
     for (const heap of [this.#expiries, this.#checkpoints]) {
-      if (heap.size > 2 * this.size + looksMax) heap.retain((one) => !one.isRevoked);
+      if (heap.size > 2 * this.size + maxLooks) heap.retain((one) => !one.isRevoked);
     }
   }
 
@@ -334,7 +334,7 @@ export class Lessor {
       for (const lease of this.#reports.shift()?.leases ?? [])
         if (!lease.isRevoked) due.push(lease);
     }
-    for (let looks = 0; looks < looksMax && this.#ending < limit; looks++) {
+    for (let looks = 0; looks < maxLooks && this.#ending < limit; looks++) {
       if (this.#expiries.firstTimeMs > nowMs) break;
       const lease = this.#expiries.pop() as Lease;
       if (lease.isRevoked) continue;
@@ -349,7 +349,7 @@ export class Lessor {
   }
 
   /** Leases whose remaining time is due to be put in the log. */
-  dueCheckpoints(nowMs: number, limit = checkpointBatchMax): LeaseCheckpoint[] {
+  dueCheckpoints(nowMs: number, limit = maxCheckpointBatch): LeaseCheckpoint[] {
     const due: LeaseCheckpoint[] = [];
     if (!this.#isPrimary) return due;
     while (due.length < limit && this.#checkpoints.firstTimeMs <= nowMs) {
@@ -430,7 +430,7 @@ export class Lessor {
   #addKey(lease: Lease, key: string): boolean {
     const { id, onlyKey } = lease;
     if (onlyKey === key) return false;
-    if (lease.keyCount === 0 && key.length <= onlyKeyBytesMax) lease.onlyKey = key;
+    if (lease.keyCount === 0 && key.length <= maxOnlyKeyBytes) lease.onlyKey = key;
     else {
       if (!this.#keys.add(id, key)) return false;
       if (onlyKey !== undefined) this.#keys.add(id, onlyKey);

@@ -20,7 +20,7 @@ import { LeaseUpkeep } from "./upkeep/lease-upkeep.ts";
 import { LogRelease } from "./upkeep/log-release.ts";
 
 /** About 6 ms of work for the main thread. */
-const flushKeysMax = 4000;
+const maxFlushKeys = 4000;
 
 /** What housekeeping needs of the replica that it serves. */
 type HousekeptReplica = Pick<Replica, "memberId" | "propose" | "proposeAsync"> & {
@@ -111,7 +111,7 @@ export class Housekeeping {
     const { pendingChanges, pendingKeys, overlayBytes } = this.#store;
     const { flushChanges, flushBytes } = this.#options;
     return (
-      pendingKeys >= flushKeysMax || pendingChanges >= flushChanges || overlayBytes > flushBytes
+      pendingKeys >= maxFlushKeys || pendingChanges >= flushChanges || overlayBytes > flushBytes
     );
   }
 

@@ -41,13 +41,13 @@ export interface OpenedMember {
 }
 
 /** Entries that wait for a quorum may take this much beside what was just appended. */
-const messageBytesMax = 1024 * 1024;
-const inflightMessagesMax = 128;
+const maxMessageBytes = 1024 * 1024;
+const maxInflightMessages = 128;
 /**
  * Counts payload only. With framing, a full window must fit the transport's queue of 64 MiB. Otherwise a slow link
  * would drop appends and then carry the whole window a second time.
  */
-const inflightBytesMax = 32 * 1024 * 1024;
+const maxInflightBytes = 32 * 1024 * 1024;
 
 /** Opens the member and replays its log; it takes requests then, and is ready once it is published. */
 export async function openMember(
@@ -292,11 +292,11 @@ function coreConfig(
     storage,
     applied: applied.index,
     asyncStorageWrites: true,
-    maxSizePerMsg: messageBytesMax,
-    maxCommittedSizePerReady: messageBytesMax,
+    maxSizePerMsg: maxMessageBytes,
+    maxCommittedSizePerReady: maxMessageBytes,
     maxUncommittedEntriesSize: maxPendingBytes,
-    maxInflightMsgs: inflightMessagesMax,
-    maxInflightBytes: inflightBytesMax,
+    maxInflightMsgs: maxInflightMessages,
+    maxInflightBytes,
     checkQuorum: true,
     preVote,
     readOnlyOption: options.readsByLease === true ? ("leaseBased" as const) : ("safe" as const),

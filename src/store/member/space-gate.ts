@@ -15,14 +15,14 @@ import type { ReplicaOptions, ReplicaParts } from "./replica-options.ts";
 import { CommandField } from "./replica-types.ts";
 
 /** So many flushes' worth of changes may wait. */
-const waitingFlushesMax = 16;
+const maxWaitingFlushes = 16;
 /** A lease takes up to about 500 bytes of heap. The rest is left for other work. */
 const heapBytesPerLease = 768;
 /**
  * A Map holds 2^24 entries, deleted ones included, and reuses their slots only while at most half are live. The margin
  * below 2^23 is for grants that are already in flight on other members.
  */
-const leasesMax = 7_500_000;
+const maxLeases = 7_500_000;
 
 const keyGroupFull: EtcdError = {
   code: Status.RESOURCE_EXHAUSTED,
@@ -32,19 +32,19 @@ const keyGroupFull: EtcdError = {
 
 export class SpaceGate {
   readonly #quota: Quota;
-  readonly #overlayBytesMax: number;
+  readonly #maxOverlayBytes: number;
   readonly #store: Store;
   readonly #lessor: Lessor;
-  readonly #leasesMax: number;
+  readonly #maxLeases: number;
   readonly #alarms: AlarmSet;
   readonly #housekeeping: Housekeeping;
 
   constructor(options: ReplicaOptions, parts: ReplicaParts, housekeeping: Housekeeping) {
     this.#quota = new Quota(options.quotaBytes, parts.store);
-    this.#overlayBytesMax = options.flushBytes * waitingFlushesMax;
+    this.#maxOverlayBytes = options.flushBytes * maxWaitingFlushes;
     this.#store = parts.store;
     this.#lessor = parts.lessor;
-    this.#leasesMax = Math.min(leasesMax, Math.floor(parts.store.heapBytes / heapBytesPerLease));
+    this.#maxLeases = Math.min(maxLeases, Math.floor(parts.store.heapBytes / heapBytesPerLease));
     this.#alarms = parts.stateMachine.alarms;
     this.#housekeeping = housekeeping;
   }
@@ -64,10 +64,10 @@ export class SpaceGate {
       if (!this.#alarms.has(AlarmType.noSpace)) this.#housekeeping.raiseNoSpace();
       return EtcdErrors.noSpace;
     }
-    if (field === CommandField.leaseGrant && this.#lessor.size >= this.#leasesMax) {
+    if (field === CommandField.leaseGrant && this.#lessor.size >= this.#maxLeases) {
       return {
         code: Status.RESOURCE_EXHAUSTED,
-        message: `portal: too many leases: this member's memory allows ${this.#leasesMax}; revoke some, or attach several keys to each lease`,
+        message: `portal: too many leases: this member's memory allows ${this.#maxLeases}; revoke some, or attach several keys to each lease`,
       };
     }
     if (this.#store.hasFullKeyGroup) {
@@ -81,7 +81,7 @@ export class SpaceGate {
     if (disk.hasFlushFailed && this.#store.overlayBytes > this.#store.backlogBytesMax / 2) {
       return refusal;
     }
-    const excessBytes = this.#store.overlayBytes - this.#overlayBytesMax;
+    const excessBytes = this.#store.overlayBytes - this.#maxOverlayBytes;
     // One delete of a million keys is no sign that the database falls behind.
     if (excessBytes <= 0 || excessBytes <= this.#store.longCommandBytes) return undefined;
     return refusal;

@@ -12,14 +12,14 @@ import {
   afterRow,
   foldedKeyBytes,
   isFolded,
-  pageBytesMax,
+  maxPageBytes,
   rowBound,
   rowNameOf,
 } from "./folded-keys.ts";
 import type { KeySpan } from "./key-span.ts";
 import { type KeyMeta, type RowArena, RowReader } from "./row-codec.ts";
 
-const metaBytesMax = 80;
+const maxMetaBytes = 80;
 const hasSubs = 1;
 const hasLease = 2;
 /** Its chunk begins in its own main revision. */
@@ -27,7 +27,7 @@ const isChunkNear = 4;
 const isJustCreated = 8;
 /** A small version stands in the flags' upper bits. */
 const versionShift = 4;
-const smallVersionMax = 7;
+const maxSmallVersion = 7;
 
 /** Keys in order with what is known of each; `next` is where the following page starts, if there is one. */
 export interface KeyPage {
@@ -37,16 +37,16 @@ export interface KeyPage {
 }
 
 export class CurrentTable {
-  /** The names of the folded rows that took more than `foldedBytesMax` of memory when they were last read. */
+  /** The names of the folded rows that took more than `maxFoldedBytes` of memory when they were last read. */
   readonly fullRows = new Set<string>();
-  readonly #foldedBytesMax: number;
+  readonly #maxFoldedBytes: number;
   readonly #backend: Backend;
   readonly #reader = new RowReader(Buffer.alloc(0));
   /** One for each length, below that of folded keys. */
   readonly #keyBuffers: Buffer[] = [];
 
-  constructor(backend: Backend, foldedBytesMax = Number.POSITIVE_INFINITY) {
-    this.#foldedBytesMax = foldedBytesMax;
+  constructor(backend: Backend, maxFoldedBytes = Number.POSITIVE_INFINITY) {
+    this.#maxFoldedBytes = maxFoldedBytes;
     this.#backend = backend;
   }
 
@@ -80,9 +80,9 @@ export class CurrentTable {
         metas.push(meta);
       }
       if (Number.isFinite(limit)) foldedBytes += valueEnd - valueStart;
-      return foldedBytes < pageBytesMax;
+      return foldedBytes < maxPageBytes;
     });
-    const isComplete = rows < limit && foldedBytes < pageBytesMax;
+    const isComplete = rows < limit && foldedBytes < maxPageBytes;
     return { keys, metas, next: isComplete ? undefined : afterRow(lastName) };
   }
 
@@ -97,7 +97,7 @@ export class CurrentTable {
       { ...rowsOf(span, limit), reverse: true },
       ({ key, keyLength, valueStart, valueEnd }) => {
         bytes += valueEnd - valueStart;
-        if (++rows === limit || bytes >= pageBytesMax) start = key.latin1Slice(0, keyLength);
+        if (++rows === limit || bytes >= maxPageBytes) start = key.latin1Slice(0, keyLength);
         return start === undefined;
       },
     );
@@ -135,7 +135,7 @@ export class CurrentTable {
       found.set(key, this.#read(row, reader.at));
     }
     const heapBytes = row.length + found.size * foldedKeyBytes;
-    if (heapBytes > this.#foldedBytesMax) this.fullRows.add(rowName);
+    if (heapBytes > this.#maxFoldedBytes) this.fullRows.add(rowName);
     else this.fullRows.delete(rowName);
     return found;
   }
@@ -167,7 +167,7 @@ function rowsOf({ start, end }: KeySpan, limit: number): ScanRange {
 }
 
 export function encodeMeta(arena: RowArena, meta: KeyMeta): Buffer {
-  const block = arena.reserve(metaBytesMax);
+  const block = arena.reserve(maxMetaBytes);
   return arena.take(writeMeta(block, arena.offset, meta));
 }
 
@@ -177,9 +177,9 @@ export function encodeFolded(
   keys: readonly (readonly [string, KeyMeta])[],
 ): Buffer {
   let bytes = 0;
-  for (const [key] of keys) bytes += key.length - foldedKeyBytes + 2 * 10 + metaBytesMax;
+  for (const [key] of keys) bytes += key.length - foldedKeyBytes + 2 * 10 + maxMetaBytes;
   const block = arena.reserve(bytes);
-  const scratch = Buffer.allocUnsafe(metaBytesMax);
+  const scratch = Buffer.allocUnsafe(maxMetaBytes);
   let at = arena.offset;
   for (const [key, meta] of keys) {
     const suffix = key.slice(foldedKeyBytes);
@@ -196,7 +196,7 @@ function writeMeta(target: Uint8Array, at: number, meta: KeyMeta): number {
   const withSubs = meta.sub !== 0 || meta.chunkSub !== 0;
   const withLease = meta.lease !== 0n;
   const { main, chunkMain, create, version } = meta;
-  const smallVersion = version <= smallVersionMax ? version : 0;
+  const smallVersion = version <= maxSmallVersion ? version : 0;
   target[at++] =
     (withSubs ? hasSubs : 0) |
     (withLease ? hasLease : 0) |

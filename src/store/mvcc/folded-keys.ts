@@ -6,7 +6,7 @@
 export const foldedKeyBytes = 950;
 
 /** A page of a table ends early once its rows have this many bytes, which only long keys reach. */
-export const pageBytesMax = 2 * 1024 * 1024;
+export const maxPageBytes = 2 * 1024 * 1024;
 
 /** The name of the row that holds `key`. */
 export function rowNameOf(key: string): string {

@@ -11,8 +11,8 @@ import { Change, OpenChunk, type ValueSource } from "./change.ts";
 import {
   type Chunk,
   ChunkReader,
-  changeHeadBytesMax,
-  chunkBytesMax,
+  maxChangeHeadBytes,
+  maxChunkBytes,
   writeChangeHead,
 } from "./history-chunk.ts";
 import { type PackedDelete, PackedDeletes } from "./packed-deletes.ts";
@@ -208,14 +208,14 @@ export class Generation {
 
   /** Makes room for a change, in the open chunk when it fits there, else in a new one. */
   #reserve(keyValueBytes: number, main: number, sub: number): void {
-    const bytesMax = keyValueBytes + changeHeadBytesMax;
+    const maxBytes = keyValueBytes + maxChangeHeadBytes;
     const chunkStart = this.#chunk.start;
-    const fitsChunk = this.#at - chunkStart + bytesMax <= chunkBytesMax;
-    const fitsSlab = this.#at + bytesMax <= this.#slab.length;
+    const fitsChunk = this.#at - chunkStart + maxBytes <= maxChunkBytes;
+    const fitsSlab = this.#at + maxBytes <= this.#slab.length;
     if (fitsChunk && fitsSlab && this.#at > chunkStart) return;
     this.#closeChunk();
-    if (!fitsSlab || this.#slab.length - this.#at < chunkBytesMax) {
-      this.#slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, bytesMax));
+    if (!fitsSlab || this.#slab.length - this.#at < maxChunkBytes) {
+      this.#slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, maxBytes));
       this.#at = 0;
     }
     this.#chunk = new OpenChunk(main, sub, this.#slab, this.#at, this);

@@ -11,9 +11,9 @@ import { writeVarint } from "../../base/varint.ts";
 import { type Location, RowReader } from "./row-codec.ts";
 
 /** A chunk that fits one block of the database: one small read per value read. */
-export const chunkBytesMax = 4080;
+export const maxChunkBytes = 4080;
 /** More than any change's head takes. */
-export const changeHeadBytesMax = 64;
+export const maxChangeHeadBytes = 64;
 
 /** A complete chunk in memory, at slab[start, end). */
 export interface Chunk {

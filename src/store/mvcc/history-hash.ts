@@ -68,7 +68,7 @@ export class HistoryHasher {
 const changesPerStep = 1024;
 const bytesPerStep = 512 * 1024;
 /** Compactions that a hash begins anew for before they have to wait for it. */
-const restartsMax = 3;
+const maxRestarts = 3;
 
 /**
  * The hash of all changes up to a revision, taken in steps while the store goes on. A compaction that begins
@@ -118,7 +118,7 @@ export class HashWalk {
 
   /** It has begun anew too often: what it reads should be held at this revision, see `Store.hold`. */
   get revisionToHold(): number | undefined {
-    return this.#restarts >= restartsMax ? this.#compactRevision : undefined;
+    return this.#restarts >= maxRestarts ? this.#compactRevision : undefined;
   }
 
   #search(steps: Steps<boolean>): void {

@@ -6,7 +6,7 @@ import type { Backend } from "../storage/backend.ts";
 import type { ValueSource } from "./change.ts";
 import { Change, type Event, EventType, encodeDeleted } from "./change.ts";
 import type { Generation } from "./generation.ts";
-import { ChunkReader, chunkBytesMax } from "./history-chunk.ts";
+import { ChunkReader, maxChunkBytes } from "./history-chunk.ts";
 import { unpackChunk } from "./packed-chunk.ts";
 import { compareRevisions, type Location, mainOfKey, revisionKey, subOfKey } from "./row-codec.ts";
 import type { StoreState } from "./store-state.ts";
@@ -41,7 +41,7 @@ export function walkChunks(
   start: Buffer | undefined,
   lastMain: number,
   visit: (chunk: ChunkReader, key: Buffer) => boolean | undefined,
-  plain: Buffer = Buffer.allocUnsafe(chunkBytesMax),
+  plain: Buffer = Buffer.allocUnsafe(maxChunkBytes),
 ): void {
   const reader = new ChunkReader();
   const range = {

@@ -1,6 +1,6 @@
 // Lays imported changes into chunks of history, by the same rule as a generation does for new ones.
 
-import { changeHeadBytesMax, chunkBytesMax, writeChangeHead } from "./history-chunk.ts";
+import { maxChangeHeadBytes, maxChunkBytes, writeChangeHead } from "./history-chunk.ts";
 import { isWorthPacking, packForeignChunk } from "./packed-chunk.ts";
 import { type Location, revisionKey } from "./row-codec.ts";
 
@@ -34,7 +34,7 @@ export class ChunkWriter {
     replaced: Location | undefined,
   ): void {
     const size = end - start;
-    this.#reserve(size + changeHeadBytesMax, main, sub);
+    this.#reserve(size + maxChangeHeadBytes, main, sub);
     const slab = this.#slab;
     this.#at = writeChangeHead(
       slab,
@@ -70,13 +70,13 @@ export class ChunkWriter {
     return chunks;
   }
 
-  #reserve(bytesMax: number, main: number, sub: number): void {
-    const fitsChunk = this.#at - this.#chunkStart + bytesMax <= chunkBytesMax;
-    const fitsSlab = this.#at + bytesMax <= this.#slab.length;
+  #reserve(maxBytes: number, main: number, sub: number): void {
+    const fitsChunk = this.#at - this.#chunkStart + maxBytes <= maxChunkBytes;
+    const fitsSlab = this.#at + maxBytes <= this.#slab.length;
     if (fitsChunk && fitsSlab && this.#at > this.#chunkStart) return;
     this.close();
-    if (!fitsSlab || this.#slab.length - this.#at < chunkBytesMax) {
-      this.#slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, bytesMax));
+    if (!fitsSlab || this.#slab.length - this.#at < maxChunkBytes) {
+      this.#slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, maxBytes));
       this.#at = 0;
       this.#chunkStart = 0;
     }

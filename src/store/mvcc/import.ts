@@ -23,11 +23,11 @@ const groupRowsDefault = 65_536;
 /** A group keeps its keys on the heap, so a long key counts as one more row for every this many bytes. */
 const keyBytesPerRow = 256;
 /** What goes with one commit: some milliseconds for handing it over, which is why there are not fewer, larger ones. */
-const commitOperationsMax = 4000;
-const commitBytesMax = 2 * 1024 * 1024;
+const maxCommitOperations = 4000;
+const maxCommitBytes = 2 * 1024 * 1024;
 const keysPerStep = 256;
 const chunkBytesPerWrite = 256 * 1024;
-const commitsUnderWayMax = 2;
+const maxCommitsUnderWay = 2;
 const countedKeysPerStep = 1024;
 
 export interface ImporterOptions {
@@ -271,7 +271,7 @@ export class StoreImporter {
 
   get #isFull(): boolean {
     const { rows, bytes } = this.#batch;
-    return rows >= commitOperationsMax || bytes >= commitBytesMax;
+    return rows >= maxCommitOperations || bytes >= maxCommitBytes;
   }
 
   async #commitWhenFull(): Promise<void> {
@@ -286,7 +286,7 @@ export class StoreImporter {
       this.#batch = new WriteBatch();
       this.#arena = new RowArena();
     }
-    while (this.#underWay.length >= commitsUnderWayMax) await this.#underWay.shift();
+    while (this.#underWay.length >= maxCommitsUnderWay) await this.#underWay.shift();
     await this.#options.pause();
   }
 

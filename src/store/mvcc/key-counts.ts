@@ -18,9 +18,9 @@ export type KeyLister = (
   visit: (key: string) => boolean | undefined,
 ) => void;
 
-export const bucketKeysMax = 2048;
+export const maxBucketKeys = 2048;
 /** In a large store buckets grow up to this: else keys in no order would cost a row here for nearly each of theirs. */
-const largeBucketKeysMax = 16_384;
+const maxLargeBucketKeys = 16_384;
 const bucketsWanted = 1024;
 const splitKeysPerFlush = 16_384;
 /** Leaves a bucket room to grow before it is split. */
@@ -94,9 +94,9 @@ export class KeyCounts {
 
   /** Splits what grew too large and joins what became small. Costs a scan of the buckets that are split. */
   balance(list: KeyLister): void {
-    const keysMax = Math.min(
-      largeBucketKeysMax,
-      Math.max(bucketKeysMax, this.#total / bucketsWanted),
+    const maxKeys = Math.min(
+      maxLargeBucketKeys,
+      Math.max(maxBucketKeys, this.#total / bucketsWanted),
     );
     let splitKeys = 0;
     // Downwards, so that what is split or joined moves no bucket that is still to come.
@@ -104,8 +104,8 @@ export class KeyCounts {
       if (!this.#isChanged[bucket]) continue;
       const count = this.#counts[bucket] as number;
       // Keys in no order fill all buckets at about the same time: most can wait for a later flush.
-      if (count > (splitKeys < splitKeysPerFlush ? keysMax : 2 * keysMax)) {
-        this.#split(bucket, keysMax, list);
+      if (count > (splitKeys < splitKeysPerFlush ? maxKeys : 2 * maxKeys)) {
+        this.#split(bucket, maxKeys, list);
         splitKeys += count;
       } else if (bucket > 0) this.#join(bucket);
     }
@@ -126,7 +126,7 @@ export class KeyCounts {
     return rows;
   }
 
-  #split(bucket: number, keysMax: number, list: KeyLister): void {
+  #split(bucket: number, maxKeys: number, list: KeyLister): void {
     const bounds = [this.#bounds[bucket] as string];
     const counts: number[] = [];
     let left = this.#counts[bucket] as number;
@@ -134,7 +134,7 @@ export class KeyCounts {
     let previous = "";
     // The last part's count follows from the others', so its keys need not be visited.
     list(bounds[0] as string, this.#bounds[bucket + 1], (key) => {
-      if (count >= keysMax / 2) {
+      if (count >= maxKeys / 2) {
         const separator = separatorOf(previous, key);
         // Keys that only differ far behind can not be told apart by a boundary.
         if (separator.length < foldedKeyBytes) {
@@ -142,7 +142,7 @@ export class KeyCounts {
           counts.push(count);
           left -= count;
           count = 0;
-          if (left <= keysMax) return false;
+          if (left <= maxKeys) return false;
         }
       }
       count++;
@@ -159,7 +159,7 @@ export class KeyCounts {
   /** Joins a bucket with the one before it when both are small. */
   #join(bucket: number): void {
     const sum = (this.#counts[bucket] as number) + (this.#counts[bucket - 1] as number);
-    if (sum > bucketKeysMax / 4) return;
+    if (sum > maxBucketKeys / 4) return;
     const bound = this.#bounds[bucket] as string;
     this.#counts[bucket - 1] = sum;
     this.#counts.splice(bucket, 1);

@@ -19,16 +19,16 @@ const low: KeyNumbers = { main: 0, create: 0, version: 0 };
 const top = Number.MAX_SAFE_INTEGER;
 const high: KeyNumbers = { main: top, create: top, version: top };
 /** Enough for 30 million keys. Beyond it all is forgotten, and learnt again. */
-const zonesMax = 65_536;
+const maxZones = 65_536;
 
 export class KeyZones {
   /** A zone is replaced and never changed: reads under way hold those of their revision. */
   readonly #zones: Zone[] = [];
-  readonly #keysMin: number;
+  readonly #minKeys: number;
 
-  /** Fewer than `keysMin` keys join the zone before them. */
-  constructor(keysMin: number) {
-    this.#keysMin = keysMin;
+  /** Fewer than `minKeys` keys join the zone before them. */
+  constructor(minKeys: number) {
+    this.#minKeys = minKeys;
   }
 
   /** To be told of every put. A delete leaves the bounds too wide, until they are learnt again. */
@@ -42,11 +42,11 @@ export class KeyZones {
   /** `keys` are all that are live in `span` now. */
   learn({ start, end }: KeySpan, keys: readonly KeyNumbers[]): void {
     const zones = this.#zones;
-    if (zones.length >= zonesMax) zones.length = 0;
+    if (zones.length >= maxZones) zones.length = 0;
     const from = this.#cutAt(start);
     const to = end === undefined ? zones.length : this.#cutAt(end);
     const before = zones[from - 1];
-    if (before?.end === start && keys.length < this.#keysMin) {
+    if (before?.end === start && keys.length < this.#minKeys) {
       zones.splice(from - 1, to - from + 1, widened({ ...before, end }, keys));
     } else {
       zones.splice(from, to - from, widened({ start, end, least: high, most: low }, keys));

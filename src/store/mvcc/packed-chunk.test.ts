@@ -4,12 +4,12 @@ import { expect, test } from "vitest";
 import { MemoryDisk } from "../../io/disk-memory.ts";
 import { SortedDatabases } from "../storage/lsm/sorted-databases.ts";
 import { Generation } from "./generation.ts";
-import { chunkBytesMax } from "./history-chunk.ts";
+import { maxChunkBytes } from "./history-chunk.ts";
 import { ChunkWriter } from "./import-chunks.ts";
 import { packChunk, unpackChunk } from "./packed-chunk.ts";
 import { Store } from "./store.ts";
 
-const target = Buffer.alloc(chunkBytesMax);
+const target = Buffer.alloc(maxChunkBytes);
 const step = fc.record({
   key: fc.constantFrom("", "a", "/pods/a", "/pods/b", "/p".repeat(100)),
   value: fc.option(fc.uint8Array({ maxLength: 200, size: "max" })),

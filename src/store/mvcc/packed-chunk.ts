@@ -8,7 +8,7 @@
 import { copyRange, emptyBytes, sharedBytes } from "../../base/bytes.ts";
 import { writeVarint } from "../../base/varint.ts";
 import { KeyValueView, keyValueSize, writeKeyHead, writeNumbers } from "../../wire/key-value.ts";
-import { ChunkReader, chunkBytesMax, writeChangeHead } from "./history-chunk.ts";
+import { ChunkReader, maxChunkBytes, writeChangeHead } from "./history-chunk.ts";
 import { type Location, RowReader } from "./row-codec.ts";
 
 /** Those that differ most often come first: seven bits make a byte. */
@@ -37,9 +37,9 @@ const Field = {
 const fieldCount = 12;
 const packedMark = 1;
 /** Zigzag encoding doubles a difference of revisions, and the result must stay below 2^53 to be exact. */
-const packedRevisionMax = 2 ** 52 - 1;
+const maxPackedRevision = 2 ** 52 - 1;
 /** Changes that are longer on average gain too little for one more copy. */
-const changeBytesMax = 256;
+const maxChangeBytes = 256;
 
 type Fields = number[] & Record<(typeof Field)[keyof typeof Field], number>;
 interface Revision {
@@ -52,11 +52,11 @@ const keyValue = new KeyValueView();
 const reader = new RowReader(emptyBytes);
 const fields = Array.from({ length: fieldCount }, () => 0) as Fields;
 const before = Array.from({ length: fieldCount }, () => 0);
-const packed = Buffer.allocUnsafeSlow(2 * chunkBytesMax);
-const unpacked = Buffer.allocUnsafeSlow(2 * chunkBytesMax);
+const packed = Buffer.allocUnsafeSlow(2 * maxChunkBytes);
+const unpacked = Buffer.allocUnsafeSlow(2 * maxChunkBytes);
 
 export function isWorthPacking(chunkBytes: number, changes: number): boolean {
-  return changes > 1 && chunkBytes <= Math.min(chunkBytesMax, changes * changeBytesMax);
+  return changes > 1 && chunkBytes <= Math.min(maxChunkBytes, changes * maxChangeBytes);
 }
 
 /** A new buffer, or `plain` when that is no longer. Its KeyValues must be encoded as Portal and etcd do it. */
@@ -66,7 +66,7 @@ export function packChunk(plain: Buffer, chunkMain: number): Buffer {
   let at = 1;
   let [main, sub, firstStart, firstBytes] = [chunkMain, -1, -1, 0];
   for (chunk.reset(plain, 0, plain.length, chunkMain, 0); chunk.next(); { main, sub } = chunk) {
-    if (chunk.main > packedRevisionMax || !readKeyValue(plain)) return plain;
+    if (chunk.main > maxPackedRevision || !readKeyValue(plain)) return plain;
     const { keyStart, keyEnd } = keyValue;
     const most = Math.min(firstBytes, keyEnd - keyStart);
     const shared = sharedBytes(plain, firstStart, plain, keyStart, most);
@@ -82,7 +82,7 @@ export function packChunk(plain: Buffer, chunkMain: number): Buffer {
 }
 
 /**
- * The chunk as ChunkReader reads it: `stored` itself, or the front of `target`, which has `chunkBytesMax` bytes. With `only`,
+ * The chunk as ChunkReader reads it: `stored` itself, or the front of `target`, which has `maxChunkBytes` bytes. With `only`,
  * changes of other revisions may be missing.
  */
 export function unpackChunk(

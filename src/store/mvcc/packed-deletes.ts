@@ -15,7 +15,7 @@ import { sharedBytes, writeLatin1 } from "../../base/bytes.ts";
 import { partitionPoint } from "../../base/sorted-keys.ts";
 import { writeVarint } from "../../base/varint.ts";
 import { keyValueSize, writeKeyValueStart } from "../../wire/key-value.ts";
-import { type Chunk, changeHeadBytesMax, chunkBytesMax, writeChangeHead } from "./history-chunk.ts";
+import { type Chunk, maxChangeHeadBytes, maxChunkBytes, writeChangeHead } from "./history-chunk.ts";
 import { isBelow } from "./key-span.ts";
 import { compareRevisions, type Location, RowArena, RowReader } from "./row-codec.ts";
 import type { Version } from "./versions-table.ts";
@@ -48,7 +48,7 @@ export class PackedDelete implements Version {
 }
 
 /** Upper bound of the six varints of an entry. */
-const entryHeadBytesMax = 48;
+const maxEntryHeadBytes = 48;
 /** Estimated heap size of a block and its Buffer. */
 const blockOverheadBytes = 200;
 
@@ -87,7 +87,7 @@ export class DeleteBlock {
     const reader = new RowReader(source);
     // No key is longer than all key bytes of the block together.
     const key = Buffer.allocUnsafe(source.length);
-    const head = Buffer.allocUnsafe(changeHeadBytesMax);
+    const head = Buffer.allocUnsafe(maxChangeHeadBytes);
     const readKey = (shared: number): number => {
       const length = shared + reader.number();
       for (let at = shared; at < length; at++) key[at] = source[reader.at++] as number;
@@ -101,7 +101,7 @@ export class DeleteBlock {
       const replaced = readLocation(reader, main);
       const size = tombstoneSize(keyText);
       const bytes = writeChangeHead(head, 0, main, main, sub, true, replaced, size) + size;
-      if (chunkBytes + bytes > chunkBytesMax) [chunkSub, chunkBytes] = [sub, 0];
+      if (chunkBytes + bytes > maxChunkBytes) [chunkSub, chunkBytes] = [sub, 0];
       chunkBytes += bytes;
       deletes.push(new PackedDelete(keyText, main, sub, chunkSub, replaced));
     }
@@ -112,9 +112,9 @@ export class DeleteBlock {
   chunks(): Chunk[] {
     const { main } = this;
     const deletes = this.decode();
-    let bytesMax = 0;
-    for (const { keyText } of deletes) bytesMax += changeHeadBytesMax + tombstoneSize(keyText);
-    const slab = Buffer.allocUnsafe(bytesMax);
+    let maxBytes = 0;
+    for (const { keyText } of deletes) maxBytes += maxChangeHeadBytes + tombstoneSize(keyText);
+    const slab = Buffer.allocUnsafe(maxBytes);
     const chunks: Chunk[] = [];
     let [start, end] = [0, 0];
     for (const [i, one] of deletes.entries()) {
@@ -243,13 +243,13 @@ function encodeBlock(
   replaced: readonly Location[],
 ): Buffer {
   const lastKey = keys.at(-1) as string;
-  let [bytesMax, longest] = [entryHeadBytesMax + lastKey.length, 0];
+  let [maxBytes, longest] = [maxEntryHeadBytes + lastKey.length, 0];
   for (const { length } of keys) {
-    bytesMax += entryHeadBytesMax + length;
+    maxBytes += maxEntryHeadBytes + length;
     longest = Math.max(longest, length);
   }
   // The worst case is far above the usual size, so the block is built here and then copied to the arena.
-  const draft = Buffer.allocUnsafe(bytesMax);
+  const draft = Buffer.allocUnsafe(maxBytes);
   let [previous, current] = [Buffer.allocUnsafe(longest), Buffer.allocUnsafe(longest)];
   let previousLength = writeLatin1(previous, 0, lastKey);
   let at = writeLatin1(draft, writeVarint(draft, 0, lastKey.length), lastKey);

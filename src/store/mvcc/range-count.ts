@@ -9,7 +9,7 @@ import type { Page } from "./reader.ts";
 import type { StoreState } from "./store-state.ts";
 
 /** Beyond this, walking the range is likely cheaper. */
-const changesLookedAtMax = 2000;
+const maxChangesLookedAt = 2000;
 /** Enough for two usual edges. */
 const headStartSteps = 4;
 
@@ -67,16 +67,16 @@ function goneSince(state: StoreState, span: KeySpan, revision: number): number |
 
 /** The keys changed after `revision`; undefined when they are many. */
 function changedSince(state: StoreState, revision: number): ReadonlySet<string> | undefined {
-  if (state.currentRevision - revision > changesLookedAtMax) return undefined;
+  if (state.currentRevision - revision > maxChangesLookedAt) return undefined;
   const keys = new Set<string>();
   const view = new KeyValueView();
   let count = 0;
   walkHistory(state, revision + 1, state.visibleRevision, (_, source, start, end) => {
     const { keyStart, keyEnd } = view.read(source, start, end);
     keys.add(source.latin1Slice(keyStart, keyEnd));
-    return ++count <= changesLookedAtMax;
+    return ++count <= maxChangesLookedAt;
   });
-  return count <= changesLookedAtMax ? keys : undefined;
+  return count <= maxChangesLookedAt ? keys : undefined;
 }
 
 function* countByReading(

@@ -20,7 +20,7 @@ import type { StoreState } from "./store-state.ts";
 
 /** Of KeyValues that one step hands over. */
 export const stepBytes = 64 * 1024;
-const firstPageKeysMin = 8;
+const minFirstPageKeys = 8;
 
 export class RangeScan {
   /** The one that is read. */
@@ -84,7 +84,7 @@ export class RangeScan {
       this.count = yield* countKeys(state, span, this.revision);
       return;
     }
-    const wanted = sortTarget ? state.stepKeys : Math.max(firstPageKeysMin, this.#left + 1);
+    const wanted = sortTarget ? state.stepKeys : Math.max(minFirstPageKeys, this.#left + 1);
     const first = this.#turnTo(span, Math.min(wanted, state.stepKeys));
     const mayLeaveOut = first.rest && (limit || sortTarget);
     const counting = mayLeaveOut ? countKeys(state, span, this.revision) : undefined;

@@ -9,21 +9,21 @@ import type { Generation } from "./generation.ts";
 /** What an entry takes beside its bytes, about. */
 const entryOverheadBytes = 160;
 /** Looking more up would keep everyone waiting: all is forgotten instead. */
-const droppedKeysMax = 30_000;
+const maxDroppedKeys = 30_000;
 /** A bit for each key that was read lately. All are cleared when one in sixteen is set: about as many as the cache holds. */
 const seenBits = 1 << 19;
-const seenKeysMax = seenBits / 16;
+const maxSeenKeys = seenBits / 16;
 
 export class ReadCache {
-  readonly #generationBytesMax: number;
+  readonly #maxGenerationBytes: number;
   #young = new Map<string, Uint8Array>();
   #old = new Map<string, Uint8Array>();
   #youngBytes = 0;
   readonly #seen = new Uint8Array(seenBits / 8);
   #seenKeys = 0;
 
-  constructor(bytesMax: number) {
-    this.#generationBytesMax = bytesMax / 2;
+  constructor(maxBytes: number) {
+    this.#maxGenerationBytes = maxBytes / 2;
   }
 
   get(key: string): Uint8Array | undefined {
@@ -39,7 +39,7 @@ export class ReadCache {
     const bit = hashText(key) & (seenBits - 1);
     const byte = this.#seen[bit >> 3] as number;
     if (byte & (1 << (bit & 7))) this.#put(key, value);
-    else if (++this.#seenKeys <= seenKeysMax) this.#seen[bit >> 3] = byte | (1 << (bit & 7));
+    else if (++this.#seenKeys <= maxSeenKeys) this.#seen[bit >> 3] = byte | (1 << (bit & 7));
     else {
       this.#seen.fill(0);
       this.#seenKeys = 0;
@@ -48,8 +48,8 @@ export class ReadCache {
 
   #put(key: string, value: Uint8Array): void {
     const bytes = key.length + value.length + entryOverheadBytes;
-    if (bytes > this.#generationBytesMax / 4) return;
-    if (this.#youngBytes + bytes > this.#generationBytesMax) {
+    if (bytes > this.#maxGenerationBytes / 4) return;
+    if (this.#youngBytes + bytes > this.#maxGenerationBytes) {
       this.#old = this.#young;
       this.#young = new Map();
       this.#youngBytes = 0;
@@ -60,7 +60,7 @@ export class ReadCache {
 
   /** Forgets keys that have changed. */
   drop({ newest: changed, packed }: Pick<Generation, "newest" | "packed">): void {
-    if (packed || changed.size > droppedKeysMax) {
+    if (packed || changed.size > maxDroppedKeys) {
       this.#young.clear();
       this.#old.clear();
       this.#youngBytes = 0;

@@ -12,7 +12,7 @@ import { Change } from "./change.ts";
 import { CurrentTable } from "./current-table.ts";
 import { successor } from "./folded-keys.ts";
 import type { Generation } from "./generation.ts";
-import { ChunkReader, chunkBytesMax } from "./history-chunk.ts";
+import { ChunkReader, maxChunkBytes } from "./history-chunk.ts";
 import { isBelow, type KeySpan, lesserEnd } from "./key-span.ts";
 import { unpackChunk } from "./packed-chunk.ts";
 import type { PackedDelete } from "./packed-deletes.ts";
@@ -47,16 +47,16 @@ export class Reader implements ValueSource {
   readonly versions: VersionsTable;
   readonly #backend: Backend;
   readonly #chunk = new ChunkReader();
-  readonly #kept = Buffer.alloc(chunkBytesMax);
+  readonly #kept = Buffer.alloc(maxChunkBytes);
   readonly #chunkKey = Buffer.alloc(revisionKeyBytes);
   /** Newest first: the generation that is written to, then one that is being flushed. */
   generations: readonly Generation[] = [];
   /** Changes after this revision are not seen: they belong to a transaction that has paused. */
   horizon = Number.POSITIVE_INFINITY;
 
-  constructor(backend: Backend, foldedBytesMax: number) {
+  constructor(backend: Backend, maxFoldedBytes: number) {
     this.#backend = backend;
-    this.current = new CurrentTable(backend, foldedBytesMax);
+    this.current = new CurrentTable(backend, maxFoldedBytes);
     this.versions = new VersionsTable(backend);
   }
 
@@ -183,7 +183,7 @@ export class Reader implements ValueSource {
     writeRevisionKey(this.#chunkKey, 0, chunkMain, chunkSub);
     const stored = this.#backend.view("history", this.#chunkKey);
     if (!stored) return false;
-    const keeps = isSame && stored.length <= chunkBytesMax;
+    const keeps = isSame && stored.length <= maxChunkBytes;
     const bytes = unpackChunk(stored, chunkMain, this.#kept, keeps ? undefined : location);
     if (keeps && bytes === stored) this.#kept.set(stored.subarray(0, stored.length));
     return chunk

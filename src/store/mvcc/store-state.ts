@@ -29,19 +29,19 @@ export class StoreState {
   active: Generation;
   /** Closed for writing, on their way to the backend, oldest first. */
   closed: ClosedGeneration[] = [];
-  readonly #foldedBytesMax: number;
+  readonly #maxFoldedBytes: number;
 
   constructor(
     backend: Backend,
     revision: number,
     compactRevision: number,
     stepKeys: number,
-    foldedBytesMax: number,
+    maxFoldedBytes: number,
   ) {
-    this.#foldedBytesMax = foldedBytesMax;
+    this.#maxFoldedBytes = maxFoldedBytes;
     this.stepKeys = stepKeys;
     this.backend = backend;
-    this.reader = new Reader(backend, this.#foldedBytesMax);
+    this.reader = new Reader(backend, this.#maxFoldedBytes);
     this.counts = new KeyCounts(backend);
     this.zones = new KeyZones(this.stepKeys / 4);
     this.currentRevision = revision;
@@ -56,7 +56,7 @@ export class StoreState {
   /** Goes on with another database; whatever was in memory is gone. */
   adopt(backend: Backend, revision: number, compactRevision: number): void {
     this.backend = backend;
-    this.reader = new Reader(backend, this.#foldedBytesMax);
+    this.reader = new Reader(backend, this.#maxFoldedBytes);
     this.counts = new KeyCounts(backend);
     this.zones = new KeyZones(this.stepKeys / 4);
     this.currentRevision = revision;

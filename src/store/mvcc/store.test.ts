@@ -9,7 +9,7 @@ import type { WriteBatch } from "../storage/backend.ts";
 import { SortedDatabases } from "../storage/lsm/sorted-databases.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import type { EventBatch } from "./change.ts";
-import { bucketKeysMax } from "./key-counts.ts";
+import { maxBucketKeys } from "./key-counts.ts";
 import { Store } from "./store.ts";
 
 const bytes = (text: string) => Buffer.from(text, "latin1");
@@ -230,8 +230,8 @@ describe("Store", () => {
       expect(countOf(store, "\0", "\0")).toBe(live.size);
     };
     for (let round = 0; round < 4; round++) {
-      for (let i = 0; i < bucketKeysMax * 2; i++) {
-        const key = keyOf(round * bucketKeysMax * 2 + i);
+      for (let i = 0; i < maxBucketKeys * 2; i++) {
+        const key = keyOf(round * maxBucketKeys * 2 + i);
         put(store, key);
         live.add(key);
       }

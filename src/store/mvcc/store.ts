@@ -45,13 +45,13 @@ const stepKeysDefault = 512;
 /** About 6,000 deletes of short keys with the default step. */
 const packAfterBytesPerStepKey = 4096;
 /** Every lookup searches each layer of packed deletes. */
-const deleteLayersMax = 16;
+const maxDeleteLayers = 16;
 /** The shares of the heap that unflushed changes and one row of folded keys may take. */
 const backlogHeapShare = 1 / 4;
 const foldedHeapShare = 1 / 16;
-const fewChangesMax = 8;
+const maxFewChanges = 8;
 /** Hashes that are being taken and that others may join. */
-const sharedWalksMax = 16;
+const maxSharedWalks = 16;
 
 export type HashFailure = { readonly error: "compacted" | "future" };
 
@@ -171,7 +171,7 @@ export class Store {
   get isBacklogged(): boolean {
     let layers = 0;
     for (const { packed } of this.#state.reader.generations) layers += packed?.layers.length ?? 0;
-    return layers > deleteLayersMax || this.overlayBytes > this.backlogBytesMax;
+    return layers > maxDeleteLayers || this.overlayBytes > this.backlogBytesMax;
   }
 
   /** If this is false, `hasRoomFor` is true for every key. */
@@ -248,7 +248,7 @@ export class Store {
   /** What is to be done between the last change of a large transaction and its end. */
   announce(): Steps | undefined {
     const { changes, revision } = this.#txn;
-    if (changes && changes.length <= Math.min(fewChangesMax, this.stepKeys)) return undefined;
+    if (changes && changes.length <= Math.min(maxFewChanges, this.stepKeys)) return undefined;
     return this.#announce(changes && { revision, events: changes });
   }
 
@@ -377,7 +377,7 @@ export class Store {
     if (shared && shared.result === undefined && revision > 0) return shared;
     const walk = new HashWalk(state, revision, () => this.#compactor.finishedRevision);
     for (const [key, { result }] of this.#hashWalks) if (result) this.#hashWalks.delete(key);
-    if (this.#hashWalks.size < sharedWalksMax) this.#hashWalks.set(revision, walk);
+    if (this.#hashWalks.size < maxSharedWalks) this.#hashWalks.set(revision, walk);
     else this.#hashWalks.clear(); // whoever takes one goes on with it
     return walk;
   }

@@ -10,7 +10,7 @@
 import { copyRange, latin1Bytes, writeLatin1 } from "../../base/bytes.ts";
 import { writeVarint } from "../../base/varint.ts";
 import { type Backend, type ScanRange, scanRows, type WriteBatch } from "../storage/backend.ts";
-import { afterRow, isFolded, pageBytesMax, rowBound, rowNameOf } from "./folded-keys.ts";
+import { afterRow, isFolded, maxPageBytes, rowBound, rowNameOf } from "./folded-keys.ts";
 import type { KeySpan } from "./key-span.ts";
 import {
   compareRevisions,
@@ -97,7 +97,7 @@ export class VersionsTable {
     this.#backend.scan("versions", rowsOf({ start, end }), (rowKey, row) => {
       const name = nameOfRow(rowKey);
       // A page holds all rows of a name or none.
-      if ((rows++ >= limit || bytes >= pageBytesMax) && name !== lastName) {
+      if ((rows++ >= limit || bytes >= maxPageBytes) && name !== lastName) {
         isComplete = false;
         return false;
       }
@@ -129,7 +129,7 @@ export class VersionsTable {
     let start: string | undefined;
     this.#backend.scan("versions", { ...rowsOf(span), limit, reverse: true }, (rowKey, row) => {
       bytes += row.length;
-      if (++rows === limit || bytes >= pageBytesMax) start = nameOfRow(rowKey);
+      if (++rows === limit || bytes >= maxPageBytes) start = nameOfRow(rowKey);
       return start === undefined;
     });
     return start;
@@ -244,7 +244,7 @@ function readSections(name: string, row: Buffer, start = 0, end = row.length): V
   return sections ?? [];
 }
 
-const versionBytesMax = 8 + 8 + 8 + 5;
+const maxVersionBytes = 8 + 8 + 8 + 5;
 
 function encodeSections(
   arena: RowArena,
@@ -253,7 +253,7 @@ function encodeSections(
 ): Buffer {
   let bytes = 0;
   for (const { key, versions } of sections) {
-    bytes += key.length - name.length + 16 + versions.length * versionBytesMax;
+    bytes += key.length - name.length + 16 + versions.length * maxVersionBytes;
   }
   const block = arena.reserve(bytes);
   let at = arena.offset;

@@ -14,7 +14,7 @@ import type { EventRun, RunPool } from "./watch-run.ts";
 import type { Watcher } from "./watcher.ts";
 
 /** A step stops delivering beyond this; the rest of its cohort is served in later steps. */
-const stepBytesMax = 4 * 1024 * 1024;
+const maxStepBytes = 4 * 1024 * 1024;
 /** The work of serving one watcher, counted as bytes. */
 const watcherBytes = 2048;
 
@@ -95,7 +95,7 @@ export class CatchUp {
       if (watcher.nextRevision <= lacking) this.#endCompacted(watcher, lacking + 1);
       else bytes += this.#serve(watcher, gathering, next);
       bytes += watcherBytes;
-      if (bytes < stepBytesMax) continue;
+      if (bytes < maxStepBytes) continue;
       bytes = 0;
       yield;
     }
@@ -103,11 +103,11 @@ export class CatchUp {
   }
 
   /** Watchers whose next revision is in [from, to), except those that are within a large revision. */
-  #select(from: number, to: number, watchersMax: number): Watcher[] {
+  #select(from: number, to: number, maxWatchers: number): Watcher[] {
     const cohort: Watcher[] = [];
     for (const watcher of this.queue) {
       if (watcher.nextRevision < from || watcher.nextRevision >= to || watcher.large) continue;
-      if (cohort.push(watcher) === watchersMax) break;
+      if (cohort.push(watcher) === maxWatchers) break;
     }
     return cohort;
   }
@@ -183,10 +183,10 @@ export class CatchUp {
     if (this.queue.delete(watcher)) this.#host.onBlocked(watcher);
   }
 
-  /** Ends a watcher that cannot get what it needs. A new watch can start at `startRevisionMin` at the earliest. */
-  #endCompacted(watcher: Watcher, startRevisionMin: number): void {
+  /** Ends a watcher that cannot get what it needs. A new watch can start at `minStartRevision` at the earliest. */
+  #endCompacted(watcher: Watcher, minStartRevision: number): void {
     if (watcher.state !== "ready") return;
-    const compactRevision = Math.max(startRevisionMin, this.#host.history.announcedCompactRevision);
+    const compactRevision = Math.max(minStartRevision, this.#host.history.announcedCompactRevision);
     if (watcher.sink.compacted(compactRevision)) watcher.cancel();
     else this.#block(watcher);
   }

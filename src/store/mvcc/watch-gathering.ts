@@ -10,8 +10,8 @@ import type { EventRun, RunPool } from "./watch-run.ts";
 import type { WatchGroup, WatchRange } from "./watcher.ts";
 
 /** Beyond this, of one run or of all, no further revision is begun: previous values may be far larger than the events. */
-const runBytesMax = 256 * 1024;
-const allBytesMax = 4 * 1024 * 1024;
+const maxRunBytes = 256 * 1024;
+const maxAllBytes = 4 * 1024 * 1024;
 /** The work of one step, in bytes; looking at an event, or at a group for it, counts as so many. */
 const stepBytes = 512 * 1024;
 const lookBytes = 256;
@@ -108,7 +108,7 @@ export class Gathering {
     run.append(event, event.main, prevKv);
     this.#work += run.sizeBytes - before;
     this.#bytes += run.sizeBytes - before;
-    this.#isFull ||= run.sizeBytes > runBytesMax || this.#bytes > allBytesMax;
+    this.#isFull ||= run.sizeBytes > maxRunBytes || this.#bytes > maxAllBytes;
   }
 
   #leaveForParts(

@@ -25,7 +25,7 @@ import {
 } from "./watcher.ts";
 
 /** All runs together; beyond it everything is delivered at once. */
-const pendingBytesMax = 4 * 1024 * 1024;
+const maxPendingBytes = 4 * 1024 * 1024;
 /** A few milliseconds of delivering. */
 export const responsesPerFlush = 2048;
 
@@ -182,7 +182,7 @@ export class WatchHub {
       for (const group of prepared.gathering.large.keys()) this.#leaveBehind(group, batch.revision);
       for (const [group, run] of prepared.gathering.runs) this.#beginRun(group, run);
     } else for (const event of batch.events) this.#publishEvent(event, batch.revision);
-    if (!prepared && this.#pendingBytes > pendingBytesMax) this.flush(responsesPerFlush);
+    if (!prepared && this.#pendingBytes > maxPendingBytes) this.flush(responsesPerFlush);
     if (this.#dirty.length > 0) this.#signalWork();
   }
 
@@ -209,12 +209,12 @@ export class WatchHub {
     for (const watcher of this.#future.take(previous, revision)) this.#defer(watcher);
   }
 
-  /** Delivers what was published to all watchers that are synced; to no further group after `responsesMax`. */
-  flush(responsesMax = Number.POSITIVE_INFINITY): void {
+  /** Delivers what was published to all watchers that are synced; to no further group after `maxResponses`. */
+  flush(maxResponses = Number.POSITIVE_INFINITY): void {
     this.#workSignalled = false;
     const dirty = this.#dirty;
     let done = 0;
-    for (let responses = 0; done < dirty.length && responses < responsesMax; done++) {
+    for (let responses = 0; done < dirty.length && responses < maxResponses; done++) {
       const group = dirty[done] as WatchGroup;
       if (group.run) responses += group.synced.length;
       this.#flushGroup(group);

@@ -7,7 +7,7 @@ import { type IntervalEnd, IntervalTree } from "./watch-intervals.ts";
 import { WatchGroup, type WatchOptions, type WatchRange } from "./watcher.ts";
 
 /** A group is served at once, so more that want the same form another. */
-const groupWatchersMax = 2048;
+const maxGroupWatchers = 2048;
 
 export class WatchIndex {
   /** All there are. */
@@ -25,7 +25,7 @@ export class WatchIndex {
       else this.#ranges.insert(start, end, range);
     }
     let group = range.groups.findLast(
-      (other) => other.watcherCount < groupWatchersMax && sameOptions(other, options),
+      (other) => other.watcherCount < maxGroupWatchers && sameOptions(other, options),
     );
     if (group === undefined) {
       group = new WatchGroup(range, options);

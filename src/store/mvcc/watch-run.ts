@@ -6,10 +6,10 @@ import { varintSize, writeVarint } from "../../base/varint.ts";
 import type { WatchableEvent } from "./watch-event.ts";
 
 /** One delete may make a run for each of 100,000 groups. */
-const bufferBytesMin = 64;
+const minBufferBytes = 64;
 /** A buffer that grew beyond this is given up on reset instead of being kept for the next run. */
 const bufferBytesKept = 64 * 1024;
-const idleRunsMax = 64;
+const maxIdleRuns = 64;
 
 const eventsTag = 0x5a; // WatchResponse.events = 11
 const kvTag = 0x12; // Event.kv = 2
@@ -17,7 +17,7 @@ const prevKvTag = 0x1a; // Event.prev_kv = 3
 
 export class EventRun {
   /** Events i lies at buffer[ends[i - 1] or 0, ends[i]), with tag and length. */
-  buffer: Buffer = Buffer.allocUnsafe(bufferBytesMin);
+  buffer: Buffer = Buffer.allocUnsafe(minBufferBytes);
   readonly ends: number[] = [];
   readonly revisions: number[] = [];
   /** The sub-revision of the first event of the last revision. */
@@ -95,7 +95,7 @@ export class EventRun {
     this.ends.length = 0;
     this.revisions.length = 0;
     if (this.isLarge) {
-      this.buffer = Buffer.allocUnsafe(bufferBytesMin);
+      this.buffer = Buffer.allocUnsafe(minBufferBytes);
     }
   }
 
@@ -117,6 +117,6 @@ export class RunPool {
 
   give(run: EventRun): void {
     run.reset();
-    if (this.#idle.length < idleRunsMax) this.#idle.push(run);
+    if (this.#idle.length < maxIdleRuns) this.#idle.push(run);
   }
 }

@@ -18,7 +18,7 @@ import type { StoreState } from "./store-state.ts";
 
 const noChanges: readonly Change[] = [];
 /** A block of packed deletes is decoded as a whole, so a block of long keys ends early. */
-const blockKeyBytesMax = 128 * 1024;
+const maxBlockKeyBytes = 128 * 1024;
 
 /** Receives the changes of a transaction that has ended, or undefined if some of them are packed. */
 type FinishListener = (changes: readonly Change[] | undefined) => void;
@@ -135,7 +135,7 @@ export class WriteTxn {
       if (!meta) continue;
       metas.push(meta);
       bytes += key.length;
-      if (live.push(key) < this.#deletesPerStep && bytes < blockKeyBytesMax) continue;
+      if (live.push(key) < this.#deletesPerStep && bytes < maxBlockKeyBytes) continue;
       this.#deleteAll(live, metas);
       [live, metas, bytes] = [[], [], 0];
       yield;
@@ -246,7 +246,7 @@ export class WriteTxn {
     }
     while (at < keys.length) {
       const from = at;
-      for (let bytes = 0; at < keys.length && bytes < blockKeyBytesMax; at++) {
+      for (let bytes = 0; at < keys.length && bytes < maxBlockKeyBytes; at++) {
         bytes += (keys[at] as string).length;
       }
       this.#deletePacked(keys.slice(from, at), metas.slice(from, at));

@@ -4,7 +4,7 @@ import type { IncomingMessage } from "node:http";
 import type { Clock } from "../../io/clock.ts";
 import { IdleTimer } from "./peer-context.ts";
 
-const replyBytesMax = 64 << 10;
+const maxReplyBytes = 64 << 10;
 const replyIdleMs = 5000;
 
 /** The body as text; what came until then when it ends badly, is too long or too slow. Never rejects. */
@@ -16,7 +16,7 @@ export function readReply(clock: Clock, response: IncomingMessage): Promise<stri
     response.on("data", (part: string) => {
       timer.touch();
       text += part;
-      if (text.length > replyBytesMax) response.destroy();
+      if (text.length > maxReplyBytes) response.destroy();
     });
     response.on("error", () => undefined); // "close" follows
     response.once("close", () => {

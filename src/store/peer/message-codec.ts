@@ -24,8 +24,8 @@ import {
 import type { Entry } from "../raft/types.ts";
 
 /** Responses hold responses only by mistake. */
-const nestingMax = 3;
-const messageTypeMax = 23;
+const maxNesting = 3;
+const maxMessageType = 23;
 
 /** More than an entry takes beside its data, whatever its numbers. */
 export const entryOverheadBytes = 32;
@@ -262,7 +262,7 @@ export class MessageReader {
       } else if (fields.field === 9) {
         result.snapshot = readSnapshot(source, valueStart, valueEnd);
       } else if (fields.field === 14) {
-        if (depth === nestingMax) throw malformed("messages are nested too deeply");
+        if (depth === maxNesting) throw malformed("messages are nested too deeply");
         responses ??= [];
         const nested = new FieldReader(source, valueStart, valueEnd);
         responses.push(this.#read(nested, source, depth + 1));
@@ -335,7 +335,7 @@ class MutableMessage {
 function messageType(fields: FieldReader): MessageType {
   const type = fields.int32();
   if (type === MessageType.appliedPoll || type === MessageType.appliedPollResp) return type;
-  if (type < 0 || type > messageTypeMax) throw malformed(`message type ${type}`);
+  if (type < 0 || type > maxMessageType) throw malformed(`message type ${type}`);
   return type as MessageType;
 }
 

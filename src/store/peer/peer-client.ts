@@ -69,7 +69,7 @@ export interface PeerClient {
 }
 
 /** The reply lists the keys of a lease, and the client's reply may be this long. */
-const leaseReplyBytesMax = 2 ** 31 - 1;
+const maxLeaseReplyBytes = 2 ** 31 - 1;
 /** Field numbers of LeaseTimeToLiveResponse. */
 const TimesField = { id: 2, ttl: 3, grantedTtl: 4, keys: 5 } as const;
 const protobuf = { "content-type": "application/protobuf" };
@@ -186,7 +186,7 @@ export class HttpPeerClient implements PeerClient {
       headers: protobuf,
       body,
       timeoutMs,
-      replyBytesMax: leaseReplyBytesMax,
+      replyBytesMax: maxLeaseReplyBytes,
     });
     if (reply.status === 404) throw toStatusError(EtcdErrors.leaseNotFound);
     if (reply.status === 408) throw toStatusError(EtcdErrors.timeout);

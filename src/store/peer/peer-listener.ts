@@ -12,7 +12,7 @@ import { followClusterWorker } from "../../io/cluster-worker.ts";
 import { keepDescriptorReserve } from "../../io/descriptor-reserve.ts";
 import { tcpKeepAliveMs } from "../../io/dial.ts";
 import { addressToBind } from "../../io/host-names.ts";
-import { guardHeads, headBytesMax } from "../../io/http-heads.ts";
+import { guardHeads, maxHeadBytes } from "../../io/http-heads.ts";
 import { RejectionLog } from "../../io/rejection-log.ts";
 import {
   describeRejected,
@@ -24,8 +24,8 @@ import {
 import { setServerContext, trustIntermediates } from "../../io/tls-trust.ts";
 import type { PeerServer } from "./peer-server.ts";
 
-const bodyBytesMax = 4 << 20;
-const connectionsMax = 1024;
+const maxBodyBytes = 4 << 20;
+const maxConnections = 1024;
 const handshakeMs = 10_000;
 /** A member that is refused gets so long to ask something, and to be told why. */
 const farewellMs = 1000;
@@ -102,7 +102,7 @@ export class PeerListener {
     this.#tls = options.tls;
     const limits: http.ServerOptions = {
       requestTimeout: 0, // a snapshot may take long; silence is what ends it
-      maxHeaderSize: headBytesMax,
+      maxHeaderSize: maxHeadBytes,
       headersTimeout: handshakeMs,
       connectionsCheckingInterval: handshakeMs / 2,
       keepAlive: true,
@@ -118,7 +118,7 @@ export class PeerListener {
             { ...options.tls.options, ...limits, handshakeTimeout: handshakeMs },
             onRequest,
           );
-    this.#http.maxConnections = connectionsMax;
+    this.#http.maxConnections = maxConnections;
     guardHeads(this.#http);
     this.#http.on("connection", (socket: Socket) => {
       this.#sockets.add(socket);
@@ -266,7 +266,7 @@ function readBody(request: IncomingMessage): Promise<Buffer | undefined> {
     request.setTimeout(bodySilenceMs, () => request.destroy());
     request.on("data", (part: Buffer) => {
       bytes += part.length;
-      if (bytes <= bodyBytesMax) parts.push(part);
+      if (bytes <= maxBodyBytes) parts.push(part);
       else resolve(undefined);
     });
     request.on("error", () => undefined);

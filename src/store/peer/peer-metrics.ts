@@ -33,7 +33,7 @@ export class PeerCounters {
 }
 
 /** How many ids are told apart that are no peers; what others send counts for id 0. */
-const strangersMax = 64;
+const maxStrangers = 64;
 
 export class PeerMetrics {
   /** Saving a received snapshot, from its first byte until it is durable, and the last sync of that. */
@@ -45,7 +45,7 @@ export class PeerMetrics {
   of(id: bigint): PeerCounters {
     const known = this.#byPeer.get(id);
     if (known !== undefined) return known;
-    if (id !== 0n && this.#byPeer.size >= strangersMax) return this.of(0n);
+    if (id !== 0n && this.#byPeer.size >= maxStrangers) return this.of(0n);
     const made = new PeerCounters(id);
     this.#byPeer.set(id, made);
     return made;

@@ -62,10 +62,10 @@ export function incompatibility(
   identity: PeerIdentity,
 ): string | undefined {
   const remote = parseVersion(header(headers, "x-server-version"));
-  const remoteMin = parseVersion(header(headers, "x-min-cluster-version"));
+  const minRemote = parseVersion(header(headers, "x-min-cluster-version"));
   const own = parseVersion(identity.serverVersion);
-  if (remote === undefined || remoteMin === undefined || own === undefined) return refusals.version;
-  if (remote < oldest || remoteMin > own) return refusals.version;
+  if (remote === undefined || minRemote === undefined || own === undefined) return refusals.version;
+  if (remote < oldest || minRemote > own) return refusals.version;
   const clusterId = header(headers, "x-etcd-cluster-id");
   return clusterId === formatId(identity.clusterId) ? undefined : refusals.cluster;
 }

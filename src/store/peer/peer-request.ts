@@ -21,7 +21,7 @@ export interface WholePeerRequest {
   readonly replyBytesMax?: number;
 }
 
-const defaultReplyBytesMax = 16 << 20;
+const defaultMaxReplyBytes = 16 << 20;
 
 /** Rejects when there is no whole reply in time; any status resolves. */
 export function askPeer(
@@ -44,7 +44,7 @@ export function askPeer(
       reject(error);
     });
     sent.on("response", (response) => {
-      collect(response, request.replyBytesMax ?? defaultReplyBytesMax)
+      collect(response, request.replyBytesMax ?? defaultMaxReplyBytes)
         .then(
           (whole) =>
             resolve({ status: response.statusCode ?? 0, headers: response.headers, body: whole }),
@@ -56,14 +56,14 @@ export function askPeer(
   });
 }
 
-async function collect(response: IncomingMessage, bytesMax: number): Promise<Buffer> {
+async function collect(response: IncomingMessage, maxBytes: number): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > bytesMax) {
+    if (bytes > maxBytes) {
       response.destroy();
-      throw new Error(`the reply has more than ${bytesMax} bytes`);
+      throw new Error(`the reply has more than ${maxBytes} bytes`);
     }
     chunks.push(chunk);
   }

@@ -112,10 +112,10 @@ test("without streams messages are posted", async () => {
 
 test("posts wait for each other, 64 at most; the rest is reported", async () => {
   let open = 0;
-  let openMax = 0;
+  let maxOpen = 0;
   const url = await fakePeer((request, response) => {
     if (request.url !== "/raft") return response.writeHead(404).end();
-    openMax = Math.max(openMax, ++open);
+    maxOpen = Math.max(maxOpen, ++open);
     systemClock.setTimer(40, () => {
       open--;
       response.writeHead(204).end();
@@ -127,7 +127,7 @@ test("posts wait for each other, 64 at most; the rest is reported", async () => 
   await until(() => one.handler.unreachable.length > 0);
   expect(one.transport.metrics.of(2n).sendFailures.value).toBe(100 - 68);
   await until(() => one.transport.metrics.of(2n).sentBytes.value > 0 && open === 0);
-  expect(openMax).toBe(4);
+  expect(maxOpen).toBe(4);
 });
 
 test("a peer that is away is not flooded with connections", async () => {

@@ -37,7 +37,7 @@ export interface PeerTransportDependencies {
 }
 
 /** Members that dialled us and are not known yet; more are not answered. */
-const remotesMax = 16;
+const maxRemotes = 16;
 const ticksPerSilence = 12;
 
 export class PeerTransport implements Transport {
@@ -178,7 +178,7 @@ export class PeerTransport implements Transport {
   learnRemote(id: bigint, urls: readonly string[]): void {
     const { identity, handler } = this.context;
     if (this.#closed || id === 0n || id === identity.memberId || this.#peers.has(id)) return;
-    if (this.#remotes.has(id) || this.#remotes.size >= remotesMax || handler.isRemoved(id)) return;
+    if (this.#remotes.has(id) || this.#remotes.size >= maxRemotes || handler.isRemoved(id)) return;
     if (!urls.some((url) => parsePeerUrl(url) !== undefined)) return;
     this.#remotes.set(id, new Remote(this.context, id, urls));
     this.#log.info("added new remote peer", {

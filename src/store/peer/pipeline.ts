@@ -13,12 +13,12 @@ import { IdleTimer } from "./peer-context.ts";
 import type { PeerLink } from "./peer-link.ts";
 import { identityHeaders, paths } from "./peer-protocol.ts";
 
-const postsMax = 4;
-const queuedMax = 64;
+const maxPosts = 4;
+const maxQueued = 64;
 
 export class Pipeline {
   readonly #link: PeerLink;
-  readonly #queue = new BoundedQueue<Message>(queuedMax);
+  readonly #queue = new BoundedQueue<Message>(maxQueued);
   readonly #underWay = new Set<ClientRequest>();
   #queuedBytes = 0;
   #posts = 0;
@@ -51,7 +51,7 @@ export class Pipeline {
   }
 
   #next(): void {
-    while (this.#pause === undefined && this.#posts < (this.#pauses > 0 ? 1 : postsMax)) {
+    while (this.#pause === undefined && this.#posts < (this.#pauses > 0 ? 1 : maxPosts)) {
       const message = this.#queue.shift();
       if (message === undefined) return;
       this.#posts++;

@@ -11,7 +11,7 @@ import { IdleTimer, type PeerContext } from "./peer-context.ts";
 import { formatId } from "./peer-protocol.ts";
 
 /** Of the message alone; the file has a bound of its own. */
-const messageBytesMax = 64 << 20;
+const maxMessageBytes = 64 << 20;
 /** Written between two syncs, so that the last one has little left to do. */
 const syncEveryBytes = 64 << 20;
 const progressIntervalMs = 5000;
@@ -51,7 +51,7 @@ export class SnapshotReceiver {
   async #receive(body: BodyReader): Promise<SnapshotVerdict> {
     const head = await body.read(8);
     const length = readUint32(head, 0) * 2 ** 32 + readUint32(head, 4);
-    if (length > messageBytesMax) {
+    if (length > maxMessageBytes) {
       return {
         status: 400,
         text: "failed to decode raft message (rafthttp: error limit exceeded)",

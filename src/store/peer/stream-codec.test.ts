@@ -10,10 +10,10 @@ import { createStreamEncoder, frameBound, type StreamKind } from "./stream-encod
 import { aMessage, anyMessage, plain } from "./testing/any-message.ts";
 import { capturedAppStream, capturedMessageStream } from "./testing/captured-streams.ts";
 
-const messageBytesMax = 1 << 20;
+const maxMessageBytes = 1 << 20;
 
 function decoder(kind: StreamKind): StreamDecoder {
-  return new StreamDecoder({ kind, localId: 2n, peerId: 1n, messageBytesMax });
+  return new StreamDecoder({ kind, localId: 2n, peerId: 1n, messageBytesMax: maxMessageBytes });
 }
 
 /** Decodes in chunks of these sizes, over and over. */
@@ -151,7 +151,7 @@ test("appends pass a stream as they were, mostly without saying what follows", (
 
 test("a length is refused before anything is kept for it", () => {
   const length = Buffer.alloc(9);
-  writeUint64(length, 1, messageBytesMax + 1);
+  writeUint64(length, 1, maxMessageBytes + 1);
   for (const [kind, head] of [
     ["message", length.subarray(1)],
     ["msgapp", Buffer.from([2, ...length.subarray(1)])],

@@ -13,7 +13,7 @@ export interface FetchedPage {
 }
 
 const defaultTimeoutMs = 10_000;
-const bodyBytesMax = 64 * 1024 * 1024;
+const maxBodyBytes = 64 * 1024 * 1024;
 
 /** Of the member at an endpoint as clients take it. With `tls`, one without a scheme is secure. */
 export async function fetchMetrics(
@@ -49,7 +49,7 @@ export function fetchPage(
       response.on("data", (chunk: Buffer) => {
         chunks.push(chunk);
         bytes += chunk.length;
-        if (bytes > bodyBytesMax) request.destroy(new Error(`${url} is too large a page`));
+        if (bytes > maxBodyBytes) request.destroy(new Error(`${url} is too large a page`));
       });
       response.on("error", reject);
       response.on("end", () => {

@@ -39,7 +39,7 @@ export interface KvProxyDependencies {
 const service = "/etcdserverpb.KV/";
 const none = new Uint8Array(0);
 /** So often a member that lags behind is passed over for another one, for each endpoint. */
-const laggardsMax = 5;
+const maxLaggards = 5;
 
 export class KvProxy {
   readonly #options: KvProxyOptions;
@@ -106,7 +106,7 @@ export class KvProxy {
       if (!this.#isOlderThanSeen(request, reply.header)) {
         return RangeResponse.encode(namespace ? namespace.rangeReply(reply) : reply).finish();
       }
-      if (attempt > laggardsMax * this.#upstream.endpoints.length) {
+      if (attempt > maxLaggards * this.#upstream.endpoints.length) {
         throw new RpcError(
           Status.UNKNOWN,
           "etcdclient: no cluster members have a revision higher than the previously received revision",

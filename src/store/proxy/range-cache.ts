@@ -29,10 +29,10 @@ export interface PendingRead {
   isStale: boolean;
 }
 
-const entriesMax = 2048;
+const maxEntries = 2048;
 
 export class RangeCache {
-  readonly #bytesMax: number;
+  readonly #maxBytes: number;
   /** In the order of their last use. */
   readonly #entries = new Map<string, Entry>();
   /** Of current answers for one key, by that key: most writes are to one, and most reads of one. */
@@ -44,8 +44,8 @@ export class RangeCache {
   hits = 0;
   misses = 0;
 
-  constructor(bytesMax = 64 * 1024 * 1024) {
-    this.#bytesMax = bytesMax;
+  constructor(maxBytes = 64 * 1024 * 1024) {
+    this.#maxBytes = maxBytes;
   }
 
   get size(): number {
@@ -82,7 +82,7 @@ export class RangeCache {
   keep(read: PendingRead, { id, key, rangeEnd, revision }: CachedRange, answer: Uint8Array): void {
     this.#reads.delete(read);
     const isOld = revision === 0 ? read.isStale : revision < this.#compactRevision;
-    if (isOld || answer.length > this.#bytesMax / 16) return;
+    if (isOld || answer.length > this.#maxBytes / 16) return;
     const former = this.#entries.get(id);
     if (former !== undefined) this.#remove(former);
     const entry = { id, key: latin1(key), end: latin1(rangeEnd), revision, answer };
@@ -90,7 +90,7 @@ export class RangeCache {
     this.#bytes += bytesOf(entry);
     if (revision === 0) this.#index(entry);
     for (const oldest of this.#entries.values()) {
-      if (this.#entries.size <= entriesMax && this.#bytes <= this.#bytesMax) break;
+      if (this.#entries.size <= maxEntries && this.#bytes <= this.#maxBytes) break;
       this.#remove(oldest);
     }
   }

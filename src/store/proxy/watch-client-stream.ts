@@ -19,7 +19,7 @@ import { noWatchId, type ReceiverStream, WatchReceiver } from "./watch-receiver.
 import type { WatchSession } from "./watch-session.ts";
 
 /** With more than this waiting for the client, its stream takes no events and no requests. */
-const bufferedBytesMax = 16 * 1024 * 1024;
+const maxBufferedBytes = 16 * 1024 * 1024;
 /** A client that reads nothing for this long loses its stream if other clients need the memory of its response. */
 export const stallMs = 2000;
 
@@ -171,7 +171,7 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
   }
 
   get #isFull(): boolean {
-    return this.call.bufferedBytes > bufferedBytesMax;
+    return this.call.bufferedBytes > maxBufferedBytes;
   }
 
   /** Not at once: a session may be in the middle of telling its receivers. */

@@ -47,12 +47,12 @@ interface Broadcast {
 const path = "/etcdserverpb.Watch/Watch";
 const reconnect = { initialMs: 50, maxMs: 2_000 } as const;
 /** A broadcast with so many receivers is left alone: moving them would cost more than the watch. */
-const movedMax = 64;
+const maxMoved = 64;
 /**
  * A shared session joins fragments up to this size. Its watches get a larger response through dedicated sessions, which
  * read it from history again and therefore lose it to a compaction that follows at once.
  */
-const sharedResponseBytesMax = 16 * 1024 * 1024;
+const maxSharedResponseBytes = 16 * 1024 * 1024;
 
 export class WatchSession {
   readonly #dependencies: WatchSessionDependencies;
@@ -237,7 +237,7 @@ export class WatchSession {
     if (!response.fragment) {
       broadcast.unfinished = undefined;
       this.#onEvents(broadcast, { ...response, events: unfinished.fragments.flat() });
-    } else if (unfinished.bytes > sharedResponseBytesMax) {
+    } else if (unfinished.bytes > maxSharedResponseBytes) {
       // The broadcast ends with its last receiver, and its remaining fragments are ignored.
       const revision = unfinished.fragments[0]?.[0]?.kv?.modRevision ?? 0;
       for (const receiver of broadcast.receivers) receiver.park(revision, true);
@@ -296,7 +296,7 @@ export class WatchSession {
 
   /** Lets another watch of the range feed the receivers of this one, when it will bring all that they lack. */
   #unite(broadcast: Broadcast): void {
-    if (broadcast.receivers.size > movedMax) return;
+    if (broadcast.receivers.size > maxMoved) return;
     for (const other of broadcast.group) {
       if (other === broadcast || !isLive(other) || other.next > broadcast.next) continue;
       for (const receiver of broadcast.receivers) this.#attach(receiver, other);

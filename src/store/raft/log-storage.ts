@@ -29,7 +29,7 @@ export interface Backlog {
 }
 
 /** A backlog begins near the end of the log, so it spans only the last few terms. */
-const pastTermsMax = 256;
+const maxPastTerms = 256;
 
 /** Forgotten entries are cut off the array's front when there are this many, and half of it is. */
 const minForgotten = 1024;
@@ -166,7 +166,7 @@ export class LogStorage {
       const entry = this.#entries[i] as Entry;
       if (entry.term !== this.#baseTerm) {
         this.#baseTerm = entry.term;
-        if (this.#pastTerms.length === pastTermsMax) this.#pastTerms.shift();
+        if (this.#pastTerms.length === maxPastTerms) this.#pastTerms.shift();
         this.#pastTerms.push({ index: entry.index, term: entry.term });
       }
       this.#entryBytes -= entry.data.length;

@@ -178,8 +178,8 @@ export class ClientListeners {
 }
 
 /** A request and what it may be too long by, in base64, and some JSON around it. */
-function httpBodyBytesMax(requestBytesMax: number): number {
-  return Math.max(4 << 20, Math.ceil(((requestBytesMax + (512 << 10)) * 4) / 3) + (64 << 10));
+function httpBodyBytesMax(maxRequestBytes: number): number {
+  return Math.max(4 << 20, Math.ceil(((maxRequestBytes + (512 << 10)) * 4) / 3) + (64 << 10));
 }
 
 function realUrl(url: ListenUrl, port: number): string {

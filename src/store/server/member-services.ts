@@ -112,13 +112,21 @@ export function memberServices(
   const registry = memberRegistry(replica, grpc, watch, times);
   const history = new MetricsHistory({ registry, clock });
   const versions = () => versionsOf(replica);
-  const payloadBytesMax = maxRequestBytes + messageOverheadBytes;
+  const maxPayloadBytes = maxRequestBytes + messageOverheadBytes;
   const { inFlight } = limits;
   const kv = new NativeKv({ replica, callers, limits: rules?.guard });
-  const native = { grpc, kv, callers, inFlight, replica, payloadBytesMax, causeOfFailure };
+  const native = {
+    grpc,
+    kv,
+    callers,
+    inFlight,
+    replica,
+    payloadBytesMax: maxPayloadBytes,
+    causeOfFailure,
+  };
   return {
     grpc,
-    native: { payloadBytesMax, open: (peer) => new MemberSession(native, peer) },
+    native: { payloadBytesMax: maxPayloadBytes, open: (peer) => new MemberSession(native, peer) },
     versions,
     registry,
     callers,

@@ -60,10 +60,10 @@ export interface StartOptions {
 
 const drainMs = 5000;
 /** Of few keys; more would live long enough to be copied by the garbage collector again and again. */
-const flushChangesMax = 10_000;
+const maxFlushChanges = 10_000;
 const mebibyte = 1024 * 1024;
 /** What stays of the log in memory for members that lag behind, whatever the number of entries. */
-const keptLogBytesMax = 64 * mebibyte;
+const maxKeptLogBytes = 64 * mebibyte;
 
 /** Asks the cluster that --discovery-endpoints names. */
 function discoverBy(settings: DiscoverySettings, log: Logger, options: StartOptions): Discover {
@@ -280,7 +280,7 @@ function memberOptions(config: ServerConfig, memory: boolean): MemberOptions {
     readsByLease: config.readMode === "lease",
     hastensFirstElection: config.initialElectionTickAdvance,
     keptEntries: config.snapshotCatchupEntries,
-    keptBytes: keptLogBytesMax,
+    keptBytes: maxKeptLogBytes,
     leaseCheckpointIntervalMs: 5 * 60 * 1000,
     maxRequestBytes: config.maxRequestBytes,
     maxPendingProposals: 100_000,
@@ -289,7 +289,7 @@ function memberOptions(config: ServerConfig, memory: boolean): MemberOptions {
     quotaBytes: config.quotaBackendBytes,
     flushIntervalMs: config.backendBatchIntervalMs,
     flushDelayMs: 10 * config.backendBatchIntervalMs,
-    flushChanges: Math.min(config.backendBatchLimit, flushChangesMax),
+    flushChanges: Math.min(config.backendBatchLimit, maxFlushChanges),
     flushBytes: 16 * mebibyte,
     snapshotEntries: config.snapshotCount,
     walKeptSegments: config.maxWals,

@@ -50,7 +50,7 @@ export type ScanVisitor = (key: Buffer, value: Buffer) => boolean | undefined;
 export type RowVisitor = (row: Readonly<Row<Buffer>>) => boolean | undefined;
 
 /** The longest key a table takes; what is longer must be folded by the caller. */
-export const backendKeyBytesMax = 1978;
+export const maxBackendKeyBytes = 1978;
 
 /** A read that meets damage throws a StatusError with DATA_LOSS. What is optional, only a database in files has. */
 export interface Backend {
@@ -196,7 +196,7 @@ export class WriteBatch {
 
   #add(table: TableName, key: Uint8Array, value: Uint8Array | undefined, replacedBytes: number) {
     assert(
-      key.length > 0 && key.length <= backendKeyBytesMax,
+      key.length > 0 && key.length <= maxBackendKeyBytes,
       "a key of this length cannot be stored",
     );
     const rows = this.tables.get(table) ?? new BatchRows();
@@ -208,7 +208,7 @@ export class WriteBatch {
 }
 
 export function newRowSlot(): RowSlot {
-  const key = Buffer.allocUnsafe(backendKeyBytesMax);
+  const key = Buffer.allocUnsafe(maxBackendKeyBytes);
   return {
     key,
     keyLength: 0,

@@ -13,8 +13,8 @@ export interface RowSlot extends Row {
 /** A row's numbers. Its value follows the key in the slab, or is a whole source of its own. */
 const Column = { slab: 0, start: 1, keyLength: 2, valueSource: 3, valueLength: 4, replaced: 5 };
 const columns = 6;
-const copiedValueBytesMax = 256;
-const slabBytesMax = 64 * 1024;
+const maxCopiedValueBytes = 256;
+const maxSlabBytes = 64 * 1024;
 /** So many bytes make a number that is exact. */
 const rankBytes = 6;
 const looksPerStep = 4096;
@@ -31,7 +31,7 @@ export class BatchRows {
 
   /** Copies all but a long value. No value makes a tombstone. */
   add(key: Uint8Array, value: Uint8Array | undefined, replacedBytes: number): void {
-    const isLong = value !== undefined && value.length > copiedValueBytesMax;
+    const isLong = value !== undefined && value.length > maxCopiedValueBytes;
     const copied = value && !isLong ? value : emptyBytes;
     const slab = this.#reserve(key.length + copied.length);
     const row = this.count++;
@@ -124,7 +124,7 @@ export class BatchRows {
     }
     const slab = this.#sources[this.#slab] as Uint8Array;
     if (this.#used + bytes <= slab.length) return slab;
-    const next = Buffer.allocUnsafe(bytes + Math.min(slabBytesMax, 4 * slab.length));
+    const next = Buffer.allocUnsafe(bytes + Math.min(maxSlabBytes, 4 * slab.length));
     this.#slab = this.#sources.push(next) - 1;
     this.#used = 0;
     return next;

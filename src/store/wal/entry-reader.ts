@@ -14,7 +14,7 @@ import { SegmentReader } from "./segment-reader.ts";
 /** A page costs at least one turn of the event loop, so it must be larger than what clients write in a turn. */
 const pageBytes = 4 * 1024 * 1024;
 /** Limits the time for which a page of small entries blocks the event loop. */
-const pageEntriesMax = 16_384;
+const maxPageEntries = 16_384;
 
 /** The live state of the WAL that is being read. */
 export interface EntrySource {
@@ -63,7 +63,7 @@ export class EntryReader {
     const entries: WalEntry[] = [];
     let next = first;
     this.#next = 0;
-    for (let bytes = 0; next <= last && bytes < pageBytes && entries.length < pageEntriesMax; ) {
+    for (let bytes = 0; next <= last && bytes < pageBytes && entries.length < maxPageEntries; ) {
       if (!(await segment.records.next())) {
         segment = await this.#advance(segment, next);
       } else if (segment.records.type === RecordType.entry) {

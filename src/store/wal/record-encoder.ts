@@ -16,7 +16,7 @@ import {
 
 const startBytes = 64 * 1024;
 /** A buffer that one huge batch has made larger than this is given back at the next reset. */
-const keptBytesMax = 16 * 1024 * 1024;
+const maxKeptBytes = 16 * 1024 * 1024;
 /** Frame head, type, crc and data length take at most this much. */
 const recordOverheadBytes = frameHeadBytes + 2 + 6 + 11 + 8;
 /** Tag and five bytes, which all but every sixteenth checksum takes. */
@@ -54,7 +54,7 @@ export class RecordEncoder {
   reset(crc: number): void {
     this.#length = 0;
     this.#crc = crc;
-    if (this.#buffer.length > keptBytesMax) this.#replaceBuffer(startBytes);
+    if (this.#buffer.length > maxKeptBytes) this.#replaceBuffer(startBytes);
   }
 
   /** An entry whose data is source[start, end). */

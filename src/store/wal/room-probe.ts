@@ -5,8 +5,8 @@ import { join } from "node:path";
 import type { Disk } from "../../io/disk.ts";
 import { SegmentFile } from "./segment-file.ts";
 
-const probeBytesMin = 256 * 1024;
-const probeBytesMax = 4 * 1024 * 1024;
+const minProbeBytes = 256 * 1024;
+const maxProbeBytes = 4 * 1024 * 1024;
 
 export class RoomProbe {
   readonly #path: string;
@@ -35,7 +35,7 @@ export class RoomProbe {
   }
 
   async #write(wantedBytes: number): Promise<boolean> {
-    const sizeBytes = Math.min(Math.max(wantedBytes, probeBytesMin), probeBytesMax);
+    const sizeBytes = Math.min(Math.max(wantedBytes, minProbeBytes), maxProbeBytes);
     try {
       await this.#disk.remove(this.#path);
       const file = await SegmentFile.create(this.#disk, this.#path, sizeBytes);

@@ -15,8 +15,8 @@ const create = (disk: MemoryDisk) => Wal.create({ folder, segmentBytes, ...ids }
 const open = (disk: MemoryDisk, index?: number) =>
   Wal.open({ folder, segmentBytes, from: index === undefined ? undefined : { index } }, { disk });
 
-function entry(index: number, random: Random, lengthMax = 900): WalEntry {
-  const data = random.bytes(random.below(lengthMax));
+function entry(index: number, random: Random, maxLength = 900): WalEntry {
+  const data = random.bytes(random.below(maxLength));
   if (random.chance(0.1)) data.fill(0);
   return { term: 1, index, type: 0, data };
 }

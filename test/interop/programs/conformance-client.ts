@@ -39,7 +39,7 @@ type Replies = AsyncIterator<{
 }>;
 
 const noPayload = ConformancePayload.fromPartial({});
-const callsMax = 16;
+const maxCalls = 16;
 const channels = new Map<string, Channel>();
 
 function channelFor(request: ClientCompatRequest): Channel {
@@ -216,7 +216,7 @@ const running = new Set<Promise<void>>();
 for await (const message of readMessages()) {
   const call = report(ClientCompatRequest.decode(message)).finally(() => running.delete(call));
   running.add(call);
-  if (running.size >= callsMax) await Promise.race(running);
+  if (running.size >= maxCalls) await Promise.race(running);
 }
 await Promise.all(running);
 for (const channel of channels.values()) void channel.close();

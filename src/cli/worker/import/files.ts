@@ -18,8 +18,8 @@ export function beginningOf(path: string): string {
   return readUpTo(256, path)?.toString("latin1") ?? "";
 }
 
-function readUpTo(bytesMax: number, path: string): Buffer | undefined {
-  const bytes = Buffer.allocUnsafe(bytesMax);
+function readUpTo(maxBytes: number, path: string): Buffer | undefined {
+  const bytes = Buffer.allocUnsafe(maxBytes);
   let length = 0;
   let file: number | undefined;
   try {

@@ -35,13 +35,13 @@ export interface GroupDependencies {
 /** How often a reader that has nothing to do looks whether its client is still there. */
 const lookMs = 1_000;
 /** So many messages are claimed at once when the last ones were taken within `fastMs`. */
-const batchMax = 16;
+const maxBatch = 16;
 const fastMs = 100;
 /** What is settled is forgotten in one step for so many messages, or so much later. */
 const forgetMessages = 100;
 const forgetMs = 1_000;
 /** Keys that one transaction may delete. */
-const forgottenMax = 1_000;
+const maxForgotten = 1_000;
 /** A store that does not answer holds up no stop for longer. */
 export const leaveMs = 2_000;
 
@@ -181,7 +181,7 @@ export class GroupReader implements TopicReader {
   /** One at a time, and more while they are taken as fast as they come: what waits here is not there for others. */
   #batchSize(): number {
     const isFast = this.#clock.now() - this.#claimedAtMs < fastMs;
-    return isFast ? Math.min(batchMax, this.#batch * 2) : 1;
+    return isFast ? Math.min(maxBatch, this.#batch * 2) : 1;
   }
 
   async #claim(candidates: readonly Candidate[], signal: AbortSignal): Promise<void> {
@@ -249,7 +249,7 @@ export class GroupReader implements TopicReader {
     this.#forgetting = undefined;
     this.#settled = 0;
     const from = this.#picture.at;
-    const to = this.#picture.settledUpTo(forgottenMax);
+    const to = this.#picture.settledUpTo(maxForgotten);
     if (to === from) return;
     try {
       const settled = { from: this.#keys.claims, to: `${this.#keys.claimOn(to)}\0` };

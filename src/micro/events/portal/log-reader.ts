@@ -21,7 +21,7 @@ export interface LogDependencies {
 }
 
 /** Messages may be large: so few of a watch wait here. */
-const bufferedEventsMax = 64;
+const maxBufferedEvents = 64;
 
 /** What was created after `revision`, at most `limit`, in order. */
 export function readAfter(
@@ -78,7 +78,10 @@ async function* follow(
       }
       position.at = Math.max(position.at, page.revision);
       const options = { startRevision: position.at + 1, ignore: "deletes", signal } as const;
-      const batches = watchUntilSetBack(client, keys.log, { ...options, bufferedEventsMax });
+      const batches = watchUntilSetBack(client, keys.log, {
+        ...options,
+        bufferedEventsMax: maxBufferedEvents,
+      });
       for await (const { events } of batches) {
         for (const { kv } of events) {
           position.at = kv.modRevision;

@@ -31,13 +31,13 @@ interface Publishing {
 }
 
 const lookMs = 60_000;
-const topicsMax = 10_000;
+const maxTopics = 10_000;
 /** Keys that are read at once to be deleted. */
-const deletedMax = 1_000;
+const maxDeleted = 1_000;
 /** etcd takes 128 steps in a transaction. */
-const stepsMax = 100;
+const maxSteps = 100;
 /** Ten years: what is to stay for longer than that has no lease. */
-const leaseMsMax = 10 * 365 * 24 * 60 * 60 * 1_000;
+const maxLeaseMs = 10 * 365 * 24 * 60 * 60 * 1_000;
 
 export class Retention {
   readonly #options: RetentionOptions;
@@ -68,7 +68,7 @@ export class Retention {
   /** Calls `write` with the lease that ends what it writes; 0 for none. */
   async keep(write: (lease: bigint) => Promise<unknown>): Promise<void> {
     const { ageMsMax } = this.#options;
-    if (ageMsMax <= leaseMsMax) await this.#leases.write(Math.max(1, ageMsMax), write);
+    if (ageMsMax <= maxLeaseMs) await this.#leases.write(Math.max(1, ageMsMax), write);
     else await write(0n);
   }
 
@@ -82,15 +82,15 @@ export class Retention {
     for (;;) {
       const { count } = await this.#client.kv.count({ prefix: keys.log });
       if (count <= messagesMax) return count;
-      const limit = Math.min(deletedMax, count - messagesMax);
+      const limit = Math.min(maxDeleted, count - messagesMax);
       const order = { sortBy: "createRevision", order: "ascending", keysOnly: true } as const;
       const oldest = await this.#client.getAll({ prefix: keys.log }, { ...order, limit });
       // By the count of this very read: others may have deleted what was too much a moment ago.
       const kvs = oldest.kvs.slice(0, Math.max(0, oldest.count - messagesMax));
       if (kvs.length === 0) return oldest.count;
       await this.#tellOfUnread(topic, kvs);
-      for (let i = 0; i < kvs.length; i += stepsMax) {
-        const deletions = kvs.slice(i, i + stepsMax).map(({ key }) => op.delete(key));
+      for (let i = 0; i < kvs.length; i += maxSteps) {
+        const deletions = kvs.slice(i, i + maxSteps).map(({ key }) => op.delete(key));
         const txn = this.#client.txn().do(...deletions);
         await txn.commit({ repeatable: true });
       }
@@ -118,7 +118,7 @@ export class Retention {
   #of(topic: string): Publishing {
     const known = this.#published.get(topic);
     if (known) return known;
-    if (this.#published.size >= topicsMax) {
+    if (this.#published.size >= maxTopics) {
       for (const oldest of this.#published.keys()) {
         this.#published.delete(oldest);
         break;
@@ -131,10 +131,10 @@ export class Retention {
 
   /** Gives a lease to messages of publishers that know of none, some of the topic's at a time. */
   async #adopt({ log }: TopicKeys, published: Publishing): Promise<void> {
-    if (this.#options.ageMsMax > leaseMsMax) return;
+    if (this.#options.ageMsMax > maxLeaseMs) return;
     // The first character after the "/" that ends the prefix.
     const rest = { from: published.lookedUpTo || log, to: `${log.slice(0, -1)}0` };
-    const { kvs, more } = await this.#client.getAll(rest, { limit: stepsMax, keysOnly: true });
+    const { kvs, more } = await this.#client.getAll(rest, { limit: maxSteps, keysOnly: true });
     const [first] = kvs;
     if (first === undefined) return;
     const end = `${(kvs.at(-1) ?? first).keyText}\0`;

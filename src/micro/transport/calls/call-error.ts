@@ -37,8 +37,8 @@ export function deadlineError(): StatusError {
   return new StatusError(Status.DEADLINE_EXCEEDED, "the call has run out of time");
 }
 
-export function tooLongError(bytesMax: number): StatusError {
-  const text = `the message is longer than ${bytesMax} bytes (messageBytesMax)`;
+export function tooLongError(maxBytes: number): StatusError {
+  const text = `the message is longer than ${maxBytes} bytes (messageBytesMax)`;
   return new StatusError(Status.RESOURCE_EXHAUSTED, text);
 }
 

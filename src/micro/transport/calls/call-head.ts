@@ -8,7 +8,7 @@ import type { CallHead, Headers } from "../transport.ts";
 export const connectTimeoutMsDefault = 5_000;
 export const messageBytesMaxDefault = 4 * 1024 * 1024;
 /** Names and values together. */
-export const headersBytesMax = 8 * 1024;
+export const maxHeadersBytes = 8 * 1024;
 
 const pathForm = /^[\w.~$-]+$/;
 const nameForm = /^[0-9a-z_.-]+$/;
@@ -61,8 +61,8 @@ export function checkHeaders(headers: Headers): void {
     }
     bytes += name.length + value.length;
   }
-  if (bytes <= headersBytesMax) return;
-  const text = `Cannot send ${bytes} bytes of headers: at most ${headersBytesMax} are allowed`;
+  if (bytes <= maxHeadersBytes) return;
+  const text = `Cannot send ${bytes} bytes of headers: at most ${maxHeadersBytes} are allowed`;
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 

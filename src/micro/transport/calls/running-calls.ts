@@ -10,7 +10,7 @@ import { deadlineError } from "./call-error.ts";
 import { IdleWaiters } from "./idle-waiters.ts";
 
 /** Handlers at work for one listener or connection; more calls are refused. */
-export const runningMax = 10_000;
+export const maxRunning = 10_000;
 
 /** One call that a handler works on. */
 export class RunningCall {

@@ -46,7 +46,7 @@ export interface SharedConnectionDependencies {
 }
 
 /** Calls that may wait for a connection. */
-const waitingMax = 10_000;
+const maxWaiting = 10_000;
 
 export class SharedConnection implements Connection {
   readonly #address: string;
@@ -107,7 +107,7 @@ export class SharedConnection implements Connection {
   }
 
   #wait(call: OutgoingCall): void {
-    if (this.#waiting.size >= waitingMax) {
+    if (this.#waiting.size >= maxWaiting) {
       const text = `too many calls wait for a connection to ${this.#address}`;
       return call.fail(notExecutedError(text));
     }

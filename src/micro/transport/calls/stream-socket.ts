@@ -18,7 +18,7 @@ export interface StreamCarrier {
 }
 
 /** After so many messages without a pause everybody else has a turn. */
-const sendsInRowMax = 256;
+const maxSendsInRow = 256;
 
 interface Waiter {
   resolve(): void;
@@ -68,7 +68,7 @@ export class StreamSocket implements Socket {
     }
     if (this.#carrier === undefined) this.#early.push(body);
     else if (this.#carrier.write(body)) {
-      if (++this.#sendsInRow < sendsInRowMax) return Promise.resolve();
+      if (++this.#sendsInRow < maxSendsInRow) return Promise.resolve();
       this.#sendsInRow = 0;
       return new Promise((resolve) => setImmediate(resolve));
     }

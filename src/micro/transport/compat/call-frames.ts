@@ -8,7 +8,7 @@ import {
   type FrameLinkOwner,
   type FrameLinkParts,
 } from "../../../rpc/frames/frame-link.ts";
-import { callIdMax, FrameKind } from "./frames.ts";
+import { FrameKind, maxCallId } from "./frames.ts";
 
 export interface CallFramesOwner {
   /** The payload is never overwritten. */
@@ -82,11 +82,11 @@ export class CallFrames implements FrameLinkOwner {
   }
 
   onFrame(type: number, source: Buffer, start: number, end: number): void {
-    this.#owner.onFrame(type >>> 24, type & callIdMax, source.subarray(start, end));
+    this.#owner.onFrame(type >>> 24, type & maxCallId, source.subarray(start, end));
   }
 
   onTooLong(type: number): void {
-    this.#owner.onTooLong(type >>> 24, type & callIdMax);
+    this.#owner.onTooLong(type >>> 24, type & maxCallId);
   }
 
   onNoMemory(): void {

@@ -14,12 +14,12 @@ import type { Session, SessionSettings } from "../calls/shared-connection.ts";
 import { CallFrames, type CallFramesOwner } from "./call-frames.ts";
 import { FramedStream } from "./framed-stream.ts";
 import {
-  callIdMax,
   decodeFailure,
   decodeReply,
   encodeHead,
   FrameKind,
-  headBytesMax,
+  maxCallId,
+  maxHeadBytes,
 } from "./frames.ts";
 
 /** A server that says nothing for so long, although something was sent to it, is asked; the answer may take as long again. */
@@ -36,7 +36,7 @@ interface CarriedCall {
 export class FramedSession implements Session, CallFramesOwner {
   readonly whenClosed: Promise<void>;
   readonly #frames: CallFrames;
-  readonly #messageBytesMax: number;
+  readonly #maxMessageBytes: number;
   readonly #calls = new Map<number, CarriedCall>();
   readonly #watch: Timer;
   readonly #host: OutputHost;
@@ -50,10 +50,14 @@ export class FramedSession implements Session, CallFramesOwner {
   constructor(connection: Connection, { messageBytesMax, clock }: SessionSettings) {
     const host = new OutputHost(clock);
     this.#host = host;
-    this.#messageBytesMax = messageBytesMax;
-    const payloadBytesMax = messageBytesMax + headBytesMax;
-    const budget = new ByteBudget(2 * payloadBytesMax);
-    this.#frames = new CallFrames(connection, this, { host, payloadBytesMax, budget });
+    this.#maxMessageBytes = messageBytesMax;
+    const maxPayloadBytes = messageBytesMax + maxHeadBytes;
+    const budget = new ByteBudget(2 * maxPayloadBytes);
+    this.#frames = new CallFrames(connection, this, {
+      host,
+      payloadBytesMax: maxPayloadBytes,
+      budget,
+    });
     this.whenClosed = new Promise((resolve) => {
       this.#onClosed = resolve;
     });
@@ -75,7 +79,7 @@ export class FramedSession implements Session, CallFramesOwner {
       this.#calls.set(id, { call, count, stream: undefined });
       this.#frames.send(FrameKind.call, id, head, call.body);
     } else if (call instanceof StreamCall) {
-      const options = { messageBytesMax: this.#messageBytesMax, isCaller: true };
+      const options = { messageBytesMax: this.#maxMessageBytes, isCaller: true };
       const stream = new FramedStream(this.#frames, id, call.socket, options);
       this.#calls.set(id, { call, count, stream });
       this.#frames.send(FrameKind.open, id, head);
@@ -109,8 +113,8 @@ export class FramedSession implements Session, CallFramesOwner {
     try {
       if (kind === FrameKind.reply && call instanceof UnaryCall) {
         const reply = decodeReply(payload);
-        if (reply.body.length > this.#messageBytesMax) {
-          throw tooLongError(this.#messageBytesMax);
+        if (reply.body.length > this.#maxMessageBytes) {
+          throw tooLongError(this.#maxMessageBytes);
         }
         this.#remove(id);
         call.reply(reply);
@@ -132,7 +136,7 @@ export class FramedSession implements Session, CallFramesOwner {
   }
 
   onTooLong(_kind: number, id: number): void {
-    this.#calls.get(id)?.call.giveUp(tooLongError(this.#messageBytesMax));
+    this.#calls.get(id)?.call.giveUp(tooLongError(this.#maxMessageBytes));
   }
 
   onDrain(): void {
@@ -178,7 +182,7 @@ export class FramedSession implements Session, CallFramesOwner {
   }
 
   #nextId(): number {
-    do this.#lastId = this.#lastId === callIdMax ? 1 : this.#lastId + 1;
+    do this.#lastId = this.#lastId === maxCallId ? 1 : this.#lastId + 1;
     while (this.#calls.has(this.#lastId));
     return this.#lastId;
   }

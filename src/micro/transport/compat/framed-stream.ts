@@ -14,7 +14,7 @@ export class FramedStream implements StreamCarrier {
   readonly #frames: CallFrames;
   readonly #id: number;
   readonly #socket: StreamSocket;
-  readonly #messageBytesMax: number;
+  readonly #maxMessageBytes: number;
   readonly #isCaller: boolean;
   #creditBytes = windowBytes;
   #queue: Uint8Array[] = [];
@@ -33,7 +33,7 @@ export class FramedStream implements StreamCarrier {
     this.#frames = frames;
     this.#id = id;
     this.#socket = socket;
-    this.#messageBytesMax = options.messageBytesMax;
+    this.#maxMessageBytes = options.messageBytesMax;
     this.#isCaller = options.isCaller;
   }
 
@@ -68,7 +68,7 @@ export class FramedStream implements StreamCarrier {
 
   /** Throws a StatusError for a message that is too long or was not allowed yet. */
   onMessage(body: Buffer): void {
-    if (body.length > this.#messageBytesMax) throw tooLongError(this.#messageBytesMax);
+    if (body.length > this.#maxMessageBytes) throw tooLongError(this.#maxMessageBytes);
     if (this.#owedBytes > windowBytes) {
       throw new StatusError(Status.RESOURCE_EXHAUSTED, "the stream sends more than it may");
     }

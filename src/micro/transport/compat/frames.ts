@@ -35,12 +35,12 @@ export const FrameKind = {
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 
 /** Calls are numbered from 1 to here, and then from 1 again. */
-export const callIdMax = 0xff_ffff;
+export const maxCallId = 0xff_ffff;
 export const protocolName: Buffer = Buffer.from("portal-micro/1");
 /** What may be sent on a stream before the other end says more. One message may go over it. */
 export const windowBytes: number = 256 * 1024;
 /** Of a head with its headers, besides the body. */
-export const headBytesMax: number = 16 * 1024;
+export const maxHeadBytes: number = 16 * 1024;
 
 /** What stands before the body of `call` and `open`. The head was checked, so it is ASCII. */
 export function encodeHead(head: CallHead, timeoutMs: number): Buffer {

@@ -15,19 +15,19 @@ import {
   tooLongError,
   unknownEndpoint,
 } from "../calls/call-error.ts";
-import { type RunningCall, type RunningCalls, runningMax } from "../calls/running-calls.ts";
+import { maxRunning, type RunningCall, type RunningCalls } from "../calls/running-calls.ts";
 import { serveStream, serveUnary } from "../calls/serve-call.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";
 import type { CallFailure, CallHandler, CallHead } from "../transport.ts";
 import { CallFrames, type CallFramesOwner } from "./call-frames.ts";
 import { FramedStream } from "./framed-stream.ts";
-import { encodeFailure, encodeReplyHead, FrameKind, HeadReader, headBytesMax } from "./frames.ts";
+import { encodeFailure, encodeReplyHead, FrameKind, HeadReader, maxHeadBytes } from "./frames.ts";
 
 /** Bodies of unary calls under way, and replies that were not read: over either, no more is read. */
-const requestBytesMax = 64 * 1024 * 1024;
-const unreadBytesMax = 1024 * 1024;
+const maxRequestBytes = 64 * 1024 * 1024;
+const maxUnreadBytes = 1024 * 1024;
 /** Calls that were read before the first of them was answered may have replies without end: over this they fail. */
-const heldBytesMax = 64 * 1024 * 1024;
+const maxHeldBytes = 64 * 1024 * 1024;
 const frameTimeoutMs = 30_000;
 const stallTimeoutMs = 60_000;
 
@@ -66,8 +66,8 @@ export class ServedConnection implements CallFramesOwner {
   constructor(connection: Connection, parts: ServedParts) {
     this.#parts = parts;
     this.#peer = connection.remoteAddress;
-    const payloadBytesMax = parts.messageBytesMax + headBytesMax;
-    this.#frames = new CallFrames(connection, this, { ...parts, payloadBytesMax });
+    const maxPayloadBytes = parts.messageBytesMax + maxHeadBytes;
+    this.#frames = new CallFrames(connection, this, { ...parts, payloadBytesMax: maxPayloadBytes });
   }
 
   /** Takes no more calls; ends when those under way have their answers. */
@@ -160,7 +160,7 @@ export class ServedConnection implements CallFramesOwner {
         this.#sendFailure(id, unknownEndpoint(head.service, head.endpoint));
       } else if ((wanted === "stream") !== isStream) {
         this.#sendFailure(id, otherKind(head.service, head.endpoint, !isStream));
-      } else if (this.#calls.has(id) || this.#handlers >= runningMax || handler.isFull) {
+      } else if (this.#calls.has(id) || this.#handlers >= maxRunning || handler.isFull) {
         const text = encodeFailure(Status.UNAVAILABLE, "too many calls are under way");
         this.#frames.send(FrameKind.refusal, id, text);
       } else if (body.length > messageBytesMax) {
@@ -181,7 +181,7 @@ export class ServedConnection implements CallFramesOwner {
     void serveUnary(this.#parts.handler, head, body, running, {
       reply: (reply) => {
         if (!isWanted()) return;
-        if (this.#frames.pendingBytes > heldBytesMax) throw tooMuchUnread();
+        if (this.#frames.pendingBytes > maxHeldBytes) throw tooMuchUnread();
         this.#frames.send(FrameKind.reply, id, encodeReplyHead(reply.headers), reply.body);
       },
       fail: (failure) => {
@@ -264,8 +264,8 @@ export class ServedConnection implements CallFramesOwner {
   /** Reads on or not, and ends when everything is done. */
   #settle(): void {
     const frames = this.#frames;
-    if (frames.pendingBytes > unreadBytesMax) frames.link.output.flush();
-    const isFull = this.#requestBytes > requestBytesMax || frames.pendingBytes > unreadBytesMax;
+    if (frames.pendingBytes > maxUnreadBytes) frames.link.output.flush();
+    const isFull = this.#requestBytes > maxRequestBytes || frames.pendingBytes > maxUnreadBytes;
     if (isFull && !this.#hasEnded) {
       this.#isPaused = true;
       frames.link.pause();

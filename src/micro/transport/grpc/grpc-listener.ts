@@ -23,7 +23,7 @@ import {
 import { listenPlaceOf } from "../calls/address.ts";
 import { cancelledError, unknownEndpoint } from "../calls/call-error.ts";
 import { messageBytesMaxDefault } from "../calls/call-head.ts";
-import { type RunningCall, RunningCalls, runningMax } from "../calls/running-calls.ts";
+import { maxRunning, type RunningCall, RunningCalls } from "../calls/running-calls.ts";
 import { serveStream, serveUnary } from "../calls/serve-call.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";
 import type { CallHandler, CallHead, ListenOptions, TransportListener } from "../transport.ts";
@@ -67,7 +67,7 @@ export class GrpcListener implements TransportListener {
   }
 
   #onStream(stream: Http2Stream, headers: HeaderList, endStream: boolean): StreamReceiver {
-    if (this.#running.count >= runningMax || this.#handler.isFull) {
+    if (this.#running.count >= maxRunning || this.#handler.isFull) {
       // It tells the caller that nothing was begun.
       stream.reset(ErrorCode.REFUSED_STREAM);
       return ignoringReceiver;

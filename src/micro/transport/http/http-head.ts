@@ -9,7 +9,7 @@ import type { CallFailure, CallHead, Headers } from "../transport.ts";
 
 const timeoutName = "connect-timeout-ms";
 /** Connect has ten digits for it. */
-const timeoutMsMax = 9_999_999_999;
+const maxTimeoutMs = 9_999_999_999;
 const callPath = /^[^/?]*\/([^/?]+)\/([^/?]+)(?:\?|$)/;
 const streamType = /^([a-z]+\/)connect\+(.+)$/;
 
@@ -30,7 +30,7 @@ export function requestHeaders(
   list.push("content-type", isStream ? streamContentType(contentType) : contentType);
   list.push("connect-protocol-version", "1");
   if (timeoutMs !== Number.POSITIVE_INFINITY) {
-    list.push(timeoutName, String(Math.min(Math.ceil(timeoutMs), timeoutMsMax)));
+    list.push(timeoutName, String(Math.min(Math.ceil(timeoutMs), maxTimeoutMs)));
   }
   for (const name in headers) list.push(name, headers[name] as string);
   return list;

@@ -3,16 +3,16 @@
 
 import { ByteBudget } from "../../../base/byte-budget.ts";
 import type { Http2Options } from "../../../rpc/http2/types.ts";
-import { runningMax } from "../calls/running-calls.ts";
+import { maxRunning } from "../calls/running-calls.ts";
 
-const heldBytesMax = 256 * 1024 * 1024;
+const maxHeldBytes = 256 * 1024 * 1024;
 
 export const http2Options: Http2Options = {
   // A stream that nobody reads keeps its window of 1 MiB, out of the connection's.
-  connectionWindowBytes: 2 * heldBytesMax,
-  sessionBytesMax: heldBytesMax,
+  connectionWindowBytes: 2 * maxHeldBytes,
+  sessionBytesMax: maxHeldBytes,
   // All calls may be given up at once. That gains a caller nothing: they count until their handlers return.
-  resetsPerSecondMax: 2 * runningMax,
+  resetsPerSecondMax: 2 * maxRunning,
 };
 
 export interface MessageLimits {
@@ -23,5 +23,5 @@ export interface MessageLimits {
 
 /** For one listener, or one connection of a caller. */
 export function messageLimits(messageBytesMax: number): MessageLimits {
-  return { messageBytesMax, budget: new ByteBudget(Math.max(heldBytesMax, 8 * messageBytesMax)) };
+  return { messageBytesMax, budget: new ByteBudget(Math.max(maxHeldBytes, 8 * messageBytesMax)) };
 }

@@ -11,11 +11,11 @@ import { errorOfJson, failureJson, parseJson } from "./http-errors.ts";
 import type { MessageLimits } from "./http-limits.ts";
 
 const endFlag = 2;
-const flagMax = 3;
+const maxFlag = 3;
 
 /** Reads messages with their flags. */
 export function createMessageReader({ messageBytesMax, budget }: MessageLimits): MessageReader {
-  return new MessageReader(messageBytesMax, budget, flagMax);
+  return new MessageReader(messageBytesMax, budget, maxFlag);
 }
 
 /** Why the reader can not go on. */

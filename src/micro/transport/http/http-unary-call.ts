@@ -3,7 +3,7 @@
 import { RequestBody } from "../../../rpc/http2/request-body.ts";
 import { ErrorCode, type Http2Stream, type StreamReceiver } from "../../../rpc/http2/types.ts";
 import { cancelledError, deadlineError, tooLongError } from "../calls/call-error.ts";
-import { type RunningCall, type RunningCalls, runningMax } from "../calls/running-calls.ts";
+import { maxRunning, type RunningCall, type RunningCalls } from "../calls/running-calls.ts";
 import { serveUnary } from "../calls/serve-call.ts";
 import type { CallFailure, CallHandler, CallHead, Reply } from "../transport.ts";
 import { failureBody, httpStatusOf } from "./http-errors.ts";
@@ -91,7 +91,7 @@ export class HttpUnaryCall implements StreamReceiver {
 }
 
 export function isFull({ running, handler }: Serving): boolean {
-  return running.count >= runningMax || handler.isFull === true;
+  return running.count >= maxRunning || handler.isFull === true;
 }
 
 /** Does nothing where the stream has its answer. */

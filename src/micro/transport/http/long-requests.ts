@@ -5,7 +5,7 @@ import type { UnaryCall } from "../calls/outgoing-call.ts";
 
 export const longRequestBytes = 16 * 1024;
 /** Of requests without an answer. The last one may go over it. */
-const underWayBytesMax = 64 * 1024 * 1024;
+const maxUnderWayBytes = 64 * 1024 * 1024;
 
 export class LongRequests {
   readonly #send: (call: UnaryCall) => void;
@@ -29,7 +29,7 @@ export class LongRequests {
 
   #sendNext(): void {
     for (const call of this.#waiting) {
-      if (this.#underWayBytes >= underWayBytesMax) return;
+      if (this.#underWayBytes >= maxUnderWayBytes) return;
       this.#waiting.delete(call);
       this.#underWayBytes += call.body.length;
       this.#send(call);

@@ -5,7 +5,7 @@ import { prepareHeaders } from "../../../rpc/http2/prepared-headers.ts";
 import type { HeaderList, PreparedHeaders } from "../../../rpc/http2/types.ts";
 
 /** With more, all are forgotten. */
-const endpointsMax = 1_000;
+const maxEndpoints = 1_000;
 
 export class RepeatedHeaders {
   readonly #last = new Map<string, { readonly list: HeaderList; prepared?: PreparedHeaders }>();
@@ -17,7 +17,7 @@ export class RepeatedHeaders {
       last.prepared ??= prepareHeaders(list);
       return last.prepared;
     }
-    if (this.#last.size >= endpointsMax) this.#last.clear();
+    if (this.#last.size >= maxEndpoints) this.#last.clear();
     this.#last.set(endpoint, { list });
     return list;
   }

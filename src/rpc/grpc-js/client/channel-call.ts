@@ -48,7 +48,7 @@ const noCompressFlag = 2;
 const contextOptions = { requireManualDestroy: true };
 
 /** So many writes after the end are confirmed: who waits for one goes on, and who writes for ever comes to rest. */
-const lateWritesMax = 1_024;
+const maxLateWrites = 1_024;
 
 /** Those that only a server may give (gRPC's proposal A54). */
 const serversCodes: ReadonlySet<Status> = new Set([
@@ -120,7 +120,7 @@ export class ChannelCall implements BytesCall, OwnListener {
     const handle = this.#handle;
     const { callback, flags = 0 } = context;
     if (handle === undefined || this.#status !== undefined) {
-      if (callback && this.#lateWrites++ < lateWritesMax) setImmediate(callback);
+      if (callback && this.#lateWrites++ < maxLateWrites) setImmediate(callback);
       return;
     }
     if (context === lastMessage && handle.writeLast)

@@ -11,7 +11,7 @@ import type { ServerWritableStream } from "./handler-calls.ts";
 import type { ServiceHost } from "./serve.ts";
 
 /** Clients ask for what they like. */
-const intervalMsMin = 100;
+const minIntervalMs = 100;
 
 export class ServerMetricRecorder {
   readonly #report = OrcaLoadReport.create();
@@ -21,7 +21,7 @@ export class ServerMetricRecorder {
       streamCoreMetrics: (call: ServerWritableStream<OrcaLoadReportRequest, OrcaLoadReport>) => {
         const { seconds = 30, nanos = 0 } = call.request.reportInterval ?? {};
         const intervalMs = Math.min(
-          Math.max(seconds * 1000 + nanos / 1e6, intervalMsMin),
+          Math.max(seconds * 1000 + nanos / 1e6, minIntervalMs),
           unlimited,
         );
         const timer = setInterval(

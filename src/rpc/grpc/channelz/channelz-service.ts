@@ -21,7 +21,7 @@ import {
 import { PartIds } from "./part-ids.ts";
 
 /** What one answer names at most. */
-const pageMax = 100;
+const maxPage = 100;
 
 type Sockets = readonly (readonly [id: number, ConnectionStatistics])[];
 
@@ -164,7 +164,7 @@ function pageOf<One>(
   maxResults: number,
 ) {
   const rest = all.filter(([id]) => id >= startId);
-  const page = rest.slice(0, maxResults > 0 ? Math.min(maxResults, pageMax) : pageMax);
+  const page = rest.slice(0, maxResults > 0 ? Math.min(maxResults, maxPage) : maxPage);
   return { page, end: page.length === rest.length };
 }
 

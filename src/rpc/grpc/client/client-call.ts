@@ -70,8 +70,8 @@ interface Output {
 }
 
 /** What is kept for repeating a refused call, beyond one message, and how many refusals in a row end it. */
-const keptBytesMax = 262_144;
-const refusalsMax = 4;
+const maxKeptBytes = 262_144;
+const maxRefusals = 4;
 /** Most servers take less, and some end the connection over it without having named a limit. */
 const largeHeaderBytes = 16_384;
 
@@ -335,13 +335,13 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
   }
 
   #checkKept(): void {
-    if (this.#keptBytes > keptBytesMax && this.#kept?.length !== 1) this.#kept = undefined;
+    if (this.#keptBytes > maxKeptBytes && this.#kept?.length !== 1) this.#kept = undefined;
   }
 
   /** Begins again on another session, when nothing has been lost. */
   #repeat(): boolean {
     if (this.#kept === undefined) return false;
-    if (!this.#session?.farewell?.isRenewal && ++this.#refusals >= refusalsMax) return false;
+    if (!this.#session?.farewell?.isRenewal && ++this.#refusals >= maxRefusals) return false;
     this.#owner.place(this);
     return true;
   }

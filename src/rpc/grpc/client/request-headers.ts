@@ -10,8 +10,8 @@ import { formatTimeout } from "../timeout.ts";
 import type { ClientCall } from "./client-call.ts";
 
 /** What is kept for a connection: lists for so many methods, each with so many timeouts. */
-const methodsMax = 256;
-const timeoutsMax = 4;
+const maxMethods = 256;
+const maxTimeouts = 4;
 /** From here on a timeout is sent in whole milliseconds. */
 const coarseFromMs = 100;
 
@@ -89,7 +89,7 @@ export class RequestHeaders {
         acceptEncoding,
       ]);
       headers = { plain, timed: new Map(), lastTimeout: "" };
-      if (ofSession.size < methodsMax) ofSession.set(path, headers);
+      if (ofSession.size < maxMethods) ofSession.set(path, headers);
     }
     return headers;
   }
@@ -99,7 +99,7 @@ function timedHeaders(common: MethodHeaders, timeout: string): HeaderList | Prep
   const known = common.timed.get(timeout);
   if (known !== undefined) return known;
   const list = common.plain.list.concat("grpc-timeout", timeout);
-  if (timeout !== common.lastTimeout || common.timed.size >= timeoutsMax) {
+  if (timeout !== common.lastTimeout || common.timed.size >= maxTimeouts) {
     common.lastTimeout = timeout;
     return list;
   }

@@ -19,7 +19,7 @@ export interface StateHistoryStatistics {
   readonly lastStates: readonly StateChange[];
 }
 
-const changesMax = 20;
+const maxChanges = 20;
 
 export class StateHistory {
   readonly #clock: Clock;
@@ -35,7 +35,7 @@ export class StateHistory {
   add(state: ChannelState, error: string): void {
     this.#stateChanges++;
     this.#lastStates.push({ state, at: new Date(this.#clock.wallNow()), error });
-    if (this.#lastStates.length > changesMax) this.#lastStates.shift();
+    if (this.#lastStates.length > maxChanges) this.#lastStates.shift();
   }
 
   statistics(): StateHistoryStatistics {

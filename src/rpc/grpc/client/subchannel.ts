@@ -41,7 +41,7 @@ export interface SubchannelOptions {
 
 /** After so many connections in a row that ended sooner than this and answered nothing, one is made in this time. */
 const stableMs = 1_000;
-const quickLossesMax = 8;
+const maxQuickLosses = 8;
 
 /** What a resolver says of an endpoint beside its address. It may change while the connection stays. */
 export interface EndpointTraits {
@@ -147,7 +147,7 @@ export class Subchannel {
     const { clock } = this.#dependencies;
     const connect = () => void outsideOfCalls(() => this.#connect());
     const pauseMs = this.#connectedMs + stableMs - clock.now();
-    if (this.#quickLosses < quickLossesMax || pauseMs <= 0) return connect();
+    if (this.#quickLosses < maxQuickLosses || pauseMs <= 0) return connect();
     this.#backoffTimer = clock.setTimer(pauseMs, connect, { unref: true });
     this.#change("CONNECTING");
   }

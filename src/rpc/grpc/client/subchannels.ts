@@ -28,7 +28,7 @@ export interface SubchannelStatistics extends StateHistoryStatistics {
 }
 
 /** Of a longer list the rest is left out. */
-const endpointsMax = 10_000;
+const maxEndpoints = 10_000;
 
 export class Subchannels {
   readonly #options: SubchannelOptions;
@@ -65,7 +65,7 @@ export class Subchannels {
   update(endpoints: readonly ResolvedEndpoint[]): Subchannel[] {
     const next = new Map<string, Subchannel>();
     this.#unreadable = "";
-    for (const endpoint of endpoints.slice(0, endpointsMax)) this.#add(endpoint, next);
+    for (const endpoint of endpoints.slice(0, maxEndpoints)) this.#add(endpoint, next);
     const removed = [...this.#byAddress].filter(([address]) => !next.has(address));
     this.#byAddress = next;
     return removed.map(([, subchannel]) => subchannel);

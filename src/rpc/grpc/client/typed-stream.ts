@@ -24,7 +24,7 @@ import { writeOnly } from "./unary-listener.ts";
 
 const written = Promise.resolve();
 /** Who writes until a write fails comes to an end too. */
-const droppedWritesMax = 1_000_000;
+const maxDroppedWrites = 1_000_000;
 
 /** All three kinds of stream; the types say which methods each one offers. */
 export class TypedClientStream
@@ -119,7 +119,7 @@ export class TypedClientStream
   #writeLate(): Promise<void> {
     if (this.#error !== undefined) return refused(this.#error);
     const isRead = this.#definition.responseStream && this.#responses.isExhausted;
-    if (isRead || ++this.#droppedWrites > droppedWritesMax) {
+    if (isRead || ++this.#droppedWrites > maxDroppedWrites) {
       return refused(new RpcError(Status.CANCELLED, "the call has ended"));
     }
     // Not at once: nothing else would slow down a loop of writes, and the process would stand still.

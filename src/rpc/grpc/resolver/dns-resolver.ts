@@ -29,7 +29,7 @@ export interface DnsResolverDependencies {
 }
 
 /** More addresses than these are not used. */
-const addressesMax = 1_000;
+const maxAddresses = 1_000;
 
 export class DnsResolver implements Resolver {
   readonly #endpoint: Endpoint;
@@ -101,7 +101,7 @@ export class DnsResolver implements Resolver {
 
   #tell(addresses: readonly string[]): void {
     const { authority } = this.#endpoint;
-    const endpoints = [...new Set(addresses)].slice(0, addressesMax).map((host) => ({
+    const endpoints = [...new Set(addresses)].slice(0, maxAddresses).map((host) => ({
       address: targetText({ ...this.#endpoint, host }),
       authority,
     }));

@@ -18,11 +18,11 @@ export function within(step: string, error: unknown): unknown {
 }
 
 /** As deep as protobuf's libraries read. */
-export const depthMax = 100;
+export const maxDepth = 100;
 
 export function checkDepth(depth: number): void {
-  if (depth > depthMax)
-    throw new Misfit(`lies deeper than ${depthMax} messages: does something contain itself?`);
+  if (depth > maxDepth)
+    throw new Misfit(`lies deeper than ${maxDepth} messages: does something contain itself?`);
 }
 
 function shown(value: unknown): string {

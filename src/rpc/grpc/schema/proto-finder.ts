@@ -18,7 +18,7 @@ export interface FoundFile {
   readonly name: string;
 }
 
-const fileBytesMax = 64 * 1024 * 1024;
+const maxFileBytes = 64 * 1024 * 1024;
 
 export class ProtoFinder {
   readonly #folders: readonly string[];
@@ -65,8 +65,8 @@ export class ProtoFinder {
     if (text !== undefined) return Buffer.from(text);
     return withFile(this.#disk, path, "read", async (file) => {
       const size = await file.size();
-      if (size > fileBytesMax)
-        throw new Error(`it has ${size} bytes, and the limit is ${fileBytesMax}`);
+      if (size > maxFileBytes)
+        throw new Error(`it has ${size} bytes, and the limit is ${maxFileBytes}`);
       return readAt(file, 0, size);
     }).catch((error: NodeJS.ErrnoException) => {
       throw cannotLoad(

@@ -22,7 +22,7 @@ export interface ParsedProto {
 }
 
 /** Imports that lead on and on must end somewhere. */
-const filesMax = 20_000;
+const maxFiles = 20_000;
 
 export class ProtoSource {
   readonly #keepCase: boolean;
@@ -76,7 +76,7 @@ export class ProtoSource {
   }
 
   async #read({ path, name: wished }: FoundFile): Promise<ParsedFile> {
-    if (this.#byName.size >= filesMax) throw cannotLoad(path, `there are more than ${filesMax}`);
+    if (this.#byName.size >= maxFiles) throw cannotLoad(path, `there are more than ${maxFiles}`);
     const text = parseSavedText(await this.#finder.read(path), path, withoutComments);
     const twin = this.#byText.get(text) ?? this.#versionOf(wished, text);
     if (twin !== undefined) return twin;

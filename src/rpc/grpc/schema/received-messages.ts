@@ -110,7 +110,7 @@ export class ReceivedMessages {
   /** Not by `lookup`, which remembers every name that it is asked for: these come from outside. */
   #typeNamed(name: string, root: protobuf.Root): protobuf.Type | undefined {
     let found: protobuf.ReflectionObject | null = root;
-    for (const part of name.split(".", namePartsMax))
+    for (const part of name.split(".", maxNameParts))
       found = found instanceof this.#protobuf.Namespace ? found.get(part) : null;
     return found instanceof this.#protobuf.Type ? found : undefined;
   }
@@ -126,7 +126,7 @@ export class ReceivedMessages {
   }
 }
 
-const namePartsMax = 100;
+const maxNameParts = 100;
 
 /** A function is what a field called `constructor` finds. */
 function isMissing(value: unknown): boolean {

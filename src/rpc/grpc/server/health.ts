@@ -11,7 +11,7 @@ import type { GrpcServer } from "./server.ts";
 export type ServingStatus = "UNKNOWN" | "SERVING" | "NOT_SERVING" | "SERVICE_UNKNOWN";
 
 /** What `List` will name at most. */
-const listedMax = 100;
+const maxListed = 100;
 
 export class HealthService {
   readonly #statuses = new Map<string, ServingStatus>();
@@ -63,8 +63,8 @@ export class HealthService {
   }
 
   #list() {
-    if (this.#statuses.size > listedMax) {
-      const text = `server health list exceeds maximum capacity: ${listedMax}`;
+    if (this.#statuses.size > maxListed) {
+      const text = `server health list exceeds maximum capacity: ${maxListed}`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     const statuses: Record<string, { status: 0 | 1 | 2 | 3 }> = {};

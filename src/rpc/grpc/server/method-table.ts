@@ -62,7 +62,7 @@ export interface CallHead {
 }
 
 /** Clients name what they like; beyond so many versions they count as unknown. */
-const clientVersionsMax = 32;
+const maxClientVersions = 32;
 
 export class MethodTable {
   readonly #methods = new Map<string, RegisteredMethod>();
@@ -181,7 +181,7 @@ export class MethodTable {
   #callsOf(clientVersion: string): ClientCalls {
     const known = this.clientCalls.get(clientVersion);
     if (known !== undefined) return known;
-    if (this.clientCalls.size >= clientVersionsMax && clientVersion !== "unknown") {
+    if (this.clientCalls.size >= maxClientVersions && clientVersion !== "unknown") {
       return this.#callsOf("unknown");
     }
     const calls = { unary: 0, stream: 0 };

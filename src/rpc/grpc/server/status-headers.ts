@@ -8,9 +8,9 @@ import type { HeaderList } from "../../http2/types.ts";
 import { encodeStatusMessage } from "../status-text.ts";
 
 /** For clients that name no limit: node:http2 ends the connection over a longer value. */
-const unnamedTextBytesMax = 60_000;
+const maxUnnamedTextBytes = 60_000;
 /** Trailers give way before a text gets shorter than this. */
-const textBytesMin = 512;
+const minTextBytes = 512;
 
 /** `before` are the response headers where they go along, `trailers` the metadata in its wire form. */
 export function statusHeaders(
@@ -25,15 +25,15 @@ export function statusHeaders(
   const usedBytes = headerListBytes(text === "" ? head : [...head, "grpc-message", ""]);
   const trailerBytes = headerListBytes(trailers);
   const roomBytes = limitBytes - usedBytes - trailerBytes;
-  if (trailerBytes > 0 && roomBytes < Math.min(text.length, textBytesMin)) {
+  if (trailerBytes > 0 && roomBytes < Math.min(text.length, minTextBytes)) {
     const note = tooMuchMetadataText(usedBytes + trailerBytes, limitBytes);
     return code === Status.OK
       ? statusHeaders(before, Status.RESOURCE_EXHAUSTED, note, [], limitBytes)
       : statusHeaders(before, code, `${message} (without trailers: ${note})`, [], limitBytes);
   }
   if (text === "") return [...head, ...trailers];
-  const bytesMax = Number.isFinite(limitBytes) ? roomBytes : unnamedTextBytesMax;
-  return [...head, "grpc-message", shortened(text, bytesMax), ...trailers];
+  const maxBytes = Number.isFinite(limitBytes) ? roomBytes : maxUnnamedTextBytes;
+  return [...head, "grpc-message", shortened(text, maxBytes), ...trailers];
 }
 
 /**
@@ -56,10 +56,10 @@ export function tooMuchMetadataText(bytes: number, limitBytes: number): string {
 }
 
 /** Neither within an escape nor within a character: some clients then show none of the text decoded. */
-function shortened(text: string, bytesMax: number): string {
-  if (text.length <= bytesMax) return text;
+function shortened(text: string, maxBytes: number): string {
+  if (text.length <= maxBytes) return text;
   const mark = "... (cut short)";
-  let end = Math.max(0, bytesMax - mark.length);
+  let end = Math.max(0, maxBytes - mark.length);
   while (
     text[end - 1] === "%" ||
     text[end - 2] === "%" ||

@@ -28,7 +28,7 @@ export type TestSpec = Omit<WorkerSpecInput, "run"> & Partial<Pick<WorkerSpecInp
 /** What becomes of an instance when its agent gets the order. Jobs end as "done" or "crashed", services as "exited" or "failed". */
 export type Fate = "ready" | "starting" | "failed" | "exited" | "done" | "crashed" | "restarting";
 
-const roundsMax = 200;
+const maxRounds = 200;
 const phases: Partial<Record<Fate, string>> = {
   ready: "running",
   restarting: "backoff",
@@ -156,7 +156,7 @@ export class PlanWorld {
 
   /** Until neither the planner nor an agent has anything to do. */
   settle(): void {
-    for (let round = 0; round < roundsMax; round++) {
+    for (let round = 0; round < maxRounds; round++) {
       const hasPlanned = this.step();
       const hasObeyed = this.obey();
       if (!hasPlanned && !hasObeyed) return;

@@ -34,7 +34,7 @@ export interface AuthServiceParts {
 /** Not one of etcd's known statuses: the text of an error that its server passes on as it is. */
 const noPasswordUser = "auth: authentication failed, password was given for no password user";
 /** In practice the first is enough: it takes a change of users during a login for a second. */
-const attemptsMax = 10;
+const maxAttempts = 10;
 
 export class AuthService implements Handlers {
   readonly #options: AuthServiceOptions;
@@ -207,7 +207,7 @@ export class AuthService implements Handlers {
     asker: PasswordAsker,
   ): Promise<rpc.AuthenticateResponse> {
     const { replica, tokens } = this.#parts;
-    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+    for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const checkedRevision = await this.#checkPassword(name, password, asker);
       const simpleToken = tokens.newSeed();
       const entry = InternalAuthenticateRequest.encode({

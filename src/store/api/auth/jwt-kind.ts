@@ -11,10 +11,10 @@ import type { PasswordAsker } from "./password-workers.ts";
 import type { TokenHolder } from "./token-holder.ts";
 import type { TokenKind } from "./token-kind.ts";
 
-const rememberedMax = 10_000;
-const refusedMax = 256;
-const waitingPerSenderMax = 1024;
-const waitingMax = 16_384;
+const maxRemembered = 10_000;
+const maxRefused = 256;
+const maxWaitingPerSender = 1024;
+const maxWaiting = 16_384;
 
 export interface JwtParts {
   readonly auth: AuthStore;
@@ -49,7 +49,11 @@ export class JwtKind implements TokenKind {
   /** So that who waited is not verified again when the call is served. */
   readonly #refused = new Set<string>();
   readonly #verifying = new Map<string, Promise<void>>();
-  readonly #queue = new FairQueue({ atOnce: 1, waitingPerSenderMax, waitingMax });
+  readonly #queue = new FairQueue({
+    atOnce: 1,
+    waitingPerSenderMax: maxWaitingPerSender,
+    waitingMax: maxWaiting,
+  });
 
   constructor(parts: JwtParts) {
     this.#parts = parts;
@@ -100,7 +104,7 @@ export class JwtKind implements TokenKind {
       return;
     }
     this.#refused.add(token);
-    if (this.#refused.size <= refusedMax) return;
+    if (this.#refused.size <= maxRefused) return;
     const [oldest] = this.#refused;
     this.#refused.delete(oldest as string);
   }
@@ -113,7 +117,7 @@ export class JwtKind implements TokenKind {
     const { auth, clock } = this.#parts;
     const made = new JwtToken(auth.infoOf(read.user, read.revision), read.expiresWallMs, clock);
     this.#verified.set(token, made);
-    if (this.#verified.size > rememberedMax) {
+    if (this.#verified.size > maxRemembered) {
       const [oldest] = this.#verified.keys();
       this.#verified.delete(oldest as string);
     }

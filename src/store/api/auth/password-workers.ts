@@ -11,10 +11,10 @@ import { FairQueue } from "./fair-queue.ts";
 import { VerifiedPasswords } from "./verified-passwords.ts";
 
 /** What bcrypt looks at of a password. */
-const passwordBytesMax = 72;
-const waitingPerSenderMax = 256;
-const waitingMax = 4096;
-const workersMax = 4;
+const maxPasswordBytes = 72;
+const maxWaitingPerSender = 256;
+const maxWaiting = 4096;
+const maxWorkers = 4;
 
 type Question =
   | { readonly kind: "hash"; readonly password: Uint8Array; readonly cost: number }
@@ -40,14 +40,18 @@ export class PasswordWorkers {
   #closed = false;
 
   constructor() {
-    const atOnce = Math.min(workersMax, Math.max(1, availableParallelism() - 1));
-    this.#queue = new FairQueue({ atOnce, waitingPerSenderMax, waitingMax });
+    const atOnce = Math.min(maxWorkers, Math.max(1, availableParallelism() - 1));
+    this.#queue = new FairQueue({
+      atOnce,
+      waitingPerSenderMax: maxWaitingPerSender,
+      waitingMax: maxWaiting,
+    });
   }
 
   /** Rejects as etcd does when the password is too long. */
   async hash(password: string, cost: number, asker: PasswordAsker): Promise<string> {
     const bytes = Buffer.from(password);
-    if (bytes.length > passwordBytesMax) {
+    if (bytes.length > maxPasswordBytes) {
       throw new StatusError(Status.UNKNOWN, "bcrypt: password length exceeds 72 bytes");
     }
     return String(await this.#ask({ kind: "hash", password: bytes, cost }, asker));
@@ -56,7 +60,7 @@ export class PasswordWorkers {
   /** False also for what is no hash. What was right before is known without asking bcrypt again. */
   async isMatch(password: string, hash: string, asker: PasswordAsker): Promise<boolean> {
     if (this.#verified.has(hash, password)) return true;
-    const bytes = Buffer.from(password).subarray(0, passwordBytesMax);
+    const bytes = Buffer.from(password).subarray(0, maxPasswordBytes);
     const isRight = (await this.#ask({ kind: "compare", password: bytes, hash }, asker)) === true;
     if (isRight) this.#verified.add(hash, password);
     return isRight;

@@ -8,25 +8,25 @@ const periodMs = 1000;
 export class RareLog {
   readonly #log: Pick<Logger, "warn">;
   readonly #clock: Clock;
-  readonly #linesMax: number;
+  readonly #maxLines: number;
   #periodStartMs = Number.NEGATIVE_INFINITY;
   #lines = 0;
 
-  constructor(log: Pick<Logger, "warn">, clock: Clock, linesMax: number) {
+  constructor(log: Pick<Logger, "warn">, clock: Clock, maxLines: number) {
     this.#log = log;
     this.#clock = clock;
-    this.#linesMax = linesMax;
+    this.#maxLines = maxLines;
   }
 
   warn(message: string, fields?: LogFields): void {
     const nowMs = this.#clock.now();
     if (nowMs - this.#periodStartMs >= periodMs) {
-      const leftOut = this.#lines - this.#linesMax;
+      const leftOut = this.#lines - this.#maxLines;
       this.#periodStartMs = nowMs;
       this.#lines = 0;
       if (leftOut > 0) this.#log.warn("left out lines like the last ones", { lines: leftOut });
     }
     this.#lines++;
-    if (this.#lines <= this.#linesMax) this.#log.warn(message, fields);
+    if (this.#lines <= this.#maxLines) this.#log.warn(message, fields);
   }
 }

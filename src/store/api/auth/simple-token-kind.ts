@@ -15,9 +15,9 @@ const seedLength = 16;
 const sweepMs = 1000;
 const pollMs = 20;
 /** About 60 MB of memory. */
-const tokensMax = 200_000;
+const maxTokens = 200_000;
 const manyPerUser = 1000;
-const waitersMax = 10_000;
+const maxWaiters = 10_000;
 
 export interface SimpleTokenOptions {
   readonly ttlMs: number;
@@ -50,7 +50,7 @@ export class SimpleTokenKind implements TokenKind {
   constructor(options: SimpleTokenOptions, parts: SimpleTokenParts) {
     this.#options = options;
     this.#parts = parts;
-    this.#tokens = new SimpleTokens({ ttlMs: options.ttlMs, tokensMax, manyPerUser });
+    this.#tokens = new SimpleTokens({ ttlMs: options.ttlMs, tokensMax: maxTokens, manyPerUser });
     const { auth, clock } = parts;
     auth.onTokenAssigned = (user, token) => this.#assign(user, token);
     auth.onChanged = (change) => this.#onChanged(change);
@@ -66,7 +66,7 @@ export class SimpleTokenKind implements TokenKind {
   }
 
   whenDecided(token: string, { isWanted }: { readonly isWanted?: () => boolean }): Promise<void> {
-    if (this.#waiters.size >= waitersMax) {
+    if (this.#waiters.size >= maxWaiters) {
       return Promise.reject(toStatusError(EtcdErrors.tooManyRequests));
     }
     const { clock } = this.#parts;

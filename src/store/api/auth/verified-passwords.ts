@@ -5,7 +5,7 @@
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 
 const keyBytes = 32;
-const usersMax = 10_000;
+const maxUsers = 10_000;
 
 export class VerifiedPasswords {
   readonly #key = randomBytes(keyBytes);
@@ -20,7 +20,7 @@ export class VerifiedPasswords {
   add(hash: string, password: string): void {
     this.#byHash.delete(hash);
     this.#byHash.set(hash, this.#digest(hash, password));
-    if (this.#byHash.size <= usersMax) return;
+    if (this.#byHash.size <= maxUsers) return;
     const [oldest] = this.#byHash.keys();
     this.#byHash.delete(oldest as string);
   }

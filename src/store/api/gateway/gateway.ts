@@ -23,7 +23,7 @@ const olderPrefix = "/v3beta/";
 const withoutFields = Buffer.alloc(0);
 const messagesPerStep = 64;
 /** With more of its answers unread, a stream's further requests wait. */
-const unreadBytesMax = 1 << 20;
+const maxUnreadBytes = 1 << 20;
 
 export class Gateway {
   readonly #server: Pick<GrpcServer, "onStream">;
@@ -71,7 +71,7 @@ export class Gateway {
       const rest = writeRest(requests, call);
       if (!isLong) return finish(rest);
       while (!(await this.#replies.turns.call(() => rest.next())).done) {
-        if (call.bufferedBytes > unreadBytesMax) await answer.written;
+        if (call.bufferedBytes > maxUnreadBytes) await answer.written;
       }
     } catch (error) {
       if (error instanceof StatusError) return sendStatus(reply, common, error.code, error.message);

@@ -16,7 +16,7 @@ export const integerRanges: Readonly<
 };
 
 /** The longest number that can be within 64 bits. */
-const digitsMax = 20;
+const maxDigits = 20;
 
 /** The integer that a JSON number means; undefined when it is none within the range. */
 export function parseInteger(text: string, range: IntegerRange): bigint | undefined {
@@ -24,7 +24,7 @@ export function parseInteger(text: string, range: IntegerRange): bigint | undefi
   if (parts === null) return undefined;
   const [, sign = "", whole = "", fraction = "", exponent = ""] = parts;
   const digits = shift(whole === "0" ? "" : whole, trimZeros(fraction), exponent);
-  if (digits === undefined || digits.length > digitsMax) return undefined;
+  if (digits === undefined || digits.length > maxDigits) return undefined;
   const value = BigInt(`0${digits}`) * (sign === "-" ? -1n : 1n);
   return value >= range.least && value <= range.most ? value : undefined;
 }
@@ -35,7 +35,7 @@ function shift(whole: string, fraction: string, exponentText: string): string | 
   const exponent = exponentText === "" ? 0 : Number(exponentText);
   if (!Number.isSafeInteger(exponent) || Math.abs(exponent) >= 2 ** 31) return undefined;
   if (exponent >= 0) {
-    if (fraction.length > exponent || whole.length + exponent > digitsMax) return undefined;
+    if (fraction.length > exponent || whole.length + exponent > maxDigits) return undefined;
     return whole + fraction + "0".repeat(exponent - fraction.length);
   }
   const kept = whole.length + exponent;

@@ -13,7 +13,7 @@ import type { Route } from "./routes.ts";
 
 type Headers = Readonly<Record<string, string>>;
 
-const unreadBytesMax = 256 * 1024 * 1024;
+const maxUnreadBytes = 256 * 1024 * 1024;
 /** The reader of a unary reply takes something within this time, or is cut off. */
 const stallMs = 60_000;
 /** grpc-gateway shows the call's own headers. */
@@ -26,7 +26,7 @@ export class Replies {
   unreadBytes = 0;
 
   get isFull(): boolean {
-    return this.unreadBytes > unreadBytesMax;
+    return this.unreadBytes > maxUnreadBytes;
   }
 }
 

@@ -11,7 +11,7 @@ export class JsonError extends Error {
 /** Of JSON between two yields; a single string is not divided. */
 export const stepBytes = 16 * 1024;
 /** Deeper than this nothing is read. */
-const depthMax = 10_000;
+const maxDepth = 10_000;
 
 const quote = 0x22;
 const backslash = 0x5c;
@@ -73,7 +73,7 @@ class Scanner {
       const byte = this.#byte(at);
       if (byte === openBrace || byte === openBracket) {
         this.#open.push(byte);
-        if (this.#open.length > depthMax) throw unexpected(byte, "exceeded max depth");
+        if (this.#open.length > maxDepth) throw unexpected(byte, "exceeded max depth");
         at = skipSpace(source, at + 1);
         const first = this.#byte(at);
         if (first === byte + 2) {

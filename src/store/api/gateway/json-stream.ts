@@ -9,7 +9,7 @@ import { JsonObject } from "./message-to-json.ts";
 /** Of protobuf; about a millisecond's work where the fields are small. */
 export const pieceBytes = 32 * 1024;
 /** A tag and a number. */
-const fieldHeadBytesMax = 15;
+const maxFieldHeadBytes = 15;
 
 interface OpenMessage {
   readonly object: JsonObject;
@@ -73,7 +73,7 @@ export class JsonStream {
   }
 
   #field(message: OpenMessage): string | undefined {
-    if (!this.#has(Math.min(message.leftBytes, fieldHeadBytesMax))) return undefined;
+    if (!this.#has(Math.min(message.leftBytes, maxFieldHeadBytes))) return undefined;
     const { object } = message;
     const start = this.#at;
     // The reader looks at no more than the field's head, so the message's end may lie beyond what has come.

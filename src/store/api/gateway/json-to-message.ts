@@ -11,9 +11,9 @@ import { type Field, type MessageTable, messageTable } from "./message-table.ts"
 import { MessageWriter } from "./message-writer.ts";
 
 /** Messages nest no deeper; the services behind refuse less. */
-const nestingMax = 1000;
+const maxNesting = 1000;
 /** Of a value in an error. */
-const quotedBytesMax = 4096;
+const maxQuotedBytes = 4096;
 
 const quote = 0x22;
 const openBrace = 0x7b;
@@ -49,7 +49,7 @@ class Reader {
   }
 
   *message(table: MessageTable, depth: number): Steps {
-    if (depth >= nestingMax) throw new JsonError("proto: exceeded max recursion depth");
+    if (depth >= maxNesting) throw new JsonError("proto: exceeded max recursion depth");
     const source = this.#source;
     this.#at = skipSpace(source, this.#at);
     if (source[this.#at] !== openBrace) throw this.#unexpectedToken();
@@ -231,8 +231,8 @@ class Reader {
   }
 
   #raw(start: number, end: number): string {
-    const shown = this.#source.utf8Slice(start, Math.min(end, start + quotedBytesMax));
-    return end - start > quotedBytesMax ? `${shown}...` : shown;
+    const shown = this.#source.utf8Slice(start, Math.min(end, start + maxQuotedBytes));
+    return end - start > maxQuotedBytes ? `${shown}...` : shown;
   }
 
   /** What stands at the current place, as an error shows it. */

@@ -105,7 +105,7 @@ export class LocalSession implements Http2Session {
 }
 
 /** Messages of our own services are as long as they are; each is held once. */
-const replyBytesMax = 0x7fffffff;
+const maxReplyBytes = 0x7fffffff;
 
 export class LocalCall implements Http2Stream {
   readonly id = 1;
@@ -190,7 +190,7 @@ export class LocalCall implements Http2Stream {
   sendData(source: Uint8Array, start: number, end: number): void {
     if (this.#ended) return;
     if (this.#listener.onFrames) return this.#listener.onFrames(source, start, end);
-    this.#reader ??= new MessageReader(replyBytesMax, new ByteBudget(replyBytesMax));
+    this.#reader ??= new MessageReader(maxReplyBytes, new ByteBudget(maxReplyBytes));
     const reader = this.#reader;
     reader.push(bufferOf(source), start, end);
     while (!this.#ended && reader.next()) {

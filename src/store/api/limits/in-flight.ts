@@ -16,7 +16,7 @@ export interface InFlightLimits {
 }
 
 /** Accounts kept for clients that have nothing under way, so that coming and going costs nothing. */
-const idleAccountsMax = 10_000;
+const maxIdleAccounts = 10_000;
 
 export class InFlight implements CallAdmission {
   readonly limits: InFlightLimits;
@@ -26,7 +26,7 @@ export class InFlight implements CallAdmission {
   /** How often a limit refused something. */
   refusals = 0;
   readonly #accounts = new Map<string, ClientAccount>();
-  #accountsMax = idleAccountsMax;
+  #maxAccounts = maxIdleAccounts;
 
   constructor(limits: InFlightLimits) {
     const orNone = (limit: number): number => (limit > 0 ? limit : Number.POSITIVE_INFINITY);
@@ -44,7 +44,7 @@ export class InFlight implements CallAdmission {
     const client = clientOf(session.remoteAddress);
     let account = this.#accounts.get(client);
     if (account === undefined) {
-      if (this.#accounts.size >= this.#accountsMax) this.#forgetIdle();
+      if (this.#accounts.size >= this.#maxAccounts) this.#forgetIdle();
       account = new ClientAccount(this);
       this.#accounts.set(client, account);
     }
@@ -55,7 +55,7 @@ export class InFlight implements CallAdmission {
     for (const [client, account] of this.#accounts) {
       if (account.isIdle) this.#accounts.delete(client);
     }
-    this.#accountsMax = Math.max(idleAccountsMax, 2 * this.#accounts.size);
+    this.#maxAccounts = Math.max(maxIdleAccounts, 2 * this.#accounts.size);
   }
 }
 

@@ -7,7 +7,7 @@ import { type EtcdError, tooMuch } from "../../../wire/errors.ts";
 import { type KeyUses, touches, worstCaseCount } from "./key-uses.ts";
 
 /** Buckets of one rule before full ones are forgotten. */
-const bucketsMax = 10_000;
+const maxBuckets = 10_000;
 
 export class RateLimits {
   readonly #rules: readonly RuleBuckets[];
@@ -36,7 +36,7 @@ export class RateLimits {
 class RuleBuckets {
   readonly #rule: RateRule;
   readonly #buckets = new Map<string, TokenBucket>();
-  #bucketsMax = bucketsMax;
+  #maxBuckets = maxBuckets;
 
   constructor(rule: RateRule) {
     this.#rule = rule;
@@ -58,7 +58,7 @@ class RuleBuckets {
     const name = `${isWrite ? "w" : "r"}${who}`;
     let bucket = this.#buckets.get(name);
     if (bucket !== undefined) return bucket;
-    if (this.#buckets.size >= this.#bucketsMax) this.#forgetFull(nowMs);
+    if (this.#buckets.size >= this.#maxBuckets) this.#forgetFull(nowMs);
     bucket = isWrite
       ? new TokenBucket(writesPerSecond, writeBurst, nowMs)
       : new TokenBucket(readsPerSecond, readBurst, nowMs);
@@ -81,7 +81,7 @@ class RuleBuckets {
     for (const [name, bucket] of this.#buckets) {
       if (bucket.isFull(nowMs)) this.#buckets.delete(name);
     }
-    this.#bucketsMax = Math.max(bucketsMax, 2 * this.#buckets.size);
+    this.#maxBuckets = Math.max(maxBuckets, 2 * this.#buckets.size);
   }
 }
 

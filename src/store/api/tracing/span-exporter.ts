@@ -7,8 +7,8 @@ import type { Clock, Timer } from "../../../io/clock.ts";
 import type { ExportTraceServiceRequest, KeyValue, Span } from "../../../wire/generated/otlp.ts";
 
 /** As OpenTelemetry's own batches are. */
-const queueSpansMax = 2048;
-const batchSpansMax = 512;
+const maxQueueSpans = 2048;
+const maxBatchSpans = 512;
 const delayMs = 5000;
 /** One line in the log for so long a time of failures. */
 const complaintMs = 60_000;
@@ -45,13 +45,13 @@ export class SpanExporter {
   }
 
   add(span: Span): void {
-    if (this.#closed || this.#queue.length >= queueSpansMax) {
+    if (this.#closed || this.#queue.length >= maxQueueSpans) {
       this.dropped++;
       return;
     }
     this.#queue.push(span);
     if (this.#sending !== undefined) return;
-    if (this.#queue.length >= batchSpansMax) this.#start();
+    if (this.#queue.length >= maxBatchSpans) this.#start();
     else this.#timer ??= this.#parts.clock.setTimer(delayMs, () => this.#start(), { unref: true });
   }
 
@@ -70,14 +70,14 @@ export class SpanExporter {
     this.#sending = this.#send().finally(() => {
       this.#sending = undefined;
       if (this.#closed || this.#queue.length === 0) return;
-      if (this.#queue.length >= batchSpansMax) this.#start();
+      if (this.#queue.length >= maxBatchSpans) this.#start();
       else this.#timer = this.#parts.clock.setTimer(delayMs, () => this.#start(), { unref: true });
     });
   }
 
   async #send(): Promise<void> {
-    const spans = this.#queue.slice(0, batchSpansMax);
-    this.#queue = this.#queue.slice(batchSpansMax);
+    const spans = this.#queue.slice(0, maxBatchSpans);
+    this.#queue = this.#queue.slice(maxBatchSpans);
     try {
       await this.#parts.send(this.#requestOf(spans));
       this.exported += spans.length;

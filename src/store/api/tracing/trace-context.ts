@@ -13,7 +13,7 @@ export interface TraceContext {
 }
 
 /** Longer ones are dropped, as the standard allows. */
-const traceStateMax = 512;
+const maxTraceState = 512;
 
 /** Undefined without a `traceparent` that can be read. */
 export function traceContextOf(headers: HeaderList): TraceContext | undefined {
@@ -29,6 +29,6 @@ export function traceContextOf(headers: HeaderList): TraceContext | undefined {
     traceId: Buffer.from(read.traceId, "hex"),
     parentSpanId: Buffer.from(read.spanId, "hex"),
     sampled: read.sampled,
-    traceState: traceState.length > traceStateMax ? "" : traceState,
+    traceState: traceState.length > maxTraceState ? "" : traceState,
   };
 }

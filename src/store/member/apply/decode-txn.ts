@@ -12,7 +12,7 @@ const fieldsPerStep = 512;
 const nestedBytesPerField = 16;
 /** Whatever it holds, a request of this size is decoded in a few milliseconds. */
 export const promptTxnBytes = 16 * 1024;
-const depthMax = 128;
+const maxDepth = 128;
 const nestedTxnTag = 0x22;
 
 /** Fields that are decoded together, and the long nested transaction that follows them, if one does. */
@@ -25,7 +25,7 @@ interface Stretch {
 export function* decodeTxn(source: Uint8Array, start: number, end: number): Steps<TxnRequest> {
   const request = yield* decodeLevel(source, start, end, 0);
   // The decoder has a limit of depth, which it can not count across parts.
-  return isDeeperThan(request, depthMax) ? decodeRequest(TxnRequest, source, start, end) : request;
+  return isDeeperThan(request, maxDepth) ? decodeRequest(TxnRequest, source, start, end) : request;
 }
 
 function* decodeLevel(
@@ -35,7 +35,7 @@ function* decodeLevel(
   depth: number,
 ): Steps<TxnRequest> {
   const whole: TxnRequest = { compare: [], success: [], failure: [] };
-  for (let from = start; from < end && depth <= depthMax; ) {
+  for (let from = start; from < end && depth <= maxDepth; ) {
     if (from > start) yield;
     const { end: to, nested } = firstStretch(source, from, end);
     const part = decodeRequest(TxnRequest, source, from, to);

@@ -10,30 +10,30 @@ import type { BytesVisitor } from "../../mvcc/reader.ts";
 export const KeyValuesTag = { range: 0x12, deleted: 0x1a } as const;
 
 /** gRPC clients take messages below 2 GiB. The margin is for the reply's header and the framing. */
-export const replyBytesMax = 2 ** 31 - 1024;
-const partBytesMax = 256 * 1024;
+export const maxReplyBytes = 2 ** 31 - 1024;
+const maxPartBytes = 256 * 1024;
 
 export class PackedKeyValues {
   bytes = 0;
   readonly #tag: number;
-  readonly #bytesMax: number;
+  readonly #maxBytes: number;
   readonly #full: Buffer[] = [];
   #part: Buffer = emptyBytes;
   #at = 0;
 
-  /** What comes beyond `bytesMax` is counted, and not kept. */
-  constructor(tag: number, bytesMax = replyBytesMax) {
+  /** What comes beyond `maxBytes` is counted, and not kept. */
+  constructor(tag: number, maxBytes = maxReplyBytes) {
     this.#tag = tag;
-    this.#bytesMax = bytesMax;
+    this.#maxBytes = maxBytes;
   }
 
   readonly add: BytesVisitor = (source, start, end) => {
     const size = bytesFieldSize(end - start);
     this.bytes += size;
-    if (this.bytes > this.#bytesMax) return;
+    if (this.bytes > this.#maxBytes) return;
     if (this.#at + size > this.#part.length) {
       if (this.#at > 0) this.#full.push(this.#part.subarray(0, this.#at));
-      this.#part = Buffer.allocUnsafe(Math.max(size, Math.min(this.bytes, partBytesMax)));
+      this.#part = Buffer.allocUnsafe(Math.max(size, Math.min(this.bytes, maxPartBytes)));
       this.#at = 0;
     }
     this.#part[this.#at] = this.#tag;

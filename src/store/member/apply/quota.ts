@@ -29,8 +29,8 @@ export class Quota {
     // Not the files: what is deleted in them goes with the next merges.
     const used = this.#store.size().inUseBytes + this.#store.overlayBytes;
     // Skip decoding if the request would fit even if it consisted only of minimal puts.
-    const putsMax = 1 + (end - start) / smallestPutBytes;
-    if (used + (end - start) + putsMax * keyOverheadBytes < this.bytesMax) return true;
+    const maxPuts = 1 + (end - start) / smallestPutBytes;
+    if (used + (end - start) + maxPuts * keyOverheadBytes < this.bytesMax) return true;
     const cost = costOf(field, message, start, end);
     // What a large delete holds in memory must not raise the alarm that it may be meant to prevent.
     return cost === 0 || used - this.#store.longCommandBytes + cost < this.bytesMax;

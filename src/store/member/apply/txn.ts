@@ -25,7 +25,7 @@ import type { RangeScan } from "../../mvcc/range-scan.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { WriteTxn } from "../../mvcc/write-txn.ts";
 import { holdsFor, holdsForMissing, needsValue } from "./compare.ts";
-import { KeyValuesTag, PackedKeyValues, replyBytesMax } from "./packed-key-values.ts";
+import { KeyValuesTag, maxReplyBytes, PackedKeyValues } from "./packed-key-values.ts";
 import { rangeEndOf, rangeErrorOf, rangeOptionsOf } from "./range-options.ts";
 import type { OperationResult } from "./txn-result.ts";
 
@@ -74,7 +74,7 @@ export class TxnRun {
 
   get overflow(): ReplyOverflow | undefined {
     if (this.#isSortTooLarge) return "sort";
-    return this.replyBytes > replyBytesMax ? "size" : undefined;
+    return this.replyBytes > maxReplyBytes ? "size" : undefined;
   }
 
   /** If this is false, the result is incomplete and must not be encoded. */
@@ -235,7 +235,7 @@ export class TxnRun {
 
   #pack(tag: number): PackedKeyValues {
     this.#packedBytes = this.replyBytes;
-    this.#packing = new PackedKeyValues(tag, replyBytesMax - this.#packedBytes);
+    this.#packing = new PackedKeyValues(tag, maxReplyBytes - this.#packedBytes);
     return this.#packing;
   }
 

@@ -44,13 +44,13 @@ interface Batch {
 }
 
 /** Usual batches fit into the first slice, and cost no further turn. */
-const sliceMsMax = 4;
-const sliceMsMin = 0.25;
+const maxSliceMs = 4;
+const minSliceMs = 0.25;
 /** Of short entries; a put takes hardly longer than reading the clock. */
 const entriesPerLook = 64;
-/** The end of an entry that has taken so long waits for slower members: twice its own time and `holdMsMax` at most. */
+/** The end of an entry that has taken so long waits for slower members: twice its own time and `maxHoldMs` at most. */
 const heldFromMs = 20;
-const holdMsMax = 1000;
+const maxHoldMs = 1000;
 const holdLookMs = 1;
 const backlogLookMs = 5;
 
@@ -90,7 +90,7 @@ export class Applier {
 
   /** Calls `onDone` when they are applied: mostly before it returns. */
   add(entries: readonly Entry[], onDone: () => void): void {
-    if (this.#batches.push({ entries, onDone }) === 1) this.#runSlice(sliceMsMax);
+    if (this.#batches.push({ entries, onDone }) === 1) this.#runSlice(maxSliceMs);
   }
 
   /** Never resolves for a member that stops first. */
@@ -161,7 +161,7 @@ export class Applier {
     const nowMs = clock.now();
     const tookMs = nowMs - this.#firstPauseMs;
     if (tookMs < (this.#pauseMs ?? heldFromMs)) return false;
-    this.#holdEndMs ??= nowMs + Math.min(2 * tookMs, holdMsMax);
+    this.#holdEndMs ??= nowMs + Math.min(2 * tookMs, maxHoldMs);
     return nowMs < this.#holdEndMs && this.#parts.isReadBefore(this.index + 1);
   }
 
@@ -187,8 +187,8 @@ export class Applier {
     const { clock, guard, store } = this.#parts;
     const pausedMs = clock.now();
     const slice = () => {
-      const ms = this.#steps ? sliceMsAfter(clock.now() - pausedMs, sliceMsMin) : sliceMsMax;
-      this.#runSlice(Math.min(sliceMsMax, ms));
+      const ms = this.#steps ? sliceMsAfter(clock.now() - pausedMs, minSliceMs) : maxSliceMs;
+      this.#runSlice(Math.min(maxSliceMs, ms));
     };
     let pauseMs = this.#pauseMs ?? (this.#isHeld() ? holdLookMs : undefined);
     if (!this.#steps && store.isBacklogged) pauseMs = backlogLookMs;

@@ -13,8 +13,8 @@ function setUp(wallMs = 0) {
   const ids = new RequestIds(7n, wallMs);
   const clock = { nowMs: 0, now: () => clock.nowMs };
   const proposals = new Proposals(limits, { ids, clock, failed: new Counter() });
-  const waiting = (bytesMax?: number) =>
-    proposals.firstWaiting(bytesMax).map(({ data }) => new CommandView().read(data).idCounter);
+  const waiting = (maxBytes?: number) =>
+    proposals.firstWaiting(maxBytes).map(({ data }) => new CommandView().read(data).idCounter);
   const add = (proposer?: Proposer) => proposals.addCommand(4, proposer, Buffer.alloc(80), 0, 80);
   return { ids, clock, proposals, add, waiting };
 }

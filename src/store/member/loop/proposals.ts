@@ -127,13 +127,13 @@ export class Proposals {
     }
   }
 
-  /** The first that wait: `bytesMax` at most, but one in any case. They wait on until `handedOn` is called. */
-  firstWaiting(bytesMax?: number): readonly Proposal[] {
-    if (bytesMax === undefined) return this.#waiting;
+  /** The first that wait: `maxBytes` at most, but one in any case. They wait on until `handedOn` is called. */
+  firstWaiting(maxBytes?: number): readonly Proposal[] {
+    if (maxBytes === undefined) return this.#waiting;
     let bytes = 0;
     const count = this.#waiting.findIndex(({ data }, i) => {
       bytes += data.length;
-      return i > 0 && bytes > bytesMax;
+      return i > 0 && bytes > maxBytes;
     });
     return count < 0 ? this.#waiting : this.#waiting.slice(0, count);
   }

@@ -72,9 +72,9 @@ const turnMs = 10;
 /** A leader gathers proposals while its disk is busy, but no longer than this when others could go on. */
 const gatherMs = 20;
 /** A follower with more committed entries than this left to apply delays its acknowledgements. */
-const unappliedEntriesMax = 200_000;
+const maxUnappliedEntries = 200_000;
 /** Of proposals that are forwarded to the leader in one message. */
-const forwardedBytesMax = 1024 * 1024;
+const maxForwardedBytes = 1024 * 1024;
 
 export class RaftLoop {
   readonly #raw: RawNode;
@@ -231,7 +231,7 @@ export class RaftLoop {
     if (!leads) this.#proposals.forgetDuties();
     while (this.#proposals.waiting > 0 && this.#raw.leader !== 0n) {
       if (leads && this.#isGathering(nowMs)) return;
-      const batch = this.#proposals.firstWaiting(leads ? undefined : forwardedBytesMax);
+      const batch = this.#proposals.firstWaiting(leads ? undefined : maxForwardedBytes);
       // A transfer of leadership, or too much that is not committed yet: later.
       if (this.#raw.propose(batch) === "dropped") return;
       this.#proposals.handedOn(batch.length);
@@ -328,7 +328,7 @@ export class RaftLoop {
    */
   #isApplyBehind(): boolean {
     const unapplied = this.#raw.commit - this.#raw.applied;
-    if (unapplied > unappliedEntriesMax) return true;
+    if (unapplied > maxUnappliedEntries) return true;
     return unapplied > 0 && this.#storage.entryBytes > 2 * this.#kept.keptBytes;
   }
 

@@ -39,7 +39,7 @@ type RoundCounters = Record<"readRounds" | "repeatedReadRounds" | "failedReadRou
 const retryMs = 500;
 
 export class ReadRounds {
-  readonly #waitersMax: number;
+  readonly #maxWaiters: number;
   readonly #ids: RequestIds;
   readonly #counters: RoundCounters;
   #gathering: Waiter[] = [];
@@ -48,8 +48,8 @@ export class ReadRounds {
   #confirmedWaiters = 0;
   #rounds = 0;
 
-  constructor(waitersMax: number, ids: RequestIds, counters: RoundCounters) {
-    this.#waitersMax = waitersMax;
+  constructor(maxWaiters: number, ids: RequestIds, counters: RoundCounters) {
+    this.#maxWaiters = maxWaiters;
     this.#ids = ids;
     this.#counters = counters;
   }
@@ -65,7 +65,7 @@ export class ReadRounds {
 
   /** False when too many wait already. */
   add(reader: Reader, nowMs: number): boolean {
-    if (this.waiting >= this.#waitersMax) return false;
+    if (this.waiting >= this.#maxWaiters) return false;
     this.#gathering.push({ reader, startedMs: nowMs });
     return true;
   }

@@ -69,7 +69,7 @@ const settled: ReadonlySet<string> = new Set([
 
 const retryMs = 50;
 /** Changes that may wait for their turn. */
-const waitingMax = 64;
+const maxWaiting = 64;
 
 export class Reconfigurer {
   readonly #options: ReconfigureOptions;
@@ -181,7 +181,7 @@ export class Reconfigurer {
   }
 
   #change(refusal: () => EtcdError | undefined, change: ConfChangeRequest): Promise<void> {
-    if (this.#waiting === waitingMax)
+    if (this.#waiting === maxWaiting)
       return Promise.reject(toStatusError(EtcdErrors.tooManyRequests));
     this.#waiting += 1;
     return this.#changes.run(() => {

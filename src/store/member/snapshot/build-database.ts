@@ -61,7 +61,7 @@ export interface DatabaseEdit {
 }
 
 /** More rows than etcd has members or alarms are no reason to fill the memory with them. */
-const smallBucketRowsMax = 100_000;
+const maxSmallBucketRows = 100_000;
 
 /** Resolves when all is in the database. */
 export async function buildDatabase(parts: BuildDatabaseParts): Promise<SnapshotPoint> {
@@ -197,7 +197,7 @@ async function smallBucket(file: BboltFile, name: string): Promise<Row[]> {
   const rows: Row[] = [];
   for await (const row of rowsOf(file, name)) {
     rows.push(row);
-    if (rows.length > smallBucketRowsMax) throw damagedRow(`${name}: too many`);
+    if (rows.length > maxSmallBucketRows) throw damagedRow(`${name}: too many`);
   }
   return rows;
 }

@@ -5,8 +5,8 @@ import type { Disk, DiskFile } from "../../../io/disk.ts";
 
 const mebibyte = 1024 * 1024;
 /** The reserve is as large as the snapshot, within these bounds. The upper one is four log segments. */
-const reservedBytesMin = 4 * mebibyte;
-const reservedBytesMax = 256 * mebibyte;
+const minReservedBytes = 4 * mebibyte;
+const maxReservedBytes = 256 * mebibyte;
 
 export interface ReserveOptions {
   readonly folder: string;
@@ -23,7 +23,7 @@ export interface ReserveOptions {
  */
 export async function diskWithReserve(disk: Disk, options: ReserveOptions): Promise<Disk> {
   const { folder, estimatedBytes, freeBytes } = options;
-  const reservedBytes = Math.min(Math.max(estimatedBytes, reservedBytesMin), reservedBytesMax);
+  const reservedBytes = Math.min(Math.max(estimatedBytes, minReservedBytes), maxReservedBytes);
   const tooFull = (state: string) =>
     new StatusError(
       Status.RESOURCE_EXHAUSTED,

@@ -21,10 +21,10 @@ import { FileSnapshotReader, type SnapshotFormat, type SnapshotReader } from "./
 import { type DatabaseFileFacts, snapshotWriters } from "./write-database-file.ts";
 
 /** Each holds on to a state of the database, whose files can not be removed meanwhile. */
-const writesMax = 2;
-const waitingMax = 16;
+const maxWrites = 2;
+const maxWaiting = 16;
 /** Files that are being read: each takes as much of the disk as the database. */
-const readersMax = 4;
+const maxReaders = 4;
 
 export interface MemberSnapshotsParts {
   readonly clock: Clock;
@@ -88,7 +88,7 @@ export class MemberSnapshots implements SnapshotFiles {
 
   /** As `write`, to a temporary file that is the reader's. */
   async open(signal: AbortSignal, format: SnapshotFormat = "etcd"): Promise<SnapshotReader> {
-    if (this.#readers >= readersMax) throw toStatusError(EtcdErrors.tooManyRequests);
+    if (this.#readers >= maxReaders) throw toStatusError(EtcdErrors.tooManyRequests);
     this.#readers++;
     const { disk, tempFolder } = this.#parts;
     const path = join(tempFolder, `client-${this.#sequence++}.db.tmp`);
@@ -185,11 +185,11 @@ export class MemberSnapshots implements SnapshotFiles {
 
   async #takeTurn(signal: AbortSignal | undefined): Promise<void> {
     if (this.#closed.signal.aborted) throw toStatusError(EtcdErrors.stopped);
-    if (this.#writes < writesMax) {
+    if (this.#writes < maxWrites) {
       this.#writes++;
       return;
     }
-    if (this.#waiting.length >= waitingMax) throw toStatusError(EtcdErrors.tooManyRequests);
+    if (this.#waiting.length >= maxWaiting) throw toStatusError(EtcdErrors.tooManyRequests);
     await new Promise<void>((resolve, reject) => {
       const leave = () => {
         this.#waiting.splice(this.#waiting.indexOf(waiter), 1);

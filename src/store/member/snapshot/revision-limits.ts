@@ -7,15 +7,15 @@
 
 import { Status, StatusError } from "../../../base/status.ts";
 
-const startRevisionMax = 2 ** 53 - 2 ** 48;
-const bumpedRevisionMax = 2 ** 52 - 1;
+const maxStartRevision = 2 ** 53 - 2 ** 48;
+const maxBumpedRevision = 2 ** 52 - 1;
 
 /** Throws OUT_OF_RANGE if a store at `revision` has too few exact revisions left. */
 export function checkStartRevision(revision: number): void {
-  if (revision <= startRevisionMax) return;
+  if (revision <= maxStartRevision) return;
   throw new StatusError(
     Status.OUT_OF_RANGE,
-    `the store's revision is above ${startRevisionMax}, too close to 2^53 for Portal to keep counting. Use a backup from before the revision was bumped, or copy the keys with \`portal migrate\`.`,
+    `the store's revision is above ${maxStartRevision}, too close to 2^53 for Portal to keep counting. Use a backup from before the revision was bumped, or copy the keys with \`portal migrate\`.`,
   );
 }
 
@@ -24,7 +24,7 @@ export function checkStartRevision(revision: number): void {
  * compaction. As in etcdutl, it is 0 for a store that has had neither.
  */
 export function bumpedRevision(lastRevision: number, by: number): number {
-  const room = Math.max(0, bumpedRevisionMax - lastRevision);
+  const room = Math.max(0, maxBumpedRevision - lastRevision);
   if (by <= room) return lastRevision + by;
   throw new StatusError(
     Status.OUT_OF_RANGE,

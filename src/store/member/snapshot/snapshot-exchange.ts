@@ -38,7 +38,7 @@ export interface SnapshotExchangeHost {
 }
 
 /** Received files that are kept. A sender waits for the outcome of one before it sends the next. */
-const receivedMax = 8;
+const maxReceived = 8;
 
 interface BuiltFile extends SnapshotFacts {
   readonly path: string;
@@ -97,7 +97,7 @@ export class SnapshotExchange {
     const { index } = metadata;
     // The core may have taken over several that wait for the disk: none is removed before it is installed.
     this.#received.delete(index);
-    if (this.#received.size >= receivedMax) {
+    if (this.#received.size >= maxReceived) {
       const [oldest] = this.#received.keys();
       if (oldest !== undefined) this.#removeReceived(oldest);
     }

@@ -2,7 +2,7 @@
 // then are made up for, in a third of the time at most, or history would grow faster than it is compacted.
 
 import { Backoff } from "../../../base/backoff.ts";
-import { dropsPerStepMax } from "../../mvcc/compaction/removal.ts";
+import { maxDropsPerStep } from "../../mvcc/compaction/removal.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
 import type { ReplicaOptions, ReplicaParts } from "../replica-options.ts";
 import { CompactionNote } from "./compaction-note.ts";
@@ -10,8 +10,8 @@ import { CompactionNote } from "./compaction-note.ts";
 type PacerOptions = Pick<ReplicaOptions, "compactionSleepMs" | "compactionBatchLimit">;
 type PacerParts = Pick<ReplicaParts, "store" | "clock" | "logger" | "metrics">;
 
-const sliceMsMax = 5;
-const sliceStepsMax = 128;
+const maxSliceMs = 5;
+const maxSliceSteps = 128;
 /** Timers are no finer: a rest of this length does not say that the member is busy. */
 const timerMs = 1;
 
@@ -25,9 +25,9 @@ export class CompactionPacer {
   #seenRevision = 0;
 
   constructor(options: PacerOptions, parts: PacerParts) {
-    const { compactionSleepMs, compactionBatchLimit = dropsPerStepMax } = options;
+    const { compactionSleepMs, compactionBatchLimit = maxDropsPerStep } = options;
     // The pause is meant for a whole batch: each of its steps gets a share.
-    this.#pauseMs = compactionSleepMs * Math.min(1, dropsPerStepMax / compactionBatchLimit);
+    this.#pauseMs = compactionSleepMs * Math.min(1, maxDropsPerStep / compactionBatchLimit);
     this.#parts = parts;
   }
 
@@ -72,7 +72,7 @@ export class CompactionPacer {
     const { currentRevision, pendingCompactions } = this.#parts.store;
     const givesWay = currentRevision !== this.#seenRevision && pendingCompactions <= 1;
     this.#seenRevision = currentRevision;
-    return Math.min(sliceMsMax, (givesWay ? restedMs - timerMs : restedMs) / 2);
+    return Math.min(maxSliceMs, (givesWay ? restedMs - timerMs : restedMs) / 2);
   }
 
   /** False when nothing is left to do. */
@@ -80,7 +80,7 @@ export class CompactionPacer {
     const { store, clock, metrics } = this.#parts;
     const startedMs = clock.now();
     const endMs = startedMs + this.#sliceMsAfter(restedMs);
-    let due = Math.min(sliceStepsMax, Math.round(restedMs / this.#pauseMs));
+    let due = Math.min(maxSliceSteps, Math.round(restedMs / this.#pauseMs));
     let hasMore: boolean;
     do hasMore = store.compactionStep();
     while (hasMore && --due > 0 && clock.now() < endMs);

@@ -8,13 +8,13 @@ import type { ReplicaOptions, ReplicaParts } from "../replica-options.ts";
 const rushLeases = 1024;
 const rushMs = 200;
 /** Half of what makes `SpaceGate` refuse writes. */
-const waitingFlushesMax = 8;
+const maxWaitingFlushes = 8;
 
 type LeaseRushParts = Pick<ReplicaParts, "clock" | "store" | "metrics">;
 
 export class LeaseRush {
   readonly #parts: LeaseRushParts;
-  readonly #overlayBytesMax: number;
+  readonly #maxOverlayBytes: number;
   readonly #quotaBytes: number;
   /** Ends are counted from this number and time on. */
   #countedFrom = 0;
@@ -23,7 +23,7 @@ export class LeaseRush {
 
   constructor(options: Pick<ReplicaOptions, "flushBytes" | "quotaBytes">, parts: LeaseRushParts) {
     this.#parts = parts;
-    this.#overlayBytesMax = options.flushBytes * waitingFlushesMax;
+    this.#maxOverlayBytes = options.flushBytes * maxWaitingFlushes;
     this.#quotaBytes = new Quota(options.quotaBytes, parts.store).bytesMax;
   }
 
@@ -32,7 +32,7 @@ export class LeaseRush {
     if (clock.now() >= this.#untilMs) return false;
     // What waits counts against the quota.
     const roomBytes = (this.#quotaBytes - store.size().inUseBytes) / 2;
-    return store.overlayBytes < Math.min(this.#overlayBytesMax, roomBytes);
+    return store.overlayBytes < Math.min(this.#maxOverlayBytes, roomBytes);
   }
 
   afterApply(): void {

@@ -8,7 +8,7 @@ import type { ReplicaParts } from "../replica-options.ts";
 import { CommandField, type Replica } from "../replica-types.ts";
 
 /** Revokes under way at a time: what another's write may have to wait for. More follow as these are applied. */
-const revokesMax = 2048;
+const maxRevokes = 2048;
 
 type LeaseUpkeepParts = Pick<ReplicaParts, "clock" | "lessor" | "auth" | "metrics">;
 
@@ -29,7 +29,7 @@ export class LeaseUpkeep {
     if (!lessor.isPrimary || lessor.size === 0) return;
     const nowMs = clock.now();
     if (lessor.isPledgeDue(nowMs)) this.#propose(CommandField.txn, emptyBytes);
-    for (const id of lessor.expired(nowMs, revokesMax)) {
+    for (const id of lessor.expired(nowMs, maxRevokes)) {
       metrics.leasesExpired.value += 1;
       this.#propose(CommandField.leaseRevoke, this.#revoke, writeVarintBig(this.#revoke, 1, id));
     }

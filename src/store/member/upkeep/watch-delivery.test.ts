@@ -4,7 +4,7 @@ import { WatchHub } from "../../mvcc/watch-hub.ts";
 import { ArrayHistory, RecordingSink } from "../../mvcc/watch-testing.ts";
 import type { WatchSink } from "../../mvcc/watcher.ts";
 import { MemberWorld, turns } from "../testing/member-world.ts";
-import { compactionDelayMsMax, holdCheckMs, pacedMsMax, WatchDelivery } from "./watch-delivery.ts";
+import { holdCheckMs, maxCompactionDelayMs, maxPacedMs, WatchDelivery } from "./watch-delivery.ts";
 
 const spec = { key: Buffer.from("k"), rangeEnd: Buffer.from("l"), prevKv: true };
 
@@ -93,14 +93,14 @@ test("pacing delays committed entries for a limited time only", async () => {
   await turns(10);
   expect(delivery.admitsEntry(1, 1_000_000)).toBe(true);
   expect(delivery.admitsEntry(2, 1_000_000)).toBe(false);
-  clock.advance(pacedMsMax + 1);
+  clock.advance(maxPacedMs + 1);
   for (let index = 2; index <= 1000; index++)
     expect(delivery.admitsEntry(index, 1_000_000)).toBe(true);
 });
 
 test.each([
   ["stalled", 0, holdCheckMs],
-  ["slow", 1, compactionDelayMsMax],
+  ["slow", 1, maxCompactionDelayMs],
 ])(
   "a %s watcher of a large revision delays a compaction for a limited time",
   async (_, parts, limitMs) => {

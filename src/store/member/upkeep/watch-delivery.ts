@@ -19,27 +19,27 @@ import { unlessDamaged } from "../../storage/errors.ts";
 
 /** After a delivery of live events: about what a response costs its reader. */
 const pauseMsPerResponse = 0.01;
-const pauseMsMax = 10;
+const maxPauseMs = 10;
 
 const catchUpShare = 2;
-const sliceMsMin = 0.25;
-const sliceMsMax = 16;
+const minSliceMs = 0.25;
+const maxSliceMs = 16;
 /** Ends a slice when the clock stands still, as it does in tests and simulations. */
-const sliceStepsMax = 256;
+const maxSliceSteps = 256;
 
 export const pacedBytesPerTurn = 8 * 1024;
 /** Pacing that watchers have earned and that is not used yet. It has to outlast the draining of a full stream. */
-const pacingBytesMax = 4 * 1024 * 1024;
+const maxPacingBytes = 4 * 1024 * 1024;
 /**
  * Longest delay that pacing adds to committed entries. Linearizable reads wait for them, and a follower's backlog
  * does not slow the leader's writers, so it would otherwise grow without a limit.
  */
-export const pacedMsMax = 100;
+export const maxPacedMs = 100;
 
 /** History that is held for watchers is released when none of them has taken anything for one such interval. */
 export const holdCheckMs = 500;
 /** It is also released when a compaction has waited this long for it. */
-export const compactionDelayMsMax = 10_000;
+export const maxCompactionDelayMs = 10_000;
 
 export interface WatchDeliveryDependencies {
   readonly watchHub: WatchHub;
@@ -87,7 +87,7 @@ export class WatchDelivery {
       this.#backlogSinceMs = nowMs;
     }
     if (this.#hub.slowWatcherCount === 0) this.#pacingBytes = 0;
-    if (this.#pacingBytes === 0 || nowMs - this.#backlogSinceMs >= pacedMsMax) {
+    if (this.#pacingBytes === 0 || nowMs - this.#backlogSinceMs >= maxPacedMs) {
       this.#allowanceBytes = pacedBytesPerTurn;
       return true;
     }
@@ -122,7 +122,7 @@ export class WatchDelivery {
       const before = hub.liveResponses;
       hub.flush(responsesPerFlush);
       const pauseMs = (hub.liveResponses - before) * pauseMsPerResponse;
-      if (!hub.needsFlush) this.#pauseEndMs = nowMs + Math.min(pauseMs, pauseMsMax);
+      if (!hub.needsFlush) this.#pauseEndMs = nowMs + Math.min(pauseMs, maxPauseMs);
     }
     const hasMore = this.#catchUp(nowMs - (this.#yieldedMs ?? nowMs));
     this.#yieldedMs = hasMore ? this.#clock.now() : undefined;
@@ -142,7 +142,7 @@ export class WatchDelivery {
       this.#holdTimer = undefined;
       const isStalled = !hub.needsCatchUp && hub.caughtUpBytes === bytesBefore;
       const totalMs = hub.history.delaysCompaction ? delayedMs + holdCheckMs : 0;
-      if (isStalled || totalMs >= compactionDelayMsMax) hub.history.release();
+      if (isStalled || totalMs >= maxCompactionDelayMs) hub.history.release();
       if (hub.history.isHeld) this.#checkHoldLater(totalMs);
     };
     this.#holdTimer = this.#clock.setTimer(holdCheckMs, check, { unref: true });
@@ -154,14 +154,14 @@ export class WatchDelivery {
     const bytesBefore = hub.caughtUpBytes;
     let hasMore = hub.catchUp();
     if (hasMore) {
-      const sliceMs = Math.min(sliceMsMax, Math.max(sliceMsMin, catchUpShare * othersMs));
+      const sliceMs = Math.min(maxSliceMs, Math.max(minSliceMs, catchUpShare * othersMs));
       const endMs = this.#clock.now() + sliceMs;
-      for (let steps = 1; hasMore && steps < sliceStepsMax && this.#clock.now() < endMs; steps++) {
+      for (let steps = 1; hasMore && steps < maxSliceSteps && this.#clock.now() < endMs; steps++) {
         hasMore = hub.catchUp();
       }
     }
     const earnedBytes = hub.caughtUpBytes - bytesBefore;
-    this.#pacingBytes = Math.min(pacingBytesMax, Math.max(0, this.#pacingBytes) + earnedBytes);
+    this.#pacingBytes = Math.min(maxPacingBytes, Math.max(0, this.#pacingBytes) + earnedBytes);
     return hasMore;
   }
 }

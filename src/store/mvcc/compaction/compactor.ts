@@ -11,7 +11,7 @@ import { walkHistory } from "../history.ts";
 import { isAnyLive, type KeyValueHash } from "../history-hash.ts";
 import type { StoreState } from "../store-state.ts";
 import { type CompactedSpan, HistoryPasses } from "./history-passes.ts";
-import { dropsPerStepMax, Removal, type Work } from "./removal.ts";
+import { maxDropsPerStep, Removal, type Work } from "./removal.ts";
 import { dropVersions } from "./versions-pass.ts";
 
 const hashesKept = 10;
@@ -38,7 +38,7 @@ export class Compactor {
   #isCommitting = false;
   #failure: Error | undefined;
 
-  constructor(state: StoreState, finishedRevision: number, dropsPerStep = dropsPerStepMax) {
+  constructor(state: StoreState, finishedRevision: number, dropsPerStep = maxDropsPerStep) {
     this.#state = state;
     this.finishedRevision = finishedRevision;
     this.#removal = new Removal(dropsPerStep);

@@ -8,7 +8,7 @@ import { compareRevisions, type Location, RowArena, RowReader } from "../row-cod
 
 /** Sorted in a fraction of a millisecond. */
 const runLength = 1024;
-const locationBytesMax = 8 + 5 + 8 + 5;
+const maxLocationBytes = 8 + 5 + 8 + 5;
 
 export class Garbage {
   count = 0;
@@ -42,7 +42,7 @@ export class Garbage {
   }
 
   #endRun(): void {
-    const block = this.#arena.reserve(this.#unsorted.length * locationBytesMax);
+    const block = this.#arena.reserve(this.#unsorted.length * maxLocationBytes);
     let at = this.#arena.offset;
     let mainBefore = 0;
     for (const { main, sub, chunkMain, chunkSub } of this.#unsorted.sort(byRevision)) {

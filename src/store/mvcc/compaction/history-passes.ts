@@ -6,7 +6,7 @@ import { copyRange } from "../../../base/bytes.ts";
 import type { Steps } from "../../../base/steps.ts";
 import type { Backend } from "../../storage/backend.ts";
 import { chunkKeyOf, walkChunks } from "../history.ts";
-import { ChunkReader, chunkBytesMax } from "../history-chunk.ts";
+import { ChunkReader, maxChunkBytes } from "../history-chunk.ts";
 import { HistoryHasher } from "../history-hash.ts";
 import { isWorthPacking, packChunk, unpackChunk } from "../packed-chunk.ts";
 import { type Location, revisionKey } from "../row-codec.ts";
@@ -26,16 +26,16 @@ export class HistoryPasses {
   readonly #backend: Backend;
   readonly #span: CompactedSpan;
   readonly #removal: Removal;
-  readonly #marksMax: number;
+  readonly #maxMarks: number;
   readonly #chunk = new ChunkReader();
-  readonly #plain = Buffer.allocUnsafe(chunkBytesMax);
+  readonly #plain = Buffer.allocUnsafe(maxChunkBytes);
 
-  /** When `marksMax` versions are marked, they are swept before more are looked for. */
-  constructor(backend: Backend, span: CompactedSpan, removal: Removal, marksMax: number) {
+  /** When `maxMarks` versions are marked, they are swept before more are looked for. */
+  constructor(backend: Backend, span: CompactedSpan, removal: Removal, maxMarks: number) {
     this.#backend = backend;
     this.#span = span;
     this.#removal = removal;
-    this.#marksMax = marksMax;
+    this.#maxMarks = maxMarks;
   }
 
   /**
@@ -60,7 +60,7 @@ export class HistoryPasses {
     };
     for (const _ of this.#walk(hasher ? undefined : chunkKeyOf(this.#backend, previous), mark)) {
       yield;
-      if (garbage.count < this.#marksMax) continue;
+      if (garbage.count < this.#maxMarks) continue;
       yield* this.#sweep(garbage);
       yield this.#removal.take();
       garbage = new Garbage();
@@ -128,5 +128,5 @@ export class HistoryPasses {
 
 /** The bytes of one large value cost far less than as many of small changes. */
 function weightOf(chunkBytes: number): number {
-  return chunkBytes <= chunkBytesMax ? chunkBytes : chunkBytes / 8;
+  return chunkBytes <= maxChunkBytes ? chunkBytes : chunkBytes / 8;
 }

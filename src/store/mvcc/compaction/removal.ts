@@ -6,7 +6,7 @@ import { WriteBatch } from "../../storage/backend.ts";
 export type Work = Generator<WriteBatch | undefined, void, undefined>;
 
 /** Bounds of one step, a fraction of a millisecond each. */
-export const dropsPerStepMax = 32;
+export const maxDropsPerStep = 32;
 export const bytesPerStep = 16 * 1024;
 /** Many steps share a commit, whose syncs the log's writes have to wait for. */
 const stepsPerCommit = 256;
@@ -21,7 +21,7 @@ export class Removal {
   #stepBytes = 0;
 
   constructor(dropsPerStep: number) {
-    this.#dropsPerStep = Math.min(dropsPerStep, dropsPerStepMax);
+    this.#dropsPerStep = Math.min(dropsPerStep, maxDropsPerStep);
   }
 
   /** Counts work that was done. True when that ends the step. */

@@ -6,13 +6,13 @@ import type { Reader } from "../reader.ts";
 import { RowArena } from "../row-codec.ts";
 import type { Version, VersionRows, VersionSection } from "../versions-table.ts";
 import { byRevision } from "./garbage.ts";
-import { dropsPerStepMax, type Removal, type Work } from "./removal.ts";
+import { maxDropsPerStep, type Removal, type Work } from "./removal.ts";
 
 export function* dropVersions(reader: Reader, revision: number, removal: Removal): Work {
   const arena = new RowArena();
   let lastName = "";
   for (let start: Buffer | undefined = Buffer.alloc(0); start; ) {
-    const page: VersionRows = reader.versions.rowsUpTo(revision, start, dropsPerStepMax);
+    const page: VersionRows = reader.versions.rowsUpTo(revision, start, maxDropsPerStep);
     for (const { key, name, sections, bytes } of page.rows) {
       if (removal.isFull && name !== lastName) yield removal.take();
       lastName = name;

@@ -27,7 +27,7 @@ import type { Replica } from "../../member/replica-types.ts";
 import { HeldGets } from "./held-gets.ts";
 import { type BeginStream, NativeKeepAlive } from "./native-keep-alive.ts";
 import type { KvSession, NativeKv } from "./native-kv.ts";
-import { NativeWatches, watchFrameBytesMax } from "./native-watches.ts";
+import { maxWatchFrameBytes, NativeWatches } from "./native-watches.ts";
 
 export interface NativeServices {
   readonly grpc: GrpcServer;
@@ -41,7 +41,7 @@ export interface NativeServices {
 
 const protocolVersion = 1;
 /** Calls with long answers are refused while the client has this much to read. */
-const unreadBytesMax = 64 * 1024 * 1024;
+const maxUnreadBytes = 64 * 1024 * 1024;
 
 const methods: ReadonlyMap<number, string> = new Map([
   [MessageType.MsgDeleteReq, "/etcdserverpb.KV/DeleteRange"],
@@ -75,7 +75,7 @@ export class MemberSession implements NativeSession, KvSession {
     const begin: BeginStream = (path, listener) =>
       new LocalCall(services.grpc, this.#options(path), listener);
     const beginWatch: BeginStream = (path, listener) => {
-      const metadata = [...this.caller.headers, fragmentAboveName, String(watchFrameBytesMax)];
+      const metadata = [...this.caller.headers, fragmentAboveName, String(maxWatchFrameBytes)];
       return new LocalCall(services.grpc, { ...this.#options(path), metadata }, listener);
     };
     this.#watches = new NativeWatches(beginWatch, output);
@@ -84,7 +84,7 @@ export class MemberSession implements NativeSession, KvSession {
   }
 
   get isFull(): boolean {
-    return this.#output.pendingBytes > unreadBytesMax;
+    return this.#output.pendingBytes > maxUnreadBytes;
   }
 
   get readsAtOnce(): boolean {

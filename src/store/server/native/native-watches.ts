@@ -20,7 +20,7 @@ const cancelTag = 0x12;
  * A frame is built in memory, because replies cannot be sent in the middle of it. A revision above this size is therefore
  * sent in several frames with `fragment` set, even to a watch that did not ask for that.
  */
-export const watchFrameBytesMax = 16 * 1024 * 1024;
+export const maxWatchFrameBytes = 16 * 1024 * 1024;
 
 /** How the watch service tells a gRPC status within a response. */
 const statusText = /^rpc error: code = (\w+) desc = (.*)$/s;

@@ -13,17 +13,17 @@ import {
   damagedFile,
   decodeMetaPage,
   type Meta,
+  maxPageSize,
+  minPageSize,
   pageHeaderBytes,
-  pageSizeMax,
-  pageSizeMin,
   readUint64Le,
 } from "./format.ts";
 import { Entries, parseHeader } from "./page.ts";
 import { type PageListener, PageSource, readExactly } from "./page-source.ts";
-import { childFor, depthMax, TreeScan } from "./tree-scan.ts";
+import { childFor, maxDepth, TreeScan } from "./tree-scan.ts";
 
 /** etcd has eleven. */
-const bucketsMax = 1024;
+const maxBuckets = 1024;
 const metaReadBytes = 1024;
 
 interface Bucket {
@@ -158,7 +158,7 @@ export class BboltFile {
 
   async #descend(rootPage: number, choose: (branch: Entries) => number): Promise<Entries> {
     let pageId = rootPage;
-    for (let depth = 0; depth <= depthMax; depth++) {
+    for (let depth = 0; depth <= maxDepth; depth++) {
       const { header, entries } = await this.#source.read(pageId);
       if (header.isLeaf) {
         if (entries.bucketCount > 0) throw damaged(pageId, "a bucket inside a bucket");
@@ -202,7 +202,7 @@ class BucketTree {
   }
 
   async #readPage(pageId: number, depth: number): Promise<void> {
-    if (depth > depthMax) throw damaged(pageId, "the tree is too deep");
+    if (depth > maxDepth) throw damaged(pageId, "the tree is too deep");
     const { header, entries } = await this.#source.read(pageId);
     this.#onPage?.(pageId, header.overflow + 1);
     // Else a damaged tree could lead to it again and again.
@@ -229,7 +229,7 @@ class BucketTree {
       }
       this.#lastName = name;
       this.#buckets.set(name.toString("latin1"), { name, root });
-      if (this.#buckets.size > bucketsMax) throw damaged(pageId, "too many buckets");
+      if (this.#buckets.size > maxBuckets) throw damaged(pageId, "too many buckets");
     }
   }
 }
@@ -250,7 +250,7 @@ async function readMeta(file: DiskFile): Promise<Meta> {
   const fileBytes = await file.size();
   const first = await readMetaAt(file, 0, fileBytes);
   let best: Meta | undefined = typeof first === "string" ? undefined : first;
-  for (let size = pageSizeMin; size <= pageSizeMax; size *= 2) {
+  for (let size = minPageSize; size <= maxPageSize; size *= 2) {
     if (best !== undefined && best.pageSizeBytes !== size) continue;
     const second = await readMetaAt(file, size, fileBytes);
     if (typeof second === "string" || second.pageSizeBytes !== size) continue;

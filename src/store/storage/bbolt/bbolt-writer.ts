@@ -11,10 +11,10 @@ import {
   bucketHeaderBytes,
   encodeMetaPage,
   firstDataPage,
-  keyBytesMax,
+  maxKeyBytes,
+  maxValueBytes,
   PageKind,
   pageSizeBytes,
-  valueBytesMax,
   writePageHeader,
   writeUint64Le,
 } from "./format.ts";
@@ -90,7 +90,7 @@ export class BboltWriter {
     assert(!this.#isEnded, "the file is finished");
     this.#endBucket();
     const bytes = Buffer.from(name);
-    assert(bytes.length > 0 && bytes.length <= keyBytesMax, "a bucket's name has 1 to 32768 bytes");
+    assert(bytes.length > 0 && bytes.length <= maxKeyBytes, "a bucket's name has 1 to 32768 bytes");
     const isNew = this.#buckets.every((bucket) => !bucket.name.equals(bytes));
     assert(isNew, "a bucket is written twice");
     const bucket = new OpenBucket(this.#tree, this.#output);
@@ -187,8 +187,8 @@ class OpenBucket implements BboltBucket {
   ): boolean {
     assert(!this.#isEnded, "another bucket has begun");
     const keySize = keyEnd - keyStart;
-    assert(keySize > 0 && keySize <= keyBytesMax, "a key has 1 to 32768 bytes");
-    assert(valueEnd - valueStart <= valueBytesMax, "a value has at most 2^31 - 2 bytes");
+    assert(keySize > 0 && keySize <= maxKeyBytes, "a key has 1 to 32768 bytes");
+    assert(valueEnd - valueStart <= maxValueBytes, "a value has at most 2^31 - 2 bytes");
     this.#tree.add(0, key, keyStart, keyEnd, value, valueStart, valueEnd);
     return !this.#output.isBehind;
   }

@@ -8,7 +8,7 @@ import type { PageSource } from "./page-source.ts";
 const idBytes = 8;
 /** A count that does not fit the header is the first id of the list. */
 const countInList = 0xffff;
-const readBytesMax = 1024 * 1024;
+const maxReadBytes = 1024 * 1024;
 
 /** The pages that are accounted for. */
 export class PageSet {
@@ -72,9 +72,9 @@ async function readFreelist(source: PageSource, pageId: number, used: PageSet): 
   const start = pageHeaderBytes + (isLong ? idBytes : 0);
   if (start + count * idBytes > roomBytes) throw damaged(pageId, `it has no room for ${count} ids`);
   const end = start + count * idBytes;
-  for (let at = 0; at < end; at += readBytesMax) {
+  for (let at = 0; at < end; at += maxReadBytes) {
     const firstPage = pageId + at / source.pageSizeBytes;
-    const bytes = await source.readBytes(firstPage, Math.min(readBytesMax, end - at));
+    const bytes = await source.readBytes(firstPage, Math.min(maxReadBytes, end - at));
     for (let slot = at === 0 ? start : 0; slot < bytes.length; slot += idBytes) {
       const free = readUint64Le(bytes, slot);
       source.checkId(free, pageId);

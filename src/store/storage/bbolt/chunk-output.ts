@@ -6,7 +6,7 @@ import type { DiskFile } from "../../../io/disk.ts";
 
 /** Chunks that may wait before appending counts as behind; and before it is a bug that nobody looked. */
 const behindFrom = 2;
-const queuedMax = 256;
+const maxQueued = 256;
 
 export class ChunkOutput {
   readonly #file: DiskFile;
@@ -91,7 +91,7 @@ export class ChunkOutput {
   #turn(): void {
     const position = this.#chunkPosition;
     if (this.#failure === undefined) {
-      assert(this.#queue.length < queuedMax, "the writer did not wait for its output");
+      assert(this.#queue.length < maxQueued, "the writer did not wait for its output");
       this.#queue.push({ chunk: this.#chunk, end: this.#filled, position });
       this.#chunk = this.#spare.pop() ?? Buffer.allocUnsafe(this.#chunkBytes);
       if (!this.#isWriting) void this.#writeQueue();

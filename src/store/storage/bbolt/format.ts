@@ -6,18 +6,18 @@ import { Status, StatusError } from "../../../base/status.ts";
 
 export const pageSizeBytes = 4096;
 /** Others than ours come from machines with larger memory pages. */
-export const pageSizeMin = 1024;
-export const pageSizeMax = 65_536;
+export const minPageSize = 1024;
+export const maxPageSize = 65_536;
 export const pageHeaderBytes = 16;
 /** Of one entry in the table at the start of a page, in leaves and in branches. */
 export const elementBytes = 16;
 /** What the value of a bucket's entry begins with: root page and sequence. */
 export const bucketHeaderBytes = 16;
-export const keyBytesMax = 32_768;
-export const valueBytesMax = 2 ** 31 - 2;
+export const maxKeyBytes = 32_768;
+export const maxValueBytes = 2 ** 31 - 2;
 
 /** A bucket of one leaf up to this size lies inside its entry in the root bucket. */
-export const inlineBytesMax = pageSizeBytes / 4;
+export const maxInlineBytes = pageSizeBytes / 4;
 
 export const PageKind = { branch: 0x01, leaf: 0x02, meta: 0x04, freelist: 0x10 } as const;
 export const bucketFlag = 0x01;
@@ -80,7 +80,7 @@ export function decodeMetaPage(page: Buffer): Meta | string {
   }
   const size = page.readUInt32LE(at + 8);
   const isPower = (size & (size - 1)) === 0;
-  if (size < pageSizeMin || size > pageSizeMax || !isPower) return `page size ${size} is unknown`;
+  if (size < minPageSize || size > maxPageSize || !isPower) return `page size ${size} is unknown`;
   const freelist = page.readBigUInt64LE(at + 32);
   return {
     pageSizeBytes: size,

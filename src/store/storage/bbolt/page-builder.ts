@@ -13,7 +13,7 @@ import {
   writeUint64Le,
 } from "./format.ts";
 
-const countMax = 0xfffe;
+const maxCount = 0xfffe;
 
 export class PageBuilder {
   readonly #isLeaf: boolean;
@@ -121,7 +121,7 @@ export class PageBuilder {
   }
 
   #nextEntry(): number {
-    assert(this.#count < countMax, "too many entries for one page");
+    assert(this.#count < maxCount, "too many entries for one page");
     const at = pageHeaderBytes + this.#count * elementBytes;
     if (at + elementBytes > this.#table.length) {
       const larger = Buffer.alloc(this.#table.length * 2);

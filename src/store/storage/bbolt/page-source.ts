@@ -8,7 +8,7 @@ import { damaged, firstDataPage } from "./format.ts";
 import { claimedBytes, Entries, type PageHeader, parseHeader, tableBytes } from "./page.ts";
 
 /** Of one page and its overflow: no value that etcd takes is near it. */
-const pageBytesMax = 2 ** 30;
+const maxPageBytes = 2 ** 30;
 
 /** Told of every page that is read, with the pages that belong to it. */
 export type PageListener = (pageId: number, pageCount: number) => void;
@@ -65,7 +65,7 @@ export class PageSource {
 
   /** `count` bytes from the start of a page on, in a new buffer. The caller has checked that they exist. */
   async readBytes(pageId: number, count: number): Promise<Buffer> {
-    if (count > pageBytesMax) throw damaged(pageId, `it claims ${count} bytes`);
+    if (count > maxPageBytes) throw damaged(pageId, `it claims ${count} bytes`);
     const bytes = Buffer.allocUnsafeSlow(count);
     await this.readInto(bytes, pageId);
     return bytes;

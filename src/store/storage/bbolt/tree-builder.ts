@@ -3,7 +3,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import type { ChunkOutput } from "./chunk-output.ts";
-import { elementBytes, inlineBytesMax, pageSizeBytes } from "./format.ts";
+import { elementBytes, maxInlineBytes, pageSizeBytes } from "./format.ts";
 import { PageBuilder } from "./page-builder.ts";
 
 export class TreeBuilder {
@@ -36,7 +36,7 @@ export class TreeBuilder {
   /** Ends a tree that may lie inside its bucket's entry: its root page, or the whole of it. Begins anew. */
   finish(): number | Buffer {
     const isSingle = this.#isTop(0);
-    if (isSingle && this.#leaf.sizeBytes <= inlineBytesMax) return this.#leaf.takeInline();
+    if (isSingle && this.#leaf.sizeBytes <= maxInlineBytes) return this.#leaf.takeInline();
     return this.finishOnPages();
   }
 

@@ -1,14 +1,14 @@
 // Walks one bucket's tree in key order, reading runs of neighbouring leaves at once. A walk of a damaged file ends:
-// every leaf must have keys above those of the leaf before, and no tree is deeper than `depthMax`.
+// every leaf must have keys above those of the leaf before, and no tree is deeper than `maxDepth`.
 
 import { damaged } from "./format.ts";
 import { Entries, parseHeader } from "./page.ts";
 import type { LoadedPage, PageListener, PageSource } from "./page-source.ts";
 
 /** With two children to a branch already enough for any file. */
-export const depthMax = 48;
+export const maxDepth = 48;
 /** Read at once. */
-const runBytesMax = 1024 * 1024;
+const maxRunBytes = 1024 * 1024;
 /** Between two leaves of a run; reading over it costs less than another read. */
 const runGapBytes = 128 * 1024;
 
@@ -111,7 +111,7 @@ export class TreeScan {
       const pageId = pages[index] as number;
       const before = pages[index - 1] as number;
       const isNear = pageId > before && (pageId - before) * pageSize <= runGapBytes;
-      if (!isNear || (pageId + 1 - firstPage) * pageSize > runBytesMax) break;
+      if (!isNear || (pageId + 1 - firstPage) * pageSize > maxRunBytes) break;
       this.#source.checkId(pageId, parent);
       last = index;
     }
@@ -121,7 +121,7 @@ export class TreeScan {
   async #readRun(firstPage: number, lastPage: number): Promise<Buffer> {
     const count = (lastPage + 1 - firstPage) * this.#source.pageSizeBytes;
     if (this.#buffer === undefined || this.#buffer.length < count) {
-      this.#buffer = Buffer.allocUnsafeSlow(Math.min(2 * count, runBytesMax));
+      this.#buffer = Buffer.allocUnsafeSlow(Math.min(2 * count, maxRunBytes));
     }
     const bytes = this.#buffer.length === count ? this.#buffer : this.#buffer.subarray(0, count);
     await this.#source.readInto(bytes, firstPage);
@@ -138,7 +138,7 @@ export class TreeScan {
   #push(page: LoadedPage, parent: Step | undefined, limit: Buffer | undefined): void {
     const { header, entries } = page;
     if (entries.count === 0) throw damaged(header.pageId, "a branch without children");
-    if (this.#stack.length >= depthMax) throw damaged(header.pageId, "the tree is too deep");
+    if (this.#stack.length >= maxDepth) throw damaged(header.pageId, "the tree is too deep");
     checkBounds(entries, 0, header.pageId, parent, limit);
     let index = 0;
     if (this.#start !== undefined) index = childFor(entries, this.#start);

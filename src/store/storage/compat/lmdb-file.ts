@@ -5,7 +5,7 @@
 import { emptyBytes } from "../../../base/bytes.ts";
 import type { DiskFile } from "../../../io/disk.ts";
 import { readAt } from "../../../io/with-file.ts";
-import { backendKeyBytesMax } from "../backend.ts";
+import { maxBackendKeyBytes } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
 
 const magic = 0xbeefc0de;
@@ -18,7 +18,7 @@ const nodeAt = { valueBytes: 0, flags: 4, keyBytes: 6, end: 8 };
 const PageKind = { branch: 1, leaf: 2, overflow: 4 } as const;
 const kindMask = 0x6f;
 const valueIsElsewhere = 1;
-const depthMax = 32;
+const maxDepth = 32;
 
 export type LmdbRow = readonly [key: Buffer, value: Buffer];
 
@@ -61,7 +61,7 @@ export class LmdbFile {
     this.#require(tree.length === treeAt.end, 0, "a table has no tree");
     const depth = tree.readUInt16LE(treeAt.depth);
     const root = depth === 0 ? 0 : numberAt(tree, treeAt.root) * this.#pageBytes;
-    this.#require(depth <= depthMax, root, "a tree is too deep");
+    this.#require(depth <= maxDepth, root, "a tree is too deep");
     let previous: Buffer = emptyBytes;
     let rows = 0;
     for (const offset of depth === 0 ? [] : this.#leavesOf(root, depth)) {
@@ -110,7 +110,7 @@ export class LmdbFile {
     const end = keyEnd + (isElsewhere ? 8 : valueBytes);
     const key = node.subarray(nodeAt.end, keyEnd);
     this.#require(
-      end <= node.length && key.length <= backendKeyBytesMax,
+      end <= node.length && key.length <= maxBackendKeyBytes,
       offset,
       "a row is too long",
     );

@@ -9,7 +9,7 @@ import type { Tables } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
 import { keyOf, valueIn } from "../row.ts";
 import { blockHeadBytes, isSoundBlock, seedOf } from "./format/block.ts";
-import { decodeManifest, ManifestEncoder, manifestBytesMax } from "./format/manifest.ts";
+import { decodeManifest, ManifestEncoder, maxManifestBytes } from "./format/manifest.ts";
 import { allRuns, filesOf, type Version } from "./format/version.ts";
 import { OpenFiles } from "./read/open-files.ts";
 import { TableReader } from "./read/table-reader.ts";
@@ -112,7 +112,7 @@ export function inspectArchive<Result>(
 async function contentsOf(handle: DiskFile, path: string) {
   const size = await handle.size();
   const length = readUint32(await readAt(handle, title.length, 4), 0);
-  const manifest = await readAt(handle, headBytes, Math.min(length, size, manifestBytesMax));
+  const manifest = await readAt(handle, headBytes, Math.min(length, size, maxManifestBytes));
   const { version } = decodeManifest(manifest, path);
   const spans: Span[] = [];
   let start = headBytes + length;

@@ -13,7 +13,7 @@ import { readAt, withFile } from "../../../io/with-file.ts";
 import { copyLmdb } from "../compat/copy-lmdb.ts";
 import { isLmdbFile } from "../compat/lmdb-file.ts";
 import type { DatabaseFiles, OpenDatabaseOptions } from "../database-files.ts";
-import { decodeManifest, type Manifest, manifestBytesMax } from "./format/manifest.ts";
+import { decodeManifest, type Manifest, maxManifestBytes } from "./format/manifest.ts";
 import { allRuns, filesOf, versionOf } from "./format/version.ts";
 import { MergeWorker } from "./merge/merge-worker.ts";
 import { SortedBackend } from "./sorted-backend.ts";
@@ -128,7 +128,7 @@ export class SortedDatabases implements DatabaseFiles {
       const size = await file.size();
       if (size === 0) return "none";
       if (await isLmdbFile(file)) return "lmdb";
-      return decodeManifest(await readAt(file, 0, Math.min(size, manifestBytesMax)), path);
+      return decodeManifest(await readAt(file, 0, Math.min(size, maxManifestBytes)), path);
     });
   }
 

@@ -8,7 +8,7 @@ export const blockHeadBytes = 4;
 export const blockSumBytes = 4;
 export const blockFrameBytes = blockHeadBytes + blockSumBytes;
 /** Holds any block but one of a single large row: a page of a filter, a full chunk of history with its key. */
-export const usualBlockBytesMax = 4160;
+export const maxUsualBlockBytes = 4160;
 
 /** What the sums of a file begin with. */
 export function seedOf(fileName: string): number {

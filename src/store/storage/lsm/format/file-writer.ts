@@ -7,8 +7,8 @@ import type { Disk, DiskFile } from "../../../../io/disk.ts";
 import { sealBlock, seedOf } from "./block.ts";
 
 /** Each write is durable by itself. The log's writes wait behind it at the disk, so it is short. */
-const writeBytesMin = 1024 * 1024;
-const writeBytesMax = 8 * writeBytesMin;
+const minWriteBytes = 1024 * 1024;
+const maxWriteBytes = 8 * minWriteBytes;
 
 export class FileWriter {
   name = "";
@@ -39,19 +39,19 @@ export class FileWriter {
   }
 
   get isFull(): boolean {
-    return this.#buffered >= writeBytesMin;
+    return this.#buffered >= minWriteBytes;
   }
 
   /** Who has a reason to go on when it `isFull` stops here. */
   get isOverfull(): boolean {
-    return this.#buffered >= writeBytesMax;
+    return this.#buffered >= maxWriteBytes;
   }
 
   /** Seals block[0, length), and takes a copy. */
   addBlock(block: Buffer, length: number): void {
     const end = this.#buffered + length;
     if (end > this.#buffer.length) {
-      const larger = Buffer.allocUnsafe(end + Math.min(3 * end, writeBytesMin));
+      const larger = Buffer.allocUnsafe(end + Math.min(3 * end, minWriteBytes));
       this.#buffer.copy(larger, 0, 0, this.#buffered);
       this.#buffer = larger;
     }

@@ -23,7 +23,7 @@ export interface Manifest {
 }
 
 /** Some ten terabytes of files. */
-export const manifestBytesMax = 64 * 1024 * 1024;
+export const maxManifestBytes = 64 * 1024 * 1024;
 const title = `Portal database ${dataFormat}\n`;
 
 type Stored = Omit<Segment, "firstKey" | "lastKey"> & Record<"firstKey" | "lastKey", string>;

@@ -9,7 +9,7 @@ import type { Row } from "../../row.ts";
 import { blockHeadBytes, blockSumBytes } from "./block.ts";
 
 /** Its three numbers and its place in the list, and the end of the block. */
-const rowOverheadBytesMax = 2 + 2 + 5 + 2 + 2 + blockSumBytes;
+const maxRowOverheadBytes = 2 + 2 + 5 + 2 + 2 + blockSumBytes;
 
 export class RowBlockBuilder {
   bytes: Buffer = emptyBytes;
@@ -21,7 +21,7 @@ export class RowBlockBuilder {
 
   /** The block's size with this row, at most. */
   bytesWith({ keyLength, valueStart, valueEnd }: Row): number {
-    return this.#at + 2 * this.count + keyLength + valueEnd - valueStart + rowOverheadBytesMax;
+    return this.#at + 2 * this.count + keyLength + valueEnd - valueStart + maxRowOverheadBytes;
   }
 
   /** Its key must be above all before. */

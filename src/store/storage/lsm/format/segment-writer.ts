@@ -3,7 +3,7 @@
 
 import { assert } from "../../../../base/assert.ts";
 import { emptyBytes, writeUint32 } from "../../../../base/bytes.ts";
-import { backendKeyBytesMax } from "../../backend.ts";
+import { maxBackendKeyBytes } from "../../backend.ts";
 import type { Row } from "../../row.ts";
 import { blockFrameBytes, blockHeadBytes } from "./block.ts";
 import type { FileWriter } from "./file-writer.ts";
@@ -112,7 +112,7 @@ export class SegmentWriter {
 }
 
 function newLevel(): Level {
-  const [key, source] = [Buffer.allocUnsafe(backendKeyBytesMax), Buffer.allocUnsafe(8)];
+  const [key, source] = [Buffer.allocUnsafe(maxBackendKeyBytes), Buffer.allocUnsafe(8)];
   const pointer = { key, keyLength: 0, source, valueStart: 0, valueEnd: 8, isTombstone: false };
   return { builder: new RowBlockBuilder(), pointer };
 }

@@ -4,14 +4,14 @@
 import type { Clock } from "../../../../io/clock.ts";
 import { delay } from "../../../../io/delay.ts";
 
-const bytesPerSecondMin = 32 * 1024 * 1024;
-const bytesPerSecondMax = 1024 * 1024 * 1024;
+const minBytesPerSecond = 32 * 1024 * 1024;
+const maxBytesPerSecond = 1024 * 1024 * 1024;
 const windowMs = 100;
 /** Less of a difference is noise. */
 const slackMs = 0.5;
 
 export class MergeBudget {
-  bytesPerSecond = bytesPerSecondMax;
+  bytesPerSecond = maxBytesPerSecond;
   #calmMs = 1;
   #windowEndMs = 0;
   #sumMs = 0;
@@ -28,7 +28,7 @@ export class MergeBudget {
     if (nowMs < this.#windowEndMs) return false;
     const isHurt = this.#sumMs / this.#count > 2 * this.#calmMs + slackMs;
     const wanted = this.bytesPerSecond * (isHurt ? 0.5 : 1.25);
-    this.bytesPerSecond = Math.min(bytesPerSecondMax, Math.max(bytesPerSecondMin, wanted));
+    this.bytesPerSecond = Math.min(maxBytesPerSecond, Math.max(minBytesPerSecond, wanted));
     this.#windowEndMs = nowMs + windowMs;
     this.#sumMs = 0;
     this.#count = 0;

@@ -37,12 +37,12 @@ const tierRuns = 4;
 /** An older run joins while it is no larger than this times those before it together. */
 const tierRatio = 1.5;
 /** Of all bytes. */
-const garbageShareMax = 0.08;
+const maxGarbageShare = 0.08;
 /** During a series of deletes: each merge halves the whole, so all of them together copy it once. */
-const deferredShareMax = 0.5;
+const maxDeferredShare = 0.5;
 /** Once a series of deletes has ended, and a merge is not soon outdated. */
-const leftoverShareMax = 0.005;
-const tombstoneBytesMin = 8;
+const maxLeftoverShare = 0.005;
+const minTombstoneBytes = 8;
 
 /** The commits whose runs have not been swept. A large commit has many files, named NUMBER-0, NUMBER-1 and so on, and counts once. */
 export function freshCommitsOf(version: Version): number {
@@ -99,7 +99,7 @@ export function planWholeTables({ version, busy }: Situation): TableMerge[] {
 function hasLeftovers(runs: readonly Run[], { version, tuning }: Situation): boolean {
   return (
     garbageOf(runs) >
-    Math.max(tuning.smallBytes, leftoverShareMax * sumOf(allRuns(version), "bytes"))
+    Math.max(tuning.smallBytes, maxLeftoverShare * sumOf(allRuns(version), "bytes"))
   );
 }
 
@@ -111,7 +111,7 @@ export function withMerged(version: Version, merge: TableMerge, made: readonly S
   const left = runs.reduce((sum, run) => sum + run.garbageBytes, 0) - Math.max(0, freed);
   const garbageBytes = isOldest
     ? 0
-    : Math.max(left, sumOf([{ segments }], "tombstones") * tombstoneBytesMin);
+    : Math.max(left, sumOf([{ segments }], "tombstones") * minTombstoneBytes);
   const merged = segments.length > 0 ? [{ segments, isFresh: false, garbageBytes }] : [];
   const at = version[table].indexOf(runs[0] as Run);
   return { ...version, [table]: version[table].toSpliced(at, runs.length, ...merged) };
@@ -131,7 +131,7 @@ function planTier(table: TableName, { version, busy }: Situation): TableMerge | 
 }
 
 export function isMuchGarbage(bytes: number, { version, tuning, isDeleting }: Situation): boolean {
-  const share = isDeleting ? deferredShareMax : garbageShareMax;
+  const share = isDeleting ? maxDeferredShare : maxGarbageShare;
   return bytes > Math.max(tuning.smallBytes, share * sumOf(allRuns(version), "bytes"));
 }
 

@@ -35,9 +35,9 @@ export interface MergeDependencies {
 
 const segmentsWanted = 128;
 /** A file stays for one of its segments when the others take no more of it than this. */
-const deadShareMax = 1 / 32;
+const maxDeadShare = 1 / 32;
 /** Enough for the log's next segment and some flushes. */
-const spareBytesMax = 128 * 1024 * 1024;
+const maxSpareBytes = 128 * 1024 * 1024;
 const sliceBytes = 128 * 1024;
 const guideCacheBytes = 1024 * 1024;
 /** What a row costs beside its bytes, in bytes that take as long. */
@@ -74,7 +74,7 @@ export function bytesToCopy({ inputs, tuning }: MergeJob): number {
 }
 
 function isWorthKeeping(segment: Segment, input: MergeInput, tuning: Tuning): boolean {
-  if (segment.bytes < segment.fileBytes * (1 - deadShareMax)) return false;
+  if (segment.bytes < segment.fileBytes * (1 - maxDeadShare)) return false;
   if (input.isOldest && segment.tombstones > 0) return false;
   const { segmentBytes, segmentRows } = tuning;
   // The more there is, the larger its files have to be to stay few.
@@ -142,7 +142,7 @@ export class Merge {
   /** It gives up before writes of clients find the disk full. The little room of a disk that is nearly so, it may use to make more. */
   async #requireRoom(): Promise<void> {
     const freeBytes = await this.#freeBytes(this.#job.folder);
-    this.#spareBytes ??= Math.min(spareBytesMax, freeBytes / 4);
+    this.#spareBytes ??= Math.min(maxSpareBytes, freeBytes / 4);
     if (freeBytes >= this.#spareBytes) return;
     throw Object.assign(new Error("merging would fill the disk"), { code: "ENOSPC" });
   }

@@ -35,11 +35,11 @@ export interface MergerDependencies extends Pick<MergeDependencies, "freeBytes">
   readonly onDamage: (error: DatabaseDamagedError) => void;
 }
 
-const mergesMax = 2;
+const maxMerges = 2;
 /** With more runs in a table, merges are behind and have no budget; with three times as many, commits wait. */
 const runsInTime = 28;
-const pauseMsMin = 500;
-const pauseMsMax = 60_000;
+const minPauseMs = 500;
+const maxPauseMs = 60_000;
 
 export class Merger {
   readonly #tuning: Tuning;
@@ -59,7 +59,7 @@ export class Merger {
   #isDeleting = false;
   #wastedSinceLook = 0;
   #pause: Timer | undefined;
-  #pauseMs = pauseMsMin;
+  #pauseMs = minPauseMs;
 
   constructor(tuning: Tuning, dependencies: MergerDependencies) {
     this.#tuning = tuning;
@@ -162,7 +162,7 @@ export class Merger {
     if (this.#stop.signal.aborted) return;
     const situation = this.#situation();
     if (this.#sweep === undefined && isSweepDue(situation)) void this.#beginSweep();
-    while (this.#merges.size < mergesMax && !this.#isMergingAll) {
+    while (this.#merges.size < maxMerges && !this.#isMergingAll) {
       const merge = planMerge(situation);
       if (merge === undefined) return;
       void this.#beginMerge([merge]);
@@ -197,7 +197,7 @@ export class Merger {
     done.then(
       () => {
         // Not reset: sweeps that succeed say little of the large merge that failed.
-        this.#pauseMs = Math.max(pauseMsMin, this.#pauseMs * 0.75);
+        this.#pauseMs = Math.max(minPauseMs, this.#pauseMs * 0.75);
         this.look();
       },
       (error: unknown) => signal.aborted || this.#onFailed(error),
@@ -240,6 +240,6 @@ export class Merger {
       this.look();
     };
     this.#pause = clock.setTimer(this.#pauseMs, again, { unref: true });
-    this.#pauseMs = Math.min(pauseMsMax, 2 * this.#pauseMs);
+    this.#pauseMs = Math.min(maxPauseMs, 2 * this.#pauseMs);
   }
 }

@@ -4,7 +4,7 @@
 // A slot is a number and no object: in a large store, each object on the way to a block is a wait for memory.
 
 import { emptyBytes } from "../../../../base/bytes.ts";
-import { usualBlockBytesMax } from "../format/block.ts";
+import { maxUsualBlockBytes } from "../format/block.ts";
 import type { SortedFile } from "./sorted-file.ts";
 
 /** Remembers in which slots its blocks are, each under a number. */
@@ -17,7 +17,7 @@ const slabSlotsLog = 7;
 const slabSlots = 1 << slabSlotsLog;
 
 export class BlockCache {
-  readonly #slotsMax: number;
+  readonly #maxSlots: number;
   readonly #slabs: Buffer[] = [];
   /** These four by slot. */
   readonly #buffers: Buffer[] = [];
@@ -32,15 +32,15 @@ export class BlockCache {
   #large: Buffer = emptyBytes;
   #ahead: Buffer = emptyBytes;
 
-  constructor(bytesMax: number) {
-    this.#slotsMax = Math.max(1, Math.floor(bytesMax / usualBlockBytesMax));
-    this.#keys = new Uint32Array(this.#slotsMax);
-    this.#wasAskedFor = new Uint8Array(this.#slotsMax);
+  constructor(maxBytes: number) {
+    this.#maxSlots = Math.max(1, Math.floor(maxBytes / maxUsualBlockBytes));
+    this.#keys = new Uint32Array(this.#maxSlots);
+    this.#wasAskedFor = new Uint8Array(this.#maxSlots);
   }
 
   /** The block, at the front of a buffer that is valid until the next call. */
   get(file: SortedFile, offset: number, length: number): Buffer {
-    if (length > usualBlockBytesMax) {
+    if (length > maxUsualBlockBytes) {
       this.#large = file.readBlock(offset, length, this.#large);
       return this.#large;
     }
@@ -57,7 +57,7 @@ export class BlockCache {
   /** For an owner that indexes its blocks itself. The block lies in `slabOf(slot)` from `startOf(slot)` on, until the owner is told. */
   load(file: SortedFile, offset: number, length: number, owner: SlotIndex, key: number): number {
     if (this.#free.length === 0) {
-      if (this.#buffers.length < this.#slotsMax) this.#grow();
+      if (this.#buffers.length < this.#maxSlots) this.#grow();
       else this.#evict();
     }
     // Where this throws, the slot stays free.
@@ -84,7 +84,7 @@ export class BlockCache {
   }
 
   startOf(slot: number): number {
-    return (slot & (slabSlots - 1)) * usualBlockBytesMax;
+    return (slot & (slabSlots - 1)) * maxUsualBlockBytes;
   }
 
   /** Its block does not count any more. */
@@ -104,17 +104,17 @@ export class BlockCache {
     const slot = this.#buffers.length;
     const start = this.startOf(slot);
     if (start === 0) {
-      const slots = Math.min(slabSlots, this.#slotsMax - slot);
-      this.#slabs.push(Buffer.allocUnsafeSlow(slots * usualBlockBytesMax));
+      const slots = Math.min(slabSlots, this.#maxSlots - slot);
+      this.#slabs.push(Buffer.allocUnsafeSlow(slots * maxUsualBlockBytes));
     }
-    this.#buffers.push(this.slabOf(slot).subarray(start, start + usualBlockBytesMax));
+    this.#buffers.push(this.slabOf(slot).subarray(start, start + maxUsualBlockBytes));
     this.#owners.push(undefined);
     this.#free.push(slot);
   }
 
   #evict(): void {
     for (;;) {
-      this.#hand = (this.#hand + 1) % this.#slotsMax;
+      this.#hand = (this.#hand + 1) % this.#maxSlots;
       if (this.#wasAskedFor[this.#hand] === 0) return this.release(this.#hand);
       this.#wasAskedFor[this.#hand] = 0;
     }

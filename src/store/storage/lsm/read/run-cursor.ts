@@ -2,9 +2,9 @@
 // anything may be read between two steps. Only the block where it begins goes through the cache.
 
 import { compareRanges, copyRange, emptyBytes, readUint32 } from "../../../../base/bytes.ts";
-import { backendKeyBytesMax } from "../../backend.ts";
+import { maxBackendKeyBytes } from "../../backend.ts";
 import type { Row } from "../../row.ts";
-import { usualBlockBytesMax } from "../format/block.ts";
+import { maxUsualBlockBytes } from "../format/block.ts";
 import { RowBlock } from "../format/row-block.ts";
 import type { Segment } from "../format/version.ts";
 import type { OpenFiles } from "./open-files.ts";
@@ -18,7 +18,7 @@ interface Step {
 }
 
 export class RunCursor implements Row {
-  readonly key = Buffer.allocUnsafe(backendKeyBytesMax);
+  readonly key = Buffer.allocUnsafe(maxBackendKeyBytes);
   keyLength = 0;
   source: Buffer = emptyBytes;
   valueStart = 0;
@@ -29,7 +29,7 @@ export class RunCursor implements Row {
   /** It has come to the segment at hand, and made no step since. */
   isAtSegmentEdge = false;
   readonly #files: OpenFiles;
-  readonly #buffer = Buffer.allocUnsafeSlow(usualBlockBytesMax);
+  readonly #buffer = Buffer.allocUnsafeSlow(maxUsualBlockBytes);
   readonly #rows = new RowBlock();
   readonly #guide = new RowBlock();
   /** From the root down. */
@@ -120,7 +120,7 @@ export class RunCursor implements Row {
 
   #openRows(offset: number, length: number, isSought: boolean): RowBlock {
     const file = this.#files.get(this.segment.file);
-    if (isSought && length <= usualBlockBytesMax) {
+    if (isSought && length <= maxUsualBlockBytes) {
       copyRange(
         this.#files.rowsOf(this.segment).get(file, offset, length),
         0,
