@@ -4,7 +4,7 @@
 //   npm run bench -- store [--millions N] [--etcd-millions N] [--server etcd|portal] [--rounds N] [--out FILE]
 //     --only PART             million: reading a million keys; upkeep: their compaction and backups; many: filling with all
 //     --limit-mb N            Portal gets no more memory, the kernel's cache of its files included; takes root
-//     VALUE_BYTES=N           in the environment: values of another length
+//     valueBytes=N           in the environment: values of another length
 
 import { execFile, execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

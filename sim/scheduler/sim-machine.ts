@@ -48,7 +48,7 @@ class WatchedProcesses extends FakeProcesses {
   }
 }
 
-const RESTART_MS = 1_000;
+const restartMs = 1_000;
 
 interface Running {
   readonly life: ProcessLife;
@@ -153,7 +153,7 @@ export class SimMachine {
     agent.ended.catch(() => {
       if (this.#running?.life !== life) return;
       this.kill();
-      queue.schedule(RESTART_MS, () => void this.start());
+      queue.schedule(restartMs, () => void this.start());
     });
     duty.start();
   }

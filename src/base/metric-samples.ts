@@ -25,7 +25,7 @@ export interface KeptSample extends MetricSample {
   readonly at: number;
 }
 
-export const HISTORY_STEP_MS = 60_000;
+export const historyStepMs = 60_000;
 export const HISTORY_STEPS = 24 * 60;
 
 /** Upper bound in seconds -> how many were at most that long. */

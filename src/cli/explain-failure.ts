@@ -14,7 +14,7 @@ import { fullDiskHint, noSpaceHint } from "./explain-no-space.ts";
 
 type Finding = "refused" | "silent" | "unknown-host" | "speaks-tls" | "reachable";
 
-const PROBE_MS = 1000;
+const probeMs = 1000;
 /** Servers in Node send no alert to a client whose certificate they refuse. */
 const closedAtOnce = /closed before the server's settings|ECONNRESET|EPIPE/;
 
@@ -186,7 +186,7 @@ async function probe(endpoint: Endpoint, mayBeTls: boolean): Promise<Finding> {
   const target = endpoint.kind === "unix" ? { path: endpoint.path } : hostAndPort(endpoint);
   const knock = async (tls?: ConnectionOptions): Promise<Finding> => {
     try {
-      const signal = AbortSignal.timeout(PROBE_MS);
+      const signal = AbortSignal.timeout(probeMs);
       (await systemNetwork.connect({ ...target, tls, signal })).destroy();
       return "reachable";
     } catch (error) {

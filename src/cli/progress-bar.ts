@@ -3,8 +3,8 @@
 
 import type { Cli } from "./commands/command-run.ts";
 
-const SHOW_AFTER_MS = 1_000;
-const REDRAW_MS = 100;
+const showAfterMs = 1_000;
+const redrawMs = 100;
 const BAR_WIDTH = 24;
 const SPINNER = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏"];
 
@@ -32,7 +32,7 @@ export class ProgressBar implements Disposable {
     this.#label = label;
     this.#format = options.format ?? ((amount) => amount.toLocaleString("en"));
     if (cli.io.stderr.isTTY !== true || options.sharesTerminal) return;
-    this.#timer = setTimeout(() => this.#start(), SHOW_AFTER_MS);
+    this.#timer = setTimeout(() => this.#start(), showAfterMs);
     this.#timer.unref();
   }
 
@@ -50,7 +50,7 @@ export class ProgressBar implements Disposable {
 
   #start(): void {
     this.#draw();
-    this.#timer = setInterval(() => this.#draw(), REDRAW_MS);
+    this.#timer = setInterval(() => this.#draw(), redrawMs);
     this.#timer.unref();
   }
 

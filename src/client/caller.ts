@@ -42,7 +42,7 @@ const STALE_TOKEN_TEXTS: ReadonlySet<string> = new Set([
   EtcdErrors.userEmpty.message,
 ]);
 
-const LOGIN_GRACE_MS = 50;
+const loginGraceMs = 50;
 
 /** As a gateway says it, so that the certificate of the connection does not count: it is not the asker's. */
 const asNobody = { "grpcgateway-accept": "*/*" };
@@ -186,7 +186,7 @@ export class Caller {
     const login = signal ? orAborted(tokens.get(), signal) : tokens.get();
     try {
       // The login's own limit may be the same, and its failure tells more: it gets the moment to come first.
-      const token = await atMost(this.clock, deadlineMs + LOGIN_GRACE_MS - this.clock.now(), login);
+      const token = await atMost(this.clock, deadlineMs + loginGraceMs - this.clock.now(), login);
       if (token !== undefined) return token;
     } catch (error) {
       throw signal?.aborted ? cancelled(signal) : error;

@@ -58,9 +58,9 @@ export interface ClientDependencies {
 
 export const DEFAULT_ENDPOINT = "127.0.0.1:2379";
 
-const DEFAULT_TIMEOUT_MS = 10_000;
-const DEFAULT_CONNECT_TIMEOUT_MS = 5_000;
-const DEFAULT_MAX_RECEIVE_MESSAGE_BYTES = 256 * 1024 * 1024;
+const defaultTimeoutMs = 10_000;
+const defaultConnectTimeoutMs = 5_000;
+const defaultMaxReceiveMessageBytes = 256 * 1024 * 1024;
 
 const credentialRules = new ClientRules("auth", {
   name: Kind.text,
@@ -176,10 +176,10 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
       endpoints,
       tls: options.tls ? { ...options.tls } : undefined,
       holdsProcess: options.holdsProcess ?? false,
-      connectTimeoutMs: options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
-      maxReceiveMessageBytes: options.maxReceiveMessageBytes ?? DEFAULT_MAX_RECEIVE_MESSAGE_BYTES,
+      connectTimeoutMs: options.connectTimeoutMs ?? defaultConnectTimeoutMs,
+      maxReceiveMessageBytes: options.maxReceiveMessageBytes ?? defaultMaxReceiveMessageBytes,
     });
-  const timeoutMs = limitMsOf(options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
+  const timeoutMs = limitMsOf(options.timeoutMs ?? defaultTimeoutMs);
   const {
     attempts = 12,
     minDelayMs = 25,

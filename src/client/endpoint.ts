@@ -3,7 +3,7 @@
 import { formatAddress, parseRemoteAddress, splitScheme } from "../base/address.ts";
 import { invalidArgument, type PortalError } from "./errors.ts";
 
-export const DEFAULT_PORT = 2379;
+export const defaultPort = 2379;
 
 export type Endpoint =
   | { readonly kind: "tcp"; readonly host: string; readonly port: number; readonly secure: boolean }
@@ -20,7 +20,7 @@ export function parseEndpoint(text: string): Endpoint {
   if (!["", "http", "https"].includes(scheme)) {
     throw invalid(text, `its scheme "${scheme}" is none of http, https, unix`);
   }
-  const address = parseRemoteAddress(rest.replace(/\/$/, ""), DEFAULT_PORT);
+  const address = parseRemoteAddress(rest.replace(/\/$/, ""), defaultPort);
   if (typeof address === "string") throw invalid(text, address);
   return { kind: "tcp", ...address, secure };
 }

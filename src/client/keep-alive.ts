@@ -34,13 +34,13 @@ interface Entry {
 }
 
 /** While an answer is awaited, the question is not repeated sooner. */
-const REPEAT_MIN_MS = 500;
+const repeatMinMs = 500;
 /** Timers stand still while the machine sleeps. So soon after it wakes up, a holder hears that its lease is over. */
-const LOOK_MS = 250;
+const lookMs = 250;
 /** What is due within this share of its TTL is renewed along, so that many leases take few passes. */
-const EARLY_SHARE = 1 / 30;
+const earlyShare = 1 / 30;
 /** A step of the wall clock that may have been a pause of a virtual machine, which no other clock shows. */
-const WALL_STEP_MS = 1_000;
+const wallStepMs = 1_000;
 
 export class KeepAlive {
   readonly clock: Clock;
@@ -133,10 +133,10 @@ export class KeepAlive {
         this.#lose(entry, "it could not be renewed in time", this.#lastFailure);
         continue;
       }
-      if (this.#stream.isOpen && now >= entry.renewAtMs - entry.ttlMs * EARLY_SHARE) {
+      if (this.#stream.isOpen && now >= entry.renewAtMs - entry.ttlMs * earlyShare) {
         entry.sentAtMs = now;
         entry.unansweredMs.push(now);
-        entry.renewAtMs = now + Math.max(REPEAT_MIN_MS, entry.ttlMs / 3);
+        entry.renewAtMs = now + Math.max(repeatMinMs, entry.ttlMs / 3);
         this.#stream.send({ ID: entry.lease.id });
       }
       this.#plan(entry);
@@ -154,12 +154,12 @@ export class KeepAlive {
   #setTimer(): void {
     const { clock } = this;
     const wallAheadMs = clock.wallNow() - clock.now();
-    const delayMs = Math.min(LOOK_MS, Math.max(0, this.#dueAtMs - clock.now()));
+    const delayMs = Math.min(lookMs, Math.max(0, this.#dueAtMs - clock.now()));
     this.#timer?.cancel();
     this.#timer = clock.setTimer(delayMs, () => {
       const now = clock.now();
       // It may as well have been set, so nothing is given up for it: the server is asked.
-      const hasStepped = clock.wallNow() - now > wallAheadMs + WALL_STEP_MS;
+      const hasStepped = clock.wallNow() - now > wallAheadMs + wallStepMs;
       if (hasStepped) for (const entry of this.#entries.values()) entry.renewAtMs = now;
       if (hasStepped || now >= this.#dueAtMs) this.#pass();
       else this.#setTimer();

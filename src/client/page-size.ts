@@ -2,13 +2,13 @@
 
 import type { KeyValue } from "../wire/generated/kv.ts";
 
-const TARGET_BYTES = 1 << 20;
-const FIRST_LIMIT = 512;
-const LIMIT_MIN = 8;
-const LIMIT_MAX = 16_384;
+const targetBytes = 1 << 20;
+const firstLimit = 512;
+const minLimit = 8;
+const maxLimit = 16_384;
 
 export class PageSize {
-  #limit = FIRST_LIMIT;
+  #limit = firstLimit;
 
   get limit(): number {
     return this.#limit;
@@ -18,7 +18,7 @@ export class PageSize {
   note(kvs: readonly KeyValue[]): void {
     let bytes = 0;
     for (const kv of kvs) bytes += kv.key.length + kv.value.length + 16;
-    const wanted = Math.floor((TARGET_BYTES * kvs.length) / bytes);
-    this.#limit = Math.max(LIMIT_MIN, Math.min(LIMIT_MAX, wanted));
+    const wanted = Math.floor((targetBytes * kvs.length) / bytes);
+    this.#limit = Math.max(minLimit, Math.min(maxLimit, wanted));
   }
 }

@@ -57,7 +57,7 @@ const watchRules = new ClientRules<WatchOptions>(
   },
 );
 
-const BUFFERED_EVENTS_MAX = 10_000;
+const maxBufferedEvents = 10_000;
 const FILTERS = { puts: [FilterType.NOPUT], deletes: [FilterType.NODELETE], none: [] };
 
 export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
@@ -181,7 +181,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     });
     this.#queuedEvents += events.length;
     this.#news.wake();
-    if (this.#queuedEvents > (this.#options.bufferedEventsMax ?? BUFFERED_EVENTS_MAX)) {
+    if (this.#queuedEvents > (this.#options.bufferedEventsMax ?? maxBufferedEvents)) {
       this.#state = "paused";
       this.#cursor.interrupted();
       this.#multiplexer.pause(this.#subscription);

@@ -114,7 +114,7 @@ export interface Network {
 }
 
 const BACKLOG = 4_096;
-const TLS_HANDSHAKE_TIMEOUT_MS = 10_000;
+const tlsHandshakeTimeoutMs = 10_000;
 
 /** The machine's network. */
 export const systemNetwork: Network = {
@@ -234,7 +234,7 @@ function secureDoor(
   onConnection: (connection: Connection) => void,
 ): FrontDoor {
   const rules = options.tlsRules ?? {};
-  const timeout = { handshakeTimeout: TLS_HANDSHAKE_TIMEOUT_MS };
+  const timeout = { handshakeTimeout: tlsHandshakeTimeoutMs };
   // A socket that is half open would stay for ever when the client goes in the middle of the handshake.
   const closing = { ...serverOptions(options), allowHalfOpen: false };
   const context = usableTls(options.tls ?? {});
@@ -252,7 +252,7 @@ function secureDoor(
   if (!options.alsoPlain) return { front: secure, secure, undecided };
   const front = net.createServer(serverOptions(options), (socket) => {
     undecided.add(socket);
-    sortOut(socket, TLS_HANDSHAKE_TIMEOUT_MS, (speaks) => {
+    sortOut(socket, tlsHandshakeTimeoutMs, (speaks) => {
       undecided.delete(socket);
       if (speaks === "tls") {
         socket.allowHalfOpen = false;

@@ -6,8 +6,8 @@
 import type { Clock } from "./clock.ts";
 import type { Connection } from "./network.ts";
 
-const OUTPUT_BUFFER_BYTES = 64 << 10;
-const SPARE_BUFFERS_MAX = 64;
+const outputBufferBytes = 64 << 10;
+const maxSpareBuffers = 64;
 const EMPTY = Buffer.alloc(0);
 
 /** What the outputs of many connections share: the clock, and buffers that are not in use. */
@@ -20,12 +20,12 @@ export class OutputHost {
   }
 
   takeBuffer(): Buffer {
-    return this.#spare.pop() ?? Buffer.allocUnsafeSlow(OUTPUT_BUFFER_BYTES);
+    return this.#spare.pop() ?? Buffer.allocUnsafeSlow(outputBufferBytes);
   }
 
   /** Buffers of another size, and more than a few, are left to the collector. */
   giveBuffer(buffer: Buffer): void {
-    if (buffer.length === OUTPUT_BUFFER_BYTES && this.#spare.length < SPARE_BUFFERS_MAX) {
+    if (buffer.length === outputBufferBytes && this.#spare.length < maxSpareBuffers) {
       this.#spare.push(buffer);
     }
   }
@@ -52,7 +52,7 @@ export class Output {
 
   /** The socket is behind: stream data must wait. */
   get congested(): boolean {
-    return this.#inFlight !== undefined && this.length >= OUTPUT_BUFFER_BYTES;
+    return this.#inFlight !== undefined && this.length >= outputBufferBytes;
   }
 
   get writing(): boolean {
@@ -82,13 +82,13 @@ export class Output {
   #makeRoom(bytes: number): void {
     if (this.length > 0 && this.#inFlight === undefined) this.flush();
     if (this.bytes.length - this.length >= bytes) return;
-    if (this.length === 0 && bytes <= OUTPUT_BUFFER_BYTES) {
+    if (this.length === 0 && bytes <= outputBufferBytes) {
       this.#host.giveBuffer(this.bytes);
       this.bytes = this.#host.takeBuffer();
       return;
     }
     const grown = Buffer.allocUnsafeSlow(
-      Math.max(this.bytes.length * 2, this.length + bytes, OUTPUT_BUFFER_BYTES),
+      Math.max(this.bytes.length * 2, this.length + bytes, outputBufferBytes),
     );
     this.bytes.copy(grown, 0, 0, this.length);
     this.#host.giveBuffer(this.bytes);

@@ -10,14 +10,14 @@ export const MARK_VARIABLE = "PORTAL_RUN";
 export const FOLDER_VARIABLE = "PORTAL_FOLDER";
 
 /** In KiB, far beyond any memory: some programs size their buffers by the limit. */
-const MARK_MIN = 2 ** 47;
+const minMark = 2 ** 47;
 
 /** For the shell that becomes the program. Other systems may take the limit for one. */
 export const SET_MARK =
   process.platform === "linux" ? `ulimit -S -m "$${MARK_VARIABLE}" 2>/dev/null; ` : "";
 
 export function drawMark(): string {
-  return String(randomInt(MARK_MIN, 2 * MARK_MIN));
+  return String(randomInt(minMark, 2 * minMark));
 }
 
 /** Of /proc/PID/environ and /proc/PID/limits. */

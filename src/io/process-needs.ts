@@ -5,7 +5,7 @@ import { accessSync, constants, statSync } from "node:fs";
 import { isAbsolute, join, resolve } from "node:path";
 import { Status, StatusError } from "../base/status.ts";
 
-const DEFAULT_PATH = "/usr/local/bin:/usr/bin:/bin";
+const defaultPath = "/usr/local/bin:/usr/bin:/bin";
 
 /** Throws FAILED_PRECONDITION when it is no folder. */
 export function requireFolder(path: string): void {
@@ -28,7 +28,7 @@ export function findProgram(options: {
     if (!isProgram(path)) throw missing(`${path} is not executable (chmod +x)`);
     return;
   }
-  const path = options.environment.PATH ?? DEFAULT_PATH;
+  const path = options.environment.PATH ?? defaultPath;
   const folders = path.split(":").map((folder) => resolve(directory, folder));
   if (name !== "" && folders.some((folder) => isProgram(join(folder, name)))) return;
   throw missing(`there is no program "${name}" in the PATH (${path})`);

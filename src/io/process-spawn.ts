@@ -53,9 +53,9 @@ const BECOME = 'exec "$@"';
 /** The shell survives the signals that the group gets, to tell how the program ended. */
 const STAY =
   'trap : HUP INT QUIT TERM USR1 USR2; (exec "$@" 4>&-); code=$?; echo $code >&4; exit $code';
-const OUTPUT_MAX = 1_024;
+const maxOutput = 1_024;
 const signalNumbers = systemConstants.signals;
-const LAST_OUTPUT_MS = 100;
+const lastOutputMs = 100;
 
 /** Errors of the machine's state: the same start may go well later. */
 const exhausted = new Set(["EMFILE", "ENFILE", "EAGAIN", "ENOMEM", "EROFS"]);
@@ -112,7 +112,7 @@ export async function runCommand(
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {
     stream?.on("data", (chunk: Buffer) => {
-      if (output.length < OUTPUT_MAX) output += chunk.toString("utf8", 0, OUTPUT_MAX);
+      if (output.length < maxOutput) output += chunk.toString("utf8", 0, maxOutput);
     });
   }
   const ended = endOf(child);
@@ -132,10 +132,10 @@ export async function runCommand(
   clearTimeout(timer);
   killGroup(pid); // What it has left behind.
   // The last output may still be on its way; somebody who left the group may hold the pipes for ever.
-  await Promise.race([closed, delay(systemClock, LAST_OUTPUT_MS)]);
+  await Promise.race([closed, delay(systemClock, lastOutputMs)]);
   child.stdout?.destroy();
   child.stderr?.destroy();
-  return { ...end, timedOut, output: output.slice(0, OUTPUT_MAX).trim() };
+  return { ...end, timedOut, output: output.slice(0, maxOutput).trim() };
 }
 
 function start(options: CommandOptions, runsAs: RunsAs, stdio: StdioOptions): ChildProcess {

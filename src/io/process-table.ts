@@ -27,10 +27,10 @@ export interface ProcessRow {
 
 const isLinux = process.platform === "linux";
 /** /proc counts in these, whatever the kernel's own tick is. */
-const MS_PER_TICK = 10;
+const msPerTick = 10;
 /** So many files are read before others get a turn. */
 const FILES_PER_TURN = 100;
-const LISTINGS_MAX = 4;
+const maxListings = 4;
 
 /** All processes that live, by what ties them to others. Ended ones that nobody has waited for (zombies) are left out. */
 export interface ProcessTable {
@@ -67,7 +67,7 @@ export async function readProcessTable(before?: ProcessTable): Promise<ProcessTa
 /** Listed more than once: a daemon that forks and ends meanwhile would be missed, and its child with it. */
 async function* eachPid(): AsyncGenerator<number, void> {
   const seen = new Set<number>();
-  for (let listing = 0; listing < LISTINGS_MAX; listing++) {
+  for (let listing = 0; listing < maxListings; listing++) {
     const pids = readdirSync("/proc")
       .map(Number)
       .filter((pid) => pid > 0 && !seen.has(pid));
@@ -138,7 +138,7 @@ export function parseStat(pid: number, text: string, bytesPerPage: number): Proc
     group: Number(fields[2]),
     session: Number(fields[3]),
     startTime: fields[19] as string,
-    cpuMs: ticks * MS_PER_TICK,
+    cpuMs: ticks * msPerTick,
     memoryBytes: Number(fields[21]) * bytesPerPage,
   };
 }

@@ -2,7 +2,7 @@
 
 import type { Disk } from "./disk.ts";
 
-const TEXT_BYTES_MAX = 1024 * 1024;
+const maxTextBytes = 1024 * 1024;
 
 /** Undefined when there is none, or when it is too large to be one of ours. */
 export async function readTextFile(disk: Disk, path: string): Promise<string | undefined> {
@@ -15,7 +15,7 @@ export async function readSmallFile(disk: Disk, path: string): Promise<Buffer | 
     const file = await disk.open(path, "read");
     try {
       const size = await file.size();
-      if (size > TEXT_BYTES_MAX) return undefined;
+      if (size > maxTextBytes) return undefined;
       const bytes = Buffer.alloc(size);
       return bytes.subarray(0, await file.read(bytes, 0));
     } finally {

@@ -5,9 +5,9 @@ import { readFileSync } from "node:fs";
 import { type Clock, systemClock } from "./clock.ts";
 
 /** Looking costs some microseconds. */
-const LOOK_MS = 50;
+const lookMs = 50;
 /** The machine tells hundredths of a second: less than this is no sleep. */
-const SLEEP_MIN_MS = 500;
+const sleepMinMs = 500;
 /** No machine falls asleep and wakes within this, so a busy member reads one clock a request instead of two. */
 const AWAKE_MS = 0.1;
 
@@ -37,7 +37,7 @@ export function wakefulClock(
       const [beforeMs, totalMs, afterMs] = [awakeMs(), machineMs(), awakeMs()];
       aheadAtFirstMs ??= totalMs - beforeMs;
       const grownMs = totalMs - afterMs - aheadAtFirstMs;
-      if (grownMs > sleptMs + SLEEP_MIN_MS) sleptMs = grownMs;
+      if (grownMs > sleptMs + sleepMinMs) sleptMs = grownMs;
     } catch {
       // The next look tells.
     }
@@ -49,7 +49,7 @@ export function wakefulClock(
       comparedAtMs = now;
       const wallNow = clock.wallNow();
       // The wall clock goes on during a sleep, so the very first answer after one is right.
-      if (now - lookedAtMs >= LOOK_MS || wallNow - lookedAtWallMs >= LOOK_MS) {
+      if (now - lookedAtMs >= lookMs || wallNow - lookedAtWallMs >= lookMs) {
         lookedAtMs = now;
         lookedAtWallMs = wallNow;
         look();

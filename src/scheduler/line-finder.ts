@@ -3,7 +3,7 @@
 
 const LINE_FEED = 10;
 /** What is longer counts as several lines. */
-const LINE_BYTES_MAX = 1024 * 1024;
+const maxLineBytes = 1024 * 1024;
 
 export class LineFinder {
   readonly #text: string;
@@ -25,7 +25,7 @@ export class LineFinder {
     const end = bytes.lastIndexOf(LINE_FEED) + 1;
     this.#rest = bytes.subarray(end);
     if (end > 0) return this.#find(bytes.toString("utf8", 0, end - 1));
-    return bytes.length > LINE_BYTES_MAX ? this.finish() : [];
+    return bytes.length > maxLineBytes ? this.finish() : [];
   }
 
   /** The last line, when it has no line feed of its own. */

@@ -17,7 +17,7 @@ import { DatabaseDamagedError } from "../../store/storage/errors.ts";
 import { inspectArchive } from "../../store/storage/lsm/archive.ts";
 import type { SnapshotContents } from "./check-database.ts";
 import { storedHash } from "./full-backup.ts";
-import { SHA256_BYTES } from "./increment-format.ts";
+import { sha256Bytes } from "./increment-format.ts";
 import { BackupError } from "./increment-reader.ts";
 
 export interface ArchiveReport extends SnapshotContents {
@@ -32,7 +32,7 @@ export async function checkArchive(disk: Disk, path: string): Promise<ArchiveRep
     checkStartRevision(contents.revision);
     const sha256 = await storedHash(disk, path);
     await verifyFileHash(disk, path, false);
-    return { sha256, sizeBytes: (await stat(path)).size - SHA256_BYTES, ...contents };
+    return { sha256, sizeBytes: (await stat(path)).size - sha256Bytes, ...contents };
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     throw new BackupError(

@@ -17,7 +17,7 @@ import {
 import { snapshotFormatOf } from "../../store/member/snapshot/snapshot-format.ts";
 import { BboltFile } from "../../store/storage/bbolt/bbolt-file.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
-import { decodeRowKey, encodeRowKey, type RowKey, SHA256_BYTES } from "./increment-format.ts";
+import { decodeRowKey, encodeRowKey, type RowKey, sha256Bytes } from "./increment-format.ts";
 import { BackupError, openBackup } from "./increment-reader.ts";
 
 export interface FullBackup {
@@ -42,7 +42,7 @@ export interface Sample {
 }
 
 const SAMPLE_REVISIONS = 100;
-const SAMPLES_MAX = 8;
+const maxSamples = 8;
 
 /** With `verify` the whole file is read and its hash checked. Rejects with a BackupError. */
 export async function readFullBackup(
@@ -88,7 +88,7 @@ export async function lastChanges(disk: Disk, path: string, revision: number): P
   return onDatabase(disk, path, async (file) => {
     const places = await lastPlaces(file, Math.max(0, revision - SAMPLE_REVISIONS + 1));
     const written = places.filter(({ at }) => !at.isTombstone);
-    const chosen = (written.length > 0 ? written : places).slice(-SAMPLES_MAX);
+    const chosen = (written.length > 0 ? written : places).slice(-maxSamples);
     const samples: Sample[] = [];
     for (const { key, at } of chosen) {
       const row = at.isTombstone ? undefined : await file.get(Bucket.key, encodeRowKey(at));
@@ -159,8 +159,8 @@ export async function storedHash(disk: Disk, path: string): Promise<string> {
         "make one with `portal backup full` or `portal snapshot save`",
       );
     }
-    const hash = Buffer.alloc(SHA256_BYTES);
-    await file.read(hash, sizeBytes - SHA256_BYTES);
+    const hash = Buffer.alloc(sha256Bytes);
+    await file.read(hash, sizeBytes - sha256Bytes);
     return hash.toString("hex");
   } finally {
     await file.close();

@@ -12,15 +12,15 @@ import type { WatchEvent } from "../../client/watch-event.ts";
 import { KeyValue as WireKeyValue } from "../../wire/generated/kv.ts";
 
 export const MAGIC = Buffer.from("PTLINC1\n");
-export const BLOCK_HEADER_BYTES = 9;
-export const SHA256_BYTES = 32;
+export const blockHeaderBytes = 9;
+export const sha256Bytes = 32;
 /** Rows are gathered to about this much; one change is never larger than a few MiB. */
-export const BLOCK_BYTES = 256 * 1024;
-export const BLOCK_BYTES_MAX = 64 * 1024 * 1024;
+export const blockBytes = 256 * 1024;
+export const maxBlockBytes = 64 * 1024 * 1024;
 
 export const BlockKind = { header: 1, rows: 2, leases: 3, end: 4 } as const;
 
-const ROW_KEY_BYTES = 17;
+const rowKeyBytes = 17;
 const UNDERSCORE = 0x5f;
 const TOMBSTONE_MARK = 0x74;
 
@@ -67,7 +67,7 @@ export interface RowKey {
 }
 
 export function encodeRowKey({ main, sub, isTombstone }: RowKey): Buffer {
-  const key = Buffer.alloc(ROW_KEY_BYTES + (isTombstone ? 1 : 0), TOMBSTONE_MARK);
+  const key = Buffer.alloc(rowKeyBytes + (isTombstone ? 1 : 0), TOMBSTONE_MARK);
   writeUint64(key, 0, main);
   key[8] = UNDERSCORE;
   writeUint64(key, 9, sub);
@@ -77,8 +77,8 @@ export function encodeRowKey({ main, sub, isTombstone }: RowKey): Buffer {
 /** Undefined for what is no revision. */
 export function decodeRowKey(bytes: Buffer, start: number, end: number): RowKey | undefined {
   const length = end - start;
-  const isTombstone = length === ROW_KEY_BYTES + 1;
-  if (length !== ROW_KEY_BYTES && !isTombstone) return undefined;
+  const isTombstone = length === rowKeyBytes + 1;
+  if (length !== rowKeyBytes && !isTombstone) return undefined;
   if (bytes[start + 8] !== UNDERSCORE) return undefined;
   if (isTombstone && bytes[end - 1] !== TOMBSTONE_MARK) return undefined;
   const main = readUint64(bytes, start);
@@ -104,10 +104,10 @@ export function encodeEvent(event: WatchEvent, sub: number): { key: Buffer; valu
 }
 
 export function encodeBlock(kind: number, payload: Uint8Array): Buffer {
-  const block = Buffer.allocUnsafe(BLOCK_HEADER_BYTES + payload.length);
+  const block = Buffer.allocUnsafe(blockHeaderBytes + payload.length);
   block.writeUInt32LE(payload.length, 0);
   block[8] = kind;
-  block.set(payload, BLOCK_HEADER_BYTES);
+  block.set(payload, blockHeaderBytes);
   block.writeUInt32LE(blockCrc(block, 8, block.length), 4);
   return block;
 }

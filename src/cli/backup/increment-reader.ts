@@ -6,16 +6,16 @@ import type { Disk, DiskFile } from "../../io/disk.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import {
   type BackupLease,
-  BLOCK_BYTES_MAX,
-  BLOCK_HEADER_BYTES,
   BlockKind,
   blockCrc,
+  blockHeaderBytes,
   decodeRowKey,
   type IncrementEnd,
   type IncrementHeader,
   MAGIC,
+  maxBlockBytes,
   type RowKey,
-  SHA256_BYTES,
+  sha256Bytes,
 } from "./increment-format.ts";
 
 /** A backup can not be used; the message names the file and says what to do. */
@@ -111,13 +111,13 @@ class IncrementReader {
     const magic = await this.#bytes(0, MAGIC.length);
     if (!magic.equals(MAGIC)) throw this.#damaged(0, "it does not begin as an increment does");
     let position = MAGIC.length;
-    const blocksEnd = sizeBytes - SHA256_BYTES;
+    const blocksEnd = sizeBytes - sha256Bytes;
     while (this.#end === undefined) {
-      if (position + BLOCK_HEADER_BYTES > blocksEnd) throw this.#damaged(position, "it is cut off");
+      if (position + blockHeaderBytes > blocksEnd) throw this.#damaged(position, "it is cut off");
       position = await this.#readBlock(position, blocksEnd);
     }
     if (position !== blocksEnd) throw this.#damaged(position, "bytes that do not belong there");
-    const stored = Buffer.alloc(SHA256_BYTES);
+    const stored = Buffer.alloc(sha256Bytes);
     await this.#file.read(stored, position);
     const found = this.#hash.digest();
     if (!found.equals(stored)) throw this.#damaged(position, "its SHA-256 does not match");
@@ -140,11 +140,11 @@ class IncrementReader {
 
   /** Returns where the next block begins. */
   async #readBlock(position: number, limit: number): Promise<number> {
-    const head = await this.#bytes(position, BLOCK_HEADER_BYTES);
+    const head = await this.#bytes(position, blockHeaderBytes);
     const length = head.readUInt32LE(0);
     const kind = head[8] as number;
-    const start = position + BLOCK_HEADER_BYTES;
-    if (length > BLOCK_BYTES_MAX || start + length > limit) {
+    const start = position + blockHeaderBytes;
+    if (length > maxBlockBytes || start + length > limit) {
       throw this.#damaged(position, `a block of ${length} bytes, which are not there`);
     }
     const payload = await this.#bytes(start, length);

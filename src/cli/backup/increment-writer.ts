@@ -8,8 +8,8 @@ import type { WatchBatch } from "../../client/watch-event.ts";
 import type { Disk, DiskFile } from "../../io/disk.ts";
 import {
   type BackupLease,
-  BLOCK_BYTES,
   BlockKind,
+  blockBytes,
   encodeBlock,
   encodeEvent,
   type IncrementEnd,
@@ -74,7 +74,7 @@ export class IncrementWriter {
       }
       this.#addRow(encodeEvent(event, sub));
     }
-    if (this.#rowBytes >= BLOCK_BYTES) await this.#flush();
+    if (this.#rowBytes >= blockBytes) await this.#flush();
   }
 
   /** Resolves to the file's SHA-256 when it is durable under its name. */

@@ -26,7 +26,7 @@ export interface MergedBackup {
 }
 
 /** For leases that nobody noted: long enough for their holders to come back, and no key stays for ever. */
-export const UNKNOWN_LEASE_TTL_SECONDS = 60;
+export const unknownLeaseTtlSeconds = 60;
 
 export interface MergeRequest {
   readonly chain: Chain;
@@ -158,7 +158,7 @@ class Merge {
       if (rows.has(id)) continue;
       const earlier = [...noted.map((list) => list.get(id)), ofFull.get(id)].find((row) => row);
       if (earlier === undefined) unknown += 1;
-      rows.set(id, earlier ?? encodeLease(id, UNKNOWN_LEASE_TTL_SECONDS));
+      rows.set(id, earlier ?? encodeLease(id, unknownLeaseTtlSeconds));
     }
     const bucket = this.#writer.bucket(Bucket.lease);
     const keys = [...rows].map(([id, value]) => [leaseKey(id), value] as const);

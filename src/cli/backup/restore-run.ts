@@ -19,7 +19,7 @@ import {
   latestChain,
   readBackups,
 } from "./chain.ts";
-import { type MergedBackup, mergeBackups, UNKNOWN_LEASE_TTL_SECONDS } from "./merge-backups.ts";
+import { type MergedBackup, mergeBackups, unknownLeaseTtlSeconds } from "./merge-backups.ts";
 
 export interface ChainRestoreFlags extends RestoreFlags {
   readonly to?: string;
@@ -169,7 +169,7 @@ async function say(
   }
   if (unknownLeases > 0) {
     run.cli.note(
-      `warning: ${unknownLeases} leases had come and gone between backups: they are there again, with ${UNKNOWN_LEASE_TTL_SECONDS}s`,
+      `warning: ${unknownLeases} leases had come and gone between backups: they are there again, with ${unknownLeaseTtlSeconds}s`,
     );
   }
   if (run.globals.writeOut === "json") {

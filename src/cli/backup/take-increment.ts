@@ -33,7 +33,7 @@ export interface IncrementTaken {
 }
 
 const LEASES_AT_ONCE = 32;
-const PATIENCE_MS = 15_000;
+const patienceMs = 15_000;
 const FULL_HINT = "make a full backup to begin a new chain: portal backup full <file>";
 
 /** Undefined when nothing has changed since. Rejects with a BackupError, or the client's errors. */
@@ -113,7 +113,7 @@ class Patience {
   }
 
   start(error: unknown): void {
-    this.#timer ??= setTimeout(() => this.#abort.abort(error), PATIENCE_MS);
+    this.#timer ??= setTimeout(() => this.#abort.abort(error), patienceMs);
   }
 
   end(): void {

@@ -31,7 +31,7 @@ const LOADS: Readonly<Record<LoadSize, Load>> = {
   xl: { pairs: 3_000_000, clients: 1_000 },
 };
 
-const PAIR_BYTES = 1_024;
+const pairBytes = 1_024;
 const METRIC = "process_resident_memory_bytes";
 
 export async function checkDatascale(
@@ -49,7 +49,7 @@ export async function checkDatascale(
     const { pairs, clients } = load;
     if (!isJson) {
       await run.cli.print(
-        `Start data scale check for work load [${pairs} key-value pairs, ${PAIR_BYTES} bytes per key-value, ${clients} concurrent clients].\n`,
+        `Start data scale check for work load [${pairs} key-value pairs, ${pairBytes} bytes per key-value, ${clients} concurrent clients].\n`,
       );
     }
     using interruption = onInterrupt();
@@ -82,8 +82,8 @@ async function writeAll(
 ): Promise<CallTimes> {
   using bar = new ProgressBar(run.cli, "pairs", { sharesTerminal: false });
   const start = Buffer.from(prefix);
-  const rest = Buffer.alloc(PAIR_BYTES / 2 - 8);
-  const value = Buffer.alloc(PAIR_BYTES / 2);
+  const rest = Buffer.alloc(pairBytes / 2 - 8);
+  const value = Buffer.alloc(pairBytes / 2);
   const times = new CallTimes();
   let started = 0;
   const worker = async (client: Client) => {

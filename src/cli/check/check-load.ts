@@ -26,7 +26,7 @@ const SIZES: Readonly<Record<string, LoadSize>> = {
 };
 
 /** So many connections at most; further clients share them, as they would behind one program. */
-const CONNECTIONS_MAX = 50;
+const maxConnections = 50;
 
 export function loadSize(name: string): LoadSize {
   const size = SIZES[name];
@@ -40,7 +40,7 @@ export async function withConnections<Result>(
   clients: number,
   use: (connections: readonly Client[]) => Promise<Result>,
 ): Promise<Result> {
-  const wanted = Math.min(clients, CONNECTIONS_MAX);
+  const wanted = Math.min(clients, maxConnections);
   const open = (have: readonly Client[]): Promise<Result> =>
     have.length === wanted ? use(have) : run.withClient((client) => open([...have, client]));
   return open([]);

@@ -32,11 +32,11 @@ const LOADS: Readonly<Record<LoadSize, Load>> = {
   xl: { writesPerSecond: 15_000, clients: 1_000 },
 };
 
-const KEY_BYTES = 256;
-const VALUE_BYTES = 1_024;
+const keyBytes = 256;
+const valueBytes = 1_024;
 const SLOWEST_SECONDS = 0.5;
-const DEVIATION_SECONDS = 0.1;
-const TICK_MS = 5;
+const deviationSeconds = 0.1;
+const tickMs = 5;
 
 export async function checkPerf(
   run: CommandRun,
@@ -81,7 +81,7 @@ async function writeSteadily(
     format: (ms) => `${Math.round(ms / 1_000)}s`,
   });
   const prefix = Buffer.from(flags.prefix);
-  const value = Buffer.alloc(VALUE_BYTES);
+  const value = Buffer.alloc(valueBytes);
   const times = new CallTimes();
   const underWay = new Set<Promise<void>>();
   const startedMs = performance.now();
@@ -93,7 +93,7 @@ async function writeSteadily(
     const due = Math.floor((elapsedMs / 1_000) * load.writesPerSecond);
     while (started < due && underWay.size < load.clients) {
       const client = connections[started % connections.length] as Client;
-      const key = Buffer.concat([prefix, randomBytes(8), Buffer.alloc(KEY_BYTES - 8)]);
+      const key = Buffer.concat([prefix, randomBytes(8), Buffer.alloc(keyBytes - 8)]);
       started += 1;
       const call: Promise<void> = times
         .measure(() => client.put(key, value))
@@ -102,7 +102,7 @@ async function writeSteadily(
     }
     // What could not be started because all clients wait is lost: the rate is then not reached.
     started = Math.max(started, due - load.clients);
-    await delay(systemClock, TICK_MS);
+    await delay(systemClock, tickMs);
   }
   await Promise.all(underWay);
   return times;
@@ -115,7 +115,7 @@ function judge(times: CallTimes, load: Load) {
     times.errors.size === 0,
     perSecond / load.writesPerSecond > 0.9,
     slowestSeconds <= SLOWEST_SECONDS,
-    deviation <= DEVIATION_SECONDS,
+    deviation <= deviationSeconds,
   ];
   const rate = `${Math.floor(perSecond) + 1} writes/s`;
   lines.push(checks[1] ? `PASS: Throughput is ${rate}` : `FAIL: Throughput too low: ${rate}`);

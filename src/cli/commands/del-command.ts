@@ -16,7 +16,7 @@ export interface DelFlags {
 }
 
 /** Time to think again before a range goes. */
-const SECOND_THOUGHTS_MS = 2_000;
+const secondThoughtsMs = 2_000;
 
 export function addDelFlags(command: Command): Command {
   return command
@@ -58,5 +58,5 @@ async function waitBeforeRange(cli: Cli, [from = "", to = ""]: readonly string[]
       "Please interrupt the command within next 2 seconds to cancel. " +
       "You can provide `--range` flag to avoid the delay.",
   );
-  await delay(systemClock, SECOND_THOUGHTS_MS);
+  await delay(systemClock, secondThoughtsMs);
 }

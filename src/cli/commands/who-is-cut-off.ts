@@ -28,9 +28,9 @@ interface Caller {
   readonly fate: string;
 }
 
-const NAMES_MAX = 20;
+const maxNames = 20;
 /** Each costs a call. */
-const LEASES_MAX = 200;
+const maxLeases = 200;
 const REGISTRY = "/micro/registry/";
 
 /** Lines for people; none when nobody is. */
@@ -150,7 +150,7 @@ async function readRegistered(client: Client): Promise<string[]> {
     client.leases.list(),
   ]);
   const leases = await Promise.all(
-    ids.slice(0, LEASES_MAX).map((id) => client.leases.timeToLive(id, { keys: true })),
+    ids.slice(0, maxLeases).map((id) => client.leases.timeToLive(id, { keys: true })),
   );
   const servers = leases
     .flatMap(({ keys }) => keys.map((key) => Buffer.from(key).toString()))
@@ -163,9 +163,9 @@ async function readRegistered(client: Client): Promise<string[]> {
 
 function paragraph(head: string, names: readonly string[], advice: string): string[] {
   if (names.length === 0) return [];
-  const more = names.length > NAMES_MAX ? [`and ${names.length - NAMES_MAX} more`] : [];
+  const more = names.length > maxNames ? [`and ${names.length - maxNames} more`] : [];
   // Anybody may have written these keys.
-  const shown = [...names.slice(0, NAMES_MAX), ...more].map(
+  const shown = [...names.slice(0, maxNames), ...more].map(
     (name) => `  ${name.replace(/\p{Cc}/gu, "?")}`,
   );
   return [head, ...shown, advice];

@@ -19,17 +19,17 @@ export interface BatchLimits {
 }
 
 /** What both servers take without being told otherwise. */
-export const DEFAULT_LIMITS: BatchLimits = { operations: 128, bytes: 1024 * 1024 };
+export const defaultLimits: BatchLimits = { operations: 128, bytes: 1024 * 1024 };
 
 /** About what an operation takes beside its key and value. */
-const OPERATION_BYTES = 32;
+const operationBytes = 32;
 
 export class ChangeBatch {
   readonly #limits: BatchLimits;
   readonly #changes = new Map<string, Change>();
   #bytes = 0;
 
-  constructor(limits: BatchLimits = DEFAULT_LIMITS) {
+  constructor(limits: BatchLimits = defaultLimits) {
     this.#limits = limits;
   }
 
@@ -69,5 +69,5 @@ export function changeOf(event: WatchEvent, key: Uint8Array = event.kv.key): Cha
 
 function sizeOf(change: Change): number {
   const value = change.kind === "put" ? change.value.length : 0;
-  return change.key.length + value + OPERATION_BYTES;
+  return change.key.length + value + operationBytes;
 }

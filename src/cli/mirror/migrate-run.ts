@@ -24,8 +24,8 @@ export interface MigrateFlags {
 }
 
 /** How long nothing may be written before the two sides are compared. */
-const QUIET_MS = 1_000;
-const POLL_MS = 500;
+const quietMs = 1_000;
+const pollMs = 500;
 const SHOWN_DIFFERENCES = 5;
 
 export async function migrate(
@@ -144,7 +144,7 @@ async function follow(parts: Parts): Promise<void> {
   let quietSinceMs = 0;
   let quietRevision = -1;
   while (!signal.aborted) {
-    await delay(systemClock, POLL_MS, signal);
+    await delay(systemClock, pollMs, signal);
     if (signal.aborted || !migration.isFollowing) continue;
     const sourceRevision = await migration.sourceRevision();
     const lag = Math.max(0, sourceRevision - migration.revision);
@@ -154,7 +154,7 @@ async function follow(parts: Parts): Promise<void> {
       quietSinceMs = performance.now();
       continue;
     }
-    if (!wish.cutOver || performance.now() - quietSinceMs < QUIET_MS) continue;
+    if (!wish.cutOver || performance.now() - quietSinceMs < quietMs) continue;
     if (await verified(parts, sourceRevision)) return;
     quietSinceMs = performance.now();
   }

@@ -7,9 +7,9 @@ import type { StoreDigest } from "./compare-stores.ts";
 import type { Migration, MigrationEvents } from "./migration.ts";
 import type { Side } from "./persist.ts";
 
-const REDRAW_MS = 200;
+const redrawMs = 200;
 /** Where there is no terminal, how often it says how far it is. */
-const REPORT_MS = 10_000;
+const reportMs = 10_000;
 const BAR_WIDTH = 24;
 
 export class MigrationView implements MigrationEvents {
@@ -38,7 +38,7 @@ export class MigrationView implements MigrationEvents {
 
   start(migration: Migration): void {
     this.#migration = migration;
-    const everyMs = this.#isLive ? REDRAW_MS : REPORT_MS;
+    const everyMs = this.#isLive ? redrawMs : reportMs;
     this.#timer = setInterval(() => (this.#isLive ? this.#draw() : this.#report()), everyMs);
   }
 

@@ -25,8 +25,8 @@ export interface MigrationEvents {
   onRecovered(side: Side): void;
 }
 
-const LEASE_SYNC_MS = 1_000;
-const BATCHES_AHEAD_MAX = 1_000;
+const leaseSyncMs = 1_000;
+const maxBatchesAhead = 1_000;
 
 export class Migration {
   readonly #source: Client;
@@ -153,7 +153,7 @@ export class Migration {
     });
     try {
       const batches = eachAt("source", watcher.batches());
-      for await (const some of gathered(batches, BATCHES_AHEAD_MAX)) await this.#apply(some);
+      for await (const some of gathered(batches, maxBatchesAhead)) await this.#apply(some);
     } catch (error) {
       if (!signal.aborted) throw error;
     }
@@ -210,7 +210,7 @@ export class Migration {
 
   async #followLeases(): Promise<void> {
     while (!this.#signal.aborted) {
-      await delay(systemClock, LEASE_SYNC_MS, this.#signal);
+      await delay(systemClock, leaseSyncMs, this.#signal);
       if (this.#isFollowing && !this.#signal.aborted) await this.#synchroniseLeases();
     }
   }

@@ -7,7 +7,7 @@ import type { CommandRun } from "../commands/command-run.ts";
 import { towardsSecond } from "../commands/second-cluster.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
-import { type Change, ChangeBatch, changeOf, DEFAULT_LIMITS } from "./change-batch.ts";
+import { type Change, ChangeBatch, changeOf, defaultLimits } from "./change-batch.ts";
 import { commitChanges } from "./commit-changes.ts";
 import { gathered } from "./gathered.ts";
 import { eachAt, type PersistOptions, persist, type Side, SideError } from "./persist.ts";
@@ -21,8 +21,8 @@ export interface MirrorFlags {
   readonly destCert?: string;
 }
 
-const REPORT_MS = 30_000;
-const BATCHES_AHEAD_MAX = 1_000;
+const reportMs = 30_000;
+const maxBatchesAhead = 1_000;
 
 export async function makeMirror(
   run: CommandRun,
@@ -78,7 +78,7 @@ class Mirror {
     this.#target = parts.target;
     this.#signal = parts.signal;
     this.#prefix = Buffer.from(flags.prefix);
-    this.#batch = new ChangeBatch({ ...DEFAULT_LIMITS, operations: flags.maxTxnOps });
+    this.#batch = new ChangeBatch({ ...defaultLimits, operations: flags.maxTxnOps });
     this.#patience = {
       signal: parts.signal,
       onTrouble: (side, error) => this.#trouble(side, error),
@@ -87,7 +87,7 @@ class Mirror {
   }
 
   async run(): Promise<void> {
-    const timer = setInterval(() => void this.#run.cli.print(`${this.#total}\n`), REPORT_MS);
+    const timer = setInterval(() => void this.#run.cli.print(`${this.#total}\n`), reportMs);
     try {
       const { rev } = this.#flags;
       const from = rev > 1 ? rev : await persist(() => this.#copyAll(), this.#patience);
@@ -124,7 +124,7 @@ class Mirror {
       },
     });
     const batches = eachAt("source", watcher.batches());
-    for await (const some of gathered(batches, BATCHES_AHEAD_MAX)) {
+    for await (const some of gathered(batches, maxBatchesAhead)) {
       for (const event of some.flatMap(({ events }) => events)) {
         await this.#add(changeOf(event, this.#keyThere(event.kv.key)));
       }

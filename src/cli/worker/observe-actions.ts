@@ -2,7 +2,7 @@
 
 import { check } from "../../scheduler/control/check.ts";
 import { findLogs, logSourceList, readLogSources } from "../../scheduler/control/log-sources.ts";
-import { LINES_MAX } from "../../scheduler/control/read-log.ts";
+import { maxLines } from "../../scheduler/control/read-log.ts";
 import { readAgentUsage, readWorkerUsage } from "../../scheduler/control/read-usage.ts";
 import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
 import { logsQuerySchema } from "../../scheduler/transfer/api.ts";
@@ -33,10 +33,10 @@ export interface UsageFlags {
 export async function logs(run: CommandRun, words: string[], flags: LogFlags): Promise<void> {
   const [name = "", slot] = onlyName(words, "worker", "portal worker logs demo").split("/");
   const { follow = false, lines = 100, all, agent, stdout = false, stderr = false } = flags;
-  if (lines > LINES_MAX) {
+  if (lines > maxLines) {
     throw badArguments(
       `--lines: ${lines} are too many`,
-      `${LINES_MAX} come at most; --all gives all that is kept`,
+      `${maxLines} come at most; --all gives all that is kept`,
     );
   }
   if (flags.list) return listLogs(run, name);

@@ -8,7 +8,7 @@ import { type CliIo, readAll } from "../cli-io.ts";
 import { badArguments } from "../exit-code.ts";
 import { ImportError, type Imported, type Source, type Variables } from "./import/draft.ts";
 import { parseEnvFile, plainDialect } from "./import/env-file.ts";
-import { FILE_BYTES_MAX, readBytes } from "./import/files.ts";
+import { maxFileBytes, readBytes } from "./import/files.ts";
 import { type Format, formatOf, importers } from "./import/formats.ts";
 import { parseData } from "./import/parse-data.ts";
 import { templateOf } from "./import/systemd-unit.ts";
@@ -59,7 +59,7 @@ async function read<Content>(file: string, io: CliIo, parse: (text: string) => C
     const bytes =
       file === "-" ? await readAll(io.stdin) : (readBytes(file) ?? readBytes(templateOf(file)));
     if (!bytes) throw badArguments(`cannot read ${file}: there is no such file`);
-    if (bytes.length > FILE_BYTES_MAX) throw badArguments(`${file} is longer than 4 MiB`);
+    if (bytes.length > maxFileBytes) throw badArguments(`${file} is longer than 4 MiB`);
     return parseSavedText(bytes, file, parse);
   } catch (error) {
     if (error instanceof EncodingError) throw badArguments(error.message);

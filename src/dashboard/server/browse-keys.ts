@@ -9,8 +9,8 @@ import { keyText } from "../key-text.ts";
 import { leaseText } from "./values.ts";
 
 const SLASH = 0x2f;
-const BATCH_MIN = 32;
-const BATCH_MAX = 512;
+const minBatch = 32;
+const maxBatch = 512;
 
 export interface LevelQuery {
   readonly prefix: Uint8Array;
@@ -24,14 +24,14 @@ export async function readLevel(client: Client, query: LevelQuery): Promise<Leve
   const end = prefixEnd(prefix);
   const entries: LevelEntry[] = [];
   let cursor: Uint8Array = query.from;
-  let [revision, count, batch] = [0, 0, BATCH_MIN];
+  let [revision, count, batch] = [0, 0, minBatch];
   for (;;) {
     const page = await client.getAll(
       { from: cursor, to: end },
       { keysOnly: true, limit: batch, ...(revision > 0 && { revision }) },
     );
     if (revision === 0) [revision, count] = [page.revision, page.count];
-    batch = Math.min(batch * 2, BATCH_MAX);
+    batch = Math.min(batch * 2, maxBatch);
     let index = 0;
     while (index < page.kvs.length) {
       if (entries.length === limit) {
@@ -57,7 +57,7 @@ export async function readLevel(client: Client, query: LevelQuery): Promise<Leve
       let inFolder = index - first;
       if (index === page.kvs.length && page.more) {
         inFolder = (await client.kv.count({ prefix: folder }, { revision })).count;
-        batch = BATCH_MIN;
+        batch = minBatch;
       }
       entries.push({ kind: "folder", key: keyText(folder), count: inFolder });
       cursor = prefixEnd(folder);

@@ -6,10 +6,10 @@ import { keyText } from "../key-text.ts";
 import { RequestError } from "./request-error.ts";
 
 /** More are not put back: that is what backups are for. */
-const RESTORED_KEYS_MAX = 10_000;
+const maxRestoredKeys = 10_000;
 /** etcd takes 128 operations in a transaction, and 1.5 MiB in a request, by default. */
 const BATCH_KEYS = 50;
-const BATCH_BYTES = 512 * 1024;
+const batchBytes = 512 * 1024;
 
 export async function putKey(
   client: Client,
@@ -57,10 +57,10 @@ export async function restore(
 ): Promise<RestoreReply> {
   const before = { revision: revision - 1 };
   const { count } = await client.kv.count(keys, before);
-  if (count > RESTORED_KEYS_MAX) {
+  if (count > maxRestoredKeys) {
     throw new RequestError(400, {
       code: "too-many",
-      message: `${count} keys were deleted; at most ${RESTORED_KEYS_MAX} are put back from here.`,
+      message: `${count} keys were deleted; at most ${maxRestoredKeys} are put back from here.`,
       hint: "Put them back in parts, by longer prefixes, or from a backup.",
     });
   }
@@ -91,7 +91,7 @@ export async function restore(
         reply.skipped++;
         continue;
       }
-      if (batch.length === BATCH_KEYS || bytes + kv.value.length > BATCH_BYTES) await flush();
+      if (batch.length === BATCH_KEYS || bytes + kv.value.length > batchBytes) await flush();
       batch.push(kv);
       bytes += kv.value.length;
     }

@@ -9,12 +9,12 @@ import type { ClusterTick, ClusterView, MemberSample, MemberView } from "../api.
 import { keptTicks } from "./kept-ticks.ts";
 import { leaseText as idText } from "./values.ts";
 
-const INTERVAL_MS = 2_000;
+const intervalMs = 2_000;
 /** Rates need two readings: the second comes soon, so that nobody waits for them. */
-const FIRST_INTERVAL_MS = 400;
-const TICKS_MAX = 300;
-const GOES_ON_MS = 10 * 60_000;
-const PATIENCE_MS = 1_500;
+const firstIntervalMs = 400;
+const maxTicks = 300;
+const goesOnMs = 10 * 60_000;
+const patienceMs = 1_500;
 
 export interface MonitorDependencies {
   readonly client: Client;
@@ -90,7 +90,7 @@ export class ClusterMonitor {
         .map((one) => memberView(one, watched))
         .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true })),
       alarms: alarmsOf(watched),
-      intervalMs: INTERVAL_MS,
+      intervalMs,
       ticks: this.#ticks.filter((tick) => tick.at > after),
     };
   }
@@ -100,7 +100,7 @@ export class ClusterMonitor {
     await this.view(token, after);
     const pages = [...this.#members].map(async ([id, { client }]) => {
       const url = `${metricsUrl(client.endpoints[0] ?? "")}/history`;
-      return [id, await this.#fetchText(url, 2 * PATIENCE_MS).catch(() => "")] as const;
+      return [id, await this.#fetchText(url, 2 * patienceMs).catch(() => "")] as const;
     });
     return keptTicks(await Promise.all(pages), after);
   }
@@ -139,14 +139,14 @@ export class ClusterMonitor {
     // Whoever looks at the page begins it for all.
     this.#round ??= outsideOfCalls(() => this.#lookAtAll()).finally(() => {
       this.#round = undefined;
-      const isWanted = this.#clock.now() - this.#lastAskedMs < GOES_ON_MS && !this.#isClosed;
+      const isWanted = this.#clock.now() - this.#lastAskedMs < goesOnMs && !this.#isClosed;
       if (!isWanted) {
         // The next rate would be the mean of all the time in which nobody looked.
         for (const watched of this.#members.values()) watched.reading = undefined;
       }
       this.#timer = isWanted
         ? this.#clock.setTimer(
-            this.#ticks.length < 2 ? FIRST_INTERVAL_MS : INTERVAL_MS,
+            this.#ticks.length < 2 ? firstIntervalMs : intervalMs,
             () => this.#look(),
             {
               unref: true,
@@ -172,17 +172,17 @@ export class ClusterMonitor {
       };
     }
     this.#ticks.push({ at: this.#clock.wallNow(), members });
-    if (this.#ticks.length > TICKS_MAX) this.#ticks = this.#ticks.slice(-TICKS_MAX);
+    if (this.#ticks.length > maxTicks) this.#ticks = this.#ticks.slice(-maxTicks);
   }
 
   async #lookAt(watched: Watched): Promise<void> {
-    const options = { token: this.#token, timeoutMs: PATIENCE_MS };
+    const options = { token: this.#token, timeoutMs: patienceMs };
     const pages = watched.client.endpoints.map(metricsUrl);
     const [status, metrics] = await Promise.allSettled([
       watched.client.maintenance.status(options),
       pages[0] === undefined
         ? Promise.reject(new Error("no address"))
-        : this.#fetchText(pages[0], PATIENCE_MS),
+        : this.#fetchText(pages[0], patienceMs),
     ]);
     watched.status = status.status === "fulfilled" ? status.value : undefined;
     watched.problem =

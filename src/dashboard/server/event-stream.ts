@@ -4,7 +4,7 @@
 import { once } from "node:events";
 import { PassThrough } from "node:stream";
 
-const ALIVE_MS = 15_000;
+const aliveMs = 15_000;
 
 export class EventStream {
   readonly body = new PassThrough({ highWaterMark: 256 * 1024 });
@@ -15,7 +15,7 @@ export class EventStream {
   constructor() {
     const controller = new AbortController();
     this.closed = controller.signal;
-    this.#alive = setInterval(() => this.body.write(":\n\n"), ALIVE_MS).unref();
+    this.#alive = setInterval(() => this.body.write(":\n\n"), aliveMs).unref();
     this.body.on("error", () => {});
     this.body.once("close", () => {
       clearInterval(this.#alive);

@@ -1,7 +1,7 @@
 // A member's page over HTTP, with an end in time and in bytes. TLS with certificates of one's own needs another one:
 // see `fetchText` in the plugin's options.
 
-const BYTES_MAX = 8 * 1024 * 1024;
+const maxBytes = 8 * 1024 * 1024;
 
 export async function fetchText(url: string, timeoutMs: number): Promise<string> {
   const response = await fetch(url, { signal: AbortSignal.timeout(timeoutMs), redirect: "error" });
@@ -10,7 +10,7 @@ export async function fetchText(url: string, timeoutMs: number): Promise<string>
   let [text, bytes] = ["", 0];
   for await (const chunk of response.body) {
     bytes += chunk.length;
-    if (bytes > BYTES_MAX) throw new Error(`${url} is too large a page`);
+    if (bytes > maxBytes) throw new Error(`${url} is too large a page`);
     text += decoder.decode(chunk, { stream: true });
   }
   return text;

@@ -8,8 +8,8 @@ import { keyVersion } from "./values.ts";
 
 const PAGE = 20;
 /** Of each version; the whole value is read when it is opened. */
-const VALUE_BYTES = 16 * 1024;
-const ASK_AGAIN_MS = 100;
+const valueBytes = 16 * 1024;
+const askAgainMs = 100;
 
 /** The versions of the life that the key had at revision `before` - 1 (now, when it is 0), newest first. */
 export async function readVersions(
@@ -28,7 +28,7 @@ export async function readVersions(
       return { key: keyText(key), entries, compacted: true };
     }
     if (!kv) return { key: keyText(key), entries, compacted: false };
-    entries.push({ type: "put", ...keyVersion(kv, VALUE_BYTES) });
+    entries.push({ type: "put", ...keyVersion(kv, valueBytes) });
     if (kv.version === 1) return { key: keyText(key), entries, compacted: false };
     revision = kv.modRevision - 1;
   }
@@ -68,14 +68,14 @@ async function replay(client: Client, key: Uint8Array, options: ReplayOptions) {
   let entries: HistoryEntry[] = [];
   const watcher = client.watch(key, { startRevision, progressNotify: true, signal });
   // Answered only once the watch has come to the present.
-  const asking = setInterval(() => client.requestWatchProgress(), ASK_AGAIN_MS);
+  const asking = setInterval(() => client.requestWatchProgress(), askAgainMs);
   try {
     for await (const batch of watcher.batches()) {
       for (const event of batch.events) {
         if (event.revision > until) return entries;
         entries.push(
           event.type === "put"
-            ? { type: "put", ...keyVersion(event.kv, VALUE_BYTES) }
+            ? { type: "put", ...keyVersion(event.kv, valueBytes) }
             : { type: "delete", modRevision: event.revision },
         );
       }

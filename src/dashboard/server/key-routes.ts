@@ -24,9 +24,9 @@ import type { RouteContext } from "./route-context.ts";
 import { keyOf, keyVersion } from "./values.ts";
 import { watchKeys } from "./watch-keys.ts";
 
-const BODY_BYTES_MAX = 3 * 1024 * 1024;
-const STREAMS_MAX = 200;
-const HISTORY_MS = 10_000;
+const maxBodyBytes = 3 * 1024 * 1024;
+const maxStreams = 200;
+const historyMs = 10_000;
 
 const key = z.string().max(64 * 1024);
 const revision = z.coerce.number().int().min(0);
@@ -70,7 +70,7 @@ export async function keyRoutes(server: FastifyInstance, context: RouteContext):
 
   server.get("/api/key", (request) => readKey(request, context));
 
-  server.put("/api/key", { bodyLimit: BODY_BYTES_MAX }, async (request): Promise<ChangeReply> => {
+  server.put("/api/key", { bodyLimit: maxBodyBytes }, async (request): Promise<ChangeReply> => {
     const body = checked(putBody, request.body);
     return putKey(await context.clientOf(request), keyOf(body.key), body);
   });
@@ -92,7 +92,7 @@ export async function keyRoutes(server: FastifyInstance, context: RouteContext):
     const { key, before, earlier } = checked(historyQuery, request.query);
     const client = await context.clientOf(request);
     if (!earlier) return readVersions(client, keyOf(key), before);
-    return readEarlier(client, keyOf(key), before, AbortSignal.timeout(HISTORY_MS));
+    return readEarlier(client, keyOf(key), before, AbortSignal.timeout(historyMs));
   });
 
   watchRoute(server, context);
@@ -130,10 +130,10 @@ function watchRoute(server: FastifyInstance, context: RouteContext): void {
   // Nobody would read what a HEAD request begins, nor end it.
   server.get("/api/watch", { exposeHeadRoute: false }, async (request, reply) => {
     const query = checked(watchQuery, request.query);
-    if (open.size >= STREAMS_MAX) {
+    if (open.size >= maxStreams) {
       throw new RequestError(503, {
         code: "too-many",
-        message: `${STREAMS_MAX} pages watch keys here already.`,
+        message: `${maxStreams} pages watch keys here already.`,
         hint: "Close some, or use the dashboard of another Transfer.",
       });
     }

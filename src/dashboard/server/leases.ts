@@ -7,10 +7,10 @@ import type { Contender, LeasesView, LeaseView, LocksView, LockView } from "../a
 import { keyText } from "../key-text.ts";
 import { leaseText, valueView } from "./values.ts";
 
-const LEASES_MAX = 2_000;
+const maxLeases = 2_000;
 const KEYS_SHOWN = 100;
 const AT_A_TIME = 32;
-const VALUE_BYTES = 256;
+const valueBytes = 256;
 
 export async function readLeases(client: Client): Promise<LeasesView> {
   const { leases, count } = await lookAtLeases(client);
@@ -34,7 +34,7 @@ export async function readLocks(client: Client): Promise<LocksView> {
   const contenders = await inParallel(places, async ({ key, lease }) => {
     const kv = await client.get(key);
     if (!kv) return undefined;
-    const value = valueView(kv.value, VALUE_BYTES);
+    const value = valueView(kv.value, valueBytes);
     return {
       key: keyText(key),
       lease: leaseText(lease.id),
@@ -76,7 +76,7 @@ function isPlace(key: Uint8Array, lease: bigint): boolean {
 
 async function lookAtLeases(client: Client) {
   const { ids } = await client.leases.list();
-  const found = await inParallel(ids.slice(0, LEASES_MAX), (id) => timeToLive(client, id));
+  const found = await inParallel(ids.slice(0, maxLeases), (id) => timeToLive(client, id));
   // One that ends meanwhile answers -1.
   const leases = found.filter((lease) => lease.ttlMs >= 0);
   return { leases, count: ids.length - (found.length - leases.length) };

@@ -6,18 +6,18 @@ import type { Client } from "../../client/index.ts";
 import type { OwnPrefixesView } from "../api.ts";
 import { keyText } from "../key-text.ts";
 
-const ROLES_MAX = 50;
+const maxRoles = 50;
 
 /** Of the user that `client` acts as, whose name is `name`; of anybody else only for the root role. */
 export async function readOwnPrefixes(client: Client, name: string): Promise<OwnPrefixesView> {
   const { roles } = await client.auth.userGet(name);
   if (roles.includes("root")) return { prefixes: [""], writable: [{ from: "" }] };
   const found = await Promise.all(
-    roles.slice(0, ROLES_MAX).map((role) => client.auth.roleGet(role)),
+    roles.slice(0, maxRoles).map((role) => client.auth.roleGet(role)),
   );
   const permissions = found.flatMap((role) => role.permissions);
   const writable =
-    roles.length > ROLES_MAX
+    roles.length > maxRoles
       ? [{ from: "" }]
       : permissions.filter(({ type }) => type !== "read").map(rangeOf);
   const prefixes = permissions

@@ -6,12 +6,12 @@ import { keyBytes } from "../key-text.ts";
 import { RequestError } from "./request-error.ts";
 
 /** A value that is longer is shown in part, and cannot be edited. */
-export const VALUE_BYTES_MAX = 1024 * 1024;
+export const maxValueBytes = 1024 * 1024;
 
 /** All control characters but tab and the ends of lines. */
 const CONTROL = /[^\P{Cc}\t\r\n]/u;
 
-export function valueView(value: Uint8Array, maxBytes = VALUE_BYTES_MAX): ValueView {
+export function valueView(value: Uint8Array, maxBytes = maxValueBytes): ValueView {
   const truncated = value.length > maxBytes;
   const facts = { bytes: value.length, truncated };
   const shown = truncated ? value.subarray(0, maxBytes) : value;
@@ -27,7 +27,7 @@ export function valueView(value: Uint8Array, maxBytes = VALUE_BYTES_MAX): ValueV
   return { ...facts, base64: Buffer.from(shown).toString("base64") };
 }
 
-export function keyVersion(kv: KeyValue, maxBytes = VALUE_BYTES_MAX): KeyVersion {
+export function keyVersion(kv: KeyValue, maxBytes = maxValueBytes): KeyVersion {
   return {
     createRevision: kv.createRevision,
     modRevision: kv.modRevision,

@@ -8,9 +8,9 @@ import type { EventStream } from "./event-stream.ts";
 import { toRequestError } from "./request-error.ts";
 import { valueView } from "./values.ts";
 
-const VALUE_BYTES = 512;
+const valueBytes = 512;
 /** In one message; what comes together goes on in the next. */
-const CHANGES_MAX = 500;
+const maxChanges = 500;
 
 export async function watchKeys(
   client: Client,
@@ -23,13 +23,13 @@ export async function watchKeys(
   while (!signal.aborted) {
     const watcher = client.watch(selector, {
       signal,
-      bufferedEventsMax: 2 * CHANGES_MAX,
+      bufferedEventsMax: 2 * maxChanges,
       ...(from !== undefined && { startRevision: from }),
     });
     try {
       for await (const { events, revision } of watcher.batches()) {
-        for (let index = 0; index < events.length; index += CHANGES_MAX) {
-          const changes = events.slice(index, index + CHANGES_MAX).map(watchedChange);
+        for (let index = 0; index < events.length; index += maxChanges) {
+          const changes = events.slice(index, index + maxChanges).map(watchedChange);
           await stream.send("changes", { revision, changes } satisfies ChangesEvent);
         }
       }
@@ -50,6 +50,6 @@ function watchedChange({ type, kv, revision }: WatchEvent): WatchedChange {
     key: keyText(kv.key),
     modRevision: revision,
     version: kv.version,
-    ...(type === "put" && { value: valueView(kv.value, VALUE_BYTES) }),
+    ...(type === "put" && { value: valueView(kv.value, valueBytes) }),
   };
 }

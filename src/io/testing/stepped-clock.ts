@@ -9,7 +9,7 @@ interface Alarm {
   readonly callback: () => void;
 }
 
-const STEP_MS = 10;
+const stepMs = 10;
 
 export class SteppedClock implements Clock {
   readonly #parent: SteppedClock | undefined;
@@ -59,7 +59,7 @@ export class SteppedClock implements Clock {
     const endMs = this.#nowMs + byMs;
     await settle();
     while (this.#nowMs < endMs) {
-      this.#nowMs = Math.min(endMs, this.#nowMs + STEP_MS);
+      this.#nowMs = Math.min(endMs, this.#nowMs + stepMs);
       this.#ring();
       await settle();
     }
@@ -70,7 +70,7 @@ export class SteppedClock implements Clock {
     const endMs = this.#nowMs + limitMs;
     while (!holds()) {
       if (this.#nowMs >= endMs) throw new Error(`not within ${limitMs} ms: ${holds}`);
-      await this.advance(STEP_MS);
+      await this.advance(stepMs);
     }
   }
 

@@ -2,7 +2,7 @@
 // (the rest waits, bounded), and tells apart what may be repeated (REFUSED_STREAM) from what may not.
 
 import type { Connection } from "../../io/network.ts";
-import { MAX_STREAM_ID, PREFACE, readUint32 } from "./frames.ts";
+import { maxStreamId, PREFACE, readUint32 } from "./frames.ts";
 import { checkResponse, checkTrailers } from "./header-rules.ts";
 import type { HeaderBlock } from "./hpack-decoder.ts";
 import { PreparedHeaderList } from "./prepared-headers.ts";
@@ -23,7 +23,7 @@ import {
 } from "./types.ts";
 
 /** What we open before the server has said how much it takes. */
-const STREAMS_MAX_BEFORE_SETTINGS = 100;
+const streamsMaxBeforeSettings = 100;
 
 interface PendingRequest {
   readonly headers: HeaderList | PreparedHeaders;
@@ -32,7 +32,7 @@ interface PendingRequest {
 
 export class ClientSession extends Session implements ClientHttp2Session {
   readonly isServer = false;
-  streamsMax = STREAMS_MAX_BEFORE_SETTINGS;
+  streamsMax = streamsMaxBeforeSettings;
   ready = false;
   hasAnswered = false;
   farewell: Farewell | undefined = undefined;
@@ -88,7 +88,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
     if (endStream) stream.state &= ~StreamState.END_QUEUED;
     this.sender.headers(stream, headers, endStream);
     if (!endStream && (stream.bufferedBytes > 0 || stream.writeEnded)) this.sender.opened(stream);
-    if (this.#nextStreamId > MAX_STREAM_ID) this.draining = true;
+    if (this.#nextStreamId > maxStreamId) this.draining = true;
   }
 
   /** Opens what waits, as far as the server allows. */
@@ -174,7 +174,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
   }
 
   onGoAwayFrame(source: Buffer, start: number, end: number): void {
-    const lastStreamId = readUint32(source, start) & MAX_STREAM_ID;
+    const lastStreamId = readUint32(source, start) & maxStreamId;
     const errorCode = readUint32(source, start + 4);
     const debug = source.toString("utf8", start + 8, Math.min(end, start + 1_032));
     const isOrderly = errorCode === ErrorCode.NO_ERROR;
@@ -212,7 +212,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
 
   protected onPeerSettings(settings: PeerSettings): void {
     if (settings.streamsMax >= 0) this.streamsMax = settings.streamsMax;
-    else if (!this.ready) this.streamsMax = MAX_STREAM_ID;
+    else if (!this.ready) this.streamsMax = maxStreamId;
     const first = !this.ready;
     this.ready = true;
     if (first) this.#handler.onReady?.(this);

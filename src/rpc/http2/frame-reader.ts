@@ -3,7 +3,7 @@
 // that is cut by the end of a chunk is copied together. DATA is passed on as it comes, piece by piece.
 
 import { assert } from "../../base/assert.ts";
-import { Flag, FRAME_HEADER_BYTES, FrameType, PREFACE, readUint32 } from "./frames.ts";
+import { Flag, FrameType, frameHeaderBytes, PREFACE, readUint32 } from "./frames.ts";
 import { ErrorCode } from "./types.ts";
 
 /** What a session does with frames. Every offset pair is a half-open range of `source`. */
@@ -114,7 +114,7 @@ export class FrameReader {
         continue;
       }
       const available = end - at;
-      if (available < FRAME_HEADER_BYTES) return this.#keep(chunk, at, FRAME_HEADER_BYTES);
+      if (available < frameHeaderBytes) return this.#keep(chunk, at, frameHeaderBytes);
       const length =
         ((chunk[at] as number) << 16) |
         ((chunk[at + 1] as number) << 8) |
@@ -122,16 +122,16 @@ export class FrameReader {
       if (length > maxFrameBytes) {
         return sink.connectionError(ErrorCode.FRAME_SIZE_ERROR, "frame over the maximum size");
       }
-      if (available < FRAME_HEADER_BYTES + length) {
+      if (available < frameHeaderBytes + length) {
         if (!this.#beginData(chunk, at, length)) {
-          return this.#keep(chunk, at, FRAME_HEADER_BYTES + length);
+          return this.#keep(chunk, at, frameHeaderBytes + length);
         }
-        at += FRAME_HEADER_BYTES;
+        at += frameHeaderBytes;
         if (at === end) return;
         continue;
       }
       this.#frame(chunk, at, length);
-      at += FRAME_HEADER_BYTES + length;
+      at += frameHeaderBytes + length;
     }
   }
 
@@ -162,9 +162,9 @@ export class FrameReader {
   /** Completes the kept frame as far as the chunk reaches. Returns where the chunk goes on. */
   #readCarry(chunk: Buffer, from: number): number {
     let at = from;
-    if (this.#carryBytes < FRAME_HEADER_BYTES) {
-      at = this.#fillCarry(chunk, at, FRAME_HEADER_BYTES);
-      if (this.#carryBytes < FRAME_HEADER_BYTES) return at;
+    if (this.#carryBytes < frameHeaderBytes) {
+      at = this.#fillCarry(chunk, at, frameHeaderBytes);
+      if (this.#carryBytes < frameHeaderBytes) return at;
     }
     const carry = this.#carry;
     const length =
@@ -173,12 +173,8 @@ export class FrameReader {
       this.#sink.connectionError(ErrorCode.FRAME_SIZE_ERROR, "frame over the maximum size");
       return chunk.length;
     }
-    const frameBytes = FRAME_HEADER_BYTES + length;
-    if (
-      this.#carryBytes === FRAME_HEADER_BYTES &&
-      length > 0 &&
-      this.#beginData(carry, 0, length)
-    ) {
+    const frameBytes = frameHeaderBytes + length;
+    if (this.#carryBytes === frameHeaderBytes && length > 0 && this.#beginData(carry, 0, length)) {
       this.#dropCarry();
       return at;
     }
@@ -237,7 +233,7 @@ export class FrameReader {
       ((source[at + 6] as number) << 16) |
       ((source[at + 7] as number) << 8) |
       (source[at + 8] as number);
-    const start = at + FRAME_HEADER_BYTES;
+    const start = at + frameHeaderBytes;
     const end = start + length;
     if (this.#blockStreamId !== 0 && type !== FrameType.CONTINUATION) {
       return sink.connectionError(ErrorCode.PROTOCOL_ERROR, "header block interrupted");

@@ -3,14 +3,14 @@
 
 export { readUint32, writeUint32 } from "../../base/bytes.ts";
 
-export const FRAME_HEADER_BYTES = 9;
-export const GRPC_PREFIX_BYTES = 5;
-export const DEFAULT_WINDOW_BYTES = 65_535;
-export const DEFAULT_FRAME_BYTES = 16_384;
-export const MAX_FRAME_BYTES = 16_777_215;
-export const MAX_WINDOW_BYTES = 2_147_483_647;
-export const MAX_STREAM_ID = 2_147_483_647;
-export const DEFAULT_TABLE_BYTES = 4_096;
+export const frameHeaderBytes = 9;
+export const grpcPrefixBytes = 5;
+export const defaultWindowBytes = 65_535;
+export const defaultFrameBytes = 16_384;
+export const maxFrameBytes = 16_777_215;
+export const maxWindowBytes = 2_147_483_647;
+export const maxStreamId = 2_147_483_647;
+export const defaultTableBytes = 4_096;
 
 export const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
 
@@ -62,7 +62,7 @@ export function writeFrameHeader(
   target[at + 6] = streamId >>> 16;
   target[at + 7] = streamId >>> 8;
   target[at + 8] = streamId;
-  return at + FRAME_HEADER_BYTES;
+  return at + frameHeaderBytes;
 }
 
 /** Copies source[start, end) to `at` and returns the offset behind it. A loop beats the call for short pieces. */

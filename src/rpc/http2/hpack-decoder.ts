@@ -2,15 +2,15 @@
 // block of a connection must pass through `decode`, in order, wanted or not. Blocks that do not
 // change the table are remembered: the same bytes under the same table give the same HeaderBlock.
 
-import { DEFAULT_TABLE_BYTES } from "./frames.ts";
+import { defaultTableBytes } from "./frames.ts";
 import { huffmanDecode, huffmanDecodedBytesMax } from "./huffman.ts";
 import { STATIC_ENTRIES, staticNames, staticValues } from "./static-table.ts";
 import type { HeaderList } from "./types.ts";
 
-const ENTRY_OVERHEAD_BYTES = 32;
+const entryOverheadBytes = 32;
 const CACHE_SLOTS = 64;
-const CACHED_BLOCK_BYTES_MAX = 192;
-const KEPT_SCRATCH_BYTES_MAX = 16 << 10;
+const maxCachedBlockBytes = 192;
+const maxKeptScratchBytes = 16 << 10;
 /** Past this multiple of the list limit a block is an attack, not a big request. */
 const FAR_TOO_LARGE = 8;
 
@@ -37,7 +37,7 @@ export class HeaderBlock {
 export type DecodeFailure = "compression" | "far-too-large";
 
 class CacheSlot {
-  readonly bytes = new Uint8Array(CACHED_BLOCK_BYTES_MAX);
+  readonly bytes = new Uint8Array(maxCachedBlockBytes);
   length = -1;
   generation = -1;
   kind = -1;
@@ -73,10 +73,10 @@ export class HpackDecoder {
   constructor(maxTableBytes: number, maxListBytes: number) {
     this.#maxListBytes = maxListBytes;
     // Until our SETTINGS is acknowledged the peer may use the default size.
-    this.#allowedTableBytes = Math.max(maxTableBytes, DEFAULT_TABLE_BYTES);
-    this.#maxTableBytes = DEFAULT_TABLE_BYTES;
+    this.#allowedTableBytes = Math.max(maxTableBytes, defaultTableBytes);
+    this.#maxTableBytes = defaultTableBytes;
     let slots = 16;
-    while (slots * ENTRY_OVERHEAD_BYTES < this.#allowedTableBytes) slots *= 2;
+    while (slots * entryOverheadBytes < this.#allowedTableBytes) slots *= 2;
     this.#mask = slots - 1;
     this.#names = new Array(slots).fill("");
     this.#values = new Array(slots).fill("");
@@ -89,7 +89,7 @@ export class HpackDecoder {
    */
   decode(source: Buffer, start: number, end: number, kind: number): HeaderBlock | undefined {
     const length = end - start;
-    if (length > CACHED_BLOCK_BYTES_MAX) return this.#decodeLong(source, start, end);
+    if (length > maxCachedBlockBytes) return this.#decodeLong(source, start, end);
     let hash = length;
     for (let i = start; i < end; i++) hash = (Math.imul(hash, 31) + (source[i] as number)) | 0;
     const index = (hash ^ (hash >>> 15)) & (CACHE_SLOTS - 1);
@@ -124,7 +124,7 @@ export class HpackDecoder {
   #decodeLong(source: Buffer, start: number, end: number): HeaderBlock | undefined {
     const scratch = this.#scratch;
     const block = this.#decodeAll(source, start, end);
-    if (this.#scratch.length > KEPT_SCRATCH_BYTES_MAX) this.#scratch = scratch;
+    if (this.#scratch.length > maxKeptScratchBytes) this.#scratch = scratch;
     this.#source = this.#scratch;
     return block;
   }
@@ -163,7 +163,7 @@ export class HpackDecoder {
         if (indexed) this.#insert(name, value);
       }
       fields++;
-      listBytes += name.length + value.length + ENTRY_OVERHEAD_BYTES;
+      listBytes += name.length + value.length + entryOverheadBytes;
       if (listBytes <= this.#maxListBytes) list.push(name, value);
       else if (listBytes > this.#maxListBytes * FAR_TOO_LARGE) return this.#fail("far-too-large");
     }
@@ -220,7 +220,7 @@ export class HpackDecoder {
 
   #insert(name: string, value: string): void {
     this.#generation++;
-    const size = name.length + value.length + ENTRY_OVERHEAD_BYTES;
+    const size = name.length + value.length + entryOverheadBytes;
     this.#evictTo(this.#maxTableBytes - size);
     if (size > this.#maxTableBytes) return;
     this.#first = (this.#first + 1) & this.#mask;

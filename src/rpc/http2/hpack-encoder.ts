@@ -3,17 +3,17 @@
 // the table, so that the constant ones keep their index and prepared lists their cached bytes.
 
 import { assert } from "../../base/assert.ts";
-import { DEFAULT_TABLE_BYTES } from "./frames.ts";
+import { defaultTableBytes } from "./frames.ts";
 import { huffmanEncode, huffmanLength } from "./huffman.ts";
 import { PreparedHeaderList } from "./prepared-headers.ts";
 import { fieldKey, STATIC_ENTRIES, staticIndexByField, staticIndexByName } from "./static-table.ts";
 import type { HeaderList, PreparedHeaders } from "./types.ts";
 
-const ENTRY_OVERHEAD_BYTES = 32;
-const SIZE_UPDATE_BYTES_MAX = 12;
-const FIELD_OVERHEAD_BYTES_MAX = 16;
+const entryOverheadBytes = 32;
+const maxSizeUpdateBytes = 12;
+const maxFieldOverheadBytes = 16;
 /** Longer values do not pay for their place in the table. */
-const INDEXED_VALUE_BYTES_MAX = 512;
+const maxIndexedValueBytes = 512;
 
 const INDEXED = 0x80;
 const LITERAL_INDEXED = 0x40;
@@ -75,8 +75,8 @@ export class HpackEncoder implements EncodedBlock {
   /** `tableBytesLimit`: the most we want to use, whatever the peer allows. */
   constructor(tableBytesLimit: number) {
     this.#tableBytesLimit = tableBytesLimit;
-    this.#maxTableBytes = DEFAULT_TABLE_BYTES;
-    if (tableBytesLimit < DEFAULT_TABLE_BYTES) this.setTableBytes(tableBytesLimit);
+    this.#maxTableBytes = defaultTableBytes;
+    if (tableBytesLimit < defaultTableBytes) this.setTableBytes(tableBytesLimit);
   }
 
   /** The peer's SETTINGS_HEADER_TABLE_SIZE. */
@@ -120,9 +120,9 @@ export class HpackEncoder implements EncodedBlock {
 
   encode(list: HeaderList): EncodedBlock {
     assert(list.length % 2 === 0, "a header list alternates names and values");
-    let maxBytes = SIZE_UPDATE_BYTES_MAX;
+    let maxBytes = maxSizeUpdateBytes;
     for (let i = 0; i < list.length; i++) {
-      maxBytes += (list[i] as string).length + FIELD_OVERHEAD_BYTES_MAX;
+      maxBytes += (list[i] as string).length + maxFieldOverheadBytes;
     }
     if (this.bytes.length < maxBytes) this.bytes = Buffer.allocUnsafeSlow(maxBytes * 2);
     this.length = 0;
@@ -154,12 +154,8 @@ export class HpackEncoder implements EncodedBlock {
     if (staticIndex !== undefined) return this.#integer(INDEXED, 7, staticIndex);
     const dynamic = this.#byField.get(key);
     if (dynamic !== undefined) return this.#integer(INDEXED, 7, this.#wireIndex(dynamic));
-    const size = name.length + value.length + ENTRY_OVERHEAD_BYTES;
-    if (
-      VOLATILE.has(name) ||
-      value.length > INDEXED_VALUE_BYTES_MAX ||
-      size > this.#maxTableBytes
-    ) {
+    const size = name.length + value.length + entryOverheadBytes;
+    if (VOLATILE.has(name) || value.length > maxIndexedValueBytes || size > this.#maxTableBytes) {
       return this.#literal(LITERAL, 4, name, value);
     }
     this.#literal(LITERAL_INDEXED, 6, name, value);

@@ -266,7 +266,7 @@ const BEGINNINGS: ReadonlyMap<string, Spoken> = new Map([
     (method): [string, Spoken] => [method, "http/1.1"],
   ),
 ]);
-const BEGINNING_BYTES = 4;
+const beginningBytes = 4;
 
 /** Waits for as many bytes as tell what the peer speaks. */
 class Sniffer implements ConnectionHandler {
@@ -281,8 +281,8 @@ class Sniffer implements ConnectionHandler {
 
   onData(chunk: Buffer): void {
     this.#seen = this.#seen.length === 0 ? chunk : Buffer.concat([this.#seen, chunk]);
-    if (this.#seen.length < BEGINNING_BYTES) return;
-    const beginning = this.#seen.toString("latin1", 0, BEGINNING_BYTES);
+    if (this.#seen.length < beginningBytes) return;
+    const beginning = this.#seen.toString("latin1", 0, beginningBytes);
     this.#decide(this.#seen, BEGINNINGS.get(beginning) ?? "unknown");
   }
 

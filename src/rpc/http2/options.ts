@@ -3,7 +3,7 @@
 import { assert } from "../../base/assert.ts";
 import { LenientRules } from "../../base/lenient-rules.ts";
 import { givenOptions, type OptionKind, type OptionKinds } from "../../base/option-rules.ts";
-import { DEFAULT_FRAME_BYTES, MAX_FRAME_BYTES, MAX_WINDOW_BYTES } from "./frames.ts";
+import { defaultFrameBytes, maxFrameBytes, maxWindowBytes } from "./frames.ts";
 import type { Http2Options } from "./types.ts";
 
 /**
@@ -15,7 +15,7 @@ export const defaultHttp2Options: Required<Http2Options> = {
   maxConcurrentStreams: 10_000,
   streamWindowBytes: 1 << 20,
   connectionWindowBytes: 8 << 20,
-  maxFrameBytes: DEFAULT_FRAME_BYTES,
+  maxFrameBytes: defaultFrameBytes,
   headerListBytesMax: 64 << 10,
   headerTableBytes: 4_096,
   encoderTableBytesMax: 4_096,
@@ -56,10 +56,10 @@ export const http2OptionRules = new LenientRules<Http2Options>("http2Options", {
     Object.keys(defaultHttp2Options).map((name) => [name, within(0, Number.POSITIVE_INFINITY)]),
   ) as OptionKinds<Http2Options>),
   maxConcurrentStreams: streamLimit,
-  maxFrameBytes: within(DEFAULT_FRAME_BYTES, MAX_FRAME_BYTES),
-  streamWindowBytes: within(1, MAX_WINDOW_BYTES),
-  connectionWindowBytes: within(1, MAX_WINDOW_BYTES),
-  headerTableBytes: within(0, MAX_FRAME_BYTES),
+  maxFrameBytes: within(defaultFrameBytes, maxFrameBytes),
+  streamWindowBytes: within(1, maxWindowBytes),
+  connectionWindowBytes: within(1, maxWindowBytes),
+  headerTableBytes: within(0, maxFrameBytes),
 });
 
 export function completeOptions(options: Http2Options | undefined): Required<Http2Options> {

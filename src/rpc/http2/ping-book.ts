@@ -5,20 +5,20 @@ import type { Clock } from "../../io/clock.ts";
 import {
   copyBytes,
   Flag,
-  FRAME_HEADER_BYTES,
   FrameType,
+  frameHeaderBytes,
   readUint32,
   writeFrameHeader,
   writeUint32,
 } from "./frames.ts";
 import type { Sender } from "./sender.ts";
 
-const WAITING_MAX = 64;
-const PAYLOAD_BYTES = 8;
+const maxWaiting = 64;
+const payloadBytes = 8;
 const MARK = 0x706f7274;
 /** So many PINGs in a row, each soon after the last and with DATA of ours between, measure bandwidth. */
-const PROBES_MIN = 8;
-const PROBE_GAP_MS_MAX = 20;
+const minProbes = 8;
+const maxProbeGapMs = 20;
 
 interface Waiting {
   readonly sentMs: number;
@@ -47,14 +47,14 @@ export class PingBook {
 
   /** Sends a PING; resolves to the round trip in ms. Rejects when too many wait already. */
   send(): Promise<number> {
-    if (this.#waiting.size >= WAITING_MAX) {
+    if (this.#waiting.size >= maxWaiting) {
       return Promise.reject(new Error("too many PINGs without an answer"));
     }
     const number = this.#next;
     this.#next = (number + 1) >>> 0;
-    const payload = Buffer.allocUnsafe(PAYLOAD_BYTES);
+    const payload = Buffer.allocUnsafe(payloadBytes);
     writeUint32(payload, writeUint32(payload, 0, MARK), number);
-    this.#sender.controlFrame(FrameType.PING, 0, payload, 0, PAYLOAD_BYTES);
+    this.#sender.controlFrame(FrameType.PING, 0, payload, 0, payloadBytes);
     return new Promise((resolve, reject) => {
       this.#waiting.set(number, { sentMs: this.#clock.now(), resolve, reject });
     });
@@ -67,15 +67,15 @@ export class PingBook {
   answer(source: Buffer, start: number, nowMs: number): void {
     const { output, dataBytesSent } = this.#sender;
     const isProbe =
-      dataBytesSent > this.#dataBytesSent && nowMs - this.#lastAskedMs < PROBE_GAP_MS_MAX;
+      dataBytesSent > this.#dataBytesSent && nowMs - this.#lastAskedMs < maxProbeGapMs;
     this.#probes = isProbe ? this.#probes + 1 : 0;
     this.#lastAskedMs = nowMs;
     this.#dataBytesSent = dataBytesSent;
-    const mayWait = this.#probes >= PROBES_MIN;
-    const length = FRAME_HEADER_BYTES + PAYLOAD_BYTES;
+    const mayWait = this.#probes >= minProbes;
+    const length = frameHeaderBytes + payloadBytes;
     const at = mayWait ? output.reserveForLater(length) : output.reserve(length);
-    const from = writeFrameHeader(output.bytes, at, PAYLOAD_BYTES, FrameType.PING, Flag.ACK, 0);
-    output.length = copyBytes(output.bytes, from, source, start, start + PAYLOAD_BYTES);
+    const from = writeFrameHeader(output.bytes, at, payloadBytes, FrameType.PING, Flag.ACK, 0);
+    output.length = copyBytes(output.bytes, from, source, start, start + payloadBytes);
     if (!mayWait || this.#isFlushDue) return;
     this.#isFlushDue = true;
     this.#clock.setTimer(1, this.#flush, { unref: true });

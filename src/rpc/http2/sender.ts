@@ -5,12 +5,12 @@
 import type { Output } from "../../io/output.ts";
 import {
   copyBytes,
-  DEFAULT_FRAME_BYTES,
-  DEFAULT_WINDOW_BYTES,
+  defaultFrameBytes,
+  defaultWindowBytes,
   Flag,
-  FRAME_HEADER_BYTES,
   FrameType,
-  GRPC_PREFIX_BYTES,
+  frameHeaderBytes,
+  grpcPrefixBytes,
   writeFrameHeader,
   writeUint32,
 } from "./frames.ts";
@@ -19,9 +19,9 @@ import { SendQueue, type Stream, type StreamSender, StreamState } from "./stream
 import type { HeaderList, PreparedHeaders } from "./types.ts";
 
 /** Room reserved for the trailers of a unary reply; prepared trailers need a byte or a few. */
-const SMALL_BLOCK_BYTES = 64;
+const smallBlockBytes = 64;
 /** Messages up to this size are copied behind their prefix when they must be queued. */
-const JOINED_MESSAGE_BYTES_MAX = 4_096;
+const maxJoinedMessageBytes = 4_096;
 
 export interface SenderOwner {
   /** We have sent END_STREAM. */
@@ -38,9 +38,9 @@ export class Sender implements StreamSender {
   readonly output: Output;
   readonly encoder: HpackEncoder;
   /** The connection's send window. */
-  window = DEFAULT_WINDOW_BYTES;
+  window = defaultWindowBytes;
   /** The largest frame that we send. */
-  frameBytesMax = DEFAULT_FRAME_BYTES;
+  frameBytesMax = defaultFrameBytes;
   framesSent = 0;
   /** Payload bytes sent; only grows. */
   dataBytesSent = 0;
@@ -75,7 +75,7 @@ export class Sender implements StreamSender {
     const length = end - start;
     if (this.#fits(stream, length)) {
       const output = this.output;
-      const at = output.reserve(FRAME_HEADER_BYTES + length);
+      const at = output.reserve(frameHeaderBytes + length);
       const bytes = output.bytes;
       const flags = endStream ? Flag.END_STREAM : 0;
       const from = writeFrameHeader(bytes, at, length, FrameType.DATA, flags, stream.id);
@@ -95,21 +95,21 @@ export class Sender implements StreamSender {
     end: number,
     endStream: boolean,
   ): void {
-    const length = GRPC_PREFIX_BYTES + end - start;
+    const length = grpcPrefixBytes + end - start;
     if (this.#fits(stream, length)) {
       const output = this.output;
-      const at = output.reserve(FRAME_HEADER_BYTES + length);
+      const at = output.reserve(frameHeaderBytes + length);
       const flags = endStream ? Flag.END_STREAM : 0;
       output.length = writeMessageFrame(output.bytes, at, stream.id, flags, source, start, end);
       this.#count(stream, length);
       if (endStream) this.#end(stream);
       return;
     }
-    const joined = length <= JOINED_MESSAGE_BYTES_MAX;
-    const prefix = Buffer.allocUnsafe(joined ? length : GRPC_PREFIX_BYTES);
+    const joined = length <= maxJoinedMessageBytes;
+    const prefix = Buffer.allocUnsafe(joined ? length : grpcPrefixBytes);
     prefix[0] = 0;
     writeUint32(prefix, 1, end - start);
-    if (joined) copyBytes(prefix, GRPC_PREFIX_BYTES, source, start, end);
+    if (joined) copyBytes(prefix, grpcPrefixBytes, source, start, end);
     this.#enqueue(stream, prefix, 0, prefix.length);
     if (!joined) this.#enqueue(stream, source, start, end);
     this.#queued(stream, endStream);
@@ -123,17 +123,17 @@ export class Sender implements StreamSender {
     end: number,
     trailers: PreparedHeaders,
   ): void {
-    const length = GRPC_PREFIX_BYTES + end - start;
+    const length = grpcPrefixBytes + end - start;
     const output = this.output;
     if (!this.#fits(stream, length))
       return this.#slowUnary(stream, headers, source, start, end, trailers);
     const head = this.encoder.encodePrepared(headers);
-    if (head.length > SMALL_BLOCK_BYTES) {
+    if (head.length > smallBlockBytes) {
       this.#block(stream.id, head, false);
       this.message(stream, source, start, end, false);
       return this.trailers(stream, trailers);
     }
-    let at = output.reserve(length + 3 * FRAME_HEADER_BYTES + 2 * SMALL_BLOCK_BYTES);
+    let at = output.reserve(length + 3 * frameHeaderBytes + 2 * smallBlockBytes);
     const bytes = output.bytes;
     at = writeFrameHeader(bytes, at, head.length, FrameType.HEADERS, Flag.END_HEADERS, stream.id);
     const headBytes = head.bytes;
@@ -142,7 +142,7 @@ export class Sender implements StreamSender {
     const tail = this.encoder.encodePrepared(trailers);
     this.framesSent++;
     this.#count(stream, length);
-    if (tail.length > SMALL_BLOCK_BYTES) {
+    if (tail.length > smallBlockBytes) {
       output.length = at;
       this.#block(stream.id, tail, true);
       return this.#end(stream);
@@ -191,14 +191,14 @@ export class Sender implements StreamSender {
   }
 
   resetFrame(streamId: number, errorCode: number): void {
-    const at = this.output.reserve(FRAME_HEADER_BYTES + 4);
+    const at = this.output.reserve(frameHeaderBytes + 4);
     const bytes = this.output.bytes;
     const from = writeFrameHeader(bytes, at, 4, FrameType.RST_STREAM, 0, streamId);
     this.output.length = writeUint32(bytes, from, errorCode);
   }
 
   windowUpdateFrame(streamId: number, increment: number): void {
-    const at = this.output.reserve(FRAME_HEADER_BYTES + 4);
+    const at = this.output.reserve(frameHeaderBytes + 4);
     const bytes = this.output.bytes;
     const from = writeFrameHeader(bytes, at, 4, FrameType.WINDOW_UPDATE, 0, streamId);
     this.output.length = writeUint32(bytes, from, increment);
@@ -206,7 +206,7 @@ export class Sender implements StreamSender {
 
   /** SETTINGS, PING, GOAWAY: a frame whose payload is at hand. */
   controlFrame(type: number, flags: number, payload: Uint8Array, start: number, end: number): void {
-    const at = this.output.reserve(FRAME_HEADER_BYTES + end - start);
+    const at = this.output.reserve(frameHeaderBytes + end - start);
     const bytes = this.output.bytes;
     const from = writeFrameHeader(bytes, at, end - start, type, flags, 0);
     this.output.length = copyBytes(bytes, from, payload, start, end);
@@ -245,7 +245,7 @@ export class Sender implements StreamSender {
       (stream.state & StreamState.END_QUEUED) !== 0 &&
       queue.trailers === undefined;
     const output = this.output;
-    const start = output.reserve(FRAME_HEADER_BYTES + length);
+    const start = output.reserve(frameHeaderBytes + length);
     const bytes = output.bytes;
     const flags = last ? Flag.END_STREAM : 0;
     let at = writeFrameHeader(bytes, start, length, FrameType.DATA, flags, stream.id);
@@ -292,7 +292,7 @@ export class Sender implements StreamSender {
     const trailers = stream.queue?.trailers;
     if (trailers !== undefined) this.headers(stream, trailers, true);
     else {
-      const at = this.output.reserve(FRAME_HEADER_BYTES);
+      const at = this.output.reserve(frameHeaderBytes);
       const flags = Flag.END_STREAM;
       this.output.length = writeFrameHeader(
         this.output.bytes,
@@ -366,7 +366,7 @@ export class Sender implements StreamSender {
     do {
       const length = Math.min(block.length - from, this.frameBytesMax);
       if (from + length === block.length) flags |= Flag.END_HEADERS;
-      const start = output.reserve(FRAME_HEADER_BYTES + length);
+      const start = output.reserve(frameHeaderBytes + length);
       const at = writeFrameHeader(output.bytes, start, length, type, flags, streamId);
       output.length = copyBytes(output.bytes, at, block.bytes, from, from + length);
       from += length;
@@ -393,7 +393,7 @@ function writeMessageFrame(
   const prefix = writeFrameHeader(
     target,
     at,
-    length + GRPC_PREFIX_BYTES,
+    length + grpcPrefixBytes,
     FrameType.DATA,
     flags,
     streamId,

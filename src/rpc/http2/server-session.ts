@@ -2,7 +2,7 @@
 // hands it to the handler; everything else is refused, reset or ends the connection.
 
 import type { Connection } from "../../io/network.ts";
-import { MAX_STREAM_ID, readUint32 } from "./frames.ts";
+import { maxStreamId, readUint32 } from "./frames.ts";
 import { checkRequest, checkTrailers } from "./header-rules.ts";
 import type { HeaderBlock } from "./hpack-decoder.ts";
 import { Session } from "./session.ts";
@@ -200,7 +200,7 @@ export class ServerSession extends Session {
   protected onPeerSettings(): void {}
 
   protected onStreamGone(): void {
-    if (this.lastServedStreamId !== MAX_STREAM_ID) this.closeWhenIdle();
+    if (this.lastServedStreamId !== maxStreamId) this.closeWhenIdle();
   }
 
   protected onStreamsLost(): void {}

@@ -4,7 +4,7 @@
 import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
 import { OutputHost } from "../../io/output.ts";
 
-const SWEEP_INTERVAL_MS = 1_000;
+const sweepIntervalMs = 1_000;
 
 export interface SweptSession {
   /** Looks for timeouts. Called about once a second. */
@@ -40,7 +40,7 @@ export class SessionHost extends OutputHost {
   }
 
   #arm(): void {
-    this.#timer ??= this.clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep(), { unref: true });
+    this.#timer ??= this.clock.setTimer(sweepIntervalMs, () => this.#sweep(), { unref: true });
   }
 
   #sweep(): void {

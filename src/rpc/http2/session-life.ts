@@ -8,7 +8,7 @@ import { AssertionError } from "../../base/assert.ts";
 import type { Connection, ConnectionHandler } from "../../io/network.ts";
 import { Output } from "../../io/output.ts";
 import type { FrameReader } from "./frame-reader.ts";
-import { FrameType, MAX_STREAM_ID, writeUint32 } from "./frames.ts";
+import { FrameType, maxStreamId, writeUint32 } from "./frames.ts";
 import { NotHttp2Error } from "./not-http2-error.ts";
 import { OpenStreams } from "./open-streams.ts";
 import { completeOptions } from "./options.ts";
@@ -19,9 +19,9 @@ import { type Stream, StreamState } from "./stream.ts";
 import { ErrorCode, type Http2Options, type Http2Session, type SessionEvents } from "./types.ts";
 
 /** With this much output waiting for the socket, nothing more is read. */
-const PAUSE_OUTPUT_BYTES = 512 << 10;
+const pauseOutputBytes = 512 << 10;
 /** How long a closing connection may take to end after GOAWAY. */
-const LINGER_MS = 1_000;
+const lingerMs = 1_000;
 
 export abstract class SessionLife
   implements Http2Session, ConnectionHandler, SenderOwner, SweptSession
@@ -52,7 +52,7 @@ export abstract class SessionLife
   protected readonly events: SessionEvents;
   protected readonly pings: PingBook;
   /** The streams we will serve, after our GOAWAY. */
-  protected lastServedStreamId = MAX_STREAM_ID;
+  protected lastServedStreamId = maxStreamId;
   /** Received and not yet consumed, all streams. */
   protected unconsumedBytes = 0;
   #accountedBytes = 0;
@@ -156,7 +156,7 @@ export abstract class SessionLife
       if (error instanceof AssertionError) throw error;
     }
     this.#account();
-    if (this.output.pendingBytes > PAUSE_OUTPUT_BYTES && this.output.writing && !this.#paused) {
+    if (this.output.pendingBytes > pauseOutputBytes && this.output.writing && !this.#paused) {
       this.#paused = true;
       this.connection.pause();
     }
@@ -165,7 +165,7 @@ export abstract class SessionLife
   onWritable(): void {
     this.output.onWritable();
     this.sender.pump();
-    if (this.#paused && this.output.pendingBytes <= PAUSE_OUTPUT_BYTES) {
+    if (this.#paused && this.output.pendingBytes <= pauseOutputBytes) {
       this.#paused = false;
       this.#resume();
     }
@@ -216,7 +216,7 @@ export abstract class SessionLife
   goAway(errorCode: number, debug = ""): void {
     if (this.#closing) return;
     this.draining = true;
-    if (this.lastServedStreamId === MAX_STREAM_ID) this.lastServedStreamId = this.lastPeerStreamId;
+    if (this.lastServedStreamId === maxStreamId) this.lastServedStreamId = this.lastPeerStreamId;
     this.writeGoAway(this.lastServedStreamId, errorCode, debug);
     if (errorCode === ErrorCode.NO_ERROR) {
       this.onStreamGone();
@@ -242,7 +242,7 @@ export abstract class SessionLife
     if (this.isServer && !this.draining) {
       // First a warning that refuses nothing; requests that cross it are still served.
       this.draining = true;
-      this.writeGoAway(MAX_STREAM_ID, ErrorCode.NO_ERROR, "");
+      this.writeGoAway(maxStreamId, ErrorCode.NO_ERROR, "");
       // It fails only when the connection has ended, which is what is wanted.
       await this.ping().catch(() => {});
     }
@@ -269,7 +269,7 @@ export abstract class SessionLife
     this.draining = true;
     this.#loseStreams(errorCode, reason);
     this.#closeError ??= error;
-    this.#lingerUntilMs = this.host.clock.now() + LINGER_MS;
+    this.#lingerUntilMs = this.host.clock.now() + lingerMs;
     if (this.#paused) this.#resume();
     this.output.end();
   }

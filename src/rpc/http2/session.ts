@@ -6,7 +6,7 @@ import type { Connection } from "../../io/network.ts";
 import { ClosedStreams } from "./closed-streams.ts";
 import { FloodGuard, type FloodKind } from "./flood-guard.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
-import { DEFAULT_WINDOW_BYTES, Flag, FrameType, MAX_WINDOW_BYTES } from "./frames.ts";
+import { defaultWindowBytes, Flag, FrameType, maxWindowBytes } from "./frames.ts";
 import { type HeaderBlock, HpackDecoder } from "./hpack-decoder.ts";
 import type { SessionHost } from "./session-host.ts";
 import { SessionLife } from "./session-life.ts";
@@ -19,7 +19,7 @@ export abstract class Session extends SessionLife implements FrameSink {
   /** Streams that ended well on both sides. */
   streamsCompleted = 0;
   /** Send window of new streams. */
-  peerWindowBytes = DEFAULT_WINDOW_BYTES;
+  peerWindowBytes = defaultWindowBytes;
   protected readonly reader: FrameReader;
   readonly #decoder: HpackDecoder;
   readonly #guard: FloodGuard;
@@ -41,13 +41,13 @@ export abstract class Session extends SessionLife implements FrameSink {
     const limits = { maxFrameBytes, headerBlockBytesMax: headerListBytesMax * 2, continuationsMax };
     this.reader = new FrameReader(this, limits, expectPreface);
     this.#guard = new FloodGuard(floodLimits(this.options), host.clock);
-    this.#receiveWindow = Math.max(this.options.connectionWindowBytes, DEFAULT_WINDOW_BYTES);
+    this.#receiveWindow = Math.max(this.options.connectionWindowBytes, defaultWindowBytes);
   }
 
   /** The first frames: our SETTINGS, and the connection's window when it is larger than the default. */
   protected writeGreeting(): void {
     writeOwnSettings(this.sender, this.options, this.isServer);
-    const more = this.#receiveWindow - DEFAULT_WINDOW_BYTES;
+    const more = this.#receiveWindow - defaultWindowBytes;
     if (more > 0) this.sender.windowUpdateFrame(0, more);
   }
 
@@ -73,7 +73,7 @@ export abstract class Session extends SessionLife implements FrameSink {
   /** The receive window that a new stream starts with. */
   get newStreamWindowBytes(): number {
     const window = this.options.streamWindowBytes;
-    return this.#settingsAcked ? window : Math.max(window, DEFAULT_WINDOW_BYTES);
+    return this.#settingsAcked ? window : Math.max(window, defaultWindowBytes);
   }
 
   // ---- DATA and receive windows ----
@@ -240,7 +240,7 @@ export abstract class Session extends SessionLife implements FrameSink {
         return this.connectionError(ErrorCode.PROTOCOL_ERROR, "window update of 0");
       }
       this.sender.window += increment;
-      if (this.sender.window > MAX_WINDOW_BYTES) {
+      if (this.sender.window > maxWindowBytes) {
         return this.connectionError(ErrorCode.FLOW_CONTROL_ERROR, "connection window over 2^31-1");
       }
       return this.sender.pump();
@@ -256,7 +256,7 @@ export abstract class Session extends SessionLife implements FrameSink {
       return this.failStream(stream, ErrorCode.PROTOCOL_ERROR, "window update of 0");
     }
     stream.sendWindow += increment;
-    if (stream.sendWindow > MAX_WINDOW_BYTES) {
+    if (stream.sendWindow > maxWindowBytes) {
       return this.failStream(stream, ErrorCode.FLOW_CONTROL_ERROR, "stream window over 2^31-1");
     }
     this.sender.windowOpened(stream);
@@ -288,7 +288,7 @@ export abstract class Session extends SessionLife implements FrameSink {
     this.peerWindowBytes = bytes;
     for (const stream of this.streams.list()) {
       stream.sendWindow += change;
-      if (stream.sendWindow > MAX_WINDOW_BYTES) {
+      if (stream.sendWindow > maxWindowBytes) {
         return this.connectionError(ErrorCode.FLOW_CONTROL_ERROR, "stream window over 2^31-1");
       }
       this.sender.windowOpened(stream);

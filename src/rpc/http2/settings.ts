@@ -1,11 +1,11 @@
 // SETTINGS: what the peer announces, and what we do. Unknown settings are skipped.
 
 import {
-  DEFAULT_FRAME_BYTES,
-  DEFAULT_TABLE_BYTES,
+  defaultFrameBytes,
+  defaultTableBytes,
   FrameType,
-  MAX_FRAME_BYTES,
-  MAX_WINDOW_BYTES,
+  maxFrameBytes,
+  maxWindowBytes,
   readUint32,
   Setting,
   writeUint32,
@@ -51,11 +51,11 @@ export function readSettings(
         settings.streamsMax = value;
         break;
       case Setting.INITIAL_WINDOW_SIZE:
-        if (value > MAX_WINDOW_BYTES) return "window";
+        if (value > maxWindowBytes) return "window";
         settings.windowBytes = value;
         break;
       case Setting.MAX_FRAME_SIZE:
-        if (value < DEFAULT_FRAME_BYTES || value > MAX_FRAME_BYTES) return "frame size";
+        if (value < defaultFrameBytes || value > maxFrameBytes) return "frame size";
         settings.frameBytesMax = value;
         break;
       case Setting.MAX_HEADER_LIST_SIZE:
@@ -81,10 +81,10 @@ export function writeOwnSettings(
   else put(Setting.ENABLE_PUSH, 0);
   put(Setting.INITIAL_WINDOW_SIZE, options.streamWindowBytes);
   put(Setting.MAX_HEADER_LIST_SIZE, options.headerListBytesMax);
-  if (options.headerTableBytes !== DEFAULT_TABLE_BYTES) {
+  if (options.headerTableBytes !== defaultTableBytes) {
     put(Setting.HEADER_TABLE_SIZE, options.headerTableBytes);
   }
-  if (options.maxFrameBytes !== DEFAULT_FRAME_BYTES) {
+  if (options.maxFrameBytes !== defaultFrameBytes) {
     put(Setting.MAX_FRAME_SIZE, options.maxFrameBytes);
   }
   sender.controlFrame(FrameType.SETTINGS, 0, payload, 0, at);

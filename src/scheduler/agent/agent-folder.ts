@@ -48,7 +48,7 @@ export interface RemovedSlot {
   readonly slot: string;
 }
 
-const ENDED_MAX = 100;
+const maxEnded = 100;
 
 export class AgentFolder {
   readonly path: string;
@@ -69,7 +69,7 @@ export class AgentFolder {
     this.identity = drawn.identity;
     this.secret = drawn.secret;
     this.#disk = disk;
-    this.#maxEnded = options.endedMax ?? ENDED_MAX;
+    this.#maxEnded = options.endedMax ?? maxEnded;
     this.#bootId = options.bootId ?? "";
   }
 

@@ -16,7 +16,7 @@ export interface AnswersDependencies extends RequestsDependencies {
   readonly usage: Pick<UsageHistory, "read">;
 }
 
-const PIECE_BYTES = 64 * 1024;
+const pieceBytes = 64 * 1024;
 const OLDEST = Number.NEGATIVE_INFINITY;
 
 export function answerRequests(
@@ -100,8 +100,8 @@ async function findLast(
 
 function* piecesOf(text: string, position?: number): Generator<Piece, void> {
   const all = Buffer.from(text);
-  for (let at = 0; at < all.length; at += PIECE_BYTES) {
-    const isLast = at + PIECE_BYTES >= all.length;
-    yield { bytes: all.subarray(at, at + PIECE_BYTES), position: isLast ? position : undefined };
+  for (let at = 0; at < all.length; at += pieceBytes) {
+    const isLast = at + pieceBytes >= all.length;
+    yield { bytes: all.subarray(at, at + pieceBytes), position: isLast ? position : undefined };
   }
 }

@@ -57,7 +57,7 @@ export interface AssignmentDependencies {
 type Wanted = "run" | "hold" | "stop" | "gone";
 
 /** A key that is missing may be written, a full disk emptied. */
-const TRY_AGAIN_MS = 2_000;
+const tryAgainMs = 2_000;
 
 export class Assignment {
   readonly id: string;
@@ -179,7 +179,7 @@ export class Assignment {
         if (await this.#step()) break;
       } catch (error) {
         this.#say(`Cannot go on yet: ${errorText(error)}`);
-        await this.#bell.wait(TRY_AGAIN_MS);
+        await this.#bell.wait(tryAgainMs);
       }
     }
     this.#unwatch?.();
@@ -221,7 +221,7 @@ export class Assignment {
     } catch (error) {
       if (!(error instanceof EnvironmentError)) throw error;
       this.#say(error.message);
-      return this.#bell.wait(TRY_AGAIN_MS);
+      return this.#bell.wait(tryAgainMs);
     }
     if (this.#wanted !== "run" || this.#isLeft) return;
     const instance = await this.#create(order, environment);

@@ -14,7 +14,7 @@ export interface AssignmentsOptions extends Pick<AssignmentOptions, "agent" | "e
 }
 
 /** Who waits for workers to end wants to know for whom. */
-const TELL_AFTER_MS = 30_000;
+const tellAfterMs = 30_000;
 
 type Which = (assignment: Assignment) => boolean;
 
@@ -94,14 +94,14 @@ export class Assignments {
   /** Resolves when no process is left of those. */
   async untilQuiet(which: Which = () => true): Promise<void> {
     const { clock } = this.#dependencies;
-    let tellAtMs = clock.now() + TELL_AFTER_MS;
+    let tellAtMs = clock.now() + tellAfterMs;
     for (;;) {
       const left = this.all.filter((assignment) => which(assignment) && !assignment.isQuiet);
       if (left.length === 0) return;
       if (clock.now() >= tellAtMs) {
         const some = left.slice(0, 5).map(({ id }) => id);
         this.#log.warn(`${left.length} have not ended yet: ${some.join(", ")}`);
-        tellAtMs = clock.now() + TELL_AFTER_MS;
+        tellAtMs = clock.now() + tellAfterMs;
       }
       await this.#bell.wait(1_000);
     }

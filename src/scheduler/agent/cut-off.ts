@@ -47,7 +47,7 @@ export interface CutOffDependencies {
   readonly onGuardFailure: (error: unknown) => void;
 }
 
-const GUARD_AGAIN_MS = 1_000;
+const guardAgainMs = 1_000;
 /** Renewals are sent when two thirds of the TTL are left. One without an answer is asked after at this part of it. */
 const OVERDUE = 0.55;
 
@@ -82,7 +82,7 @@ export class CutOffWatch {
   /** Resolves when the guard knows the first deadline: nothing may be started before. Or when the signal aborts. */
   async begin(signal: AbortSignal): Promise<void> {
     while (!(await this.#tellGuard()) && !signal.aborted) {
-      await delay(this.#dependencies.clock, GUARD_AGAIN_MS);
+      await delay(this.#dependencies.clock, guardAgainMs);
     }
     this.#tick();
   }

@@ -16,7 +16,7 @@ export interface EnvironmentOptions {
 }
 
 /** Linux takes no longer "NAME=value". */
-const VALUE_BYTES_MAX = 131_072 - 256;
+const maxValueBytes = 131_072 - 256;
 
 const KEYS_PER_READ = 100;
 
@@ -59,7 +59,7 @@ export async function resolveVariables(
 
 /** Why `value` can not be a variable's, or undefined. */
 export function refuseValue(value: Uint8Array): string | undefined {
-  if (value.length > VALUE_BYTES_MAX) return `has ${value.length} bytes, ${VALUE_BYTES_MAX} fit`;
+  if (value.length > maxValueBytes) return `has ${value.length} bytes, ${maxValueBytes} fit`;
   if (value.includes(0))
     return "has a zero byte, which no variable can hold (was it saved as UTF-16?)";
   if (!isUtf8(value)) return "is not UTF-8, and would not arrive as it is";

@@ -15,9 +15,9 @@ import { GUARD_FILE, parseGuard } from "./guard-file.ts";
 import { killAll, readRuns, treeOf } from "./leftovers.ts";
 
 /** How soon it notices that there is nothing to do any more. */
-const LOOK_MS = 2_000;
+const lookMs = 2_000;
 /** After the deadline. */
-const LOOK_CLOSELY_MS = 250;
+const lookCloselyMs = 250;
 
 const processes = systemProcesses();
 const machine = { disk: systemDisk, processes };
@@ -31,7 +31,7 @@ export async function guard(dataFolder: string): Promise<void> {
       waitMs = await look(dataFolder, trees);
     } catch {
       // No open file is to be had, a disk fails, half is written: whoever it guards may still live.
-      waitMs = LOOK_CLOSELY_MS;
+      waitMs = lookCloselyMs;
     }
     if (waitMs === undefined) return;
     await delay(systemClock, waitMs);
@@ -50,7 +50,7 @@ async function look(dataFolder: string, trees: Trees): Promise<number | undefine
   const now = machineNow();
   if (isAgentAlive && now < killAtMs) {
     trees.clear();
-    return Math.min(LOOK_MS, killAtMs - now);
+    return Math.min(lookMs, killAtMs - now);
   }
   const living = await findLiving(dataFolder, trees);
   if (!isAgentAlive && living.length === 0) return undefined;
@@ -63,7 +63,7 @@ async function look(dataFolder: string, trees: Trees): Promise<number | undefine
     await Promise.all(mustEnd.map((tree) => tree.end(now, killAtMs)));
   }
   const nextMs = [stopAtMs, killAtMs].find((atMs) => atMs > now) ?? Number.POSITIVE_INFINITY;
-  return Math.min(now < stopAtMs ? LOOK_MS : LOOK_CLOSELY_MS, nextMs - now);
+  return Math.min(now < stopAtMs ? lookMs : lookCloselyMs, nextMs - now);
 }
 
 async function findLiving(dataFolder: string, trees: Trees) {

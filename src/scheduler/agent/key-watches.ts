@@ -15,7 +15,7 @@ interface Watched {
 type Values = Readonly<Record<string, string>>;
 
 /** The keys that begin with the name of a watched one are read with it. */
-const BYTES_MAX = 16 * 1024 * 1024;
+const maxBytes = 16 * 1024 * 1024;
 
 export class KeyWatches {
   readonly #dependencies: { readonly store: Store; readonly clock: Clock; readonly log: Logger };
@@ -78,7 +78,7 @@ export class KeyWatches {
       for (const tell of [...listeners]) tell();
     };
     const view = new LiveView(
-      { prefixes: [key], bytesMax: BYTES_MAX, onChange },
+      { prefixes: [key], bytesMax: maxBytes, onChange },
       this.#dependencies,
     );
     this.#watched.set(key, { view, listeners });

@@ -13,8 +13,8 @@ import { parseRunRecord, RUN_FILE, type RunRecord } from "../instance/run-record
 
 export const INSTANCES_FOLDER = "instances";
 
-const LOOK_AGAIN_MS = 20;
-const PATIENCE_MS = 10_000;
+const lookAgainMs = 20;
+const patienceMs = 10_000;
 const controlGroups = systemControlGroups();
 
 /** What a run.json says, and the instance's folder in which it lies. */
@@ -59,10 +59,10 @@ export function treeOf(run: FoundRun, { processes }: RunsDependencies): ProcessT
 /** Resolves when nothing of them lives; false when that takes too long. Each look at the machine serves all. */
 export async function killAll(trees: readonly ProcessTree[], clock: Clock): Promise<boolean> {
   const killAtMs = clock.now();
-  while (clock.now() < killAtMs + PATIENCE_MS) {
+  while (clock.now() < killAtMs + patienceMs) {
     const living = await Promise.all(trees.map((tree) => tree.end(clock.now(), killAtMs)));
     if (living.every((count) => count === 0)) return true;
-    await delay(clock, LOOK_AGAIN_MS);
+    await delay(clock, lookAgainMs);
   }
   return false;
 }

@@ -24,16 +24,16 @@ export interface LogTailsDependencies {
 type Slot = Pick<TailRecord, "worker" | "slot">;
 type Source = Pick<Instance, "readTail">;
 
-const LOOK_MS = 2_000;
+const lookMs = 2_000;
 /** Logs that are read at one look; the others have their turn at the next ones. */
 const LOGS_PER_LOOK = 10;
-const LEASE_MS = 7 * 86_400_000;
-const RENEW_MS = 3_600_000;
+const leaseMs = 7 * 86_400_000;
+const renewMs = 3_600_000;
 /** The end of an instance, or of the agent, waits so long for the store. */
-const PATIENCE_MS = 2_000;
+const patienceMs = 2_000;
 const TAILS_PER_COMMIT = 25;
 /** While the store takes none; then further ones are left out. */
-const UNWRITTEN_MAX = 2_000;
+const maxUnwritten = 2_000;
 /** 8.6 MB a day, for instances that run, and as much for those that end. */
 const budget = { bytesPerMs: 0.1, bytesMax: 512 * 1024 } as const;
 
@@ -81,7 +81,7 @@ export class LogTails {
   /** Never rejects, and does not wait long. */
   async flush(): Promise<void> {
     if (this.#isFailing || this.#unwritten.size === 0) return;
-    await atMost(this.#dependencies.clock, PATIENCE_MS, this.#writeInTurn());
+    await atMost(this.#dependencies.clock, patienceMs, this.#writeInTurn());
   }
 
   close(): Promise<void> {
@@ -93,7 +93,7 @@ export class LogTails {
   #schedule(): void {
     if (this.#isClosed) return;
     this.#timer = this.#dependencies.clock.setTimer(
-      LOOK_MS,
+      lookMs,
       () => void this.#look().then(() => this.#schedule()),
     );
   }
@@ -102,7 +102,7 @@ export class LogTails {
     for (const kind of ["running", "ended"] as const) {
       this.#bytesLeft[kind] = Math.min(
         budget.bytesMax,
-        this.#bytesLeft[kind] + LOOK_MS * budget.bytesPerMs,
+        this.#bytesLeft[kind] + lookMs * budget.bytesPerMs,
       );
     }
     for (const [key, followed] of [...this.#followed].slice(0, LOGS_PER_LOOK)) {
@@ -135,7 +135,7 @@ export class LogTails {
   }
 
   #note(key: string, value: string | undefined): void {
-    if (this.#unwritten.size < UNWRITTEN_MAX || this.#unwritten.has(key))
+    if (this.#unwritten.size < maxUnwritten || this.#unwritten.has(key))
       this.#unwritten.set(key, value);
   }
 
@@ -177,11 +177,11 @@ export class LogTails {
     const lease = id === undefined ? undefined : await store.resumeLease(id);
     lease?.release();
     this.#lease = lease?.id;
-    this.#renewAtMs = clock.now() + RENEW_MS;
+    this.#renewAtMs = clock.now() + renewMs;
   }
 
   async #grantLease(): Promise<bigint> {
-    const lease = await this.#dependencies.store.grantLease(LEASE_MS);
+    const lease = await this.#dependencies.store.grantLease(leaseMs);
     lease.release();
     this.#lease = lease.id;
     await writeTextFile(this.#dependencies.disk, this.#leaseFile, lease.id.toString(16));

@@ -17,7 +17,7 @@ export interface MachineOptions {
   readonly reserveMemoryBytes: number;
 }
 
-const INTERVAL_MS = 10_000;
+const intervalMs = 10_000;
 
 export function agentRecord(
   options: MachineOptions,
@@ -70,7 +70,7 @@ export class MachineReport {
   #schedule(): void {
     if (this.#isClosed) return;
     const report = () => void this.#report().finally(() => this.#schedule());
-    this.#timer = this.#dependencies.clock.setTimer(INTERVAL_MS, report);
+    this.#timer = this.#dependencies.clock.setTimer(intervalMs, report);
   }
 
   async #report(): Promise<void> {

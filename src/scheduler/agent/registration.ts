@@ -42,9 +42,9 @@ export class NameTakenError extends Error {
   override readonly name = "NameTakenError";
 }
 
-const LOOK_AGAIN_MS = 500;
+const lookAgainMs = 500;
 /** A living agent writes its record more often than this (see machine-report.ts). */
-const SILENT_MS = 25_000;
+const silentMs = 25_000;
 
 /** Rejects with a NameTakenError, or as the store does when it can not be reached: try again then. */
 export async function register(
@@ -147,9 +147,9 @@ async function untilFree(name: string, dependencies: RegistrationDependencies): 
   const host = recordOf(agentRecordSchema, first)?.host ?? "an unknown host";
   const who = isOurs ? "this agent" : "another agent";
   log.warn(`${who} is still registered as ${name}, on ${host}: waiting to see whether it lives`);
-  const giveUpAtMs = clock.now() + SILENT_MS;
+  const giveUpAtMs = clock.now() + silentMs;
   while (!signal.aborted) {
-    await delay(clock, LOOK_AGAIN_MS);
+    await delay(clock, lookAgainMs);
     const entry = await readAgent(name, store);
     if (entry === undefined) return;
     const isSilent = entry.modRevision === modRevision;

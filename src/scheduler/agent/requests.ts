@@ -34,9 +34,9 @@ export interface RequestsDependencies {
   readonly log: Logger;
 }
 
-const UNREAD_MAX = 4;
-const READERS_MAX = 64;
-const GZIP_BYTES_MIN = 512;
+const maxUnread = 4;
+const maxReaders = 64;
+const minGzipBytes = 512;
 
 export class Requests<Request extends AgentRequest> {
   readonly #options: RequestsOptions<Request>;
@@ -73,11 +73,11 @@ export class Requests<Request extends AgentRequest> {
     if (request === undefined || !/^[0-9a-f]{1,16}$/i.test(request.lease)) return;
     const abort = new AbortController();
     const { key } = entry;
-    const isTooMany = this.#readers.size >= READERS_MAX;
+    const isTooMany = this.#readers.size >= maxReaders;
     this.#readers.set(key, abort);
     try {
       const pieces = isTooMany
-        ? [{ bytes: Buffer.from(`${READERS_MAX} others read from this agent: try later\n`) }]
+        ? [{ bytes: Buffer.from(`${maxReaders} others read from this agent: try later\n`) }]
         : this.#options.answer(request, abort.signal);
       await write(entry, request, pieces, abort.signal, this.#dependencies);
     } catch (error) {
@@ -101,7 +101,7 @@ async function write(
   const lease = BigInt(`0x${request.lease}`);
   let next = 0;
   const put = async ({ bytes, position }: Piece): Promise<number> => {
-    const isPacked = request.gzip === true && bytes.length >= GZIP_BYTES_MIN;
+    const isPacked = request.gzip === true && bytes.length >= minGzipBytes;
     const chunk = keys.logChunk(id, next++) + (isPacked ? gzipSuffix : "");
     const changes: Change[] = [{ put: chunk, value: isPacked ? gzipSync(bytes) : bytes, lease }];
     if (position !== undefined)
@@ -121,7 +121,7 @@ async function write(
     for await (const piece of pieces) {
       // What was written counts as unread, also before the watch has told of it.
       await unread.reaches(await put(piece));
-      while (unread.under(prefix).size >= UNREAD_MAX && !signal.aborted) await bell.wait();
+      while (unread.under(prefix).size >= maxUnread && !signal.aborted) await bell.wait();
       if (signal.aborted) return;
     }
     if (!signal.aborted) await put({ bytes: new Uint8Array(0) });

@@ -19,8 +19,8 @@ export interface StateReporterDependencies {
   readonly log: Logger;
 }
 
-const GATHER_MS = 250;
-const RETRY_MS = 1_000;
+const gatherMs = 250;
+const retryMs = 1_000;
 /** Each takes a condition and a change, of a hundred. */
 const STATES_PER_COMMIT = 50;
 
@@ -68,13 +68,13 @@ export class StateReporter {
       try {
         await this.#report(batch);
         isFailing = false;
-        await pause.wait(GATHER_MS);
+        await pause.wait(gatherMs);
       } catch (error) {
         // Once: it may go on for as long as the cluster is away.
         if (!isFailing) log.warn("cannot tell how workers fare, trying again", { error });
         isFailing = true;
         for (const assignment of batch) this.#add(assignment);
-        await pause.wait(RETRY_MS);
+        await pause.wait(retryMs);
       }
     }
   }

@@ -17,8 +17,8 @@ type Reading = Pick<StateRecord, "cpuUsed" | "memoryBytes">;
 const MACHINE = "_machine";
 const SUFFIX = ".json";
 /** Further workers have no history until others have been gone for a day. */
-const SERIES_MAX = 1_000;
-const KEPT_MS = usageSpans.day.stepMs * usageSpans.day.steps;
+const maxSeries = 1_000;
+const keptMs = usageSpans.day.stepMs * usageSpans.day.steps;
 
 export class UsageHistory {
   readonly #folder: string;
@@ -77,7 +77,7 @@ export class UsageHistory {
   }
 
   #note(name: string, { cpuUsed, memoryBytes }: Reading): void {
-    if (this.#series.size >= SERIES_MAX && !this.#series.has(name)) return;
+    if (this.#series.size >= maxSeries && !this.#series.has(name)) return;
     const series = this.#series.get(name) ?? { hour: [], day: [] };
     this.#series.set(name, series);
     this.#unsaved.add(name);
@@ -109,7 +109,7 @@ export class UsageHistory {
     for (const [name, series] of this.#series) {
       const path = join(this.#folder, name + SUFFIX);
       if (this.#unsaved.delete(name)) await writeTextFile(this.#disk, path, JSON.stringify(series));
-      else if ((series.hour.at(-1)?.[0] ?? 0) < this.#clock.wallNow() - KEPT_MS) {
+      else if ((series.hour.at(-1)?.[0] ?? 0) < this.#clock.wallNow() - keptMs) {
         this.#series.delete(name);
         await this.#disk.remove(path);
       }

@@ -41,12 +41,12 @@ const messageSchema = z.union([
   }),
 ]);
 
-const LINE_BYTES_MAX = 64 * 1024;
-const CONNECTIONS_MAX = 64;
+const maxLineBytes = 64 * 1024;
+const maxConnections = 64;
 /** What a worker has not read yet. */
-const UNREAD_BYTES_MAX = 1024 * 1024;
+const maxUnreadBytes = 1024 * 1024;
 /** What the operating system takes as a socket's path, less the byte at its end. */
-const PATH_BYTES_MAX = process.platform === "linux" ? 107 : 103;
+const maxPathBytes = process.platform === "linux" ? 107 : 103;
 
 /**
  * Sockets are made in `folder`; `secret` is what makes their names unknown to others. Throws when the folder's path is
@@ -60,7 +60,7 @@ export function channelsIn(
     const word = createHash("sha256").update(`${options.secret}\n${name}`).digest("base64url");
     return join(options.folder, word.slice(0, 22));
   };
-  if (Buffer.byteLength(pathOf("")) > PATH_BYTES_MAX) {
+  if (Buffer.byteLength(pathOf("")) > maxPathBytes) {
     throw new Error(
       `Cannot open sockets for workers: ${options.folder} is too long a path. Choose a shorter --data-dir`,
     );
@@ -93,7 +93,7 @@ class SocketChannel implements WorkerChannel {
     const { path } = this;
     const isOpenToAll = this.#options.isForOthers;
     this.#listener = await network.listen({ path, isOpenToAll, exclusive: true }, (connection) => {
-      if (this.#speakers.size >= CONNECTIONS_MAX) return connection.destroy();
+      if (this.#speakers.size >= maxConnections) return connection.destroy();
       const speaker = new Speaker(connection, {
         onMessage: this.#options.onMessage,
         onClose: () => this.#speakers.delete(speaker),
@@ -149,7 +149,7 @@ class Speaker {
     const line = Buffer.from(`${JSON.stringify(message)}\n`);
     this.#unread.push(line);
     this.#unreadBytes += line.length;
-    if (this.#unreadBytes > UNREAD_BYTES_MAX) this.close();
+    if (this.#unreadBytes > maxUnreadBytes) this.close();
     else this.#write();
   }
 
@@ -174,7 +174,7 @@ class Speaker {
       if (message !== undefined) this.#onMessage(message);
       bytes = bytes.subarray(end + 1);
     }
-    if (bytes.length > LINE_BYTES_MAX) return this.close();
+    if (bytes.length > maxLineBytes) return this.close();
     // A copy: a piece of the chunk would keep all of it.
     this.#rest = Buffer.from(bytes);
   }

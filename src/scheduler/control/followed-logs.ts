@@ -4,7 +4,7 @@ import { anySignal } from "../../base/any-signal.ts";
 import { Wakeup } from "../../base/wakeup.ts";
 
 /** An agent answers 64 readers at a time. */
-export const LOGS_MAX = 50;
+export const maxLogs = 50;
 
 export class FollowedLogs implements AsyncIterable<Uint8Array> {
   readonly #signal: AbortSignal;
@@ -23,7 +23,7 @@ export class FollowedLogs implements AsyncIterable<Uint8Array> {
   /** Nothing happens for a name that is followed already. One too many takes the place of the oldest. */
   add(name: string, open: (signal: AbortSignal) => AsyncIterable<Uint8Array>): void {
     if (this.#readers.has(name) || this.#signal.aborted) return;
-    for (const [oldest, reader] of [...this.#readers].slice(0, 1 - LOGS_MAX)) {
+    for (const [oldest, reader] of [...this.#readers].slice(0, 1 - maxLogs)) {
       reader.abort();
       this.#readers.delete(oldest);
     }

@@ -31,7 +31,7 @@ export interface LogChoice {
   readonly agent?: string | undefined;
 }
 
-const TROUBLE_MS = 86_400_000;
+const troubleMs = 86_400_000;
 
 /** By slot, and of each the earlier ones first. Throws a ControlError when nothing is known of such a worker. */
 export async function readLogSources(store: Store, worker: string): Promise<LogSource[]> {
@@ -66,7 +66,7 @@ export async function readLogSources(store: Store, worker: string): Promise<LogS
     .sort((a, b) => a.modRevision - b.modRevision);
   for (const tail of tails.flatMap((entry) => recordOf(tailRecordSchema, entry) ?? [])) {
     const isTrouble =
-      spec?.kind === "service" && tail.end !== "well" && Date.now() - tail.at < TROUBLE_MS;
+      spec?.kind === "service" && tail.end !== "well" && Date.now() - tail.at < troubleMs;
     add(tail.slot, tail.agent, { isGone: true, standing: isTrouble ? "trouble" : "past" }, tail);
   }
   for (const { slot, agent } of known?.results.values() ?? [])

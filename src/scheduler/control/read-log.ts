@@ -17,10 +17,10 @@ export interface LogOptions
 }
 
 /** As agents take it. */
-export const LINES_MAX = 100_000;
-const ANSWER_MS = 10_000;
+export const maxLines = 100_000;
+const answerMs = 10_000;
 /** It may have gigabytes to go through. */
-const SEARCH_MS = 60_000;
+const searchMs = 60_000;
 
 /** Ends with the log, or when the signal aborts. Throws a ControlError when neither agent nor store has it. */
 export async function* readLog(
@@ -31,7 +31,7 @@ export async function* readLog(
   const { agent, worker, slot, tail } = place;
   const { follow, all, stderr, search, signal } = options;
   // Agents of an earlier version do not know `all`.
-  const lines = all ? LINES_MAX : options.lines;
+  const lines = all ? maxLines : options.lines;
   if (place.isTailOnly && tail) return yield textOfTail(tail, { ...options, lines });
   const chunks = askAgent<LogRequest>(store, {
     agent,
@@ -40,7 +40,7 @@ export async function* readLog(
     signal,
     request: { worker, slot, lines, follow, all, stderr, search },
     // An agent that follows a log to which nothing is added has nothing to say.
-    patienceMs: follow ? undefined : search ? SEARCH_MS : ANSWER_MS,
+    patienceMs: follow ? undefined : search ? searchMs : answerMs,
   });
   let hasAnswered = false;
   try {

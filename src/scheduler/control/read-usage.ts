@@ -20,7 +20,7 @@ import { readLogSources } from "./log-sources.ts";
 
 /** Agents of an earlier version never answer. */
 const patienceMs = 5_000;
-const ANSWER_BYTES_MAX = 256 * 1024;
+const maxAnswerBytes = 256 * 1024;
 
 /** Of all its instances together, on every machine that still has a log of one. */
 export async function readWorkerUsage(
@@ -97,7 +97,7 @@ async function ask(
   try {
     for await (const chunk of askAgent<UsageRequest>(store, question)) {
       text += Buffer.from(chunk).toString();
-      if (text.length > ANSWER_BYTES_MAX) return undefined;
+      if (text.length > maxAnswerBytes) return undefined;
     }
     return usagePointsSchema.safeParse(JSON.parse(text)).data;
   } catch (error) {

@@ -10,7 +10,7 @@ import { claimRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
 import type { KeyChange, Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
-import { FollowedLogs, LOGS_MAX } from "./followed-logs.ts";
+import { FollowedLogs, maxLogs } from "./followed-logs.ts";
 import { isChosen, type LogChoice, type LogSource } from "./log-sources.ts";
 import { type LogOptions, linesOf, readLog } from "./read-log.ts";
 
@@ -32,7 +32,7 @@ export async function* readWorkerLogs(
   options: WorkerLogOptions,
 ): Chunks {
   const logs = logsOf(sources, options.stream);
-  const shown = options.all && !options.follow ? logs : logs.slice(0, LOGS_MAX);
+  const shown = options.all && !options.follow ? logs : logs.slice(0, maxLogs);
   const names = new Set(shown.map(({ name }) => name));
   const width = Math.max(...Array.from(names, ({ length }) => length));
   const labelOf = ({ name }: Log) =>

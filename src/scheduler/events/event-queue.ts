@@ -7,8 +7,8 @@ import type { EventRecord } from "../model/records.ts";
 
 type Event = Omit<EventRecord, "at">;
 
-const GATHER_MS = 500;
-const PENDING_MAX = 200;
+const gatherMs = 500;
+const maxPending = 200;
 
 export class EventQueue {
   readonly #write: (events: readonly Event[]) => Promise<void>;
@@ -24,7 +24,7 @@ export class EventQueue {
   }
 
   note(event: Event): void {
-    if (this.#isClosed || this.#pending.length >= PENDING_MAX) return;
+    if (this.#isClosed || this.#pending.length >= maxPending) return;
     this.#pending.push(event);
     this.#bell.ring();
   }
@@ -37,7 +37,7 @@ export class EventQueue {
   async #run(pause: Bell): Promise<void> {
     while (!this.#isClosed) {
       await this.#bell.wait();
-      await pause.wait(GATHER_MS);
+      await pause.wait(gatherMs);
       if (this.#pending.length > 0) await this.#write(this.#pending.splice(0));
     }
   }

@@ -8,7 +8,7 @@ import { InstanceWorld } from "./testing/instance-world.ts";
 import type { Instance } from "./types.ts";
 
 const SEEDS = 12;
-const STEP_MS = 10;
+const stepMs = 10;
 const STEPS = 1_000;
 
 test("instances survive the death of their agent at any moment", async () => {
@@ -51,7 +51,7 @@ async function run(seed: number): Promise<void> {
   }
 
   for (let step = 0; step < STEPS; step++) {
-    await world.advance(STEP_MS);
+    await world.advance(stepMs);
     const living = processes.living.filter(({ isReleased }) => isReleased);
     expect(living.length).toBeLessThanOrEqual(1);
     if (living.length === 1) {

@@ -9,9 +9,9 @@ import type { Processes } from "../../io/processes.ts";
 export type CutFront = (path: string, bytes: number) => Promise<boolean>;
 
 /** What ext4 and XFS have unless they were told otherwise: then the trial fails. */
-export const BLOCK_BYTES = 4_096;
+export const blockBytes = 4_096;
 
-const TIMEOUT_MS = 60_000;
+const timeoutMs = 60_000;
 
 export function systemCutFront(processes: Pick<Processes, "run">): CutFront {
   return async (path, bytes) => {
@@ -26,7 +26,7 @@ export function systemCutFront(processes: Pick<Processes, "run">): CutFront {
     ];
     const environment = { PATH: process.env.PATH ?? "/usr/bin:/bin" };
     try {
-      const end = await processes.run({ command, environment, timeoutMs: TIMEOUT_MS });
+      const end = await processes.run({ command, environment, timeoutMs });
       return end.exitCode === 0;
     } catch {
       return false; // There is no such program.
@@ -44,8 +44,8 @@ export async function canCutFront(
     await disk.remove(path);
     const file = await disk.open(path, "create-exclusive");
     try {
-      await file.write(Buffer.alloc(BLOCK_BYTES + 1), 0, BLOCK_BYTES + 1, 0);
-      return (await cutFront(path, BLOCK_BYTES)) && (await file.size()) === 1;
+      await file.write(Buffer.alloc(blockBytes + 1), 0, blockBytes + 1, 0);
+      return (await cutFront(path, blockBytes)) && (await file.size()) === 1;
     } finally {
       await file.close();
     }

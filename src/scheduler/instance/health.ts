@@ -27,11 +27,11 @@ export interface HealthDependencies {
   readonly random: () => number;
 }
 
-const READY_AFTER_MS = 1_000;
+const readyAfterMs = 1_000;
 /** For a worker that sends heartbeats without a check that says how long they may stay away. */
-const HEARTBEAT_PATIENCE_MS = 30_000;
+const heartbeatPatienceMs = 30_000;
 /** Workers send one every two seconds. */
-const HEARTBEAT_PATIENCE_MIN_MS = 5_000;
+const heartbeatPatienceMinMs = 5_000;
 const HEARTBEAT_LOOKS = 10;
 
 export class Health {
@@ -52,7 +52,7 @@ export class Health {
     this.#dependencies = dependencies;
     this.#isReady = options.isReady;
     const { start } = this.#checks;
-    if (start === undefined || options.isReady) this.#noteStarted(READY_AFTER_MS);
+    if (start === undefined || options.isReady) this.#noteStarted(readyAfterMs);
     else this.#begin(start);
   }
 
@@ -121,7 +121,7 @@ export class Health {
     const { live } = this.#checks;
     const givenMs =
       live !== undefined && isMessage(live) ? live.intervalMs * live.failures : undefined;
-    const patienceMs = Math.max(givenMs ?? HEARTBEAT_PATIENCE_MS, HEARTBEAT_PATIENCE_MIN_MS);
+    const patienceMs = Math.max(givenMs ?? heartbeatPatienceMs, heartbeatPatienceMinMs);
     this.#setTimer("heartbeat", patienceMs / HEARTBEAT_LOOKS, () => {
       if (++this.#looksWithoutHeartbeat <= HEARTBEAT_LOOKS) return this.#lookForHeartbeat();
       this.#noteUnwell(`hung: no heartbeat for ${describeMs(patienceMs)}`);

@@ -5,7 +5,7 @@ import type { InstanceOptions } from "./types.ts";
 
 const HIDDEN = "***";
 /** Shorter lines of a value with several are brackets and the like. */
-const LINE_MIN = 8;
+const minLine = 8;
 
 export function hideSecrets(
   text: string,
@@ -15,7 +15,7 @@ export function hideSecrets(
   // Most texts have one line, of a value that may have more.
   const lines = values
     .flatMap((value) => value.split("\n").map((line) => line.trim()))
-    .filter((line) => line.length >= LINE_MIN);
+    .filter((line) => line.length >= minLine);
   // As they stand in a line of JSON, and in a URL.
   const escaped = values.flatMap((value) => [
     JSON.stringify(value).slice(1, -1),

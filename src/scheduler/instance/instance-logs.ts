@@ -19,8 +19,8 @@ type Positions = readonly number[] | undefined;
 /** Enough for an exception with its stack. */
 const lastWords: Amount = { lines: 20, characters: 2_000 };
 const tail: Amount = { lines: 100, characters: 4_000 };
-const WINDOW_BYTES = 32 * 1024;
-const LINE_MAX = 400;
+const windowBytes = 32 * 1024;
+const maxLine = 400;
 
 export class InstanceLogs {
   readonly #options: InstanceOptions;
@@ -101,7 +101,7 @@ export class InstanceLogs {
     if (begin === undefined) return [];
     const end = await this.#reader(folder).findEnd();
     // Shorter than it was: the program has emptied it, and all that is there is its own.
-    const from = Math.max(end < begin && !this.#hasSecrets ? 0 : begin, end - WINDOW_BYTES);
+    const from = Math.max(end < begin && !this.#hasSecrets ? 0 : begin, end - windowBytes);
     if (from >= end) return [];
     const reader = this.#reader(folder, from);
     const chunks: Buffer[] = [];
@@ -134,6 +134,6 @@ function lastOf(lines: readonly string[], amount: Amount): string[] {
 /** As a terminal would leave it, and with nothing that another terminal would obey. */
 function asShown(line: string): string {
   const last = line.trimEnd().split("\r").at(-1) ?? "";
-  const text = stripVTControlCharacters(last.slice(0, 4 * LINE_MAX)).replace(/[^\P{Cc}\t]/gu, "");
-  return text.length > LINE_MAX ? `${text.slice(0, LINE_MAX)}...` : text;
+  const text = stripVTControlCharacters(last.slice(0, 4 * maxLine)).replace(/[^\P{Cc}\t]/gu, "");
+  return text.length > maxLine ? `${text.slice(0, maxLine)}...` : text;
 }

@@ -47,10 +47,10 @@ interface Ending extends Verdict {
 
 const gone = { pid: undefined, ready: false, readySince: undefined, cpuUsed: 0, memoryBytes: 0 };
 /** The last words of a failure are told until it has been ready for so long. */
-const RECOVERED_MS = 60_000;
-const MACHINE_RETRY_MS = 10_000;
+const recoveredMs = 60_000;
+const machineRetryMs = 10_000;
 /** Then a service is given up here: another machine may have room. What came of a job would count as its result. */
-const MACHINE_RETRIES_MAX = 18;
+const maxMachineRetries = 18;
 
 export class ProcessInstance implements Instance {
   readonly ended: Promise<InstanceOutcome>;
@@ -158,7 +158,7 @@ export class ProcessInstance implements Instance {
     const reading = await current?.vitals.measure().catch(() => undefined);
     if (reading === undefined || this.#current !== current) return;
     const { readySince = Number.POSITIVE_INFINITY, lastLines } = this.#facts;
-    const isRecovered = this.#dependencies.clock.wallNow() - readySince > RECOVERED_MS;
+    const isRecovered = this.#dependencies.clock.wallNow() - readySince > recoveredMs;
     this.#set({ ...reading, lastLines: isRecovered ? undefined : lastLines });
   }
 
@@ -334,8 +334,8 @@ export class ProcessInstance implements Instance {
   #delayAfter(end: Ending): number | undefined {
     const { spec } = this.#options;
     if (end.isMachines) {
-      const isOver = ++this.#machineRetries > MACHINE_RETRIES_MAX && spec.kind === "service";
-      return isOver ? undefined : MACHINE_RETRY_MS;
+      const isOver = ++this.#machineRetries > maxMachineRetries && spec.kind === "service";
+      return isOver ? undefined : machineRetryMs;
     }
     const policy = restartPolicy(spec);
     if (policy === "never" || (end.succeeded && (policy === "on-failure" || spec.kind === "job"))) {

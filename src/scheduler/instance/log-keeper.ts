@@ -7,9 +7,9 @@ import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { CutFront } from "./cut-front.ts";
 import { LogRotation } from "./log-rotation.ts";
 
-const LOOK_MIN_MS = 1_000;
+const lookMinMs = 1_000;
 /** What a quiet program writes all of a sudden lies on the disk for so long, whatever its limit. */
-const LOOK_MAX_MS = 5_000;
+const lookMaxMs = 5_000;
 
 export interface LogKeeperDependencies {
   readonly disk: Disk;
@@ -46,7 +46,7 @@ export class LogKeeper {
     if (this.#isOn) return;
     this.#isOn = true;
     this.#last = { atMs: this.#dependencies.clock.now(), bytes: 0 };
-    this.#schedule(LOOK_MIN_MS);
+    this.#schedule(lookMinMs);
   }
 
   /** The processes may go on writing. */
@@ -75,7 +75,7 @@ export class LogKeeper {
     this.#last = { atMs, bytes };
     // Half of the time that it takes at this rate; Infinity for a quiet one.
     const delayMs = (Math.max(this.#maxBytes - bytes, 0) * msPerByte) / 2 || 0;
-    this.#schedule(Math.min(Math.max(delayMs, LOOK_MIN_MS), LOOK_MAX_MS));
+    this.#schedule(Math.min(Math.max(delayMs, lookMinMs), lookMaxMs));
   }
 
   async #rotate(): Promise<number> {

@@ -28,17 +28,17 @@ interface Part {
   readonly skip: number;
 }
 
-const CHUNK_BYTES = 64 * 1024;
+const chunkBytes = 64 * 1024;
 const LINE_FEED = 10;
-const POLL_MS = 200;
+const pollMs = 200;
 /** A rotation takes less; after that it is taken for one whose agent was killed. */
-const ROTATION_POLLS_MAX = 25;
+const maxRotationPolls = 25;
 
 export class LogReader implements AsyncIterable<Uint8Array> {
   readonly #options: LogReaderOptions;
   readonly #disk: Disk;
   readonly #clock: Clock;
-  readonly #buffer = Buffer.allocUnsafe(CHUNK_BYTES);
+  readonly #buffer = Buffer.allocUnsafe(chunkBytes);
   /** The older file that was read last: it stays as it is. */
   #older: Part | undefined;
   #position = 0;
@@ -73,7 +73,7 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     let { start: at, end } = await this.#findStart();
     if (follow) end = Number.POSITIVE_INFINITY;
     while (signal?.aborted !== true && at < end) {
-      const read = await this.#read(at, Math.min(end - at, CHUNK_BYTES));
+      const read = await this.#read(at, Math.min(end - at, chunkBytes));
       at = read.next;
       this.#position = at;
       if (read.count > 0) yield this.#buffer.subarray(0, read.count);
@@ -119,7 +119,7 @@ export class LogReader implements AsyncIterable<Uint8Array> {
   async #settled() {
     for (let polls = 0; ; polls++) {
       const logs = await listLogs(this.#disk, this.#options.folder);
-      const isOver = this.#options.signal?.aborted === true || polls >= ROTATION_POLLS_MAX;
+      const isOver = this.#options.signal?.aborted === true || polls >= maxRotationPolls;
       if (!logs.isRotating || isOver) return logs;
       await this.#pause();
     }
@@ -147,7 +147,7 @@ export class LogReader implements AsyncIterable<Uint8Array> {
   /** Where the wanted lines begin: then `wanted` is -1. Or the part does, and `wanted` has fewer. */
   async #countBack(part: Part, count: { wanted: number; isEnd: boolean }): Promise<number> {
     for (let end = part.end; end > part.begin; ) {
-      const from = Math.max(part.begin, end - CHUNK_BYTES);
+      const from = Math.max(part.begin, end - chunkBytes);
       const bytes = await this.#readPart(part, from, end - from);
       // The line feed that ends the last line begins none. Without it the line counts as well.
       let at = bytes - 1;
@@ -197,6 +197,6 @@ export class LogReader implements AsyncIterable<Uint8Array> {
   }
 
   #pause(): Promise<void> {
-    return delay(this.#clock, POLL_MS, this.#options.signal);
+    return delay(this.#clock, pollMs, this.#options.signal);
   }
 }

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import type { Disk, DiskFile } from "../../io/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/text-file.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import { BLOCK_BYTES, type CutFront, canCutFront } from "./cut-front.ts";
+import { blockBytes, type CutFront, canCutFront } from "./cut-front.ts";
 import {
   cutFileName,
   isSkipName,
@@ -25,7 +25,7 @@ import {
 } from "./log-files.ts";
 
 const COPY_BYTES = 256 * 1024;
-const LOOK_BACK_BYTES = 64 * 1024;
+const lookBackBytes = 64 * 1024;
 const LINE_FEED = 10;
 /** Of an older file that is not complete, or whose lines are still in `log` as well. */
 const NEW = ".new";
@@ -120,7 +120,7 @@ export class LogRotation {
       else wanted.shift();
     }
     // What did not fit goes with the rest, and is in no file.
-    const bytes = this.#canCut ? end - (end % BLOCK_BYTES) : end;
+    const bytes = this.#canCut ? end - (end % blockBytes) : end;
     const lastBegin = begin + (wanted.at(-1)?.from ?? end) - skip;
     const cut: Cut = { bytes, skip: end - bytes, lastBegin, begin: await beginOf(log) };
     while (!(await this.#announce(cut))) {
@@ -272,9 +272,9 @@ function bytesOf(pieces: readonly Piece[]): number {
 
 /** Where the last line ends that does so before `to`; `to` when none does after `from`. */
 async function lineEnd(log: DiskFile, from: number, to: number): Promise<number> {
-  const buffer = Buffer.allocUnsafe(LOOK_BACK_BYTES);
+  const buffer = Buffer.allocUnsafe(lookBackBytes);
   for (let end = to; end > from; ) {
-    const start = Math.max(from, end - LOOK_BACK_BYTES);
+    const start = Math.max(from, end - lookBackBytes);
     const count = await log.read(buffer.subarray(0, end - start), start);
     const at = buffer.subarray(0, count).lastIndexOf(LINE_FEED);
     if (at >= 0) return start + at + 1;
@@ -300,7 +300,7 @@ async function isBlank(log: DiskFile, bytes: number): Promise<boolean> {
 }
 
 async function beginOf(log: DiskFile): Promise<string> {
-  const buffer = Buffer.alloc(BLOCK_BYTES);
+  const buffer = Buffer.alloc(blockBytes);
   const count = await log.read(buffer, 0);
   return createHash("sha256").update(buffer.subarray(0, count)).digest("hex");
 }

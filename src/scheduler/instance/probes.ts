@@ -27,7 +27,7 @@ export interface ProbeDependencies {
 
 /** Who asks; a command runs where the instance does. */
 const USER_AGENT = "portal-agent";
-const STATUS_LINE_MAX = 4_096;
+const maxStatusLine = 4_096;
 
 export function createProbes(
   surroundings: Omit<CommandOptions, "command">,
@@ -137,8 +137,8 @@ function readStatusLine(connection: Connection, signal: AbortSignal): Promise<st
     signal.addEventListener("abort", over);
     connection.handler = {
       onData: (chunk) => {
-        text += chunk.toString("latin1", 0, STATUS_LINE_MAX);
-        if (text.includes("\n") || text.length >= STATUS_LINE_MAX) over();
+        text += chunk.toString("latin1", 0, maxStatusLine);
+        if (text.includes("\n") || text.length >= maxStatusLine) over();
       },
       onWritable: () => undefined,
       onEnd: over,

@@ -21,7 +21,7 @@ export interface ProcessTreeDependencies {
 }
 
 /** So long before the kill, a fifth of the time at most, all are asked whose turn has not come. */
-const LAST_CALL_MS = 1_000;
+const lastCallMs = 1_000;
 const shells = new Set(["sh", "dash", "ash", "bash"]);
 
 export class ProcessTree {
@@ -88,7 +88,7 @@ export class ProcessTree {
 
   /** A shell runs its trap only when its command has ended, and would be killed without having heard anything. */
   lastCallAtMs(killAtMs: number): number {
-    return killAtMs - Math.min(LAST_CALL_MS, (killAtMs - (this.#firstAskedMs ?? killAtMs)) / 5);
+    return killAtMs - Math.min(lastCallMs, (killAtMs - (this.#firstAskedMs ?? killAtMs)) / 5);
   }
 
   #sessionIn(table: ProcessTable, marked: readonly ProcessRow[]): readonly ProcessRow[] {

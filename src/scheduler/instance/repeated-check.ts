@@ -21,7 +21,7 @@ export interface RepeatedCheckDependencies {
   readonly random: () => number;
 }
 
-const FIRST_MS = 100;
+const firstMs = 100;
 const CHANCE = 0.1;
 
 export class RepeatedCheck {
@@ -47,7 +47,7 @@ export class RepeatedCheck {
   #schedule(): void {
     const { clock, random } = this.#dependencies;
     const maxMs = this.#options.check.intervalMs;
-    const rule = { initialMs: this.#isEager ? FIRST_MS : maxMs, maxMs, jitter: CHANCE };
+    const rule = { initialMs: this.#isEager ? firstMs : maxMs, maxMs, jitter: CHANCE };
     this.#timer = clock.setTimer(
       backoffDelayMs(rule, this.#failures, random),
       () => void this.#ask(),

@@ -4,9 +4,9 @@ import { Backoff } from "../../base/backoff.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 
 /** What runs for so long, or for the longest delay if that is more, has started well: delays begin anew. */
-const STABLE_MS = 10_000;
+const stableMs = 10_000;
 /** Also a rule without delay leaves the machine time for others. */
-const DELAY_MIN_MS = 10;
+const delayMinMs = 10;
 /** What chance may add, of the delay: many that ended together do not start together. */
 const CHANCE = 0.25;
 
@@ -22,8 +22,8 @@ export class RestartPolicy {
     this.#rules = rules;
     this.#random = random;
     this.#delays = new Backoff({
-      initialMs: Math.max(rules.minDelayMs, DELAY_MIN_MS),
-      maxMs: Math.max(rules.maxDelayMs, DELAY_MIN_MS),
+      initialMs: Math.max(rules.minDelayMs, delayMinMs),
+      maxMs: Math.max(rules.maxDelayMs, delayMinMs),
     });
   }
 
@@ -33,7 +33,7 @@ export class RestartPolicy {
     this.#restarts = this.#restarts.filter((at) => at > nowMs - windowMs);
     if (this.#restarts.length >= attempts) return undefined;
     this.#restarts.push(nowMs);
-    if (ranMs >= Math.max(STABLE_MS, maxDelayMs)) this.#delays.reset();
+    if (ranMs >= Math.max(stableMs, maxDelayMs)) this.#delays.reset();
     return this.#delays.nextDelayMs() * (1 + CHANCE * this.#random());
   }
 

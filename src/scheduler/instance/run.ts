@@ -36,7 +36,7 @@ export interface RunEnd extends ProcessEnd {
   readonly hasLeftOthers: boolean;
 }
 
-const FOUNDER_LOOK_MS = 500;
+const founderLookMs = 500;
 /** Each look reads the table of all processes. */
 const endingLooks = { initialMs: 10, maxMs: 500 } as const;
 
@@ -106,7 +106,7 @@ export class Run {
           .catch(() => record.startTime);
         if (found !== record.startTime) return;
       }
-      await this.#bell.wait(founderEnded ? undefined : FOUNDER_LOOK_MS);
+      await this.#bell.wait(founderEnded ? undefined : founderLookMs);
     }
   }
 

@@ -28,9 +28,9 @@ export interface Verdict {
 }
 
 /** Readings that follow closer than this tell of chance more than of use. */
-const PERIOD_MIN_MS = 200;
+const periodMinMs = 200;
 /** What ends later than this has done more than start a daemon. */
-const DAEMON_START_MAX_MS = 60_000;
+const daemonStartMaxMs = 60_000;
 const BACKGROUND =
   "went into the background: it ended with exit code 0, and what it left running was ended too. " +
   "Keep it in the foreground (no `&`, no --daemonize; nginx: -g 'daemon off;')";
@@ -72,7 +72,7 @@ export class Vitals {
     const { cpuMs, memoryBytes } = await this.#dependencies.run.usage();
     const atMs = this.#dependencies.clock.now();
     const periodMs = atMs - this.#last.atMs;
-    if (periodMs >= PERIOD_MIN_MS) {
+    if (periodMs >= periodMinMs) {
       // A child that nobody has waited for takes its time with it.
       const cores = Math.max(0, cpuMs - this.#last.cpuMs) / periodMs;
       this.#last = { atMs, cpuMs, cpuUsed: Math.round(cores * 1_000) / 1_000 };
@@ -93,7 +93,7 @@ export class Vitals {
     if (fault) return { succeeded: false, ranMs, message: fault };
     const succeeded = end.exitCode === 0;
     if (!succeeded || !end.hasLeftOthers) return { succeeded, ranMs, message: describeEnd(end) };
-    const isDaemon = this.#spec.kind === "service" && ranMs < DAEMON_START_MAX_MS;
+    const isDaemon = this.#spec.kind === "service" && ranMs < daemonStartMaxMs;
     const message = isDaemon
       ? BACKGROUND
       : `${describeEnd(end)}; what it left in the background was ended too`;

@@ -6,9 +6,9 @@ import { jsonOf } from "./picture.ts";
 import type { Planning } from "./planning.ts";
 
 /** Beyond the agent's TTL, for the way of what it has heard. */
-const MARGIN_MS = 1_000;
+const marginMs = 1_000;
 /** Nothing tells when the store lets in everybody again. */
-const LOOK_AGAIN_MS = 2_000;
+const lookAgainMs = 2_000;
 
 /** Whether its claims have to stand. People end that by draining it while it is away. */
 export function mayBeRefused(planning: Planning, agent: string): boolean {
@@ -23,11 +23,11 @@ export function mayBeRefused(planning: Planning, agent: string): boolean {
   }
   planning.asksWhoIsLetIn = true;
   if (now.openSinceMs === undefined) {
-    planning.wakeAt(now.ms + LOOK_AGAIN_MS);
+    planning.wakeAt(now.ms + lookAgainMs);
     return true;
   }
   // Refused until then, it may have gone on for as long as its lease would have lasted.
-  const endsMs = now.openSinceMs + (access.leaseTtlMs ?? 0) + MARGIN_MS;
+  const endsMs = now.openSinceMs + (access.leaseTtlMs ?? 0) + marginMs;
   planning.wakeAt(endsMs);
   return now.ms < endsMs;
 }

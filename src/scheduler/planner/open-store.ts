@@ -5,9 +5,9 @@ import { repeat } from "../../base/repeat.ts";
 import type { Clock, Timer } from "../../io/clock.ts";
 import type { Store } from "../store/store.ts";
 
-const LOOK_MS = 1_000;
+const lookMs = 1_000;
 /** Between two looks that are further apart somebody may have been refused. */
-const GAP_MAX_MS = 2 * LOOK_MS;
+const gapMaxMs = 2 * lookMs;
 
 export class OpenStore {
   readonly #store: Pick<Store, "letsInAnybody">;
@@ -25,12 +25,12 @@ export class OpenStore {
 
   /** Undefined: it refuses, or that is not known. */
   get sinceMs(): number | undefined {
-    return this.#clock.now() - this.#seenMs <= GAP_MAX_MS ? this.#sinceMs : undefined;
+    return this.#clock.now() - this.#seenMs <= gapMaxMs ? this.#sinceMs : undefined;
   }
 
   start(): void {
     void this.look();
-    this.#timer ??= repeat(this.#clock, LOOK_MS, () => void this.look());
+    this.#timer ??= repeat(this.#clock, lookMs, () => void this.look());
   }
 
   stop(): void {
@@ -45,7 +45,7 @@ export class OpenStore {
     this.#askedMs = askedMs;
     const now = this.#clock.now();
     if (!isOpen) this.#sinceMs = undefined;
-    else if (this.#sinceMs === undefined || now - this.#seenMs > GAP_MAX_MS) this.#sinceMs = now;
+    else if (this.#sinceMs === undefined || now - this.#seenMs > gapMaxMs) this.#sinceMs = now;
     this.#seenMs = now;
   }
 }

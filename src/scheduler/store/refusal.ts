@@ -28,7 +28,7 @@ export function adviceFor({ reason }: PortalError, process: string): string {
   return `check --user and the password that \`${process}\` was started with; its user needs ${role}`;
 }
 
-const AGAIN_MS = 600_000;
+const againMs = 600_000;
 
 /** For what may go on for hours: tells when it is time to say it, at first and then every ten minutes. */
 export class Reminder {
@@ -41,7 +41,7 @@ export class Reminder {
 
   isDue(text: string): boolean {
     const now = this.#clock.now();
-    if (this.#said?.text === text && now < this.#said.atMs + AGAIN_MS) return false;
+    if (this.#said?.text === text && now < this.#said.atMs + againMs) return false;
     this.#said = { text, atMs: now };
     return true;
   }

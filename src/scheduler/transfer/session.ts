@@ -10,8 +10,8 @@ import { SignIns } from "./sign-ins.ts";
 const COOKIE = "portal-session";
 const TOKEN = /^[\x21\x23-\x2b\x2d-\x3a\x3c-\x5b\x5d-\x7e]{1,4096}$/;
 /** etcd forgets a simple token that nobody has used for 5 minutes. */
-const BASIC_KEPT_MS = 60_000;
-const BASIC_KEPT_MAX = 1_000;
+const basicKeptMs = 60_000;
+const maxBasicKept = 1_000;
 
 /** The reply's status, and what its body says. */
 export interface Refusal {
@@ -70,8 +70,8 @@ export class RequestTokens {
     const [name = "", ...rest] = Buffer.from(credentials, "base64").toString().split(":");
     const token = this.signIn(sender, name, rest.join(":"));
     token.catch(() => this.#basic.delete(id));
-    if (this.#basic.size >= BASIC_KEPT_MAX) this.#basic.clear();
-    this.#basic.set(id, { token, until: now + BASIC_KEPT_MS });
+    if (this.#basic.size >= maxBasicKept) this.#basic.clear();
+    this.#basic.set(id, { token, until: now + basicKeptMs });
     return token;
   }
 }

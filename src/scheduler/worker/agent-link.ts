@@ -16,8 +16,8 @@ export interface AgentLink {
 }
 
 /** Progress is told so often at most: a loop may report every step. */
-const PROGRESS_MS = 100;
-const LINE_MAX = 1024 * 1024;
+const progressMs = 100;
+const maxLine = 1024 * 1024;
 
 export class SocketLink implements AgentLink {
   readonly #path: string;
@@ -59,14 +59,14 @@ export class SocketLink implements AgentLink {
       if (this.#progress !== undefined && this.#progress !== sent)
         this.#keepProgress(this.#progress);
     };
-    this.#progressTimer = this.#clock.setTimer(PROGRESS_MS, again, { unref: true });
+    this.#progressTimer = this.#clock.setTimer(progressMs, again, { unref: true });
   }
 
   #write(message: WorkerMessage): void {
     const socket = this.#socket;
     if (socket === undefined) return this.#connect();
     // An agent that does not read: another one may, and is told all that counts.
-    if (socket.writableLength > LINE_MAX) socket.destroy();
+    if (socket.writableLength > maxLine) socket.destroy();
     else socket.write(`${JSON.stringify(message)}\n`);
   }
 
@@ -111,7 +111,7 @@ export class SocketLink implements AgentLink {
   #read(text: string): void {
     const lines = (this.#rest + text).split("\n");
     this.#rest = lines.pop() ?? "";
-    if (this.#rest.length > LINE_MAX) this.#socket?.destroy();
+    if (this.#rest.length > maxLine) this.#socket?.destroy();
     for (const line of lines) {
       const message = parseMessage(line);
       if (message !== undefined) for (const listener of this.#listeners) listener(message);

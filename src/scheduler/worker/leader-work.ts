@@ -42,8 +42,8 @@ export const leadRules = new LenientRules<LeadOptions>("worker.lead", {
   ttlSeconds: Kind.number,
 });
 
-const TTL_SECONDS = 15;
-const RETRY_MS = 1_000;
+const ttlSeconds = 15;
+const retryMs = 1_000;
 
 /** Rejects when the work does, or when the store refuses it for good. */
 export async function leadUntilDone(
@@ -52,7 +52,7 @@ export async function leadUntilDone(
   dependencies: { readonly client: Client; readonly clock: Clock },
 ): Promise<void> {
   const { signal, name, candidate } = options;
-  const ttlMs = leaseSecondsOf(options, TTL_SECONDS) * 1000;
+  const ttlMs = leaseSecondsOf(options, ttlSeconds) * 1000;
   const election = dependencies.client.election(name);
   let isWaiting = false;
   while (!signal.aborted) {
@@ -64,7 +64,7 @@ export async function leadUntilDone(
       if (!mayPass(error)) throw error;
       if (!isWaiting) options.onWaiting(error);
       isWaiting = true;
-      await delay(dependencies.clock, RETRY_MS);
+      await delay(dependencies.clock, retryMs);
       continue;
     }
     isWaiting = false;

@@ -8,7 +8,7 @@ import { systemNetwork } from "../../io/network.ts";
 import { SocketLink } from "./agent-link.ts";
 import { type ThreadRules, ThreadSet } from "./thread-set.ts";
 
-const GRACE_MS = 10_000;
+const graceMs = 10_000;
 const [, , module = "", rulesText = "", ...args] = process.argv;
 const rules: ThreadRules = JSON.parse(rulesText);
 const path = process.env.PORTAL_CHANNEL;
@@ -28,7 +28,7 @@ let isAsked = false;
 for (const signal of ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR2"] as const) {
   // The agent's message says how much time there is; it comes before the signal, if there is an agent.
   process.on(signal, () => {
-    if (!isAsked) threads.stop(GRACE_MS);
+    if (!isAsked) threads.stop(graceMs);
     isAsked = true;
   });
 }

@@ -49,8 +49,8 @@ interface Place {
   outcome: "succeeded" | "failed" | undefined;
 }
 
-const LOOK_MS = 2_000;
-const HUNG_MS = 30_000;
+const lookMs = 2_000;
+const hungMs = 30_000;
 
 export class ThreadSet {
   readonly #options: ThreadSetOptions;
@@ -182,19 +182,19 @@ export class ThreadSet {
     const { clock, report } = this.#dependencies;
     const nowMs = clock.now();
     // After a pause of the whole process its threads get time as well.
-    const wasPaused = this.#lastLookMs > 0 && nowMs - this.#lastLookMs > 2 * LOOK_MS;
+    const wasPaused = this.#lastLookMs > 0 && nowMs - this.#lastLookMs > 2 * lookMs;
     this.#lastLookMs = nowMs;
     for (const place of this.#places) {
       if (place.heartbeatMs === undefined) continue;
       if (wasPaused) place.heartbeatMs = nowMs;
-      else if (nowMs - place.heartbeatMs > HUNG_MS) {
+      else if (nowMs - place.heartbeatMs > hungMs) {
         place.heartbeatMs = undefined;
-        report(`thread ${place.index} hangs: no heartbeat for ${describeMs(HUNG_MS)}`);
+        report(`thread ${place.index} hangs: no heartbeat for ${describeMs(hungMs)}`);
         void place.thread?.terminate();
       }
     }
     this.#send({ type: "heartbeat" });
-    this.#heartbeats = clock.setTimer(LOOK_MS, () => this.#look(), { unref: true });
+    this.#heartbeats = clock.setTimer(lookMs, () => this.#look(), { unref: true });
   }
 
   #send(message: WorkerMessage): void {

@@ -25,7 +25,7 @@ export interface WorkerDependencies extends EndingDependencies {
 }
 
 /** The agent takes a worker for hung after 30 s without. */
-const HEARTBEAT_MS = 2_000;
+const heartbeatMs = 2_000;
 
 export class Worker {
   /** Whether an agent runs this program. */
@@ -85,7 +85,7 @@ export class Worker {
     this.#hasHeartbeat = true;
     const beat = (): void => {
       link.send({ type: "heartbeat" });
-      clock.setTimer(HEARTBEAT_MS, beat, { unref: true });
+      clock.setTimer(heartbeatMs, beat, { unref: true });
     };
     beat();
   }

@@ -2,8 +2,8 @@
 // trouble. Kept in memory: a restart begins it anew.
 
 import {
-  HISTORY_STEP_MS,
   HISTORY_STEPS,
+  historyStepMs,
   type KeptSample,
   type Reading,
   readMetrics,
@@ -42,8 +42,8 @@ export class MetricsHistory {
 
   /** On the full minute, so that the samples of all members can be added up. A timer may come a little early. */
   #schedule(): Timer {
-    const leftMs = HISTORY_STEP_MS - (this.#clock.wallNow() % HISTORY_STEP_MS);
-    const delayMs = leftMs < 1_000 ? leftMs + HISTORY_STEP_MS : leftMs;
+    const leftMs = historyStepMs - (this.#clock.wallNow() % historyStepMs);
+    const delayMs = leftMs < 1_000 ? leftMs + historyStepMs : leftMs;
     return this.#clock.setTimer(delayMs, () => this.#sample(), { unref: true });
   }
 
@@ -56,7 +56,7 @@ export class MetricsHistory {
       // The process's own figures need a descriptor. Without one this minute is a gap, and no reason to end.
       return;
     }
-    const at = Math.round(this.#clock.wallNow() / HISTORY_STEP_MS) * HISTORY_STEP_MS;
+    const at = Math.round(this.#clock.wallNow() / historyStepMs) * historyStepMs;
     // The clock may have been set back.
     while ((this.#samples.at(-1)?.at ?? -1) >= at) this.#samples.pop();
     this.#samples.push({ at, ...sampleBetween(before, this.#reading) });

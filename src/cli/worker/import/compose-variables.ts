@@ -2,9 +2,9 @@
 
 import { ImportError, isFields, type Source, type Variables } from "./draft.ts";
 import { parseEnvFile, withoutEscapes } from "./env-file.ts";
-import { FILE_BYTES_MAX, readText } from "./files.ts";
+import { maxFileBytes, readText } from "./files.ts";
 
-const DEPTH_MAX = 32;
+const maxDepth = 32;
 
 export class ComposeVariables {
   /** Those that were used and have no value. */
@@ -53,7 +53,7 @@ export class ComposeVariables {
       }
       filled +=
         text.slice(from, found.index) + (inner === undefined ? "$" : this.#one(inner, before));
-      if (filled.length > FILE_BYTES_MAX) throw new ImportError("a value grows beyond 4 MiB");
+      if (filled.length > maxFileBytes) throw new ImportError("a value grows beyond 4 MiB");
       from = start.lastIndex;
     }
     return filled + text.slice(from);
@@ -74,7 +74,7 @@ export class ComposeVariables {
 }
 
 function closingBrace(text: string, from: number): number {
-  for (let at = from, depth = 1; at < text.length && depth < DEPTH_MAX; at++) {
+  for (let at = from, depth = 1; at < text.length && depth < maxDepth; at++) {
     if (text[at] === "{") depth++;
     else if (text[at] === "}" && --depth === 0) return at;
   }

@@ -37,7 +37,7 @@ export const keptByAgent = "the agent keeps the log, and `portal worker logs` sh
 type Spec = Omit<WorkerSpecInput, "name">;
 type Signal = NonNullable<Spec["stop"]>["signal"];
 
-const DAY_MS = 86_400_000;
+const dayMs = 86_400_000;
 
 export class Draft {
   readonly name: string;
@@ -107,7 +107,7 @@ export class Draft {
   /** In whole milliseconds, and no longer than a specification takes. */
   duration(name: string, parse: (text: string) => number | undefined): number | undefined {
     const ms = this.parsed(name, parse);
-    return ms === undefined ? undefined : Math.min(Math.round(ms), DAY_MS);
+    return ms === undefined ? undefined : Math.min(Math.round(ms), dayMs);
   }
 
   signal(name: string): Signal {
@@ -151,7 +151,7 @@ export class Draft {
  * long enough for so many quick ones, so that a program which ends now and then is never given up.
  */
 export function quickFailures(attempts: number, upMs: number, maxDelayMs: number) {
-  const windowMs = Math.min(Math.ceil((attempts + 1) * (upMs + maxDelayMs * 1.25)), DAY_MS);
+  const windowMs = Math.min(Math.ceil((attempts + 1) * (upMs + maxDelayMs * 1.25)), dayMs);
   return { attempts: Math.min(attempts, 1_000_000), windowMs, maxDelayMs };
 }
 

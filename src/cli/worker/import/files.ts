@@ -5,12 +5,12 @@ import { join } from "node:path";
 import { parseSavedText } from "../../../base/saved-text.ts";
 import { ImportError } from "./draft.ts";
 
-export const FILE_BYTES_MAX = 4 * 1024 * 1024;
+export const maxFileBytes = 4 * 1024 * 1024;
 
 /** Undefined when there is no such file. Pipes and devices tell no size, so the limit is found by reading. */
 export function readBytes(path: string): Uint8Array | undefined {
-  const bytes = readUpTo(FILE_BYTES_MAX + 1, path);
-  if (!bytes || bytes.length <= FILE_BYTES_MAX) return bytes;
+  const bytes = readUpTo(maxFileBytes + 1, path);
+  if (!bytes || bytes.length <= maxFileBytes) return bytes;
   throw new ImportError(`${path} is longer than 4 MiB`);
 }
 

@@ -37,7 +37,7 @@ const interpreters: Variables = {
 };
 
 /** What the primary of a cluster takes of its instance's memory. */
-const PRIMARY_BYTES = 64 * 1024 * 1024;
+const primaryBytes = 64 * 1024 * 1024;
 
 const leftovers: Leftovers = [
   [/^(ignore_watch|watch_|merge_logs|combine_logs|vizion|pmx|automation|windowsHide|force)/, null],
@@ -92,7 +92,7 @@ function specOf(draft: Draft, environment: Record<string, string>, source: Sourc
     directory,
     user: draft.text("uid", "user"),
     resources: {
-      memoryBytesMax: bytes ? bytes * together + (cluster ? PRIMARY_BYTES : 0) : undefined,
+      memoryBytesMax: bytes ? bytes * together + (cluster ? primaryBytes : 0) : undefined,
     },
     logs: { stderrApart: draft.has("error_file", "error", "err", "err_file", "err_log") },
     stop: {

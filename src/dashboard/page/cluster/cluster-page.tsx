@@ -11,16 +11,16 @@ import { ClusterPlots } from "./cluster-plots.tsx";
 import { clusterHealth } from "./health.ts";
 import { MemberTable } from "./member-table.tsx";
 
-const INTERVAL_MS = 2_000;
-const TICKS_MAX = 300;
+const intervalMs = 2_000;
+const maxTicks = 300;
 
 const growing: Growing<ClusterView> = {
   addressAfter: ({ ticks }) => `/api/cluster?after=${ticks.at(-1)?.at ?? 0}`,
-  add: ({ ticks }, news) => ({ ...news, ticks: [...ticks, ...news.ticks].slice(-TICKS_MAX) }),
+  add: ({ ticks }, news) => ({ ...news, ticks: [...ticks, ...news.ticks].slice(-maxTicks) }),
 };
 
 export function ClusterPage() {
-  const { value: view, failure } = useResource("/api/cluster", INTERVAL_MS, growing);
+  const { value: view, failure } = useResource("/api/cluster", intervalMs, growing);
   if (!view) {
     return (
       <>

@@ -23,8 +23,8 @@ interface ClusterPlotsProps {
 type Field = keyof MemberSample;
 
 const SPANS = { live: "10 minutes", hour: "Hour", day: "Day" } as const;
-const SPANS_MS = { live: 600_000, hour: 3_600_000, day: 86_400_000 } as const;
-const MINUTES_MAX = 24 * 60;
+const spansMs = { live: 600_000, hour: 3_600_000, day: 86_400_000 } as const;
+const maxMinutes = 24 * 60;
 const NONE: readonly ClusterTick[] = [];
 
 /** The last minutes are asked for again: not every member may have had them yet. */
@@ -34,7 +34,7 @@ const growing: Growing<ClusterHistoryView> = {
     const older = known.ticks.filter(
       ({ at }) => at < (news.ticks[0]?.at ?? Number.POSITIVE_INFINITY),
     );
-    return { ticks: [...older, ...news.ticks].slice(-MINUTES_MAX) };
+    return { ticks: [...older, ...news.ticks].slice(-maxMinutes) };
   },
 };
 
@@ -42,7 +42,7 @@ export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
   const [span, setSpan] = useState<keyof typeof SPANS>("live");
   const kept = useResource("/api/cluster/history", 60_000, growing).value?.ticks ?? NONE;
   const live = span === "live" ? newest : NONE;
-  const ticks = useMemo(() => plottedTicks(live, kept, SPANS_MS[span]), [live, kept, span]);
+  const ticks = useMemo(() => plottedTicks(live, kept, spansMs[span]), [live, kept, span]);
   const times = useMemo(() => ticks.map(({ at }) => at), [ticks]);
   // Members change rarely; their names are what the lines depend on.
   const names = members.map(({ id, name }) => `${id} ${name || id}`).join("\n");
@@ -60,7 +60,7 @@ export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
           <Plot
             key={title}
             {...{ title, times, lines, format, atLeast }}
-            leastSpanMs={SPANS_MS[span] / 10}
+            leastSpanMs={spansMs[span] / 10}
           />
         ))}
       </div>

@@ -4,7 +4,7 @@ import { useMemo } from "preact/hooks";
 
 const TOKENS = /("(?:[^"\\]|\\.)*")(\s*:)?|\b(?:true|false|null)\b|-?\d[\d.eE+-]*/g;
 /** More pieces than this are slower to draw than they are worth. */
-const PIECES_MAX = 20_000;
+const maxPieces = 20_000;
 
 export function JsonText({ text }: { readonly text: string }) {
   const pieces = useMemo(() => coloured(text), [text]);
@@ -15,7 +15,7 @@ function coloured(text: string) {
   const pieces: (string | preact.JSX.Element)[] = [];
   let end = 0;
   for (const match of text.matchAll(TOKENS)) {
-    if (pieces.length > PIECES_MAX) break;
+    if (pieces.length > maxPieces) break;
     const [whole, string, colon] = match;
     const word = string ?? whole;
     const kind =

@@ -15,9 +15,9 @@ interface Shown extends WatchedChange {
   readonly at: number;
 }
 
-const SHOWN_MAX = 200;
+const maxShown = 200;
 /** How often the screen is drawn anew at most, however much changes. */
-const DRAW_MS = 250;
+const drawMs = 250;
 
 interface LiveChangesProps {
   readonly prefix: string;
@@ -34,7 +34,7 @@ export function LiveChanges({ prefix, onChanged }: LiveChangesProps) {
   const draw = () => {
     const news = waiting.current.reverse();
     waiting.current = [];
-    setShown((before) => [...news, ...before].slice(0, SHOWN_MAX));
+    setShown((before) => [...news, ...before].slice(0, maxShown));
     onChanged();
   };
   const line = useEvents(
@@ -42,9 +42,9 @@ export function LiveChanges({ prefix, onChanged }: LiveChangesProps) {
     {
       changes: ({ changes }: ChangesEvent) => {
         const at = Date.now();
-        if (waiting.current.length === 0) setTimeout(draw, DRAW_MS);
+        if (waiting.current.length === 0) setTimeout(draw, drawMs);
         waiting.current.push(...changes.map((change) => ({ ...change, at, id: ++lastId.current })));
-        waiting.current = waiting.current.slice(-SHOWN_MAX);
+        waiting.current = waiting.current.slice(-maxShown);
       },
       problem: (reply: ErrorReply) => setProblem(reply),
     },

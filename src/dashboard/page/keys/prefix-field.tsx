@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { goTo, linkTo } from "../lib/route.ts";
 import { Icon } from "../parts/icon.tsx";
 
-const DELAY_MS = 200;
+const delayMs = 200;
 
 export function PrefixField({ prefix }: { readonly prefix: string }) {
   const [text, setText] = useState(prefix);
@@ -20,7 +20,7 @@ export function PrefixField({ prefix }: { readonly prefix: string }) {
     const timer = setTimeout(() => {
       asked.current = text;
       goTo(linkTo(["keys"], { prefix: text }), true);
-    }, DELAY_MS);
+    }, delayMs);
     return () => clearTimeout(timer);
   }, [text, prefix]);
   return (

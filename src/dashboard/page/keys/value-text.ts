@@ -7,8 +7,8 @@ import { layOut } from "./json-layout.ts";
 export type ValueForm = "text" | "json" | "hex";
 
 /** More is not laid out: the browser would be busy for seconds. */
-const LAID_OUT_MAX = 256 * 1024;
-const HEX_ROWS_MAX = 4096;
+const maxLaidOut = 256 * 1024;
+const maxHexRows = 4096;
 const PREVIEW_LENGTH = 160;
 
 /** How a value is shown until somebody chooses otherwise. */
@@ -19,7 +19,7 @@ export function naturalForm(value: ValueView): ValueForm {
 
 /** Undefined for what is not an object or an array in JSON: a number is as readable as text. */
 export function jsonText(value: ValueView): string | undefined {
-  if (!("text" in value) || value.truncated || value.text.length > LAID_OUT_MAX) return undefined;
+  if (!("text" in value) || value.truncated || value.text.length > maxLaidOut) return undefined;
   if (!/^\s*[[{]/.test(value.text)) return undefined;
   try {
     JSON.parse(value.text);
@@ -33,7 +33,7 @@ export function jsonText(value: ValueView): string | undefined {
 export function hexText(value: ValueView): string {
   const bytes = bytesOf(value);
   const rows: string[] = [];
-  for (let at = 0; at < bytes.length && rows.length < HEX_ROWS_MAX; at += 16) {
+  for (let at = 0; at < bytes.length && rows.length < maxHexRows; at += 16) {
     const row = [...bytes.subarray(at, at + 16)];
     const hex = row.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
     const ascii = row.map((byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : "."));

@@ -15,11 +15,11 @@ import { Loading } from "../parts/loading.tsx";
 import { SearchField } from "../parts/search-field.tsx";
 import { LeasesNotice } from "./leases-notice.tsx";
 
-const INTERVAL_MS = 3_000;
+const intervalMs = 3_000;
 const KEYS_SHOWN = 3;
 
 export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
-  const { value, failure, reload } = useResource<LeasesView>("/api/leases", INTERVAL_MS);
+  const { value, failure, reload } = useResource<LeasesView>("/api/leases", intervalMs);
   const [search, setSearch] = useState(id);
   const { mayWrite } = useRights();
   const [ending, setEnding] = useState<LeaseView>();

@@ -12,10 +12,10 @@ import { Notice } from "../parts/notice.tsx";
 import { SearchField } from "../parts/search-field.tsx";
 import { LeasesNotice } from "./leases-notice.tsx";
 
-const INTERVAL_MS = 2_000;
+const intervalMs = 2_000;
 
 export function LocksPage() {
-  const { value, failure } = useResource<LocksView>("/api/locks", INTERVAL_MS);
+  const { value, failure } = useResource<LocksView>("/api/locks", intervalMs);
   const [search, setSearch] = useState("");
   const locks = (value?.locks ?? []).filter(({ name }) => name.includes(search));
   return (

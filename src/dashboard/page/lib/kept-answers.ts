@@ -3,7 +3,7 @@
 
 import { session } from "./request.ts";
 
-const KEPT_MAX = 100;
+const maxKept = 100;
 const kept = new Map<string, unknown>();
 
 session.listen((view) => {
@@ -17,5 +17,5 @@ export function keptAnswer<Value>(url: string): Value | undefined {
 export function keepAnswer(url: string, value: unknown): void {
   kept.delete(url);
   kept.set(url, value);
-  if (kept.size > KEPT_MAX) kept.delete(kept.keys().next().value as string);
+  if (kept.size > maxKept) kept.delete(kept.keys().next().value as string);
 }

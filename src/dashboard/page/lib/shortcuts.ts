@@ -9,7 +9,7 @@ export interface Shortcut {
 }
 
 export const isHelpOpen = new Store(false);
-const CHORD_MS = 1_500;
+const chordMs = 1_500;
 
 /** `actions`: "g c" or "n" -> what to do. Returns what ends it. */
 export function listenForShortcuts(actions: Readonly<Record<string, () => void>>): () => void {
@@ -17,7 +17,7 @@ export function listenForShortcuts(actions: Readonly<Record<string, () => void>>
   const onKey = (event: KeyboardEvent) => {
     if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented) return;
     if (isTyping(event.target) || document.querySelector("dialog[open]")) return;
-    const isSecond = first !== "" && event.timeStamp - firstAt < CHORD_MS;
+    const isSecond = first !== "" && event.timeStamp - firstAt < chordMs;
     const chord = isSecond ? `${first} ${event.key}` : event.key;
     first = "";
     if (actions[chord]) {

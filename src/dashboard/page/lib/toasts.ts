@@ -13,8 +13,8 @@ export interface Toast {
   readonly action?: { readonly label: string; readonly run: () => void } | undefined;
 }
 
-const SHOWN_MS = 12_000;
-const SHOWN_MAX = 4;
+const shownMs = 12_000;
+const maxShown = 4;
 
 export const toasts = new Store<readonly Toast[]>([]);
 let lastId = 0;
@@ -26,8 +26,8 @@ session.listen((view) => {
 export function tell(text: string, more: Partial<Omit<Toast, "id" | "text">> = {}): void {
   const toast: Toast = { kind: "done", ...more, text, id: ++lastId };
   const others = toasts.value.filter(({ about }) => about === undefined || about !== toast.about);
-  toasts.set([...others, toast].slice(-SHOWN_MAX));
-  setTimeout(() => expire(toast.id), toast.kind === "problem" ? 2 * SHOWN_MS : SHOWN_MS);
+  toasts.set([...others, toast].slice(-maxShown));
+  setTimeout(() => expire(toast.id), toast.kind === "problem" ? 2 * shownMs : shownMs);
 }
 
 /** `undone` is told when `undo` has succeeded. */

@@ -6,7 +6,7 @@ import { askSession } from "./request.ts";
 
 export type LineState = "connecting" | "open" | "broken" | "forbidden";
 
-const AGAIN_MS = 3_000;
+const againMs = 3_000;
 
 /** `handlers`: name of the event -> what to do with its data. An undefined address listens to nothing. */
 export function useEvents(
@@ -40,7 +40,7 @@ export function useEvents(
         const refusal = await refusalOf(url);
         if (source !== opened) return;
         setState(refusal);
-        timer = setTimeout(connect, AGAIN_MS);
+        timer = setTimeout(connect, againMs);
       };
       for (const name of names.split(",")) {
         opened.addEventListener(name, (event) => {

@@ -5,9 +5,9 @@ import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 import { keepAnswer, keptAnswer } from "./kept-answers.ts";
 import { RequestFailure, request } from "./request.ts";
 
-const RETRY_MS = 2_000;
+const retryMs = 2_000;
 /** Between two loads of what changes all the time. */
-const GAP_MS = 300;
+const gapMs = 300;
 
 export interface Resource<Value> {
   readonly value: Value | undefined;
@@ -54,7 +54,7 @@ export function useResource<Value>(
       setFailure(problem);
       redraw((count) => count + 1);
       const isPassing = problem?.code === "offline" || problem?.code === "unavailable";
-      const waitMs = isOld ? GAP_MS : intervalMs || (isPassing ? RETRY_MS : 0);
+      const waitMs = isOld ? gapMs : intervalMs || (isPassing ? retryMs : 0);
       if (waitMs > 0) timer = setTimeout(load, waitMs);
     };
     const onVisible = () => {

@@ -20,7 +20,7 @@ export interface SchedulerState {
   readonly storeProblem?: string | undefined;
 }
 
-const EVENTS_MAX = 500;
+const maxEvents = 500;
 const state = new Store<SchedulerState | undefined>(undefined);
 
 // It is one person's: the next who signs in may not be allowed to see it.
@@ -42,7 +42,7 @@ export function useScheduler(): { readonly state: SchedulerState | undefined; li
     "agent-gone": ({ name }: WatchEvents["agent-gone"]) =>
       change(({ agents }) => ({ agents: without(agents, name) })),
     event: (event: WatchEvents["event"]) =>
-      change(({ events }) => ({ events: [...events, event].slice(-EVENTS_MAX) })),
+      change(({ events }) => ({ events: [...events, event].slice(-maxEvents) })),
     store: ({ connected, message }: WatchEvents["store"]) =>
       change(() => ({ storeProblem: connected ? undefined : message })),
   });

@@ -5,7 +5,7 @@ import { formatDuration, formatNumberOf } from "../lib/format.ts";
 import { withoutName } from "./slot-names.ts";
 
 /** One that crashes again and again looks well for a moment after each start, and must not jump about in a list. */
-const SETTLED_MS = 30_000;
+const settledMs = 30_000;
 
 export function isTroubled(worker: WorkerView, now: number): boolean {
   const { status, instances } = worker;
@@ -51,5 +51,5 @@ export function lastRunOf({ runs }: WorkerView): RunView | undefined {
 }
 
 function isShaky({ restarts, startedAt }: InstanceView, now: number): boolean {
-  return restarts > 0 && now - (startedAt ?? now) < SETTLED_MS;
+  return restarts > 0 && now - (startedAt ?? now) < settledMs;
 }

@@ -11,7 +11,7 @@ import { FailureNotice, Notice } from "../parts/notice.tsx";
 import { Plot } from "../parts/plot.tsx";
 
 /** Each question goes through the store to the agents. */
-const INTERVAL_MS = 30_000;
+const intervalMs = 30_000;
 
 interface UsagePlotsProps {
   readonly of: "workers" | "agents";
@@ -24,7 +24,7 @@ export function UsagePlots({ of, name, cores }: UsagePlotsProps) {
   const mayAsk = useRights().mayWrite("scheduler/log-requests/");
   const [span, setSpan] = useState<"hour" | "day">("hour");
   const url = `/manage/${of}/${encodeURIComponent(name)}/usage?span=${span}`;
-  const { value, failure } = useResource<UsageView>(mayAsk ? url : undefined, INTERVAL_MS);
+  const { value, failure } = useResource<UsageView>(mayAsk ? url : undefined, intervalMs);
   const plots = useMemo(() => value && <Plots usage={value} cores={cores} />, [value, cores]);
   if (!mayAsk) return null;
   return (

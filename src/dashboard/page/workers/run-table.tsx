@@ -14,7 +14,7 @@ const TONES: Readonly<Record<RunView["state"], Tone>> = {
   succeeded: "good",
   failed: "bad",
 };
-const MARKS_MAX = 10;
+const maxMarks = 10;
 
 export function RunTable({
   name,
@@ -50,7 +50,7 @@ export function RunTable({
 
 /** The last results at a glance, the newest at the right. */
 export function RunMarks({ runs }: { readonly runs: readonly RunView[] }) {
-  const shown = runs.slice(0, MARKS_MAX).reverse();
+  const shown = runs.slice(0, maxMarks).reverse();
   const text = `${shown.filter(({ state }) => state === "succeeded").length} of the last ${shown.length} succeeded`;
   return (
     <span class="run-marks" role="img" aria-label={text} title={text}>

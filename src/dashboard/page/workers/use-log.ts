@@ -5,9 +5,9 @@ import type { ErrorReply } from "../../api.ts";
 import { failureOf } from "../lib/request.ts";
 
 const LINES_KEPT = 5_000;
-const LINE_LENGTH_MAX = 10_000;
-const DRAW_MS = 100;
-const AGAIN_MS = 2_000;
+const maxLineLength = 10_000;
+const drawMs = 100;
+const againMs = 2_000;
 
 export interface LogLine {
   readonly id: number;
@@ -37,7 +37,7 @@ export function useLog(url: string, follows: boolean, sources: string): Log {
         if (controller.signal.aborted) return;
         setLog((before) => ({ ...before, state: "ended", problem: (error as Error).message }));
       }
-      if (follows && !controller.signal.aborted) timer = setTimeout(read, AGAIN_MS);
+      if (follows && !controller.signal.aborted) timer = setTimeout(read, againMs);
     };
     void read();
     return () => {
@@ -66,7 +66,7 @@ async function follow(url: string, signal: AbortSignal, show: (log: Log) => void
     if (!signal.aborted) show({ lines: all, state, problem: undefined });
   };
   // Not at once: after a new beginning the old lines stay until the new ones are here.
-  timer = setTimeout(draw, 3 * DRAW_MS, "open");
+  timer = setTimeout(draw, 3 * drawMs, "open");
   for (;;) {
     const { value, done } = await reader.read();
     if (done) break;
@@ -74,18 +74,18 @@ async function follow(url: string, signal: AbortSignal, show: (log: Log) => void
     rest = shortened(texts.pop() ?? "");
     const news = texts.slice(-LINES_KEPT).map((text) => ({ id: ++id, text: shortened(text) }));
     lines = [...lines, ...news].slice(-LINES_KEPT);
-    timer ??= setTimeout(draw, DRAW_MS, "open");
+    timer ??= setTimeout(draw, drawMs, "open");
   }
   draw("ended");
 }
 
 /** Of a long line its beginning; of a progress bar that has written over itself for long, also its last state. */
 function shortened(line: string): string {
-  if (line.length <= LINE_LENGTH_MAX) return line;
+  if (line.length <= maxLineLength) return line;
   const last = line.lastIndexOf("\r", line.length - 2);
-  if (last < 0) return `${line.slice(0, LINE_LENGTH_MAX)}…`;
+  if (last < 0) return `${line.slice(0, maxLineLength)}…`;
   return (
-    line.slice(0, Math.min(line.indexOf("\r"), LINE_LENGTH_MAX)) +
-    line.slice(last, last + LINE_LENGTH_MAX)
+    line.slice(0, Math.min(line.indexOf("\r"), maxLineLength)) +
+    line.slice(last, last + maxLineLength)
   );
 }

@@ -26,7 +26,7 @@ interface WorkerLogsProps {
 
 const LINES = 500;
 /** Agents read all their files for a search, so it waits for a pause in the typing. */
-const TYPING_MS = 400;
+const typingMs = 400;
 const STREAMS: Readonly<Record<string, string>> = {
   "": "Both",
   stdout: "Output",
@@ -41,7 +41,7 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
   // Not a frame later: a timer that is left over would lead back to the place before.
   useLayoutEffect(() => {
     if (typed === search) return;
-    const timer = setTimeout(show, TYPING_MS, { search: typed });
+    const timer = setTimeout(show, typingMs, { search: typed });
     return () => clearTimeout(timer);
   }, [typed, query]);
   const { value } = useResource<LogSourceList>(`${addressOf(name)}/log-sources`, 10_000);

@@ -14,7 +14,7 @@ const FIGURES = { restarts: "Restarts", cpuUsed: "Processor", memoryBytes: "Memo
 type Figure = keyof typeof FIGURES;
 
 /** For so long a row shows that somebody has changed its worker. */
-const FRESH_MS = 15_000;
+const freshMs = 15_000;
 
 export function WorkerTable({
   workers,
@@ -69,7 +69,7 @@ interface RowProps {
 
 function WorkerRow({ worker, now }: RowProps) {
   const { name, spec, status, changedAt, changedBy } = worker;
-  const isFresh = now - changedAt < FRESH_MS;
+  const isFresh = now - changedAt < freshMs;
   const isIdle = worker.instances.length === 0;
   return (
     <>

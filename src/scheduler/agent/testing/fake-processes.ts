@@ -18,7 +18,7 @@ export interface FakeProcess extends RunRecord {
   stopTakesMs: number;
 }
 
-const RESTART_MS = 500;
+const restartMs = 500;
 
 export class FakeProcesses {
   readonly #clock: Clock;
@@ -227,7 +227,7 @@ class FakeInstance implements Instance {
   noteKilled(): void {
     if (this.#whenGone.length > 0) return this.noteGone(); // It was to end anyway.
     this.#set({ phase: "backoff" });
-    this.#world.clock.setTimer(RESTART_MS, () => {
+    this.#world.clock.setTimer(restartMs, () => {
       const isOver = this.#isLeft || this.#isStopped;
       if (!isOver && !this.#world.processes.at(this.#options.folder)) this.start();
     });

@@ -16,7 +16,7 @@ import type {
 } from "../types.ts";
 import { mortalise } from "./mortal.ts";
 
-const STEP_MS = 10;
+const stepMs = 10;
 
 /** As on most machines where the agent is not root. */
 const noControlGroups: ControlGroups = {
@@ -94,8 +94,8 @@ export class InstanceWorld {
 
   async advance(byMs: number): Promise<void> {
     await settle();
-    for (let left = byMs; left > 0; left -= STEP_MS) {
-      this.clock.advance(Math.min(left, STEP_MS));
+    for (let left = byMs; left > 0; left -= stepMs) {
+      this.clock.advance(Math.min(left, stepMs));
       await settle();
     }
   }
@@ -107,9 +107,9 @@ export class InstanceWorld {
       isOver = true;
     };
     work.then(over, over);
-    for (let ms = 0; !isOver; ms += STEP_MS) {
+    for (let ms = 0; !isOver; ms += stepMs) {
       if (ms > limitMs) throw new Error(`not done within ${limitMs} ms`);
-      await this.advance(STEP_MS);
+      await this.advance(stepMs);
     }
     return work;
   }
