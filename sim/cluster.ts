@@ -13,7 +13,7 @@ import { checkRevisionOrder } from "./checkers/revision-order.ts";
 import { checkWatch } from "./checkers/watch-order.ts";
 import { Caller, History, KvClient, LeaseClient, ReadClient } from "./clients.ts";
 import { type FaultKind, Faults } from "./faults.ts";
-import { Machine, type MachineOptions, type MachineParts } from "./machine.ts";
+import { Machine, type MachineDependencies, type MachineOptions } from "./machine.ts";
 import { MembershipChanges } from "./membership-changes.ts";
 import { digestOf, Observer } from "./observer.ts";
 import { describeMessage } from "./raft/describe-message.ts";
@@ -30,7 +30,7 @@ export interface ClusterSeedOptions {
   /** Commands take long, and every founder is read all the time. */
   readonly hasReaders?: boolean | undefined;
   /** Makes every member of something else, for planted bugs. */
-  readonly plant?: MachineParts["plant"];
+  readonly plant?: MachineDependencies["plant"];
   readonly filter?: (message: Message) => Message | undefined;
   readonly onOpened?: (machine: Machine, replica: MemberReplica) => void;
 }
@@ -107,7 +107,7 @@ class Cluster {
       peerUrls: [`http://m${i + 1}:2380`],
     }));
     for (let i = 1; i <= founders + 1; i++) {
-      const parts: MachineParts = {
+      const parts: MachineDependencies = {
         ...this,
         random: random.fork(),
         onBug: (machine, error) => this.#onBug(machine, error),

@@ -20,7 +20,7 @@ import { type DiskSpeed, memberDisk } from "./world/member-disk.ts";
 import type { PeerNetwork } from "./world/peer-network.ts";
 import { ProcessLife } from "./world/process-life.ts";
 
-export interface MachineParts {
+export interface MachineDependencies {
   readonly queue: EventQueue;
   readonly random: Random;
   readonly peers: PeerNetwork;
@@ -68,10 +68,15 @@ export class Machine {
   /** Why the last life ended by itself. */
   failure: Error | undefined;
   readonly #options: MachineOptions;
-  readonly #parts: MachineParts;
+  readonly #parts: MachineDependencies;
   #opened: OpenedMember | undefined;
 
-  constructor(name: string, options: MachineOptions, parts: MachineParts, members: NamedMember[]) {
+  constructor(
+    name: string,
+    options: MachineOptions,
+    parts: MachineDependencies,
+    members: NamedMember[],
+  ) {
     this.name = name;
     this.#options = options;
     this.#parts = parts;

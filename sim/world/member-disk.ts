@@ -12,7 +12,7 @@ export interface DiskSpeed {
   maxMs: number;
 }
 
-export interface MemberDiskParts {
+export interface MemberDiskDependencies {
   readonly disk: Disk;
   readonly queue: EventQueue;
   readonly life: ProcessLife;
@@ -20,7 +20,7 @@ export interface MemberDiskParts {
   readonly random: Random;
 }
 
-export function memberDisk(parts: MemberDiskParts): Disk {
+export function memberDisk(parts: MemberDiskDependencies): Disk {
   const { disk, queue, life, speed, random } = parts;
   const never = new Promise<never>(() => {});
   /** Resolves when the disk is done with what was begun now. */

@@ -8,7 +8,7 @@ import type { CallOptions } from "./call-options.ts";
 import { PortalError } from "./errors.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { LockOptions, Queues } from "./queues.ts";
-import { Turn, type TurnParts } from "./turn.ts";
+import { Turn, type TurnDependencies } from "./turn.ts";
 
 /** As for locks: the lease, or the TTL of its own one, and what stops waiting. */
 export type CampaignOptions = LockOptions;
@@ -48,11 +48,11 @@ export class Election {
 
 /** Held by who leads, until it resigns or its lease is lost. */
 export class Leadership extends Turn {
-  readonly #say: TurnParts["say"];
+  readonly #say: TurnDependencies["say"];
   #isDeposed = false;
 
   /** @internal */
-  constructor(parts: TurnParts) {
+  constructor(parts: TurnDependencies) {
     super(parts);
     this.#say = parts.say;
   }

@@ -1,7 +1,7 @@
 // A named lock that one holder in the whole cluster has at a time. Fair: who waits gets it in the order of asking.
 
 import type { LockOptions } from "./queues.ts";
-import { Turn, type TurnParts } from "./turn.ts";
+import { Turn, type TurnDependencies } from "./turn.ts";
 
 interface Locking {
   lock(name: string, options?: LockOptions): Promise<Lock>;
@@ -12,7 +12,7 @@ export class Lock extends Turn {
   readonly name: string;
 
   /** @internal */
-  constructor(name: string, parts: TurnParts) {
+  constructor(name: string, parts: TurnDependencies) {
     super(parts);
     this.name = name;
   }

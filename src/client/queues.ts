@@ -32,7 +32,7 @@ import {
   sessionTtlSeconds,
 } from "./recipes/key-queue.ts";
 import { SeatGates } from "./seat-gates.ts";
-import type { TurnParts } from "./turn.ts";
+import type { TurnDependencies } from "./turn.ts";
 import type { WatchMultiplexer } from "./watch-multiplexer.ts";
 import { Watcher } from "./watcher.ts";
 
@@ -88,9 +88,9 @@ export class Queues {
   }
 
   /** Resolves when it is our turn; to undefined for who does not wait for that. */
-  take(wish: Wish & { readonly waits: true }, options?: LockOptions): Promise<TurnParts>;
-  take(wish: Wish, options?: LockOptions): Promise<TurnParts | undefined>;
-  async take(wish: Wish, given: LockOptions = {}): Promise<TurnParts | undefined> {
+  take(wish: Wish & { readonly waits: true }, options?: LockOptions): Promise<TurnDependencies>;
+  take(wish: Wish, options?: LockOptions): Promise<TurnDependencies | undefined>;
+  async take(wish: Wish, given: LockOptions = {}): Promise<TurnDependencies | undefined> {
     const options = lockRules.read(given);
     const late = new AbortController();
     const limitMs = Math.max(0, options.timeoutMs || Number.POSITIVE_INFINITY);
@@ -118,7 +118,7 @@ export class Queues {
     ownsLease: boolean,
     { name, value, waits }: Wish,
     givenUp: AbortSignal,
-  ): Promise<TurnParts | undefined> {
+  ): Promise<TurnDependencies | undefined> {
     // JavaScript callers can pass any object that has an id as the lease.
     const gates = lease.gates ?? new SeatGates(lease.id);
     let gate = "";

@@ -7,7 +7,7 @@ import { type Comparison, compare } from "./compare.ts";
 import type { Lease } from "./lease.ts";
 import type { ResponseHeader } from "./results.ts";
 
-export interface TurnParts extends Pick<Turn, "key" | "revision" | "header" | "lease"> {
+export interface TurnDependencies extends Pick<Turn, "key" | "revision" | "header" | "lease"> {
   giveBack(): Promise<void>;
   /** Undefined: the seat is not ours any more. */
   say(value: Uint8Array, options: CallOptions): Promise<ResponseHeader | undefined>;
@@ -26,7 +26,7 @@ export abstract class Turn implements AsyncDisposable {
   #isOver = false;
 
   /** @internal */
-  constructor(parts: TurnParts) {
+  constructor(parts: TurnDependencies) {
     this.key = parts.key;
     this.revision = parts.revision;
     this.header = parts.header;

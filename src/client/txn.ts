@@ -29,7 +29,7 @@ export type TxnResult<Success extends Operations, Failure extends Operations> = 
   | { readonly succeeded: false; readonly results: OperationResults<Failure> }
 );
 
-interface TxnParts<Success extends Operations, Failure extends Operations> {
+interface TxnDependencies<Success extends Operations, Failure extends Operations> {
   readonly conditions: readonly Comparison[];
   readonly success: Success;
   readonly failure: Failure;
@@ -51,10 +51,10 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
 {
   readonly #caller: Caller;
   readonly #keyspace: Keyspace;
-  readonly #parts: TxnParts<Success, Failure>;
+  readonly #parts: TxnDependencies<Success, Failure>;
 
   /** @internal */
-  constructor(caller: Caller, keyspace: Keyspace, parts: TxnParts<Success, Failure>) {
+  constructor(caller: Caller, keyspace: Keyspace, parts: TxnDependencies<Success, Failure>) {
     this.#caller = caller;
     this.#keyspace = keyspace;
     this.#parts = parts;

@@ -129,7 +129,7 @@ function wishes(run: CommandRun, flags: MigrateFlags): { readonly cutOver: boole
   return wish;
 }
 
-interface Parts {
+interface Dependencies {
   readonly migration: Migration;
   readonly source: Client;
   readonly destination: Client;
@@ -139,7 +139,7 @@ interface Parts {
 }
 
 /** Resolves after the cut-over, or when the signal aborts. */
-async function follow(parts: Parts): Promise<void> {
+async function follow(parts: Dependencies): Promise<void> {
   const { migration, view, wish, signal } = parts;
   let quietSinceMs = 0;
   let quietRevision = -1;
@@ -161,7 +161,7 @@ async function follow(parts: Parts): Promise<void> {
 }
 
 /** Compares both sides. False when the source was written meanwhile. */
-async function verified(parts: Parts, revision: number): Promise<boolean> {
+async function verified(parts: Dependencies, revision: number): Promise<boolean> {
   const { migration, source, destination, view } = parts;
   view.onVerifying();
   const [ours, theirs] = await Promise.all([

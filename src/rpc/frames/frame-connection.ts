@@ -7,7 +7,7 @@ import { mayBeIgnored } from "../../base/may-be-ignored.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import { Wakeup } from "../../base/wakeup.ts";
 import type { Connection } from "../../io/network.ts";
-import { FrameLink, type FrameLinkOwner, type FrameLinkParts } from "./frame-link.ts";
+import { FrameLink, type FrameLinkDependencies, type FrameLinkOwner } from "./frame-link.ts";
 import { frameHeaderBytes } from "./frame-reader.ts";
 import { hasRoom, maxOutputBytes } from "./output-room.ts";
 
@@ -29,7 +29,7 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
   readonly #wire: Wire;
 
   /** @internal */
-  constructor(connection: Connection, parts: FrameLinkParts) {
+  constructor(connection: Connection, parts: FrameLinkDependencies) {
     this.remoteAddress = connection.remoteAddress;
     this.#wire = new Wire(connection, parts);
   }
@@ -98,7 +98,7 @@ class Wire implements FrameLinkOwner {
   #hasEnded = false;
   #failure: StatusError | undefined;
 
-  constructor(connection: Connection, parts: FrameLinkParts) {
+  constructor(connection: Connection, parts: FrameLinkDependencies) {
     this.#remoteAddress = connection.remoteAddress;
     this.#maxPayloadBytes = parts.payloadBytesMax;
     this.#link = new FrameLink(connection, this, parts);

@@ -12,7 +12,7 @@ import { type Connection, systemNetwork } from "../../io/network.ts";
 import { OutputHost } from "../../io/output.ts";
 import { dial, explained } from "./dial.ts";
 import { FrameConnection } from "./frame-connection.ts";
-import type { FrameLinkParts } from "./frame-link.ts";
+import type { FrameLinkDependencies } from "./frame-link.ts";
 
 export interface FrameOptions {
   readonly port: number;
@@ -126,7 +126,7 @@ async function listen(address: HostPort, accept: (connection: Connection) => voi
   }
 }
 
-function partsOf({ payloadBytesMax = payloadBytes }: FrameOptions): FrameLinkParts {
+function partsOf({ payloadBytesMax = payloadBytes }: FrameOptions): FrameLinkDependencies {
   const budget = new ByteBudget(Math.max(maxUnfinishedBytes, 2 * payloadBytesMax));
   return { host: new OutputHost(systemClock), budget, payloadBytesMax };
 }

@@ -24,7 +24,7 @@ export interface FrameLinkOwner {
 }
 
 /** What links share, and what one frame may have. */
-export interface FrameLinkParts {
+export interface FrameLinkDependencies {
   readonly host: OutputHost;
   /** For unfinished frames. */
   readonly budget: ByteBudget;
@@ -47,7 +47,7 @@ export class FrameLink implements ConnectionHandler {
   #isDeaf = false;
   #isClosing = false;
 
-  constructor(connection: Connection, owner: FrameLinkOwner, parts: FrameLinkParts) {
+  constructor(connection: Connection, owner: FrameLinkOwner, parts: FrameLinkDependencies) {
     this.#connection = connection;
     this.#owner = owner;
     this.#host = parts.host;

@@ -6,7 +6,11 @@ import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import type { Connection } from "../../io/network.ts";
 import type { Output } from "../../io/output.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
-import { FrameLink, type FrameLinkOwner, type FrameLinkParts } from "../frames/frame-link.ts";
+import {
+  FrameLink,
+  type FrameLinkDependencies,
+  type FrameLinkOwner,
+} from "../frames/frame-link.ts";
 import { hasRoom, maxOutputBytes } from "../frames/output-room.ts";
 import type { FrameTarget } from "../frames/write-frame.ts";
 import { type CallOwner, HeldFrame, NativeCall } from "./native-call.ts";
@@ -26,7 +30,7 @@ const requestTypes: ReadonlySet<number> = new Set(
     .map(([, type]) => type as number),
 );
 
-export interface ConnectionParts extends FrameLinkParts {
+export interface ConnectionDependencies extends FrameLinkDependencies {
   readonly open: OpenSession;
   readonly onClose: (connection: NativeConnection) => void;
 }
@@ -34,7 +38,7 @@ export interface ConnectionParts extends FrameLinkParts {
 export class NativeConnection implements FrameLinkOwner, CallOwner {
   readonly link: FrameLink;
   readonly output: Output;
-  readonly #parts: ConnectionParts;
+  readonly #parts: ConnectionDependencies;
   readonly #view = new RequestView();
   readonly #session: NativeSession;
   readonly #ordered: OrderedCalls;
@@ -44,7 +48,7 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
   /** No more requests come: those that are here are answered, then it ends. */
   #isLast = false;
 
-  constructor(connection: Connection, parts: ConnectionParts) {
+  constructor(connection: Connection, parts: ConnectionDependencies) {
     this.#parts = parts;
     this.link = new FrameLink(connection, this, parts);
     this.output = this.link.output;

@@ -5,7 +5,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import { Wakeup } from "../../base/wakeup.ts";
 import type { Event, WatchEvent } from "../../wire/generated/portal.ts";
 
-export interface NativeWatchParts {
+export interface NativeWatchDependencies {
   /** True: take nothing more from the server; false: go on. */
   onFull(isFull: boolean): void;
   cancel(): Promise<void>;
@@ -14,7 +14,7 @@ export interface NativeWatchParts {
 const maxWaitingEvents = 10_000;
 
 export class NativeWatch implements AsyncIterableIterator<Event> {
-  readonly #parts: NativeWatchParts;
+  readonly #parts: NativeWatchDependencies;
   #events: Event[] = [];
   #at = 0;
   #isFull = false;
@@ -23,7 +23,7 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
   readonly #news = new Wakeup();
 
   /** @internal */
-  constructor(parts: NativeWatchParts) {
+  constructor(parts: NativeWatchDependencies) {
     this.#parts = parts;
   }
 

@@ -9,7 +9,7 @@ import { MessageType } from "../../wire/generated/portal.ts";
 import { maxOutputBytes } from "../frames/output-room.ts";
 import type { NativeCall } from "./native-call.ts";
 
-export interface OrderedCallsParts {
+export interface OrderedCallsDependencies {
   /** Reads are served at once, without asking other members. */
   readsAtOnce(): boolean;
   /** The client has room for a long answer. False: `onDrained` will be called. */
@@ -20,7 +20,7 @@ export interface OrderedCallsParts {
 }
 
 export class OrderedCalls {
-  readonly #parts: OrderedCallsParts;
+  readonly #parts: OrderedCallsDependencies;
   readonly #queue: BoundedQueue<NativeCall>;
   /** How many from the front on have begun, or wait for nothing but their turn. */
   #begun = 0;
@@ -31,7 +31,7 @@ export class OrderedCalls {
   #heldBytes = 0;
   #isRunning = false;
 
-  constructor(maxCalls: number, parts: OrderedCallsParts) {
+  constructor(maxCalls: number, parts: OrderedCallsDependencies) {
     this.#queue = new BoundedQueue(maxCalls);
     this.#parts = parts;
   }

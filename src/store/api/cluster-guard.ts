@@ -9,7 +9,7 @@ import type { CallObserver, ServerCall, ServerInterceptor } from "../../rpc/grpc
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import type { Replica } from "../member/replica-types.ts";
 
-export interface ClusterGuardParts {
+export interface ClusterGuardDependencies {
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
   readonly replica: () => Pick<Replica, "isLearner" | "leaderlessSinceMs">;
@@ -29,13 +29,13 @@ const learnerMethods: ReadonlySet<string> = new Set([
 const electionsToWait = 2;
 
 export class ClusterGuard implements ServerInterceptor {
-  readonly #parts: ClusterGuardParts;
+  readonly #parts: ClusterGuardDependencies;
   /** Open streams that want a leader. */
   readonly #streams = new Set<ServerCallBase>();
   readonly #timer: Timer;
   #isClosed = false;
 
-  constructor(parts: ClusterGuardParts) {
+  constructor(parts: ClusterGuardDependencies) {
     this.#parts = parts;
     const { clock, electionTimeoutMs } = parts;
     this.#timer = repeat(clock, electionTimeoutMs, () => this.#cutOff());

@@ -7,7 +7,7 @@ import { getOnly, type Page, reply } from "./http-page.ts";
 
 export const debugVarsPath = "/debug/vars";
 
-export interface DebugVarsParts {
+export interface DebugVarsDependencies {
   readonly commandLine: readonly string[];
   readonly facts: () => ProcessFacts;
   /** In the form of etcd's raft.status. */
@@ -20,7 +20,7 @@ export interface DebugVarsParts {
   };
 }
 
-export function debugVarsPage({ commandLine, facts, raft }: DebugVarsParts): Page {
+export function debugVarsPage({ commandLine, facts, raft }: DebugVarsDependencies): Page {
   return getOnly(() => {
     const { id, term, leader, committed, applied } = raft();
     const memory = getHeapStatistics();

@@ -24,7 +24,7 @@ import { checkRange } from "./txn-check.ts";
 
 const firstPieceKeys = 10;
 
-export interface RangeStreamParts {
+export interface RangeStreamDependencies {
   readonly replica: Replica;
   readonly header: HeaderEncoder;
   readonly callers: CallerSource;
@@ -33,7 +33,7 @@ export interface RangeStreamParts {
   readonly turns: Turns;
 }
 
-export function registerRangeStream(server: GrpcServer, parts: RangeStreamParts): void {
+export function registerRangeStream(server: GrpcServer, parts: RangeStreamDependencies): void {
   server.addRawStream(
     "/etcdserverpb.KV/RangeStream",
     (call) => new RangeStream(call, parts),
@@ -60,7 +60,7 @@ class RangeStream implements RawStreamHandler {
 
   constructor(
     call: RawStreamCall,
-    { replica, header, callers, pieceBytes, turns }: RangeStreamParts,
+    { replica, header, callers, pieceBytes, turns }: RangeStreamDependencies,
   ) {
     this.#call = call;
     this.#replica = replica;

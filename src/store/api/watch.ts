@@ -42,7 +42,7 @@ export interface WatchServiceOptions {
   readonly unreadBytesMax?: number;
 }
 
-export interface WatchServiceParts {
+export interface WatchServiceDependencies {
   readonly replica: Pick<Replica, "clusterId" | "memberId" | "header" | "watchHub" | "auth">;
   readonly callers: CallerSource;
   readonly clock: Clock;
@@ -62,7 +62,7 @@ export class WatchService {
   readonly largeQuota = new TurnQuota(largeBytesPerTurn);
   readonly unread: UnreadResponses;
   readonly fragmentBytes: number;
-  readonly #parts: WatchServiceParts;
+  readonly #parts: WatchServiceDependencies;
   readonly #progressIntervalMs: number;
   readonly #maxResponseBytes: number;
   readonly #encoder: HeaderEncoder;
@@ -77,7 +77,7 @@ export class WatchService {
   #term = 0;
   #sendQueued = false;
 
-  constructor(options: WatchServiceOptions, parts: WatchServiceParts) {
+  constructor(options: WatchServiceOptions, parts: WatchServiceDependencies) {
     this.#parts = parts;
     this.hub = parts.replica.watchHub;
     this.fragmentBytes = options.fragmentBytes ?? 2 * 1024 * 1024;

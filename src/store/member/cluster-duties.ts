@@ -7,7 +7,7 @@ import { LeaseCalls } from "./lease-calls.ts";
 import { versionOfServer } from "./member-status.ts";
 import { VersionMonitor } from "./members/cluster-version.ts";
 import { type ConfChangeRequest, Reconfigurer } from "./members/reconfigure.ts";
-import type { ReplicaOptions, ReplicaParts } from "./replica-options.ts";
+import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import type { Replica } from "./replica-types.ts";
 
 /** By then the others have elected somebody else, if they could not hear the leader. */
@@ -41,7 +41,7 @@ export interface DutiesHost {
 
 export function clusterDuties(
   options: ReplicaOptions,
-  parts: ReplicaParts,
+  parts: ReplicaDependencies,
   { replica, leadership, proposeConfChange, transferTo }: DutiesHost,
 ): ClusterDuties {
   const { calls, stateMachine } = parts;

@@ -11,7 +11,7 @@ import type { StateMachine } from "./apply/state-machine.ts";
 import { DiskTroubles } from "./disk-troubles.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import { encodeConfState } from "./members/conf-state.ts";
-import type { ReplicaOptions, ReplicaParts } from "./replica-options.ts";
+import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import { CommandField, type Replica } from "./replica-types.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import { CompactionPacer } from "./upkeep/compaction-pacer.ts";
@@ -37,7 +37,7 @@ export class Housekeeping {
   readonly #store: Store;
   readonly #leases: LeaseUpkeep;
   readonly #rush: LeaseRush;
-  readonly #delivery: ReplicaParts["delivery"];
+  readonly #delivery: ReplicaDependencies["delivery"];
   readonly #metrics: MemberMetrics;
   readonly #stateMachine: StateMachine;
   #flushing: Promise<void> | undefined;
@@ -49,7 +49,7 @@ export class Housekeeping {
   #noSpaceRaised = false;
   #stopped = false;
 
-  constructor(replica: HousekeptReplica, options: ReplicaOptions, parts: ReplicaParts) {
+  constructor(replica: HousekeptReplica, options: ReplicaOptions, parts: ReplicaDependencies) {
     this.disk = new DiskTroubles(parts);
     this.#replica = replica;
     this.#options = options;

@@ -2,13 +2,13 @@ import { expect, test } from "vitest";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import type { Lessor } from "../lease/lessor.ts";
-import { KnownLeader, type KnownLeaderParts } from "./leadership/known-leader.ts";
-import { LeaseCalls, type LeaseCallsParts } from "./lease-calls.ts";
+import { KnownLeader, type KnownLeaderDependencies } from "./leadership/known-leader.ts";
+import { LeaseCalls, type LeaseCallsDependencies } from "./lease-calls.ts";
 import { MemberMetrics } from "./member-metrics.ts";
 import { Membership } from "./members/membership.ts";
 import { noPeerCalls } from "./no-peers.ts";
 
-function open(clock: ManualClock, parts: Partial<LeaseCallsParts> = {}): LeaseCalls {
+function open(clock: ManualClock, parts: Partial<LeaseCallsDependencies> = {}): LeaseCalls {
   return new LeaseCalls({
     clock,
     lessor: { renew: () => 10 } as unknown as Lessor,
@@ -50,7 +50,7 @@ test("a renewal that a hanging leader keeps goes to its successor", async () => 
   const leadership = new KnownLeader({
     clock,
     metrics: new MemberMetrics(),
-  } as unknown as KnownLeaderParts);
+  } as unknown as KnownLeaderDependencies);
   const calls = open(clock, {
     leadership,
     membership: { get: (id: bigint) => ({ peerURLs: [`member ${id}`] }) } as Membership,

@@ -14,7 +14,7 @@ import type { Membership } from "./members/membership.ts";
 import type { PeerCalls } from "./members/peer-calls.ts";
 import { CommandField, type Replica } from "./replica-types.ts";
 
-export interface LeaseCallsParts {
+export interface LeaseCallsDependencies {
   readonly clock: Clock;
   readonly lessor: Lessor;
   readonly store: Pick<Store, "openTxn" | "whenWritten">;
@@ -35,11 +35,11 @@ const retryMs = 50;
 const renewalsPerEntry = 256;
 
 export class LeaseCalls {
-  readonly #parts: LeaseCallsParts;
+  readonly #parts: LeaseCallsDependencies;
   /** The renewals of this turn of the event loop. */
   #gathering: { readonly ids: Set<bigint>; readonly logged: Promise<void> } | undefined;
 
-  constructor(parts: LeaseCallsParts) {
+  constructor(parts: LeaseCallsDependencies) {
     this.#parts = parts;
   }
 

@@ -10,7 +10,7 @@ import type { Alarm, Replica, ReplicaStatus } from "./replica-types.ts";
 export const versionOfServer = "3.7.3";
 export const versionOfStorage = "3.7.0";
 
-export interface MemberStatusParts {
+export interface MemberStatusDependencies {
   readonly store: Store;
   readonly raw: RawNode;
   readonly quotaBytes: number;
@@ -21,7 +21,7 @@ export interface MemberStatusParts {
   readonly clusterVersion: string;
 }
 
-export function memberStatus(parts: MemberStatusParts): ReplicaStatus {
+export function memberStatus(parts: MemberStatusDependencies): ReplicaStatus {
   const { store, raw, quotaBytes, appliedIndex, isLearner, alarms } = parts;
   const size = store.size();
   const errors = alarms.map(({ memberId, type }) => {

@@ -12,7 +12,7 @@ import type { Membership, MembershipEffect } from "./members/membership.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import { SnapshotRetries } from "./snapshot/snapshot-retries.ts";
 
-export interface PeerSideParts {
+export interface PeerSideDependencies {
   readonly memberId: bigint;
   readonly clock: Clock;
   readonly raw: RawNode;
@@ -35,11 +35,11 @@ export interface KnownPeer {
 const removalDelayMs = 1000;
 
 export class PeerSide {
-  readonly #parts: PeerSideParts;
+  readonly #parts: PeerSideDependencies;
   readonly #succession: Succession;
   readonly #retries: SnapshotRetries;
 
-  constructor(parts: PeerSideParts) {
+  constructor(parts: PeerSideDependencies) {
     this.#parts = parts;
     this.#succession = new Succession({ ...parts, onWork: () => parts.loop.queueRun() });
     this.#retries = new SnapshotRetries(parts.clock, (id, ok) =>

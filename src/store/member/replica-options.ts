@@ -56,7 +56,7 @@ export interface ReplicaOptions extends ApplierOptions {
 }
 
 /** The opened parts that a replica drives. It owns them from then on and closes them. */
-export interface ReplicaParts {
+export interface ReplicaDependencies {
   readonly clock: Clock;
   readonly raw: RawNode;
   readonly storage: LogStorage;

@@ -34,7 +34,7 @@ import { memberStatus, shownAlarms, versionOfStorage } from "./member-status.ts"
 import type { DowngradeInfo, Membership, MembershipEffect } from "./members/membership.ts";
 import type { ConfChangeRequest } from "./members/reconfigure.ts";
 import { type KnownPeer, PeerSide } from "./peer-side.ts";
-import type { MemberAttributes, ReplicaOptions, ReplicaParts } from "./replica-options.ts";
+import type { MemberAttributes, ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import type {
   Alarm,
   CommandField,
@@ -90,7 +90,7 @@ export class MemberReplica implements Replica {
   /** Called when the cluster has removed this member; perhaps more than once. */
   onRemoved: (() => void) | undefined;
 
-  constructor(options: ReplicaOptions, parts: ReplicaParts) {
+  constructor(options: ReplicaOptions, parts: ReplicaDependencies) {
     this.clusterId = options.clusterId;
     this.memberId = options.memberId;
     this.store = parts.store;

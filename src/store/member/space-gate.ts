@@ -11,7 +11,7 @@ import type { Store } from "../mvcc/store.ts";
 import { type AlarmSet, AlarmType } from "./apply/alarm-set.ts";
 import { Quota } from "./apply/quota.ts";
 import type { Housekeeping } from "./housekeeping.ts";
-import type { ReplicaOptions, ReplicaParts } from "./replica-options.ts";
+import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import { CommandField } from "./replica-types.ts";
 
 /** So many flushes' worth of changes may wait. */
@@ -39,7 +39,7 @@ export class SpaceGate {
   readonly #alarms: AlarmSet;
   readonly #housekeeping: Housekeeping;
 
-  constructor(options: ReplicaOptions, parts: ReplicaParts, housekeeping: Housekeeping) {
+  constructor(options: ReplicaOptions, parts: ReplicaDependencies, housekeeping: Housekeeping) {
     this.#quota = new Quota(options.quotaBytes, parts.store);
     this.#maxOverlayBytes = options.flushBytes * maxWaitingFlushes;
     this.#store = parts.store;

@@ -17,7 +17,7 @@ import { profilePages } from "../api/profile-pages.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";
 
-export interface PagesParts {
+export interface PagesDependencies {
   readonly replica: MemberReplica;
   readonly config: ServerConfig;
   readonly log: Logger;
@@ -28,7 +28,7 @@ export interface PagesParts {
   readonly versions: () => Versions;
 }
 
-export function memberPages(parts: PagesParts): HttpPages {
+export function memberPages(parts: PagesDependencies): HttpPages {
   const { replica, config, log, registry, grpc, callers, versions } = parts;
   const raft = () => raftFacts(replica);
   const profiles = config.enablePprof

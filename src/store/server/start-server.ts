@@ -97,7 +97,10 @@ export async function startServer(
   const disk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
   // Leases and tokens run out while the machine sleeps, too. One clock for all parts, which compare their times.
   const clock = options.clock ?? wakefulClock();
-  const parts: Parts = { clock, network: await openPeerNetwork(config, disk, log, clock, options) };
+  const parts: Dependencies = {
+    clock,
+    network: await openPeerNetwork(config, disk, log, clock, options),
+  };
   try {
     parts.member = await openMember(memberOptions(config, options.memory === true), {
       clock,
@@ -167,7 +170,7 @@ async function prepareConversion(config: ServerConfig, disk: Disk): Promise<void
   if (await hasOlderData(config.dataDir, disk)) await tryClientAddresses(config);
 }
 
-interface Parts {
+interface Dependencies {
   logWatch?: Timer;
   upkeep?: Upkeep;
   listeners?: ClientListeners;
@@ -176,7 +179,7 @@ interface Parts {
   readonly clock: Clock;
 }
 
-async function closeAll(parts: Parts): Promise<void> {
+async function closeAll(parts: Dependencies): Promise<void> {
   const { logWatch, upkeep, listeners, member, network } = parts;
   logWatch?.cancel();
   upkeep?.stop();
@@ -235,7 +238,7 @@ function upkeepOf(
   replica: MemberReplica,
   config: ServerConfig,
   log: Logger,
-  { network, clock }: Parts,
+  { network, clock }: Dependencies,
 ): Upkeep {
   return new Upkeep(
     { ...config.upkeep, requestTimeoutMs: requestTimeoutMsOf(config) },

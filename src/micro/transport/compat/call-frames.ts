@@ -5,8 +5,8 @@ import type { Connection } from "../../../io/network.ts";
 import type { OutputHost } from "../../../io/output.ts";
 import {
   FrameLink,
+  type FrameLinkDependencies,
   type FrameLinkOwner,
-  type FrameLinkParts,
 } from "../../../rpc/frames/frame-link.ts";
 import { FrameKind, maxCallId } from "./frames.ts";
 
@@ -45,7 +45,7 @@ export class CallFrames implements FrameLinkOwner {
 
   #isEnding = false;
 
-  constructor(connection: Connection, owner: CallFramesOwner, parts: FrameLinkParts) {
+  constructor(connection: Connection, owner: CallFramesOwner, parts: FrameLinkDependencies) {
     this.#owner = owner;
     this.#host = parts.host;
     this.link = new FrameLink(connection, this, parts);

@@ -7,13 +7,13 @@ import type { Connection } from "../../../io/network.ts";
 import { OutputHost } from "../../../io/output.ts";
 import type { Serving } from "../http/http-unary-call.ts";
 import { greet } from "./greeting.ts";
-import { ServedConnection, type ServedParts } from "./served-connection.ts";
+import { ServedConnection, type ServedDependencies } from "./served-connection.ts";
 
 const lookEveryMs = 5_000;
 
 export class FramedCallers {
   readonly #clock: Clock;
-  readonly #parts: ServedParts;
+  readonly #parts: ServedDependencies;
   /** For each that was greeted and has said nothing: what ends the wait. */
   readonly #silent = new Set<() => void>();
   readonly #served = new Set<ServedConnection>();

@@ -31,7 +31,7 @@ const maxHeldBytes = 64 * 1024 * 1024;
 const frameTimeoutMs = 30_000;
 const stallTimeoutMs = 60_000;
 
-export interface ServedParts {
+export interface ServedDependencies {
   readonly handler: CallHandler;
   readonly messageBytesMax: number;
   readonly host: OutputHost;
@@ -49,7 +49,7 @@ interface ServedCall {
 }
 
 export class ServedConnection implements CallFramesOwner {
-  readonly #parts: ServedParts;
+  readonly #parts: ServedDependencies;
   readonly #frames: CallFrames;
   readonly #peer: string;
   readonly #heads = new HeadReader();
@@ -63,7 +63,7 @@ export class ServedConnection implements CallFramesOwner {
   #hasEnded = false;
   #isCut = false;
 
-  constructor(connection: Connection, parts: ServedParts) {
+  constructor(connection: Connection, parts: ServedDependencies) {
     this.#parts = parts;
     this.#peer = connection.remoteAddress;
     const maxPayloadBytes = parts.messageBytesMax + maxHeadBytes;

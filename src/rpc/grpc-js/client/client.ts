@@ -58,7 +58,7 @@ type SettingsAndCallback<Response> =
   | [metadataOrOptions: Metadata | CallOptions, callback: UnaryCallback<Response>]
   | [metadata: Metadata, options: CallOptions, callback: UnaryCallback<Response>];
 
-interface ClientParts extends InterceptorChoice {
+interface ClientDependencies extends InterceptorChoice {
   readonly channel: ChannelInterface;
   readonly transform: CallInvocationTransformer | undefined;
 }
@@ -67,7 +67,7 @@ interface ClientParts extends InterceptorChoice {
 const parts = Symbol("parts");
 
 export class Client {
-  private readonly [parts]: ClientParts;
+  private readonly [parts]: ClientDependencies;
 
   constructor(address: string, credentials: ChannelCredentials, options?: ClientOptions) {
     const {
@@ -175,7 +175,7 @@ function methodOf(
 }
 
 function begin<Held extends ClientUnaryCall>(
-  client: ClientParts,
+  client: ClientDependencies,
   method: ClientMethodDefinition,
   request: unknown,
   rest: readonly unknown[],

@@ -23,7 +23,7 @@ export interface AuthServiceOptions {
   readonly bcryptCost: number;
 }
 
-export interface AuthServiceParts {
+export interface AuthServiceDependencies {
   readonly replica: AuthReplica;
   readonly callers: CallerSource;
   readonly passwords: Pick<PasswordWorkers, "hash" | "isMatch">;
@@ -38,11 +38,11 @@ const maxAttempts = 10;
 
 export class AuthService implements Handlers {
   readonly #options: AuthServiceOptions;
-  readonly #parts: AuthServiceParts;
+  readonly #parts: AuthServiceDependencies;
   /** Compared where there is no user, so that the time does not tell. */
   #hashOfNobody: Promise<string> | undefined;
 
-  constructor(options: AuthServiceOptions, parts: AuthServiceParts) {
+  constructor(options: AuthServiceOptions, parts: AuthServiceDependencies) {
     this.#options = options;
     this.#parts = parts;
   }

@@ -41,7 +41,7 @@ export interface StreamCaller {
   known(): AuthInfo | undefined;
 }
 
-export interface CallersParts {
+export interface CallersDependencies {
   readonly auth: AuthStore;
   readonly tokens: Pick<TokenKind, "find" | "isUndecided" | "whenDecided">;
   /** Clients are known by the common name of their certificates (--client-cert-auth). */
@@ -59,14 +59,14 @@ interface Credentials {
 }
 
 export class Callers implements CallerSource {
-  readonly #parts: CallersParts;
+  readonly #parts: CallersDependencies;
   readonly #auth: AuthStore;
   // One is enough: calls of a connection come in rows, and reading a list costs less than remembering many.
   #lastHeaders: HeaderList = [];
   #last: Credentials = { token: undefined, isThroughGateway: false, holder: undefined };
   readonly #certificates = new WeakMap<Peer, AuthInfo>();
 
-  constructor(parts: CallersParts) {
+  constructor(parts: CallersDependencies) {
     this.#parts = parts;
     this.#auth = parts.auth;
   }

@@ -16,7 +16,7 @@ const maxRefused = 256;
 const maxWaitingPerSender = 1024;
 const maxWaiting = 16_384;
 
-export interface JwtParts {
+export interface JwtDependencies {
   readonly auth: AuthStore;
   readonly clock: Clock;
   readonly signer: JwtSigner;
@@ -44,7 +44,7 @@ class JwtToken implements TokenHolder {
 }
 
 export class JwtKind implements TokenKind {
-  readonly #parts: JwtParts;
+  readonly #parts: JwtDependencies;
   readonly #verified = new Map<string, JwtToken>();
   /** So that who waited is not verified again when the call is served. */
   readonly #refused = new Set<string>();
@@ -55,7 +55,7 @@ export class JwtKind implements TokenKind {
     waitingMax: maxWaiting,
   });
 
-  constructor(parts: JwtParts) {
+  constructor(parts: JwtDependencies) {
     this.#parts = parts;
   }
 

@@ -25,7 +25,7 @@ export interface SimpleTokenOptions {
   readonly waitMs: number;
 }
 
-export interface SimpleTokenParts {
+export interface SimpleTokenDependencies {
   readonly auth: AuthStore;
   readonly clock: Clock;
   readonly appliedIndex: () => number;
@@ -41,13 +41,13 @@ interface Waiter {
 
 export class SimpleTokenKind implements TokenKind {
   readonly #options: SimpleTokenOptions;
-  readonly #parts: SimpleTokenParts;
+  readonly #parts: SimpleTokenDependencies;
   readonly #tokens: SimpleTokens;
   readonly #sweeps: Timer;
   readonly #waiters = new Set<Waiter>();
   #polls: Timer | undefined;
 
-  constructor(options: SimpleTokenOptions, parts: SimpleTokenParts) {
+  constructor(options: SimpleTokenOptions, parts: SimpleTokenDependencies) {
     this.#options = options;
     this.#parts = parts;
     this.#tokens = new SimpleTokens({ ttlMs: options.ttlMs, tokensMax: maxTokens, manyPerUser });

@@ -19,7 +19,7 @@ import { clientOf } from "./client-of.ts";
 import { type KeyUses, touches, usesOfDelete, usesOfTxn, worstCaseCount } from "./key-uses.ts";
 import { RateLimits } from "./rate-limits.ts";
 
-export interface LimitsGuardParts {
+export interface LimitsGuardDependencies {
   readonly callers: CallerSource;
   readonly store: () => Pick<Store, "range" | "getCurrent">;
   /** Milliseconds. */
@@ -29,13 +29,13 @@ export interface LimitsGuardParts {
 const service = "/etcdserverpb.KV/";
 
 export class LimitsGuard implements ServerInterceptor {
-  readonly #parts: LimitsGuardParts;
+  readonly #parts: LimitsGuardDependencies;
   readonly #put = new PutView();
   readonly #range = new RangeView();
   #rates: RateLimits;
   #quotas: readonly QuotaRule[];
 
-  constructor(rules: LimitRules, parts: LimitsGuardParts) {
+  constructor(rules: LimitRules, parts: LimitsGuardDependencies) {
     this.#parts = parts;
     this.#rates = new RateLimits(rules.rates);
     this.#quotas = rules.quotas;

@@ -20,7 +20,7 @@ export interface SpanExporterOptions {
   readonly version: string;
 }
 
-export interface SpanExporterParts {
+export interface SpanExporterDependencies {
   readonly clock: Pick<Clock, "now" | "setTimer">;
   readonly log: Logger;
   /** Rejects when the collector did not take it. */
@@ -29,7 +29,7 @@ export interface SpanExporterParts {
 
 export class SpanExporter {
   readonly #options: SpanExporterOptions;
-  readonly #parts: SpanExporterParts;
+  readonly #parts: SpanExporterDependencies;
   #queue: Span[] = [];
   #timer: Timer | undefined;
   #sending: Promise<void> | undefined;
@@ -39,7 +39,7 @@ export class SpanExporter {
   dropped = 0;
   exported = 0;
 
-  constructor(options: SpanExporterOptions, parts: SpanExporterParts) {
+  constructor(options: SpanExporterOptions, parts: SpanExporterDependencies) {
     this.#options = options;
     this.#parts = parts;
   }

@@ -22,7 +22,7 @@ const serverFailures: ReadonlySet<StatusCode> = new Set([
   Status.DATA_LOSS,
 ]);
 
-export interface TracerParts {
+export interface TracerDependencies {
   /** Of a million calls that nobody traces yet, so many are. */
   readonly perMillion: number;
   readonly add: (span: Span) => void;
@@ -31,11 +31,11 @@ export interface TracerParts {
 }
 
 export class Tracer implements ServerInterceptor {
-  readonly #parts: TracerParts;
+  readonly #parts: TracerDependencies;
   readonly #random = Buffer.alloc(4096);
   #randomAt = 4096;
 
-  constructor(parts: TracerParts) {
+  constructor(parts: TracerDependencies) {
     this.#parts = parts;
   }
 

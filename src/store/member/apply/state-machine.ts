@@ -44,7 +44,7 @@ export interface StateMachineOptions {
   readonly memberId: bigint;
 }
 
-export interface StateMachineParts {
+export interface StateMachineDependencies {
   readonly store: Store;
   readonly lessor: Lessor;
   readonly auth: AuthStore;
@@ -111,7 +111,7 @@ export class StateMachine {
   /** Of the last applied entry; stored with it. */
   #appliedTerm: number;
 
-  constructor(options: StateMachineOptions, parts: StateMachineParts) {
+  constructor(options: StateMachineOptions, parts: StateMachineDependencies) {
     const { store, lessor, auth, membership, metrics, now } = parts;
     this.#now = now;
     this.#changeVoters = parts.changeVoters;

@@ -6,7 +6,7 @@ import { delay } from "../../../io/delay.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { RaftStatus } from "../../raft/ready.ts";
 
-export interface HandOverParts {
+export interface HandOverDependencies {
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
   readonly status: RaftStatus;
@@ -21,7 +21,7 @@ const lookMs = 5;
 const lingerMs = 50;
 
 /** Resolves when another member leads, or after an election timeout; at once when there is nobody to take over. */
-export async function handOver(parts: HandOverParts): Promise<void> {
+export async function handOver(parts: HandOverDependencies): Promise<void> {
   const { clock, electionTimeoutMs, status, peers } = parts;
   const active = new Set<bigint>();
   for (const peer of peers) if (peer.activeSinceMs !== undefined) active.add(peer.id);

@@ -9,7 +9,7 @@ import type { Role, SoftState } from "../../raft/ready.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 import type { Membership } from "../members/membership.ts";
 
-export interface KnownLeaderParts {
+export interface KnownLeaderDependencies {
   readonly memberId: bigint;
   readonly electionTimeoutMs: number;
   readonly heartbeatMs: number;
@@ -26,7 +26,7 @@ const failoverGrace = 1.5;
 const startGrace = 3;
 
 export class KnownLeader {
-  readonly #parts: KnownLeaderParts;
+  readonly #parts: KnownLeaderDependencies;
   #leader = 0n;
   #role: Role = "follower";
   #electedMs = Number.NEGATIVE_INFINITY;
@@ -37,7 +37,7 @@ export class KnownLeader {
   readonly #listeners = new Set<() => void>();
   readonly #begun = deferred();
 
-  constructor(parts: KnownLeaderParts) {
+  constructor(parts: KnownLeaderDependencies) {
     this.#parts = parts;
     this.#graceEndMs = parts.clock.now() + startGrace * parts.electionTimeoutMs;
   }

@@ -5,7 +5,7 @@
 import type { Clock } from "../../../io/clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 
-export interface SuccessionParts {
+export interface SuccessionDependencies {
   readonly memberId: bigint;
   readonly clock: Clock;
   readonly raw: RawNode;
@@ -19,9 +19,9 @@ const noticeMs = 30;
 const turnMs = 60;
 
 export class Succession {
-  readonly #parts: SuccessionParts;
+  readonly #parts: SuccessionDependencies;
 
-  constructor(parts: SuccessionParts) {
+  constructor(parts: SuccessionDependencies) {
     this.#parts = parts;
   }
 

@@ -13,7 +13,7 @@ import type { Applier } from "./applier.ts";
 import type { ReadRounds } from "./read-rounds.ts";
 import type { RequestIds } from "./request-id.ts";
 
-export interface AppliedPollParts {
+export interface AppliedPollDependencies {
   readonly clock: Pick<Clock, "now">;
   readonly raw: Pick<RawNode, "id" | "lastIndex" | "confState">;
   readonly transport: Pick<Transport, "send" | "answersPolls">;
@@ -39,7 +39,7 @@ const askerSilenceMs = 250;
 export class AppliedPoll {
   /** Not before an entry of this member's own is applied: until then it may know only some of the founders. */
   mayAsk = false;
-  readonly #parts: AppliedPollParts;
+  readonly #parts: AppliedPollDependencies;
   #poll: Poll | undefined;
   /** Up to here clients may have learnt of entries from somebody who is not asked: a removed member, or this one before its start. */
   #unsureIndex = 0;
@@ -49,7 +49,7 @@ export class AppliedPoll {
   #namedIndex = 0;
   readonly #askers = new Map<bigint, { readonly index: number; readonly askedMs: number }>();
 
-  constructor(parts: AppliedPollParts) {
+  constructor(parts: AppliedPollDependencies) {
     this.#parts = parts;
     this.onMembers(parts.applier.index);
   }

@@ -22,7 +22,7 @@ export interface ApplierOptions {
   readonly applyPauseMs?: number | undefined;
 }
 
-export interface ApplierParts {
+export interface ApplierDependencies {
   readonly clock: Clock;
   readonly store: Store;
   readonly stateMachine: StateMachine;
@@ -60,7 +60,7 @@ export class Applier {
   /** While nobody is served, nobody needs a turn. */
   takesTurns = false;
   readonly #pauseMs: number | undefined;
-  readonly #parts: ApplierParts;
+  readonly #parts: ApplierDependencies;
   readonly #batches: Batch[] = [];
   /** Where it stands in the first batch, and what is left of that entry. */
   #at = 0;
@@ -71,7 +71,7 @@ export class Applier {
   #holdEndMs: number | undefined;
   readonly #idleWaiters: (() => void)[] = [];
 
-  constructor(options: ApplierOptions, parts: ApplierParts) {
+  constructor(options: ApplierOptions, parts: ApplierDependencies) {
     this.#pauseMs = options.applyPauseMs;
     this.#parts = parts;
     this.index = parts.store.consistentIndex;

@@ -51,7 +51,7 @@ export interface KeptLog {
   readonly keptBytes: number;
 }
 
-export interface RaftLoopParts {
+export interface RaftLoopDependencies {
   readonly raw: RawNode;
   readonly storage: LogStorage;
   readonly log: Log;
@@ -84,7 +84,7 @@ export class RaftLoop {
   readonly #proposals: Proposals;
   readonly #reads: ReadRounds;
   readonly #poll: AppliedPoll;
-  readonly #applier: RaftLoopParts["applier"];
+  readonly #applier: RaftLoopDependencies["applier"];
   readonly #handler: RaftLoopHandler;
   readonly #writer: LogWriter;
   readonly #kept: KeptLog;
@@ -103,7 +103,7 @@ export class RaftLoop {
     return this.isAlone && !this.#writer.isHeld;
   }
 
-  constructor(parts: RaftLoopParts) {
+  constructor(parts: RaftLoopDependencies) {
     this.#raw = parts.raw;
     this.#storage = parts.storage;
     this.#transport = parts.transport;

@@ -17,7 +17,7 @@ export interface Versions {
   readonly cluster: string;
 }
 
-export interface VersionMonitorParts {
+export interface VersionMonitorDependencies {
   readonly clock: Clock;
   readonly membership: Membership;
   readonly memberId: bigint;
@@ -92,12 +92,12 @@ function partsOf(version: string): readonly [number, number] | undefined {
 
 /** Looks every 4 s while this member leads, and at once when it begins to. */
 export class VersionMonitor {
-  readonly #parts: VersionMonitorParts;
+  readonly #parts: VersionMonitorDependencies;
   #timer: Timer | undefined;
   #isStopped = false;
   #checking: Promise<void> | undefined;
 
-  constructor(parts: VersionMonitorParts) {
+  constructor(parts: VersionMonitorDependencies) {
     this.#parts = parts;
   }
 

@@ -21,7 +21,7 @@ export interface Registry {
   close(): Promise<void>;
 }
 
-export interface DiscoveryParts {
+export interface DiscoveryDependencies {
   readonly registry: Registry;
   readonly token: string;
   readonly clock: Clock;
@@ -48,7 +48,7 @@ const longestPauseMs = 256_000;
 export async function discoverMembers(
   own: NamedMember,
   ownId: bigint,
-  parts: DiscoveryParts,
+  parts: DiscoveryDependencies,
 ): Promise<readonly NamedMember[]> {
   const lookup = new Lookup(ownId, parts);
   try {
@@ -63,11 +63,11 @@ export async function discoverMembers(
 }
 
 class Lookup {
-  readonly #parts: DiscoveryParts;
+  readonly #parts: DiscoveryDependencies;
   readonly #prefix: string;
   readonly #ownKey: string;
 
-  constructor(ownId: bigint, parts: DiscoveryParts) {
+  constructor(ownId: bigint, parts: DiscoveryDependencies) {
     this.#parts = parts;
     this.#prefix = `/_etcd/registry/${parts.token}/members`;
     this.#ownKey = `${this.#prefix}/${ownId.toString(16)}`;

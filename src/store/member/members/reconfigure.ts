@@ -46,7 +46,7 @@ export interface ReconfigureOptions {
 }
 
 /** What a change of members needs of the replica. */
-export interface ReconfigureParts {
+export interface ReconfigureDependencies {
   readonly metrics: MemberMetrics;
   readonly clock: Clock;
   readonly membership: Membership;
@@ -73,12 +73,12 @@ const maxWaiting = 64;
 
 export class Reconfigurer {
   readonly #options: ReconfigureOptions;
-  readonly #parts: ReconfigureParts;
+  readonly #parts: ReconfigureDependencies;
   /** The core takes one change at a time; others of this member wait for their turn. */
   readonly #changes = new OneAtATime();
   #waiting = 0;
 
-  constructor(options: ReconfigureOptions, parts: ReconfigureParts) {
+  constructor(options: ReconfigureOptions, parts: ReconfigureDependencies) {
     this.#options = options;
     this.#parts = parts;
   }

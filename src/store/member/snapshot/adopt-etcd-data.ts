@@ -23,7 +23,7 @@ import {
 } from "./install-database.ts";
 import { Bucket, decodeNumber, MetaRow } from "./schema.ts";
 
-export interface AdoptParts {
+export interface AdoptDependencies {
   readonly disk: Disk;
   readonly databases: DatabaseFiles;
   readonly clock: Clock;
@@ -49,7 +49,7 @@ const adoptedName = "db.adopted";
 export async function adoptEtcdData(
   memberFolder: string,
   lastSegment: string | undefined,
-  { disk, databases, clock, logger }: AdoptParts,
+  { disk, databases, clock, logger }: AdoptDependencies,
 ): Promise<Takeover | undefined> {
   const path = etcdDatabasePath(memberFolder);
   // Portal 0.1.0 leaves a directory at this path when it is killed.

@@ -34,7 +34,7 @@ import {
 } from "./schema.ts";
 import type { SnapshotPoint } from "./snapshot-files.ts";
 
-export interface BuildDatabaseParts {
+export interface BuildDatabaseDependencies {
   readonly disk: Disk;
   /** The database file; a SHA-256 behind it does not matter, and is not looked at. */
   readonly path: string;
@@ -64,7 +64,7 @@ export interface DatabaseEdit {
 const maxSmallBucketRows = 100_000;
 
 /** Resolves when all is in the database. */
-export async function buildDatabase(parts: BuildDatabaseParts): Promise<SnapshotPoint> {
+export async function buildDatabase(parts: BuildDatabaseDependencies): Promise<SnapshotPoint> {
   const { disk, path, backend, clock, edit, signal } = parts;
   const file = await BboltFile.open({ disk, path });
   try {
@@ -119,7 +119,7 @@ export async function buildDatabase(parts: BuildDatabaseParts): Promise<Snapshot
 
 async function readMeta(
   file: BboltFile,
-  { point: promised, edit }: Pick<BuildDatabaseParts, "point" | "edit">,
+  { point: promised, edit }: Pick<BuildDatabaseDependencies, "point" | "edit">,
 ): Promise<{ readonly marks: StoreMarks; readonly point: SnapshotPoint }> {
   const row = (name: string) => file.get(Bucket.meta, Buffer.from(name));
   const number = async (name: string): Promise<number> => {

@@ -21,7 +21,7 @@ import {
 } from "./install-database.ts";
 import type { SnapshotPoint } from "./snapshot-files.ts";
 
-export interface DatabaseInstallerParts {
+export interface DatabaseInstallerDependencies {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly databases: DatabaseFiles;
@@ -33,7 +33,7 @@ export interface DatabaseInstallerParts {
 }
 
 export class DatabaseInstaller {
-  readonly #parts: DatabaseInstallerParts;
+  readonly #parts: DatabaseInstallerDependencies;
   readonly #abort = new AbortController();
   #building: Promise<void> | undefined;
   /** What the built database was sent for. */
@@ -42,7 +42,7 @@ export class DatabaseInstaller {
   /** Of the database in use. */
   #defragmentation: { readonly abort: AbortController; readonly done: Promise<void> } | undefined;
 
-  constructor(parts: DatabaseInstallerParts) {
+  constructor(parts: DatabaseInstallerDependencies) {
     this.#parts = parts;
   }
 

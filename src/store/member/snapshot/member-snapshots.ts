@@ -26,7 +26,7 @@ const maxWaiting = 16;
 /** Files that are being read: each takes as much of the disk as the database. */
 const maxReaders = 4;
 
-export interface MemberSnapshotsParts {
+export interface MemberSnapshotsDependencies {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly databases: DatabaseFiles;
@@ -42,7 +42,7 @@ export interface MemberSnapshotsParts {
 }
 
 export class MemberSnapshots implements SnapshotFiles {
-  readonly #parts: MemberSnapshotsParts;
+  readonly #parts: MemberSnapshotsDependencies;
   readonly #installer: DatabaseInstaller;
   #writes = 0;
   readonly #waiting: { start(): void; fail(error: StatusError): void }[] = [];
@@ -53,7 +53,7 @@ export class MemberSnapshots implements SnapshotFiles {
   #sequence = 0;
   readonly #closed = new AbortController();
 
-  constructor(parts: MemberSnapshotsParts) {
+  constructor(parts: MemberSnapshotsDependencies) {
     this.#parts = parts;
     this.#installer = new DatabaseInstaller({
       ...parts,

@@ -15,7 +15,7 @@ import { encodeConfState } from "../members/conf-state.ts";
 import type { SnapshotFacts, SnapshotFiles } from "./snapshot-files.ts";
 import type { SnapshotFormat, SnapshotReader } from "./snapshot-reader.ts";
 
-export interface SnapshotExchangeParts {
+export interface SnapshotExchangeDependencies {
   readonly disk: Disk;
   /** Where files lie while they are built or sent; undefined for a member that lives in memory only. */
   readonly folder: string | undefined;
@@ -47,7 +47,7 @@ interface BuiltFile extends SnapshotFacts {
 }
 
 export class SnapshotExchange {
-  readonly #parts: SnapshotExchangeParts;
+  readonly #parts: SnapshotExchangeDependencies;
   #host: SnapshotExchangeHost | undefined;
   #building: Promise<BuiltFile> | undefined;
   #built: BuiltFile[] = [];
@@ -57,7 +57,7 @@ export class SnapshotExchange {
   readonly #installWaiters: (() => void)[] = [];
   #isClosed = false;
 
-  constructor(parts: SnapshotExchangeParts) {
+  constructor(parts: SnapshotExchangeDependencies) {
     this.#parts = parts;
   }
 

@@ -26,7 +26,7 @@ import {
 import type { SnapshotFacts, SnapshotPoint } from "./snapshot-files.ts";
 import type { SnapshotFormat } from "./snapshot-reader.ts";
 
-export interface WriteDatabaseFileParts {
+export interface WriteDatabaseFileDependencies {
   /** Stays the caller's to close. */
   readonly snapshot: BackendSnapshot;
   readonly disk: Disk;
@@ -45,11 +45,13 @@ const pieceBytes = 64 * 1024;
 const pieceRows = 512;
 
 export const snapshotWriters: Readonly<
-  Record<SnapshotFormat, (parts: WriteDatabaseFileParts) => Promise<DatabaseFileFacts>>
+  Record<SnapshotFormat, (parts: WriteDatabaseFileDependencies) => Promise<DatabaseFileFacts>>
 > = { etcd: writeDatabaseFile, archive: writeArchiveFile };
 
 /** Resolves when the file is complete and durable. */
-export async function writeDatabaseFile(parts: WriteDatabaseFileParts): Promise<DatabaseFileFacts> {
+export async function writeDatabaseFile(
+  parts: WriteDatabaseFileDependencies,
+): Promise<DatabaseFileFacts> {
   const { snapshot, disk, path, clock, signal } = parts;
   const writer = await BboltWriter.create({ disk, path });
   try {
@@ -73,7 +75,9 @@ export async function writeDatabaseFile(parts: WriteDatabaseFileParts): Promise<
 }
 
 /** As `writeDatabaseFile`, but an archive of the database's own files, where it has any. */
-export async function writeArchiveFile(parts: WriteDatabaseFileParts): Promise<DatabaseFileFacts> {
+export async function writeArchiveFile(
+  parts: WriteDatabaseFileDependencies,
+): Promise<DatabaseFileFacts> {
   const { snapshot, disk, path, signal } = parts;
   if (snapshot.writeArchive === undefined) return writeDatabaseFile(parts);
   const marks = readMarks(snapshot);

@@ -11,7 +11,7 @@ import {
   autoCompaction,
 } from "./auto-compaction.ts";
 
-export interface AutoCompactorParts {
+export interface AutoCompactorDependencies {
   readonly clock: Clock;
   readonly log: Logger;
   readonly isLeader: () => boolean;
@@ -21,13 +21,13 @@ export interface AutoCompactorParts {
 }
 
 export class AutoCompactor {
-  readonly #parts: AutoCompactorParts;
+  readonly #parts: AutoCompactorDependencies;
   readonly #settings: AutoCompactionSettings;
   readonly #rule: AutoCompaction;
   #timer: Timer | undefined;
   #isStopped = false;
 
-  constructor(settings: AutoCompactionSettings, parts: AutoCompactorParts) {
+  constructor(settings: AutoCompactionSettings, parts: AutoCompactorDependencies) {
     this.#settings = settings;
     this.#parts = parts;
     this.#rule = autoCompaction(settings, parts.clock.now());

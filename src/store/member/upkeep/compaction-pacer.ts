@@ -4,11 +4,11 @@
 import { Backoff } from "../../../base/backoff.ts";
 import { maxDropsPerStep } from "../../mvcc/compaction/removal.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
-import type { ReplicaOptions, ReplicaParts } from "../replica-options.ts";
+import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
 import { CompactionNote } from "./compaction-note.ts";
 
 type PacerOptions = Pick<ReplicaOptions, "compactionSleepMs" | "compactionBatchLimit">;
-type PacerParts = Pick<ReplicaParts, "store" | "clock" | "logger" | "metrics">;
+type PacerDependencies = Pick<ReplicaDependencies, "store" | "clock" | "logger" | "metrics">;
 
 const maxSliceMs = 5;
 const maxSliceSteps = 128;
@@ -17,14 +17,14 @@ const timerMs = 1;
 
 export class CompactionPacer {
   isUnderWay = false;
-  readonly #parts: PacerParts;
+  readonly #parts: PacerDependencies;
   readonly #pauseMs: number;
   readonly #backoff = new Backoff({ initialMs: 100, maxMs: 10_000 });
   readonly #waiters: (() => void)[] = [];
   #isStopped = false;
   #seenRevision = 0;
 
-  constructor(options: PacerOptions, parts: PacerParts) {
+  constructor(options: PacerOptions, parts: PacerDependencies) {
     const { compactionSleepMs, compactionBatchLimit = maxDropsPerStep } = options;
     // The pause is meant for a whole batch: each of its steps gets a share.
     this.#pauseMs = compactionSleepMs * Math.min(1, maxDropsPerStep / compactionBatchLimit);

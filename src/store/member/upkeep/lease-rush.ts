@@ -2,7 +2,7 @@
 // as ending them, and only the ending has a time to keep: flushes wait meanwhile, as far as memory and quota allow.
 
 import { Quota } from "../apply/quota.ts";
-import type { ReplicaOptions, ReplicaParts } from "../replica-options.ts";
+import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
 
 /** So many ends within this time are a rush, which lasts as long again. */
 const rushLeases = 1024;
@@ -10,10 +10,10 @@ const rushMs = 200;
 /** Half of what makes `SpaceGate` refuse writes. */
 const maxWaitingFlushes = 8;
 
-type LeaseRushParts = Pick<ReplicaParts, "clock" | "store" | "metrics">;
+type LeaseRushDependencies = Pick<ReplicaDependencies, "clock" | "store" | "metrics">;
 
 export class LeaseRush {
-  readonly #parts: LeaseRushParts;
+  readonly #parts: LeaseRushDependencies;
   readonly #maxOverlayBytes: number;
   readonly #quotaBytes: number;
   /** Ends are counted from this number and time on. */
@@ -21,7 +21,10 @@ export class LeaseRush {
   #countedFromMs = Number.NEGATIVE_INFINITY;
   #untilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: Pick<ReplicaOptions, "flushBytes" | "quotaBytes">, parts: LeaseRushParts) {
+  constructor(
+    options: Pick<ReplicaOptions, "flushBytes" | "quotaBytes">,
+    parts: LeaseRushDependencies,
+  ) {
     this.#parts = parts;
     this.#maxOverlayBytes = options.flushBytes * maxWaitingFlushes;
     this.#quotaBytes = new Quota(options.quotaBytes, parts.store).bytesMax;

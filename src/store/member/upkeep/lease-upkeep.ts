@@ -4,21 +4,21 @@
 import { emptyBytes } from "../../../base/bytes.ts";
 import { writeVarintBig } from "../../../base/varint.ts";
 import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
-import type { ReplicaParts } from "../replica-options.ts";
+import type { ReplicaDependencies } from "../replica-options.ts";
 import { CommandField, type Replica } from "../replica-types.ts";
 
 /** Revokes under way at a time: what another's write may have to wait for. More follow as these are applied. */
 const maxRevokes = 2048;
 
-type LeaseUpkeepParts = Pick<ReplicaParts, "clock" | "lessor" | "auth" | "metrics">;
+type LeaseUpkeepDependencies = Pick<ReplicaDependencies, "clock" | "lessor" | "auth" | "metrics">;
 
 export class LeaseUpkeep {
   readonly #replica: Pick<Replica, "propose">;
-  readonly #parts: LeaseUpkeepParts;
+  readonly #parts: LeaseUpkeepDependencies;
   /** A LeaseRevokeRequest: the tag of its id, and room for that. */
   readonly #revoke = Buffer.alloc(11, 0x08);
 
-  constructor(replica: Pick<Replica, "propose">, parts: LeaseUpkeepParts) {
+  constructor(replica: Pick<Replica, "propose">, parts: LeaseUpkeepDependencies) {
     this.#replica = replica;
     this.#parts = parts;
   }

@@ -26,7 +26,7 @@ export interface UpkeepOptions {
   readonly requestTimeoutMs: number;
 }
 
-export interface UpkeepParts {
+export interface UpkeepDependencies {
   readonly replica: Replica & { readonly isLeader: boolean };
   readonly clock: Clock;
   readonly log: Logger;
@@ -40,13 +40,13 @@ type AlarmAction = (typeof alarmActions)[keyof typeof alarmActions];
 
 export class Upkeep {
   readonly #options: UpkeepOptions;
-  readonly #parts: UpkeepParts;
+  readonly #parts: UpkeepDependencies;
   readonly #checks: CorruptionChecks;
   readonly #compactor: AutoCompactor | undefined;
   readonly #abort = new AbortController();
   readonly #timers = new Map<string, Timer>();
 
-  constructor(options: UpkeepOptions, parts: UpkeepParts) {
+  constructor(options: UpkeepOptions, parts: UpkeepDependencies) {
     this.#options = options;
     this.#parts = parts;
     const { replica, clock } = parts;

@@ -10,7 +10,7 @@ import type { LimitsGuard } from "../../api/limits/limits-guard.ts";
 import { checkPut } from "../../api/txn-check.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
 
-export interface NativeKvParts {
+export interface NativeKvDependencies {
   readonly replica: Replica;
   readonly callers: CallerSource;
   /** Rates and quotas, where there are any. */
@@ -32,12 +32,12 @@ export interface KvSession {
 const tooMuchUnread = "portal: too many bytes of earlier replies have not been read";
 
 export class NativeKv {
-  readonly #parts: NativeKvParts;
+  readonly #parts: NativeKvDependencies;
   readonly #replica: Replica;
   readonly #put = new PutView();
   readonly #range = new RangeView();
 
-  constructor(parts: NativeKvParts) {
+  constructor(parts: NativeKvDependencies) {
     this.#parts = parts;
     this.#replica = parts.replica;
   }
