@@ -136,7 +136,7 @@ class Simulation {
     this.#random = new Random(seed);
     this.#world = new MemberWorld(seed, {
       walSegmentBytes: this.#random.pick([8 * 1024, 64 * 1024]),
-      snapshotEntries: this.#random.pick([3, 20, 1000]),
+      snapshotCount: this.#random.pick([3, 20, 1000]),
       flushBytes: this.#random.pick([500, 5000, 1024 * 1024]),
       compactionSleepMs: this.#random.pick([1, 10]),
       maxPendingProposals: 40,

@@ -47,7 +47,7 @@ export function clusterDuties(
   const { calls, stateMachine } = parts;
   const propose = ([field, message]: LoggedCommand) => replica.proposeAsync(field, message);
   const reconfigurer = new Reconfigurer(
-    { ...options, strict: options.strictReconfig },
+    { ...options, strict: options.strictReconfigCheck },
     {
       ...parts,
       health: () => replica.peers(),

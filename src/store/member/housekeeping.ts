@@ -133,7 +133,7 @@ export class Housekeeping {
   /** Commands that change nothing leave nothing to flush, but the log must not grow with them for ever. */
   #isLogLong(): boolean {
     const { appliedIndex } = this.#replica;
-    return appliedIndex - this.#store.consistentIndex >= this.#options.snapshotEntries;
+    return appliedIndex - this.#store.consistentIndex >= this.#options.snapshotCount;
   }
 
   /** The quota is used up: tells the cluster, once. */

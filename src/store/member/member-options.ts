@@ -36,7 +36,7 @@ export interface MemberOptions
   /** Bytes of one log file; the log's own default when absent. */
   readonly walSegmentBytes?: number;
   /** Log files that stay although nothing needs them; the log's own default when absent, 0: all. */
-  readonly walKeptSegments?: number;
+  readonly maxWals?: number;
 }
 
 /** What a transport is told of the member that it works for. */

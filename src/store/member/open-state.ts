@@ -301,7 +301,7 @@ function refuseWithoutLog(folder: string, appliedIndex: number): void {
 function createLog(
   folder: string,
   { memberId, clusterId }: Beginning,
-  { walSegmentBytes: segmentBytes, walKeptSegments: keptSegments }: MemberOptions,
+  { walSegmentBytes: segmentBytes, maxWals: keptSegments }: MemberOptions,
   { disk }: MemberDependencies,
 ): Promise<Wal> {
   const options = { folder, nodeId: memberId, clusterId, segmentBytes, keptSegments };
@@ -311,11 +311,11 @@ function createLog(
 function openLog(
   folder: string,
   { index, term }: { readonly index: number; readonly term: number },
-  { walSegmentBytes: segmentBytes, walKeptSegments: keptSegments }: MemberOptions,
+  { walSegmentBytes: segmentBytes, maxWals: keptSegments }: MemberOptions,
   { disk }: MemberDependencies,
 ): Promise<OpenedLog> {
   const from = { index, term: term || undefined };
-  return Wal.open({ folder, from, segmentBytes, keptSegments }, { disk });
+  return Wal.open({ folder, from, segmentBytes, maxWals: keptSegments }, { disk });
 }
 
 function storeOptionsOf({

@@ -38,20 +38,20 @@ export interface ReplicaOptions extends ApplierOptions {
   readonly flushDelayMs: number;
   readonly flushBytes: number;
   /** Entries between two notes in the log that the store holds what came before. */
-  readonly snapshotEntries: number;
+  readonly snapshotCount: number;
   /** Between steps of a compaction, and the versions that one takes out (a bound of the store's own when absent). */
   readonly compactionSleepMs: number;
   readonly compactionBatchLimit?: number;
   /** The core's clock: one tick, and the least time without a leader before an election. */
   readonly heartbeatMs: number;
   /** Begin the first election sooner when others are connected. */
-  readonly hastensFirstElection?: boolean;
+  readonly initialElectionTickAdvance?: boolean;
   readonly electionTimeoutMs: number;
   /** Refuse changes of members that would lose the quorum. */
-  readonly strictReconfig: boolean;
+  readonly strictReconfigCheck: boolean;
   readonly maxLearners: number;
   /** How much of the applied log stays in memory for members that are behind. */
-  readonly keptEntries: number;
+  readonly snapshotCatchupEntries: number;
   readonly keptBytes: number;
 }
 

@@ -157,7 +157,7 @@ describe("a restart", () => {
   });
 
   it("may flush while it replays: the log keeps the terms of its entries", async () => {
-    const world = await openWorld({ snapshotEntries: 5, flushBytes: 2000 });
+    const world = await openWorld({ snapshotCount: 5, flushBytes: 2000 });
     world.database.commitError = systemError("EIO", "/data/member/db");
     for (let i = 0; i < 20; i++) await world.put(`k${i}`, "x".repeat(500));
     await world.crash();

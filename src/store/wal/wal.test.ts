@@ -74,7 +74,7 @@ test("as many segments stay as were asked for", async () => {
   await written.close();
   for (const keptSegments of [0, 4, 2]) {
     const from = { index: log.length, term: 1 };
-    const { wal } = await Wal.open({ folder, segmentBytes, keptSegments, from }, { disk });
+    const { wal } = await Wal.open({ folder, segmentBytes, maxWals: keptSegments, from }, { disk });
     await wal.saveSnapshot({ index: log.length, term: 1, confState: Buffer.from([8, 7]) });
     const { segmentCount } = wal;
     await wal.release(log.length);

@@ -39,7 +39,7 @@ export interface WalOptions {
   /** A segment that reaches this size is followed by a new one; 64 MB unless a test wants less. */
   readonly segmentBytes?: number | undefined;
   /** Segments that `release` leaves at least, for those who read the log's past; 1 unless told. 0: all. */
-  readonly keptSegments?: number | undefined;
+  readonly maxWals?: number | undefined;
 }
 
 export interface WalDependencies {
@@ -57,7 +57,7 @@ export class Wal {
   readonly #disk: Disk;
   readonly #folder: string;
   readonly #segmentBytes: number;
-  readonly #keptSegments: number;
+  readonly #maxWals: number;
   readonly #metadata: WalMetadata;
   readonly #segments: SegmentName[];
   readonly #probe: RoomProbe;
@@ -86,7 +86,7 @@ export class Wal {
     this.#disk = dependencies.disk;
     this.#folder = options.folder;
     this.#segmentBytes = options.segmentBytes ?? segmentBytesDefault;
-    this.#keptSegments = options.keptSegments ?? 1;
+    this.#maxWals = options.maxWals ?? 1;
     this.#probe = new RoomProbe(options.folder, dependencies.disk);
     this.#spare = new SpareSegment(options.folder, dependencies.disk);
     this.#metadata = metadata;
@@ -235,11 +235,11 @@ export class Wal {
    * earlier. The last segments stay, as many as were asked for, and one at least.
    */
   async release(index: number): Promise<void> {
-    if (this.#keptSegments === 0) return;
+    if (this.#maxWals === 0) return;
     const limit = Math.min(index, this.#snapshotIndex);
     let removed = 0;
     while (
-      this.#segments.length > this.#keptSegments &&
+      this.#segments.length > this.#maxWals &&
       (this.#segments[1] as SegmentName).firstIndex <= limit
     ) {
       const { sequence, firstIndex } = this.#segments.shift() as SegmentName;

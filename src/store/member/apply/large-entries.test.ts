@@ -32,7 +32,7 @@ async function filled(heapBytes: number): Promise<MemberWorld> {
     heapBytes,
     flushChanges: 1e9,
     flushDelayMs: 1e9,
-    snapshotEntries: 1e9,
+    snapshotCount: 1e9,
   });
   onTestFinished(() => {
     vi.restoreAllMocks();

@@ -6,7 +6,7 @@ import type { Clock, Timer } from "../../../io/clock.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 
 export interface FirstElectionOptions {
-  readonly hastensFirstElection?: boolean;
+  readonly initialElectionTickAdvance?: boolean;
   readonly electionTimeoutMs: number;
   readonly heartbeatMs: number;
 }
@@ -33,7 +33,7 @@ export function hastenFirstElection(
 ): Timer {
   const electionTicks = Math.round(options.electionTimeoutMs / options.heartbeatMs);
   const endMs = clock.now() + lookForMs;
-  let isStopped = !options.hastensFirstElection;
+  let isStopped = !options.initialElectionTickAdvance;
   const look = () => {
     if (isStopped || member.leader !== 0n) return;
     if (connectedOf(member.peers()) > 1) {

@@ -47,7 +47,7 @@ export interface RaftLoopHandler {
 
 /** How much of the applied log stays in memory for members that are behind. */
 export interface KeptLog {
-  readonly keptEntries: number;
+  readonly snapshotCatchupEntries: number;
   readonly keptBytes: number;
 }
 
@@ -296,11 +296,11 @@ export class RaftLoop {
       storage.compact(stable);
       return;
     }
-    const { keptEntries, keptBytes } = this.#kept;
+    const { snapshotCatchupEntries, keptBytes } = this.#kept;
     const first = storage.firstIndex();
     const held = stable - first + 1;
     if (storage.entryBytes > keptBytes && held > 1) storage.compact(first + Math.floor(held / 2));
-    else if (held > 2 * keptEntries) storage.compact(stable - keptEntries);
+    else if (held > 2 * snapshotCatchupEntries) storage.compact(stable - snapshotCatchupEntries);
   }
 
   #onWritten(message: Message): void {

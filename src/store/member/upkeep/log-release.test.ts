@@ -17,7 +17,7 @@ import { LogRelease } from "./log-release.ts";
 const value = "v".repeat(40_000);
 
 async function openWorld(options: Partial<MemberOptions>): Promise<MemberWorld> {
-  const world = new MemberWorld(1, { snapshotEntries: 10_000, ...options });
+  const world = new MemberWorld(1, { snapshotCount: 10_000, ...options });
   await world.open();
   onTestFinished(() => world.close());
   return world;
@@ -29,7 +29,7 @@ async function segmentsAfterSettling(world: MemberWorld): Promise<number> {
 }
 
 test("large values release the WAL, and survive a crash afterwards", async () => {
-  const world = await openWorld({ walKeptSegments: 2 });
+  const world = await openWorld({ maxWals: 2 });
   for (let i = 0; i < 20; i++) await world.put("key", value + i);
   expect(await segmentsAfterSettling(world)).toBe(2);
   await world.reopen();
@@ -42,7 +42,7 @@ test.each([
 ])(
   "large commands that change nothing are not replayed: %o",
   async ({ walKeptSegments, segments }) => {
-    const world = await openWorld({ walKeptSegments });
+    const world = await openWorld({ maxWals: walKeptSegments });
     await world.pass(1000);
     const put = {
       request: { $case: "requestPut" as const, value: { key: bytes("key"), value: bytes(value) } },
@@ -54,7 +54,7 @@ test.each([
 );
 
 test("a restarted member releases old segments without waiting for writes", async () => {
-  const world = await openWorld({ walKeptSegments: 0 });
+  const world = await openWorld({ maxWals: 0 });
   for (let i = 0; i < 20; i++) await world.put("key", value);
   expect(await segmentsAfterSettling(world)).toBe(11);
   Object.assign(world.options, { walKeptSegments: 2 });
@@ -65,7 +65,7 @@ test("a restarted member releases old segments without waiting for writes", asyn
 function createRelease(log: Log, applied: number) {
   const [raw, catchUps] = [{ applied }, { retainedIndex: Number.POSITIVE_INFINITY }];
   const world = { clock: new ManualClock(), metrics: new MemberMetrics(), logger: silentLogger };
-  const release = new LogRelease({ snapshotEntries: 100 }, { ...world, log, raw, catchUps });
+  const release = new LogRelease({ snapshotCount: 100 }, { ...world, log, raw, catchUps });
   return { release, raw, catchUps };
 }
 

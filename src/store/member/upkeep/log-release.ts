@@ -1,6 +1,6 @@
 // Decides when the WAL gets a snapshot record and when its old segments are removed.
 //
-// A record is due after `snapshotEntries` entries, and also whenever the applied entries have reached a new segment.
+// A record is due after `snapshotCount` entries, and also whenever the applied entries have reached a new segment.
 // The second rule bounds the WAL, and the replay at a start, in bytes however large the entries are.
 
 import type { Logger } from "../../../base/log.ts";
@@ -20,14 +20,14 @@ export interface LogReleaseDependencies {
 }
 
 export class LogRelease {
-  readonly #snapshotEntries: number;
+  readonly #snapshotCount: number;
   readonly #dependencies: LogReleaseDependencies;
   /** The index of the last record that this process wrote. The database holds it durably. */
   #snapshotIndex = 0;
   #releasedIndex = 0;
 
-  constructor(options: { readonly snapshotEntries: number }, dependencies: LogReleaseDependencies) {
-    this.#snapshotEntries = options.snapshotEntries;
+  constructor(options: { readonly snapshotCount: number }, dependencies: LogReleaseDependencies) {
+    this.#snapshotCount = options.snapshotCount;
     this.#dependencies = dependencies;
   }
 
@@ -45,7 +45,7 @@ export class LogRelease {
     const { index } = snapshot;
     // This comes first because it needs no space: on a full disk it may free the space for the record.
     await this.#release();
-    if (index - this.#snapshotIndex < this.#snapshotEntries && !this.#isInNewSegment(index)) return;
+    if (index - this.#snapshotIndex < this.#snapshotCount && !this.#isInNewSegment(index)) return;
     const startedMs = clock.now();
     await log.saveSnapshot(snapshot);
     metrics.snapshotMarkSeconds.observe((clock.now() - startedMs) / 1000);

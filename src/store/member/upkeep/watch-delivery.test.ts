@@ -10,7 +10,7 @@ const spec = { key: Buffer.from("k"), rangeEnd: Buffer.from("l"), prevKv: true }
 
 /** Runs 12 rounds of closed-loop writers beside a watcher whose client takes `windowBytes` in each turn of the event loop. */
 async function underLoad(windowBytes: number, valueBytes: number, writers: number) {
-  const world = new MemberWorld(1, { walSegmentBytes: 1 << 23, snapshotEntries: 1e6 });
+  const world = new MemberWorld(1, { walSegmentBytes: 1 << 23, snapshotCount: 1e6 });
   const { store, watchHub } = await world.open();
   onTestFinished(() => world.close());
   let [unsentBytes, seen] = [0, store.currentRevision];
