@@ -2,7 +2,7 @@
 // kinds, so that rare ones also come in numbers. Whatever is done here can be undone by `heal`.
 
 import type { Random } from "../src/base/random.ts";
-import { systemError } from "../src/io/disk-memory.ts";
+import { systemError } from "../src/io/testing/memory-disk.ts";
 import type { Machine } from "./machine.ts";
 import type { MembershipChanges } from "./membership-changes.ts";
 import type { Story } from "./story.ts";

@@ -2,7 +2,7 @@
 // be killed, lose its power, be stopped for a while, be closed in order, and be started again.
 
 import type { Random } from "../src/base/random.ts";
-import { MemoryDisk } from "../src/io/disk-memory.ts";
+import { MemoryDisk } from "../src/io/testing/memory-disk.ts";
 import type { NamedMember } from "../src/store/member/members/bootstrap.ts";
 import {
   type MemberDependencies,

@@ -3,9 +3,9 @@
 // plain model: everything acknowledged is there, what was not is there as a first part of it or not at all.
 
 import assert from "node:assert/strict";
-import { updateCrc32c } from "../src/base/crc32c.ts";
+import { updateCrc32c } from "../src/base/encoding/crc32c.ts";
 import { Random } from "../src/base/random.ts";
-import { systemError } from "../src/io/disk-memory.ts";
+import { systemError } from "../src/io/testing/memory-disk.ts";
 import { CommandField } from "../src/store/member/replica-types.ts";
 import {
   bytes,

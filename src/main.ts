@@ -3,9 +3,9 @@
 
 import type { ServerEnd, ServerIo, StartServer } from "./cli/server/server-command.ts";
 import { toolName } from "./cli/tool-name.ts";
-import { ignoresHangups, letGoOfClosedTerminals } from "./io/hangup.ts";
 import { installation } from "./io/installation.ts";
-import { nameProcess } from "./io/process-name.ts";
+import { ignoresHangups, letGoOfClosedTerminals } from "./io/runtime/hangup.ts";
+import { nameProcess } from "./io/runtime/process-name.ts";
 import type { ServerInterceptor } from "./rpc/grpc/types.ts";
 import type { Program } from "./store/config/server-config.ts";
 

@@ -1,8 +1,8 @@
 // A member inside this process: the same server as `portal server`, started and stopped by a program.
 
-import { hint, LenientRules } from "./base/lenient-rules.ts";
-import { type Logger, silentLogger } from "./base/log.ts";
-import { Kind } from "./base/option-rules.ts";
+import { type Logger, silentLogger } from "./base/log/logger.ts";
+import { hint, LenientRules } from "./base/options/lenient-rules.ts";
+import { Kind } from "./base/options/option-rules.ts";
 import { Client } from "./client/client.ts";
 import type { FlagTexts } from "./store/config/arguments.ts";
 import { ConfigError } from "./store/config/config-error.ts";

@@ -1,7 +1,7 @@
 // The proxy between real clients and a real member: what it answers by itself, shares, and passes on.
 
 import { afterEach, expect, test } from "vitest";
-import { silentLogger } from "../src/base/log.ts";
+import { silentLogger } from "../src/base/log/logger.ts";
 import { Client } from "../src/client/client.ts";
 import { prefix } from "../src/index.ts";
 import { Portal } from "../src/portal.ts";

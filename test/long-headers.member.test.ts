@@ -4,7 +4,7 @@ import net from "node:net";
 import { text } from "node:stream/consumers";
 import tls from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
-import { silentLogger as log } from "../src/base/log.ts";
+import { silentLogger as log } from "../src/base/log/logger.ts";
 import { openTransferServer } from "../src/cli/server/transfer-server.ts";
 import { Portal } from "../src/portal.ts";
 import { TestAuthority } from "../src/store/config/testing/authority.ts";

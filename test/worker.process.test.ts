@@ -9,11 +9,11 @@ import { formatWithOptions, promisify } from "node:util";
 import { afterAll, expect, test, vi } from "vitest";
 import { patience } from "../src/base/testing/patience.ts";
 import { op, Portal } from "../src/index.ts";
-import { systemClock } from "../src/io/clock.ts";
-import { systemDisk } from "../src/io/disk.ts";
-import { systemNetwork } from "../src/io/network.ts";
-import { systemProcesses } from "../src/io/processes.ts";
+import { systemDisk } from "../src/io/disk/disk.ts";
+import { systemNetwork } from "../src/io/net/network.ts";
+import { systemProcesses } from "../src/io/process/processes.ts";
 import { groupMembers } from "../src/io/testing/group-members.ts";
+import { systemClock } from "../src/io/time/clock.ts";
 import { channelsIn } from "../src/scheduler/agent/worker-channel.ts";
 import { createInstances } from "../src/scheduler/instance/create-instances.ts";
 import type { AgentMessage, WorkerMessage } from "../src/scheduler/instance/types.ts";
@@ -149,7 +149,7 @@ test("examples/worker/ works by hand, until Ctrl-C", async () => {
 
 test("a process that its agent has not released ends with the agent", async () => {
   const script = `
-    import { systemProcesses } from "./dist/src/io/processes.js";
+    import { systemProcesses } from "./dist/src/io/process/processes.js";
     const environment = { PATH: process.env.PATH };
     const outputPath = ${JSON.stringify(join(folder, "held"))};
     const options = { command: ["sleep", "60"], environment, outputPath };

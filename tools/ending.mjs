@@ -10,7 +10,9 @@ export async function onEnding(end) {
     end("SIGTERM");
   }, 500).unref();
   for (const signal of ["SIGINT", "SIGTERM", "SIGQUIT"]) process.on(signal, () => end(signal));
-  const { ignoresHangups, letGoOfClosedTerminals } = await import("../dist/src/io/hangup.js");
+  const { ignoresHangups, letGoOfClosedTerminals } = await import(
+    "../dist/src/io/runtime/hangup.js"
+  );
   letGoOfClosedTerminals();
   const outlivesTerminal = ignoresHangups(process.env);
   // A hangup ends npm even under nohup.

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { systemDisk as disk } from "../../dist/src/io/disk.js";
+import { systemDisk as disk } from "../../dist/src/io/disk/disk.js";
 import { RecordEncoder } from "../../dist/src/store/wal/record-encoder.js";
 import { Wal } from "../../dist/src/store/wal/wal.js";
 

@@ -1,7 +1,7 @@
 // How many events a second leave the watch hub towards 1,000 watchers, encoded and framed, with the network
 // replaced by a counter. Build with the rest, then: node dist/bench/micro/watch.js
 
-import { systemClock } from "../../src/io/clock.ts";
+import { systemClock } from "../../src/io/time/clock.ts";
 import type { RawStreamCall } from "../../src/rpc/grpc/types.ts";
 import { anyCaller } from "../../src/store/api/auth/caller.ts";
 import { WatchService } from "../../src/store/api/watch.ts";

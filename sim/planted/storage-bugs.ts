@@ -1,6 +1,6 @@
 // Bugs in merge, manifest and cache that sim/storage.ts has to find. Each plants itself, and returns what takes it out.
 
-import { MemoryDisk } from "../../src/io/disk-memory.ts";
+import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import { ManifestEncoder } from "../../src/store/storage/lsm/format/manifest.ts";
 import { versionOf } from "../../src/store/storage/lsm/format/version.ts";
 import { Merge } from "../../src/store/storage/lsm/merge/merge-runs.ts";

@@ -2,10 +2,10 @@
 // goes: a real Agent and a real PlannerDuty on a client of the model store. Everything that reaches the process comes
 // through its life, so that it can stand still or end at any moment.
 
-import { silentLogger } from "../../src/base/log.ts";
+import { silentLogger } from "../../src/base/log/logger.ts";
 import type { Random } from "../../src/base/random.ts";
-import type { Timer } from "../../src/io/clock.ts";
-import { MemoryDisk } from "../../src/io/disk-memory.ts";
+import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
+import type { Timer } from "../../src/io/time/clock.ts";
 import { Agent } from "../../src/scheduler/agent/agent.ts";
 import { AgentFolder } from "../../src/scheduler/agent/agent-folder.ts";
 import type { Guard } from "../../src/scheduler/agent/cut-off.ts";

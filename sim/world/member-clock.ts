@@ -1,7 +1,7 @@
 // The clock of one simulated machine: runs with the world's time, from a start of its own; its wall clock jumps
 // when somebody sets it. Timers belong to a life.
 
-import type { Clock, Timer } from "../../src/io/clock.ts";
+import type { Clock, Timer } from "../../src/io/time/clock.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { ProcessLife } from "./process-life.ts";
 

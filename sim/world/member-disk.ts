@@ -2,7 +2,7 @@
 // some time later, as with a page cache; after the life's end nothing is answered. Faults come from the disk itself.
 
 import type { Random } from "../../src/base/random.ts";
-import type { Disk, DiskFile, OpenMode } from "../../src/io/disk.ts";
+import type { Disk, DiskFile, OpenMode } from "../../src/io/disk/disk.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { ProcessLife } from "./process-life.ts";
 

@@ -6,7 +6,7 @@ import { Status } from "../base/status.ts";
 import type { Client } from "../client/client.ts";
 import { type Endpoint, formatEndpoint, parseEndpoint } from "../client/endpoint.ts";
 import { PortalError } from "../client/errors.ts";
-import { systemNetwork } from "../io/network.ts";
+import { systemNetwork } from "../io/net/network.ts";
 import { causeOf } from "../rpc/grpc/failure-cause.ts";
 import { type FlagNames, type GlobalOptions, globalFlagNames } from "./commands/global-options.ts";
 import { CommandError, ExitCode } from "./exit-code.ts";

@@ -1,7 +1,7 @@
 // Users, roles and what they may do. Administrative: all of it needs the root role once authentication is on.
 
-import { insteadOf } from "../base/lenient-rules.ts";
-import { Kind } from "../base/option-rules.ts";
+import { insteadOf } from "../base/options/lenient-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
 import type { Permission as WirePermission } from "../wire/generated/auth.ts";
 import { Permission_Type as WireType } from "../wire/generated/auth.ts";
 import type { CallOptions } from "./call-options.ts";

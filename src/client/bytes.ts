@@ -1,6 +1,6 @@
 // Keys and values as callers give them: text or bytes. Text is UTF-8.
 
-import { type Bytes, bytesIn, typeName } from "../base/given-bytes.ts";
+import { type Bytes, bytesIn, typeName } from "../base/encoding/to-bytes.ts";
 import { invalidArgument } from "./errors.ts";
 
 export type { Bytes };

@@ -1,8 +1,8 @@
 // What every call of the client takes, and how options are made sure of before anything is sent.
 
 import { types } from "node:util";
-import { LenientRules } from "../base/lenient-rules.ts";
-import { Kind, type OptionKind } from "../base/option-rules.ts";
+import { LenientRules } from "../base/options/lenient-rules.ts";
+import { Kind, type OptionKind } from "../base/options/option-rules.ts";
 import { invalidArgument } from "./errors.ts";
 
 /** What every call of the client takes. */

@@ -1,10 +1,10 @@
 // Every unary call goes through here: its deadline, its token, its retries, and the typed error at
 // the end. Invariant: a write is sent again only when it is certain that it was not executed.
 
-import { orAborted } from "../base/or-aborted.ts";
+import { orAborted } from "../base/async/or-aborted.ts";
 import { Status, StatusError } from "../base/status.ts";
-import type { Clock } from "../io/clock.ts";
-import { atMost } from "../io/delay.ts";
+import type { Clock } from "../io/time/clock.ts";
+import { atMost } from "../io/time/delay.ts";
 import { Metadata } from "../rpc/grpc/metadata.ts";
 import type { CallOptions as RpcCallOptions } from "../rpc/grpc/types.ts";
 import { Retries } from "../rpc/retry/retries.ts";

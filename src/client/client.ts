@@ -1,11 +1,11 @@
 // The client: calls to Portal or etcd, grouped by feature. It owns its connections and its two shared
 // streams (watches, lease renewals), and closes them.
 
-import { hint } from "../base/lenient-rules.ts";
-import { Kind } from "../base/option-rules.ts";
+import { hint } from "../base/options/lenient-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
 import { StatusError } from "../base/status.ts";
-import { type Clock, systemClock } from "../io/clock.ts";
-import { wakefulClock } from "../io/wakeful-clock.ts";
+import { type Clock, systemClock } from "../io/time/clock.ts";
+import { wakefulClock } from "../io/time/suspend-aware-clock.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import { Auth } from "./auth.ts";
 import type { Bytes } from "./bytes.ts";

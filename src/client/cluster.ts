@@ -1,7 +1,7 @@
 // The members of the cluster.
 
-import { insteadOf } from "../base/lenient-rules.ts";
-import { Kind } from "../base/option-rules.ts";
+import { insteadOf } from "../base/options/lenient-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
 import type { Member as WireMember } from "../wire/generated/rpc.ts";
 import type { CallOptions } from "./call-options.ts";
 import { ClientRules, callKinds } from "./call-options.ts";

@@ -2,7 +2,7 @@
 // again when the server calls it stale; callers that wait at the same time share one request. A server
 // without authentication gives none; then calls go without until one is refused for that.
 
-import { outsideOfCalls } from "../base/call-context.ts";
+import { outsideOfCalls } from "../base/async/call-context.ts";
 
 export type Credentials =
   | { readonly name: string; readonly password: string }

@@ -1,6 +1,6 @@
 // The options of a delete, alone or in a transaction.
 
-import { Kind } from "../base/option-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
 import type { CallOptions } from "./call-options.ts";
 import { ClientRules, callKinds } from "./call-options.ts";
 import { rangeAdvice } from "./key-range.ts";

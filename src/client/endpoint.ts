@@ -1,6 +1,6 @@
 // Endpoints as people write them: `host`, `host:port`, `http://…`, `https://…`, `unix:/path`.
 
-import { formatAddress, parseRemoteAddress, splitScheme } from "../base/address.ts";
+import { formatAddress, parseRemoteAddress, splitScheme } from "../base/text/address.ts";
 import { invalidArgument, type PortalError } from "./errors.ts";
 
 export const defaultPort = 2379;

@@ -1,8 +1,8 @@
 // A transport without a network, for tests: unary calls are answered by functions, streams are driven by
 // hand.
 
+import { Wakeup } from "../base/async/wakeup.ts";
 import { Status, StatusError } from "../base/status.ts";
-import { Wakeup } from "../base/wakeup.ts";
 import type { BidiStream, CallOptions } from "../rpc/grpc/types.ts";
 import type { Transport } from "./transport.ts";
 

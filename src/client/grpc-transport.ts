@@ -1,7 +1,7 @@
 // The transport in production: one gRPC channel for all endpoints, which goes on to the next endpoint when
 // a connection is lost.
 
-import { formatAddress } from "../base/address.ts";
+import { formatAddress } from "../base/text/address.ts";
 import { Channel, type ChannelOptions } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
 import { onlyGrpcProxy } from "../rpc/grpc/client/proxy-choice.ts";

@@ -2,8 +2,8 @@
 // when the renewal was sent, so that the client gives a lease up no later than the server does. The time in
 // which the machine slept counts: the server's clock went on.
 
-import { outsideOfCalls } from "../base/call-context.ts";
-import type { Clock, Timer } from "../io/clock.ts";
+import { outsideOfCalls } from "../base/async/call-context.ts";
+import type { Clock, Timer } from "../io/time/clock.ts";
 import type {
   DeepPartial,
   LeaseKeepAliveRequest,

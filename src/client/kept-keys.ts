@@ -2,14 +2,14 @@
 // the lease is lost (a pause, a cut network, a cluster that was away), or somebody has deleted a key, they are written
 // again. What registers a service, a cache's peer or an address keeps it here.
 
-import { Backoff } from "../base/backoff.ts";
-import { typeName } from "../base/given-bytes.ts";
-import { type Logger, silentLogger } from "../base/log.ts";
-import { mayBeIgnored } from "../base/may-be-ignored.ts";
-import { OneAtATime } from "../base/one-at-a-time.ts";
-import { Kind } from "../base/option-rules.ts";
-import { leaseSecondsOf } from "../base/ttl.ts";
-import { type Clock, systemClock, type Timer } from "../io/clock.ts";
+import { Backoff } from "../base/async/backoff.ts";
+import { mayBeIgnored } from "../base/async/mark-handled.ts";
+import { OneAtATime } from "../base/async/serial-queue.ts";
+import { typeName } from "../base/encoding/to-bytes.ts";
+import { type Logger, silentLogger } from "../base/log/logger.ts";
+import { Kind } from "../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../base/options/ttl.ts";
+import { type Clock, systemClock, type Timer } from "../io/time/clock.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
 import { ClientRules } from "./call-options.ts";
 import { compare } from "./compare.ts";

@@ -2,9 +2,9 @@
 // `range_end` bytes that say so on the wire.
 
 import { prefixEnd as endOfPrefix } from "../base/bytes.ts";
-import { bytesIn, typeName } from "../base/given-bytes.ts";
-import type { Advice } from "../base/lenient-rules.ts";
-import { Kind, OptionRules } from "../base/option-rules.ts";
+import { bytesIn, typeName } from "../base/encoding/to-bytes.ts";
+import type { Advice } from "../base/options/lenient-rules.ts";
+import { Kind, OptionRules } from "../base/options/option-rules.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
 import { ClientRules } from "./call-options.ts";
 import { invalidArgument } from "./errors.ts";

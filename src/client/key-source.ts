@@ -1,7 +1,7 @@
 // What it takes to follow keys: reading them as of one revision, and the changes after it. Keys are texts; values
 // are bytes, JSON by convention. `LiveView` keeps a picture up to date from it.
 
-import { Kind } from "../base/option-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
 import { ClientRules } from "./call-options.ts";
 import { isCompacted } from "./errors.ts";
 import type { KeyValue } from "./key-value.ts";

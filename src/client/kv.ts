@@ -1,6 +1,6 @@
 // Keys and values: get, put, delete, ranges, transactions, compaction.
 
-import { Kind } from "../base/option-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
 import type { Bytes } from "./bytes.ts";
 import type { CallOptions } from "./call-options.ts";
 import { ClientRules, callKinds, wholeNumber } from "./call-options.ts";

@@ -1,8 +1,8 @@
 // A lease that this client holds: it is renewed in the background until it is released, revoked or lost.
 
-import { callAbortController } from "../base/call-signal.ts";
-import { mayBeIgnored } from "../base/may-be-ignored.ts";
-import { tell } from "../base/tell.ts";
+import { callAbortController } from "../base/async/call-signal.ts";
+import { tell } from "../base/async/invoke-callback.ts";
+import { mayBeIgnored } from "../base/async/mark-handled.ts";
 import type { LeaseKeepAliveResponse } from "../wire/generated/rpc.ts";
 import type { CallOptions } from "./call-options.ts";
 import { hasReason, LeaseLostError } from "./errors.ts";

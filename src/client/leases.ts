@@ -1,12 +1,12 @@
 // The lease calls.
 
 import { AsyncResource } from "node:async_hooks";
-import { typeName } from "../base/given-bytes.ts";
-import { mayBeIgnored } from "../base/may-be-ignored.ts";
-import { Kind } from "../base/option-rules.ts";
+import { tell } from "../base/async/invoke-callback.ts";
+import { mayBeIgnored } from "../base/async/mark-handled.ts";
+import { typeName } from "../base/encoding/to-bytes.ts";
+import { Kind } from "../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../base/options/ttl.ts";
 import { Status } from "../base/status.ts";
-import { tell } from "../base/tell.ts";
-import { leaseSecondsOf } from "../base/ttl.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import type { CallOptions } from "./call-options.ts";
 import { ClientRules, callKinds, callRules, wholeNumber } from "./call-options.ts";

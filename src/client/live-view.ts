@@ -2,10 +2,10 @@
 // all of one transaction at a time. When the watch fails, or history that it needs is gone, it reads again; while
 // watches keep failing that amounts to polling, at growing intervals up to five seconds.
 
-import { Backoff } from "../base/backoff.ts";
-import { type Logger, silentLogger } from "../base/log.ts";
-import { Kind } from "../base/option-rules.ts";
-import { type Clock, systemClock, type Timer } from "../io/clock.ts";
+import { Backoff } from "../base/async/backoff.ts";
+import { type Logger, silentLogger } from "../base/log/logger.ts";
+import { Kind } from "../base/options/option-rules.ts";
+import { type Clock, systemClock, type Timer } from "../io/time/clock.ts";
 import { ClientRules } from "./call-options.ts";
 import { hasReason, invalidArgument, isCompacted } from "./errors.ts";
 import type { Entry, KeyChange, KeySource, Snapshot } from "./key-source.ts";

@@ -1,7 +1,7 @@
 // How one member fares. These calls are answered by the member that gets them; a client with several
 // endpoints asks whichever it is connected to, so ask with `new Client({ endpoints: [one] })`.
 
-import { Kind } from "../base/option-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   type AlarmResponse,

@@ -1,8 +1,8 @@
 // The options of a write, and the PutRequest they make.
 
-import { typeName } from "../base/given-bytes.ts";
-import { insteadOf } from "../base/lenient-rules.ts";
-import { Kind } from "../base/option-rules.ts";
+import { typeName } from "../base/encoding/to-bytes.ts";
+import { insteadOf } from "../base/options/lenient-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
 import type { PutRequest } from "../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
 import type { CallOptions } from "./call-options.ts";

@@ -1,11 +1,11 @@
 // How the client reaches the queues that locks and elections are (src/client/recipes/key-queue.ts), and takes a seat in one: with a
 // lease, for as long as the caller wants to wait, and so that nothing is left behind by who does not get its turn.
 
-import { anySignal } from "../base/any-signal.ts";
+import { anySignal } from "../base/async/any-signal.ts";
 import { latin1 } from "../base/bytes.ts";
-import { typeName } from "../base/given-bytes.ts";
-import { Kind } from "../base/option-rules.ts";
-import { leaseSecondsOf } from "../base/ttl.ts";
+import { typeName } from "../base/encoding/to-bytes.ts";
+import { Kind } from "../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../base/options/ttl.ts";
 import { toBytes } from "./bytes.ts";
 import type { CallOptions } from "./call-options.ts";
 import { ClientRules, callKinds } from "./call-options.ts";

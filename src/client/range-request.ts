@@ -1,6 +1,6 @@
 // The options of a read, and the RangeRequest they make.
 
-import { Kind } from "../base/option-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
 import type { DeepPartial, RangeRequest } from "../wire/generated/rpc.ts";
 import type { CallOptions } from "./call-options.ts";
 import { ClientRules, callKinds, wholeNumber } from "./call-options.ts";

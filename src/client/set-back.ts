@@ -1,8 +1,8 @@
 // A store that was started afresh, or from a backup, may be at a lower revision than a watch has reached. It takes the
 // watch all the same, as one of the future, and tells nothing until it has come so far again.
 
-import { systemClock } from "../io/clock.ts";
-import { delay } from "../io/delay.ts";
+import { systemClock } from "../io/time/clock.ts";
+import { delay } from "../io/time/delay.ts";
 import { CompactedError, hasReason } from "./errors.ts";
 import type { KeyspaceClient } from "./keyspace-client.ts";
 import type { WatchBatch } from "./watch-event.ts";

@@ -1,10 +1,10 @@
 // A stream that all of a client's watches, or all of its leases, share: open for as long as it is wanted, and opened again
 // after a pause when it breaks. It belongs to no caller, and runs in nobody's asynchronous context.
 
-import { Backoff } from "../base/backoff.ts";
-import { outsideOfCalls } from "../base/call-context.ts";
+import { Backoff } from "../base/async/backoff.ts";
+import { outsideOfCalls } from "../base/async/call-context.ts";
 import { Status } from "../base/status.ts";
-import { delay } from "../io/delay.ts";
+import { delay } from "../io/time/delay.ts";
 import type { BidiStream, CallOptions } from "../rpc/grpc/types.ts";
 import type { Caller } from "./caller.ts";
 import { PortalError, toPortalError } from "./errors.ts";

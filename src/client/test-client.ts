@@ -1,6 +1,6 @@
 // For tests: a client over a fake transport, without a network.
 
-import { type Clock, systemClock } from "../io/clock.ts";
+import { type Clock, systemClock } from "../io/time/clock.ts";
 import { Caller, type CallerOptions } from "./caller.ts";
 import { TokenSource } from "./credentials.ts";
 import { KeepAlive } from "./keep-alive.ts";

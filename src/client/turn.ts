@@ -1,7 +1,7 @@
 // What the holder of a lock and the leader of an election both have: the first seat of a queue. It hangs on a lease, so who
 // dies or is cut off loses it when the lease ends. Who must not act after that puts `isOurs` into its transactions.
 
-import { mayBeIgnored } from "../base/may-be-ignored.ts";
+import { mayBeIgnored } from "../base/async/mark-handled.ts";
 import type { CallOptions } from "./call-options.ts";
 import { type Comparison, compare } from "./compare.ts";
 import type { Lease } from "./lease.ts";

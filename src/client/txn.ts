@@ -2,7 +2,7 @@
 // builder is immutable and carries the types of its results. (Its methods are not called `then`:
 // a thing with a `then` would be taken for a promise.)
 
-import { typeName } from "../base/given-bytes.ts";
+import { typeName } from "../base/encoding/to-bytes.ts";
 import type {
   DeepPartial,
   RequestOp,

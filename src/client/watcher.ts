@@ -3,13 +3,13 @@
 // again at the same place once the reader has caught up.
 
 import { AsyncResource } from "node:async_hooks";
-import { hint, insteadOf } from "../base/lenient-rules.ts";
-import { listenForAbort } from "../base/listen-for-abort.ts";
-import { mayBeIgnored } from "../base/may-be-ignored.ts";
-import { Kind } from "../base/option-rules.ts";
+import { tell } from "../base/async/invoke-callback.ts";
+import { listenForAbort } from "../base/async/listen-for-abort.ts";
+import { mayBeIgnored } from "../base/async/mark-handled.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
+import { hint, insteadOf } from "../base/options/lenient-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
 import { Status } from "../base/status.ts";
-import { tell } from "../base/tell.ts";
-import { Wakeup } from "../base/wakeup.ts";
 import type { DeepPartial, WatchCreateRequest, WatchResponse } from "../wire/generated/rpc.ts";
 import { WatchCreateRequest_FilterType as FilterType } from "../wire/generated/rpc.ts";
 import { ClientRules, wholeNumber } from "./call-options.ts";

@@ -1,7 +1,7 @@
 // What the dashboard's server and its page say to each other, as JSON. Keys are texts as key-text.ts writes them, lease
 // and member ids hexadecimal, times milliseconds since 1970.
 
-import type { MetricSample } from "../base/metric-samples.ts";
+import type { MetricSample } from "../base/metrics/metric-samples.ts";
 
 /** Every reply with a status from 400 on. */
 export interface ErrorReply {

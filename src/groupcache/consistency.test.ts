@@ -3,7 +3,7 @@
 
 import { expect, it } from "vitest";
 import { Random } from "../base/random.ts";
-import { type Connection, type Network, systemNetwork } from "../io/network.ts";
+import { type Connection, type Network, systemNetwork } from "../io/net/network.ts";
 import type { PeerDirectory, PeerDirectoryEvents } from "./discovery.ts";
 import type { Group } from "./group.ts";
 import { GroupCache } from "./group-cache.ts";

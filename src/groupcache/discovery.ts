@@ -1,11 +1,11 @@
 // Peers that find each other through Portal or etcd: each has a key `{service}/{address}` on a lease, and follows the
 // others'. A process that dies is off the list when its lease ends.
 
-import { LenientRules } from "../base/lenient-rules.ts";
-import type { Logger } from "../base/log.ts";
-import { givenOptions, Kind } from "../base/option-rules.ts";
+import type { Logger } from "../base/log/logger.ts";
+import { LenientRules } from "../base/options/lenient-rules.ts";
+import { givenOptions, Kind } from "../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../base/options/ttl.ts";
 import { Status, StatusError } from "../base/status.ts";
-import { leaseSecondsOf } from "../base/ttl.ts";
 import { ClientKeySource, KeptKeys, type KeyspaceClient, LiveView } from "../client/index.ts";
 import type { KeyChange } from "../client/key-source.ts";
 

@@ -2,7 +2,7 @@
 // came from other peers. They are apart because changes go around in two rounds: first every peer forgets what it loaded,
 // then every peer forgets its copies, which until then may have been made of something that was not forgotten yet.
 
-import type { Clock } from "../io/clock.ts";
+import type { Clock } from "../io/time/clock.ts";
 import type { Change, Entry } from "../wire/generated/groupcache.ts";
 import { ByteCache, type CacheStats, type Eviction } from "./byte-cache.ts";
 import type { CacheEntry } from "./entries.ts";

@@ -1,6 +1,6 @@
 // A group of keys as programs see it: one function that loads values, and the same answers in every process.
 
-import type { GivenBytes } from "../base/given-bytes.ts";
+import type { GivenBytes } from "../base/encoding/to-bytes.ts";
 import type { Eviction } from "./byte-cache.ts";
 import type { GroupStats } from "./group-stats.ts";
 import type { Load } from "./loader.ts";

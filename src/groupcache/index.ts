@@ -2,8 +2,8 @@
 
 // For users
 
-export type { GivenBytes } from "../base/given-bytes.ts";
-export { toJson } from "../base/given-json.ts";
+export { toJson } from "../base/encoding/strict-json.ts";
+export type { GivenBytes } from "../base/encoding/to-bytes.ts";
 export { Status, type StatusCode, StatusError } from "../base/status.ts";
 export type { CacheStats, Eviction } from "./byte-cache.ts";
 export { type DiscoverOptions, discover } from "./discovery.ts";

@@ -1,11 +1,11 @@
 // Runs a group's own function that loads values: in time, not too many at once, and with an outcome that can be kept.
 
-import { bytesIn, bytesOf, type GivenBytes, typeName } from "../base/given-bytes.ts";
-import { LenientRules } from "../base/lenient-rules.ts";
-import { Kind } from "../base/option-rules.ts";
-import { orAborted } from "../base/or-aborted.ts";
+import { orAborted } from "../base/async/or-aborted.ts";
+import { bytesIn, bytesOf, type GivenBytes, typeName } from "../base/encoding/to-bytes.ts";
+import { LenientRules } from "../base/options/lenient-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
-import type { Clock } from "../io/clock.ts";
+import type { Clock } from "../io/time/clock.ts";
 
 /** What a program gives to load a value that no peer has. */
 export type Load = (

@@ -2,9 +2,9 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { describe, expect, it } from "vitest";
-import type { GivenBytes } from "../base/given-bytes.ts";
+import type { GivenBytes } from "../base/encoding/to-bytes.ts";
 import { Status } from "../base/status.ts";
-import { systemClock } from "../io/clock.ts";
+import { systemClock } from "../io/time/clock.ts";
 import { evictions } from "./byte-cache.ts";
 import type { GroupOptions } from "./group.ts";
 import type { Loaded } from "./loader.ts";

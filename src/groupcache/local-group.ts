@@ -2,16 +2,16 @@
 // change detaches the loads that are under way. docs/groupcache.md has the rules that this adds up to.
 
 import { isUtf8 } from "node:buffer";
+import { outsideOfCalls } from "../base/async/call-context.ts";
 import { asBuffer } from "../base/bytes.ts";
-import { outsideOfCalls } from "../base/call-context.ts";
-import { type GivenBytes, typeName } from "../base/given-bytes.ts";
-import { toJson } from "../base/given-json.ts";
-import { insteadOf, LenientRules } from "../base/lenient-rules.ts";
-import type { Logger } from "../base/log.ts";
-import { Kind } from "../base/option-rules.ts";
+import { toJson } from "../base/encoding/strict-json.ts";
+import { type GivenBytes, typeName } from "../base/encoding/to-bytes.ts";
+import type { Logger } from "../base/log/logger.ts";
+import { insteadOf, LenientRules } from "../base/options/lenient-rules.ts";
+import { Kind } from "../base/options/option-rules.ts";
+import { ttlOptions } from "../base/options/ttl.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
-import { ttlOptions } from "../base/ttl.ts";
-import type { Clock } from "../io/clock.ts";
+import type { Clock } from "../io/time/clock.ts";
 import { Change, type FetchResponse } from "../wire/generated/groupcache.ts";
 import type { CacheEntry } from "./entries.ts";
 import { type Flight, Flights } from "./flights.ts";

@@ -2,8 +2,8 @@
 // time with all that has gathered. What a failed call carried is kept for the next one, as plain removals; when that gets
 // too much the peer is told to remove everything. A call without changes keeps the two in touch.
 
-import type { Clock } from "../io/clock.ts";
-import type { Network } from "../io/network.ts";
+import type { Network } from "../io/net/network.ts";
+import type { Clock } from "../io/time/clock.ts";
 import { Channel, type ChannelOptions } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
 import type { Client } from "../rpc/grpc/types.ts";

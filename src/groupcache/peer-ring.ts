@@ -1,8 +1,8 @@
 // Which peer owns a key. When a peer comes or goes only the keys next to its places on the ring move. Peers with the same
 // list come to the same owners.
 
-import { HashRing } from "../base/hash-ring.ts";
-import { hashText } from "../base/hash-text.ts";
+import { HashRing } from "../base/collections/hash-ring.ts";
+import { hashText } from "../base/text/hash-text.ts";
 
 export class PeerRing {
   /** Sorted, without doubles. */

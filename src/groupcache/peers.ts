@@ -2,11 +2,11 @@
 // have changed something that was not heard here. Who is listed is on the ring. Who is not, but says that it is there, is
 // told of changes all the same: it may have joined a moment ago, or see another list.
 
-import type { Logger } from "../base/log.ts";
-import { repeat } from "../base/repeat.ts";
+import { repeat } from "../base/async/repeat.ts";
+import type { Logger } from "../base/log/logger.ts";
 import { Status, StatusError } from "../base/status.ts";
-import type { Clock, Timer } from "../io/clock.ts";
-import type { Network } from "../io/network.ts";
+import type { Network } from "../io/net/network.ts";
+import type { Clock, Timer } from "../io/time/clock.ts";
 import type { ChannelOptions } from "../rpc/grpc/client/channel.ts";
 import type { Change, ExchangeRequest } from "../wire/generated/groupcache.ts";
 import type { GroupPeers } from "./local-group.ts";

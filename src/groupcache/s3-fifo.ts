@@ -2,7 +2,7 @@
 // through `small`, a tenth of the bytes. What was used there, or comes again soon after it had to go, gets into `main`;
 // there each use, up to three, is worth another round. A use moves nothing: it only counts.
 
-import { hashText } from "../base/hash-text.ts";
+import { hashText } from "../base/text/hash-text.ts";
 import { type CacheEntry, type Entries, sizeOf } from "./entries.ts";
 import { Ghosts } from "./ghosts.ts";
 

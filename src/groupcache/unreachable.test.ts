@@ -3,8 +3,8 @@
 import { afterEach, expect, it, vi } from "vitest";
 import { ignoreStalls } from "../../test/support/ignore-stalls.ts";
 import { patience } from "../base/testing/patience.ts";
-import { systemClock } from "../io/clock.ts";
-import { type Connection, type Network, systemNetwork } from "../io/network.ts";
+import { type Connection, type Network, systemNetwork } from "../io/net/network.ts";
+import { systemClock } from "../io/time/clock.ts";
 import { GroupCache, type GroupCacheOptions } from "./group-cache.ts";
 
 ignoreStalls();

@@ -1,8 +1,8 @@
 // Gets entries for this process from those who had them before: when it is new, when a group is, and when a peer leaves. One
 // after the other, in the background. It is a favour, not a duty: what fails is left, and loaded when it is asked for.
 
-import type { Logger } from "../base/log.ts";
-import { BoundedQueue } from "../base/queue.ts";
+import { BoundedQueue } from "../base/collections/bounded-queue.ts";
+import type { Logger } from "../base/log/logger.ts";
 import type { LocalGroup } from "./local-group.ts";
 import type { PeerLink } from "./peer-link.ts";
 

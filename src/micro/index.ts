@@ -2,10 +2,10 @@
 
 // For users
 
-export { toJson } from "../base/given-json.ts";
-export { createLogger, type Logger, type LogOptions } from "../base/log.ts";
+export { toJson } from "../base/encoding/strict-json.ts";
+export { createLogger, type Logger, type LogOptions } from "../base/log/logger.ts";
+export { logTo, type PlainLogger } from "../base/log/text-log.ts";
 export { Status, type StatusCode, StatusError } from "../base/status.ts";
-export { logTo, type PlainLogger } from "../base/text-log.ts";
 export type { AuthOptions } from "./auth/account-auth.ts";
 export { type AsAccountOptions, asAccount } from "./auth/as-account.ts";
 export type {
@@ -106,7 +106,7 @@ export type { DialOptions, Headers, ListenOptions, TransportTls } from "./transp
 
 // For those who build on it
 
-export type { Disk, DiskFile, OpenMode } from "../io/disk.ts";
+export type { Disk, DiskFile, OpenMode } from "../io/disk/disk.ts";
 export type {
   Connection as NetworkConnection,
   ConnectionHandler,
@@ -115,8 +115,8 @@ export type {
   NetworkConnectOptions,
   NetworkListener,
   NetworkListenOptions,
-} from "../io/network.ts";
-export type { RejectedConnection, TlsRules } from "../io/tls-door.ts";
+} from "../io/net/network.ts";
+export type { RejectedConnection, TlsRules } from "../io/net/tls-accept.ts";
 export type { MessageInit, MessageOf } from "../rpc/grpc/types.ts";
 export type { AccountAuth } from "./auth/account-auth.ts";
 export type { TokenTimes } from "./auth/account-tokens.ts";

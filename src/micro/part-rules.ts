@@ -1,10 +1,15 @@
 // How the parts of the toolkit read their options: leniently, with null for "not given", and with any logger as `log`.
 
-import { type Advice, LenientRules } from "../base/lenient-rules.ts";
-import type { Logger } from "../base/log.ts";
-import { givenOptions, Kind, type OptionKind, type OptionKinds } from "../base/option-rules.ts";
-import { asLogger } from "../base/text-log.ts";
-import type { Clock } from "../io/clock.ts";
+import type { Logger } from "../base/log/logger.ts";
+import { asLogger } from "../base/log/text-log.ts";
+import { type Advice, LenientRules } from "../base/options/lenient-rules.ts";
+import {
+  givenOptions,
+  Kind,
+  type OptionKind,
+  type OptionKinds,
+} from "../base/options/option-rules.ts";
+import type { Clock } from "../io/time/clock.ts";
 
 /** What programs give to all parts alike, also to those that have no use for it. */
 export interface Surroundings {

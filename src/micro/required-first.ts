@@ -1,7 +1,7 @@
 // What a part can not do without is its first argument: `new PortalRegistry(client, { prefix })`. The deprecated form has
 // it behind the options: `new PortalRegistry({ prefix }, { client })`.
 
-import { typeName } from "../base/given-bytes.ts";
+import { typeName } from "../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../base/status.ts";
 
 const methodOf = { client: "namespace", registry: "getService" } as const;

@@ -1,6 +1,6 @@
 // One who waits, and many who may have news for him: whatever rings while he is busy is remembered once.
 
-import type { Clock, Timer } from "../io/clock.ts";
+import type { Clock, Timer } from "../io/time/clock.ts";
 
 export class Bell {
   readonly #clock: Clock;

@@ -1,7 +1,7 @@
 // raftpb.ConfChange as Go writes it: fields by number, a type of 0 written out. So a change that Portal
 // proposes, or founds a cluster with, has the bytes that etcd would have made of it.
 
-import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../base/varint.ts";
+import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../base/encoding/varint.ts";
 
 /** raftpb.ConfChangeType. */
 export const ConfChangeKind = {

@@ -2,7 +2,7 @@
 // revisions, and puts, gets and deletes of one key without options. It builds no objects, and knows no other shape.
 // Invariant: what it reads, the generated decoder reads as the same request.
 
-import { FieldReader } from "../base/varint.ts";
+import { FieldReader } from "../base/encoding/varint.ts";
 
 /** The default of `--max-txn-ops`. */
 export const maxFlatOperations = 128;

@@ -9,7 +9,7 @@ import {
   varintSizeBig,
   writeVarint,
   writeVarintBig,
-} from "../base/varint.ts";
+} from "../base/encoding/varint.ts";
 
 const keyTag = 0x0a;
 const createTag = 0x10;

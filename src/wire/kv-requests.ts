@@ -1,7 +1,7 @@
 // Views of the requests that come most often, read from their encoded bytes without building objects.
 // A view is reused for one request after another; what it shows is valid until the next `read`.
 
-import { FieldReader, WireType } from "../base/varint.ts";
+import { FieldReader, WireType } from "../base/encoding/varint.ts";
 
 const none = new Uint8Array(0);
 

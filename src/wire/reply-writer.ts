@@ -2,7 +2,7 @@
 // one allocation. Replies are never overwritten: a full buffer is left to whoever still sends from it
 // and a new one is begun. Sizes are known before writing, so nothing is moved afterwards.
 
-import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../base/varint.ts";
+import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../base/encoding/varint.ts";
 
 const chunkBytes = 64 * 1024;
 

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { MemoryDisk } from "../../src/io/disk-memory.ts";
+import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import { type Backend, maxBackendKeyBytes, WriteBatch } from "../../src/store/storage/backend.ts";
 import { SortedDatabases } from "../../src/store/storage/lsm/sorted-databases.ts";
 import { MemoryBackend } from "../../src/store/storage/memory-backend.ts";

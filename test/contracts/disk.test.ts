@@ -4,8 +4,8 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { type Disk, systemDisk } from "../../src/io/disk.ts";
-import { MemoryDisk, systemError } from "../../src/io/disk-memory.ts";
+import { type Disk, systemDisk } from "../../src/io/disk/disk.ts";
+import { MemoryDisk, systemError } from "../../src/io/testing/memory-disk.ts";
 
 const kinds: [string, () => Disk][] = [
   ["system", () => systemDisk],

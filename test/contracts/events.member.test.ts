@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vites
 import { z } from "zod";
 import { patience } from "../../src/base/testing/patience.ts";
 import { Client } from "../../src/client/index.ts";
-import { systemClock } from "../../src/io/clock.ts";
+import { systemClock } from "../../src/io/time/clock.ts";
 import { defineTopic } from "../../src/micro/contract/topic.ts";
 import type {
   ConsumedEvent,

@@ -3,7 +3,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
-import { createLogger, silentLogger } from "../../src/base/log.ts";
+import { createLogger, silentLogger } from "../../src/base/log/logger.ts";
 import { Status, StatusError } from "../../src/base/status.ts";
 import { patience } from "../../src/base/testing/patience.ts";
 import { MemoryBroker } from "../../src/micro/broker/memory-broker.ts";

@@ -3,7 +3,7 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { Status } from "../../src/base/status.ts";
 import { patience } from "../../src/base/testing/patience.ts";
-import { type Network, systemNetwork } from "../../src/io/network.ts";
+import { type Network, systemNetwork } from "../../src/io/net/network.ts";
 import { GrpcTransport } from "../../src/micro/transport/grpc-transport.ts";
 import { HttpTransport } from "../../src/micro/transport/http-transport.ts";
 import { MemoryTransport } from "../../src/micro/transport/memory-transport.ts";

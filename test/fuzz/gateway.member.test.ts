@@ -2,7 +2,7 @@
 // etcd's gateway has too, nothing is our own fault, and the member goes on.
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { createLogger } from "../../src/base/log.ts";
+import { createLogger } from "../../src/base/log/logger.ts";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 import { Portal } from "../../src/index.ts";
 import { routes } from "../../src/store/api/gateway/routes.ts";

@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { systemDisk as disk } from "../../dist/src/io/disk.js";
+import { systemDisk as disk } from "../../dist/src/io/disk/disk.js";
 import { BboltFile } from "../../dist/src/store/storage/bbolt/bbolt-file.js";
 import { createChecks } from "../support/checks.mjs";
 import { retry, startCluster } from "../support/cluster.mjs";

@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Random } from "../../dist/src/base/random.js";
-import { systemDisk as disk } from "../../dist/src/io/disk.js";
+import { systemDisk as disk } from "../../dist/src/io/disk/disk.js";
 import { BboltFile } from "../../dist/src/store/storage/bbolt/bbolt-file.js";
 import { BboltWriter } from "../../dist/src/store/storage/bbolt/bbolt-writer.js";
 import { createChecks } from "../support/checks.mjs";

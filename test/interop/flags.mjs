@@ -12,7 +12,7 @@ const { flags } = await built("flag-table");
 const { environmentName } = await built("arguments");
 const { parseServerConfig, buildServerConfig } = await built("server-config");
 const { parseConfigFile } = await built("config-file");
-const { formatDuration, parseDuration } = await import("../../dist/src/base/durations.js");
+const { formatDuration, parseDuration } = await import("../../dist/src/base/text/durations.js");
 
 const checks = createChecks("flags");
 

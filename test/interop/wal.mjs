@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { systemDisk as disk } from "../../dist/src/io/disk.js";
+import { systemDisk as disk } from "../../dist/src/io/disk/disk.js";
 import { Wal } from "../../dist/src/store/wal/wal.js";
 import { binary } from "./binaries.mjs";
 

@@ -1,7 +1,7 @@
 // What the parts in memory take, those in Portal take as well.
 
 import { expect, onTestFinished, test, vi } from "vitest";
-import { logTo } from "../../src/base/text-log.ts";
+import { logTo } from "../../src/base/log/text-log.ts";
 import { Config } from "../../src/micro/config/config.ts";
 import { fromKeys } from "../../src/micro/config/sources.ts";
 import { Events } from "../../src/micro/events/events.ts";

@@ -1,6 +1,6 @@
 import { setTimeout } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
-import { systemClock } from "../../src/io/clock.ts";
+import { systemClock } from "../../src/io/time/clock.ts";
 import { ignoreStalls } from "./ignore-stalls.ts";
 
 ignoreStalls();

@@ -2,7 +2,7 @@
 // The system's clock is made to stand still while this process does: 100 ms are at least 25 turns of its event loop,
 // however long it has to wait for a processor.
 import { afterAll, beforeAll } from "vitest";
-import { type Clock, systemClock } from "../../src/io/clock.ts";
+import { type Clock, systemClock } from "../../src/io/time/clock.ts";
 
 const turnMs = 2;
 const maxTurnMs = 4;

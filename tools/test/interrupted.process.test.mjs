@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect, onTestFinished, test } from "vitest";
-import { systemProcesses } from "../../src/io/processes.ts";
+import { systemProcesses } from "../../src/io/process/processes.ts";
 import { root, run } from "../support.mjs";
 
 if (process.env.PORTAL_TEST_HANG) {

@@ -9,7 +9,7 @@ const kinds = ["pure", "member", "process"];
 const kindOfImport = new Map([
   ["node:child_process", "process"],
   ["playwright-core", "process"],
-  ["src/io/processes.ts", "process"],
+  ["src/io/process/processes.ts", "process"],
   ["src/scheduler/agent/open-agent.ts", "process"],
   ["portal-kv", "member"],
   ["src/index.ts", "member"],

@@ -54,7 +54,7 @@ test.each([
   ["examples/service.mjs", "test/micro/killed-instance.process.test.ts"],
   ["bin/etcd", "src/cli/server/etcd-launcher.process.test.ts"],
   ["test/released/1/surface.txt", "test/released/surface.process.test.mjs"],
-  ["package-lock.json", "src/io/processes.process.test.ts"],
+  ["package-lock.json", "src/io/process/processes.process.test.ts"],
 ])("a change of %s brings %s", (path, file) => {
   expect(addedFor(path)).toContain(file);
 });

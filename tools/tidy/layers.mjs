@@ -92,7 +92,7 @@ export const impureNames = [
 /** Node modules with an owner: only these folders may import their values. Types are free. */
 export const nodeModuleOwners = [
   [/^node:http2$/, [], "HTTP/2 is our own: src/rpc/http2"],
-  [/^node:(net|tls|dgram|dns)(\/|$)/, ["io", "cli"], "use the Network of src/io/network.ts"],
+  [/^node:(net|tls|dgram|dns)(\/|$)/, ["io", "cli"], "use the Network of src/io/net/network.ts"],
   [
     /^node:https?$/,
     ["rpc", "store/peer", "store/proxy", "micro", "cli"],
@@ -101,7 +101,7 @@ export const nodeModuleOwners = [
   [
     /^node:fs(\/|$)/,
     ["io", "store/storage", "store/config", "launch", "cli", ""],
-    "use the Disk of src/io/disk.ts, so that tests can make it fail",
+    "use the Disk of src/io/disk/disk.ts, so that tests can make it fail",
   ],
   [/^node:child_process$/, ["io", "cli", "scheduler", ""], "processes belong to src/io"],
   [/^node:inspector(\/|$)/, ["io"], "profiles are taken in src/io"],

@@ -54,9 +54,9 @@ describe("imports", () => {
     expect(
       messages("src/store/mvcc/a.ts", 'import { S } from "../storage/memory-backend.ts";\n'),
     ).toHaveLength(1);
-    expect(messages("src/io/disk.ts", 'import type { S } from "../member/a.ts";\n')).toHaveLength(
-      1,
-    );
+    expect(
+      messages("src/io/disk/disk.ts", 'import type { S } from "../member/a.ts";\n'),
+    ).toHaveLength(1);
   });
 
   it("keeps packages and parts of Node to their owners", () => {

@@ -3,10 +3,10 @@
 import { basename, join } from "node:path";
 import { StatusError } from "../../base/status.ts";
 import type { Client } from "../../client/client.ts";
-import { systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
-import { systemDisk } from "../../io/disk.ts";
-import { lockFolder } from "../../io/folder-lock.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
+import { lockFolder } from "../../io/lock/directory-lock.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { fetchSnapshot } from "../commands/snapshot-save.ts";
 import { parseDurationMs } from "../duration.ts";

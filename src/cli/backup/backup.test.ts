@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { Random } from "../../base/random.ts";
 import { KeyValue } from "../../client/key-value.ts";
 import type { WatchBatch, WatchEvent } from "../../client/watch-event.ts";
-import { MemoryDisk } from "../../io/disk-memory.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { type Backups, chainFor, chainsOf, endRevision, knownMoments } from "./chain.ts";
 import type { FullBackup } from "./full-backup.ts";
 import { decodeRowKey, encodeRowKey } from "./increment-format.ts";

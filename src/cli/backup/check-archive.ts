@@ -5,7 +5,7 @@ import { stat } from "node:fs/promises";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { StatusError } from "../../base/status.ts";
 import { storageVersionIn } from "../../base/versions.ts";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
 import { MetaKey } from "../../store/member/apply/state-machine.ts";
 import { Membership } from "../../store/member/members/membership.ts";
 import { verifyFileHash } from "../../store/member/snapshot/file-hash.ts";

@@ -2,7 +2,7 @@
 // revisions and versions follow from one another. Damage is a BackupError that names the file and the place.
 
 import { StatusError } from "../../base/status.ts";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
 import { Bucket, decodeRevision, MetaRow } from "../../store/member/snapshot/schema.ts";
 import type { BboltFile, Entries } from "../../store/storage/bbolt/bbolt-file.ts";
 import { Permission, Role, User } from "../../wire/generated/auth.ts";

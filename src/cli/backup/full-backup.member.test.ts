@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { op } from "../../client/operation.ts";
-import { systemDisk } from "../../io/disk.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
 import { Portal } from "../../portal.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../test-io.ts";

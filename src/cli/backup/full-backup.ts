@@ -4,7 +4,7 @@
 import { stat } from "node:fs/promises";
 import { readUint64 } from "../../base/bytes.ts";
 import { StatusError } from "../../base/status.ts";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
 import { endsWithHash, verifyFileHash } from "../../store/member/snapshot/file-hash.ts";
 import { checkStartRevision } from "../../store/member/snapshot/revision-limits.ts";
 import {

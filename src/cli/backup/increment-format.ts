@@ -7,7 +7,7 @@
 //   when a key was deleted), length of the KeyValue (uint32 LE), the encoded KeyValue.
 
 import { readUint64, writeUint64 } from "../../base/bytes.ts";
-import { updateCrc32c } from "../../base/crc32c.ts";
+import { updateCrc32c } from "../../base/encoding/crc32c.ts";
 import type { WatchEvent } from "../../client/watch-event.ts";
 import { KeyValue as WireKeyValue } from "../../wire/generated/kv.ts";
 

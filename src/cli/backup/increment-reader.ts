@@ -2,7 +2,7 @@
 // one another without a gap, and that the end says what was there. Damage is a BackupError that says where.
 
 import { createHash } from "node:crypto";
-import type { Disk, DiskFile } from "../../io/disk.ts";
+import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import {
   type BackupLease,

@@ -3,7 +3,7 @@
 
 import { dirname } from "node:path";
 import { latin1Bytes } from "../../base/bytes.ts";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
 import { appendHash, verifyFileHash } from "../../store/member/snapshot/file-hash.ts";
 import { Bucket } from "../../store/member/snapshot/schema.ts";
 import type { BboltFile } from "../../store/storage/bbolt/bbolt-file.ts";

@@ -2,7 +2,7 @@
 // data directory, or a backup that etcd's tools restore.
 
 import { join } from "node:path";
-import { systemDisk } from "../../io/disk.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { type RestoreFlags, restoreFile, restoreOptions } from "../commands/snapshot-restore.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";

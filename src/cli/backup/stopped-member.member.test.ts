@@ -7,7 +7,7 @@ import { cp, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { systemDisk as disk } from "../../io/disk.ts";
+import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { Portal } from "../../portal.ts";
 import { encodeConfState } from "../../store/member/members/conf-state.ts";
 import { isPlaceholder } from "../../store/member/snapshot/db-placeholder.ts";

@@ -1,7 +1,7 @@
 // portal backup verify: reads backups from end to end, and says which of them belong together and what they restore.
 
 import { basename } from "node:path";
-import { systemDisk } from "../../io/disk.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { humanBytes } from "../human-bytes.ts";

@@ -2,8 +2,8 @@
 
 import { randomBytes } from "node:crypto";
 import type { Client } from "../../client/client.ts";
-import { systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { parseDurationMs } from "../duration.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";

@@ -2,12 +2,12 @@
 
 import { hostname } from "node:os";
 import { type Command, Option } from "commander";
-import { createLogger, type Logger } from "../../base/log.ts";
+import { createLogger, type Logger } from "../../base/log/logger.ts";
 import { StatusError } from "../../base/status.ts";
 import type { Client } from "../../client/client.ts";
-import { fineWallClock } from "../../io/clock.ts";
-import { ServiceNotices } from "../../io/service-notices.ts";
-import { wakefulClock } from "../../io/wakeful-clock.ts";
+import { ServiceNotices } from "../../io/runtime/systemd-notifier.ts";
+import { fineWallClock } from "../../io/time/clock.ts";
+import { wakefulClock } from "../../io/time/suspend-aware-clock.ts";
 import type { Agent } from "../../scheduler/agent/agent.ts";
 import { parseDurationMs } from "../duration.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
@@ -145,7 +145,7 @@ async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Pr
 
 async function checkUser(workersAs: string | undefined, log: Logger): Promise<void> {
   if (workersAs !== undefined) {
-    const { findUser } = await import("../../io/process-user.ts");
+    const { findUser } = await import("../../io/process/run-as.ts");
     await findUser(workersAs);
   } else if (process.getuid?.() === 0) {
     log.warn(

@@ -1,8 +1,8 @@
 // portal del
 
 import type { Command } from "commander";
-import { systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { goQuote } from "../go-quote.ts";
 import { withSpinner } from "../progress-bar.ts";
 import { type Cli, type CommandRun, clientCommand } from "./command-run.ts";

@@ -5,7 +5,7 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { systemDisk as disk } from "../../io/disk.ts";
+import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { Portal } from "../../portal.ts";
 import { appendHash } from "../../store/member/snapshot/file-hash.ts";
 import { MemberSnapshots } from "../../store/member/snapshot/member-snapshots.ts";

@@ -3,9 +3,9 @@
 import { symlink } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { StatusError } from "../../base/status.ts";
-import { systemClock } from "../../io/clock.ts";
-import { systemDisk } from "../../io/disk.ts";
-import { systemHostNames } from "../../io/host-names.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
+import { systemHostNames } from "../../io/dns/host-names.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import { parseInitialCluster } from "../../store/config/initial-cluster.ts";
 import {

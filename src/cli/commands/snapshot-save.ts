@@ -7,7 +7,7 @@ import { dirname } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import type { Client } from "../../client/client.ts";
 import type { SnapshotPart } from "../../client/maintenance.ts";
-import { type DiskFile, systemDisk } from "../../io/disk.ts";
+import { type DiskFile, systemDisk } from "../../io/disk/disk.ts";
 import { isArchive } from "../../store/storage/lsm/archive.ts";
 import {
   type DirectoryFlags,

@@ -2,9 +2,9 @@
 // etcdutl gets from it.
 
 import { stat } from "node:fs/promises";
-import { updateCrc32c } from "../../base/crc32c.ts";
+import { updateCrc32c } from "../../base/encoding/crc32c.ts";
 import { StatusError } from "../../base/status.ts";
-import { systemDisk } from "../../io/disk.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
 import { endsWithHash, verifyFileHash } from "../../store/member/snapshot/file-hash.ts";
 import { snapshotFormatOf } from "../../store/member/snapshot/snapshot-format.ts";
 import { BboltFile, type Entries } from "../../store/storage/bbolt/bbolt-file.ts";

@@ -1,6 +1,6 @@
 // portal snapshot verify: a database file or an archive checked from end to end, and what was checked.
 
-import { systemDisk } from "../../io/disk.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
 import { isArchive } from "../../store/storage/lsm/archive.ts";
 import { tellBackupErrors } from "../backup/backup-run.ts";
 import { checkArchive } from "../backup/check-archive.ts";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { MemoryDisk } from "../../io/disk-memory.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { Portal } from "../../portal.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../test-io.ts";

@@ -1,6 +1,6 @@
 // Everything that has come meanwhile, at once: whoever is slower than what it reads catches up in larger steps.
 
-import { Wakeup } from "../../base/wakeup.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
 
 /** Reads ahead by `max` items at most. Ends, and throws, as `items` does, after what was read before. */
 export async function* gathered<Item>(

@@ -2,8 +2,8 @@
 
 import type { Client } from "../../client/client.ts";
 import { allKeys } from "../../client/key-range.ts";
-import { systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { globalFlagNames } from "../commands/global-options.ts";

@@ -1,10 +1,10 @@
 // Patience with a server that is out of reach for a while: it is asked again until it answers, or somebody says stop.
 
-import { Backoff } from "../../base/backoff.ts";
+import { Backoff } from "../../base/async/backoff.ts";
 import { Status } from "../../base/status.ts";
 import { isCompacted, PortalError } from "../../client/errors.ts";
-import { systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 
 export type Side = "source" | "destination";
 

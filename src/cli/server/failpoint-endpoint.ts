@@ -4,16 +4,16 @@
 // when one of the two is set; whoever reaches the address can end the process.
 
 import http from "node:http";
-import { parseDuration } from "../../base/durations.ts";
 import {
   type ArmedFailpoint,
   failpointNames,
   failpoints,
   isFailpointName,
 } from "../../base/failpoint.ts";
-import { systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
-import { addressToBind } from "../../io/host-names.ts";
+import { parseDuration } from "../../base/text/durations.ts";
+import { addressToBind } from "../../io/dns/host-names.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 
 export interface FailpointWorld {
   /** Ends the process at once, with nothing tidied up. */

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { systemHostNames } from "../../io/host-names.ts";
+import { systemHostNames } from "../../io/dns/host-names.ts";
 import { runGateway } from "./gateway-command.ts";
 import type { ServerIo } from "./server-command.ts";
 

@@ -1,9 +1,9 @@
 // `gateway start`: a plain TCP forwarder to the members of a cluster, with etcd's flags.
 
-import { systemClock } from "../../io/clock.ts";
-import { atMost } from "../../io/delay.ts";
-import { systemHostNames } from "../../io/host-names.ts";
-import { systemNetwork } from "../../io/network.ts";
+import { systemHostNames } from "../../io/dns/host-names.ts";
+import { systemNetwork } from "../../io/net/network.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { atMost } from "../../io/time/delay.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import { boolean, duration, list, text } from "../../store/config/flag.ts";
 import type { GatewayEndpoint } from "../../store/proxy/endpoint-picker.ts";

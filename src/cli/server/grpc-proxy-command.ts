@@ -1,8 +1,8 @@
 // `grpc-proxy start`: a proxy for etcd's API, with etcd's flags.
 
 import { X509Certificate } from "node:crypto";
-import { formatAddress } from "../../base/address.ts";
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { formatAddress } from "../../base/text/address.ts";
 import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import { parseListenUrls } from "../../store/config/listen-url.ts";

@@ -1,11 +1,11 @@
 // What `gateway` and `grpc-proxy` have in common as commands: help, the log, errors as a person reads them, and
 // running until a signal comes.
 
-import { parseAddress } from "../../base/address.ts";
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { StatusError } from "../../base/status.ts";
-import { ServiceNotices } from "../../io/service-notices.ts";
-import { lookUpClients, type SrvRecord } from "../../io/srv-lookup.ts";
+import { parseAddress } from "../../base/text/address.ts";
+import { lookUpClients, type SrvRecord } from "../../io/dns/srv-lookup.ts";
+import { ServiceNotices } from "../../io/runtime/systemd-notifier.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import { describeFlags, type FlagTable, type FlagValues, parseProxyFlags } from "./proxy-flags.ts";
 import type { ServerEnd, ServerIo } from "./server-command.ts";

@@ -2,7 +2,7 @@
 // ones always pass, so that nobody who begins many long ones keeps others from what they have to do.
 
 import type { FastifyInstance } from "fastify";
-import { ByteBudget } from "../../base/byte-budget.ts";
+import { ByteBudget } from "../../base/limits/byte-budget.ts";
 
 const shortBytes = 16 * 1024;
 

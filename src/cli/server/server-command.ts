@@ -2,9 +2,9 @@
 // when it is ready, waits for a signal and stops it in order. The server itself is handed in, so that
 // nothing of it is loaded for --help or a typing error.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { serverVersion } from "../../base/versions.ts";
-import { ServiceNotices } from "../../io/service-notices.ts";
+import { ServiceNotices } from "../../io/runtime/systemd-notifier.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import {
   type ParsedConfig,

@@ -2,7 +2,7 @@
 
 import { AssertionError } from "../../base/assert.ts";
 import { StatusError } from "../../base/status.ts";
-import { isNoSpace } from "../../io/no-space.ts";
+import { isNoSpace } from "../../io/disk/no-space.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 
 export interface Explanation {

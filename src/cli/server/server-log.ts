@@ -2,8 +2,8 @@
 
 import { openSync, writeSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
-import { createLogger, type Logger } from "../../base/log.ts";
-import { fineWallClock } from "../../io/clock.ts";
+import { createLogger, type Logger } from "../../base/log/logger.ts";
+import { fineWallClock } from "../../io/time/clock.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import type { LogSettings } from "../../store/config/log-settings.ts";
 import { RotatingFile } from "./rotating-file.ts";

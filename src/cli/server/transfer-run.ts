@@ -2,13 +2,13 @@
 // one of them can not start or go on, the others do.
 
 import { hostname } from "node:os";
-import { parseAddress } from "../../base/address.ts";
 import { errorText } from "../../base/error-text.ts";
-import { createLogger, type Logger } from "../../base/log.ts";
+import { createLogger, type Logger } from "../../base/log/logger.ts";
+import { parseAddress } from "../../base/text/address.ts";
 import type { Client } from "../../client/client.ts";
-import { type Clock, fineWallClock } from "../../io/clock.ts";
-import { ServiceNotices } from "../../io/service-notices.ts";
-import { wakefulClock } from "../../io/wakeful-clock.ts";
+import { ServiceNotices } from "../../io/runtime/systemd-notifier.ts";
+import { type Clock, fineWallClock } from "../../io/time/clock.ts";
+import { wakefulClock } from "../../io/time/suspend-aware-clock.ts";
 import { openAgent } from "../../scheduler/agent/open-agent.ts";
 import { PlannerDuty } from "../../scheduler/planner/planner-duty.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";

@@ -2,17 +2,17 @@
 
 import type { SecureContextOptions, Server as TlsServer } from "node:tls";
 import fastify, { type FastifyInstance } from "fastify";
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import type { Client } from "../../client/client.ts";
 import { dashboardPlugin } from "../../dashboard/index.ts";
-import { systemClock } from "../../io/clock.ts";
-import { followClusterWorker } from "../../io/cluster-worker.ts";
-import { keepDescriptorReserve } from "../../io/descriptor-reserve.ts";
-import { tcpKeepAliveMs } from "../../io/dial.ts";
-import { addressToBind } from "../../io/host-names.ts";
-import { guardHeads, maxHeadBytes } from "../../io/http-heads.ts";
-import { RejectionLog } from "../../io/rejection-log.ts";
-import { trustIntermediates } from "../../io/tls-trust.ts";
+import { addressToBind } from "../../io/dns/host-names.ts";
+import { followClusterWorker } from "../../io/net/cluster-worker.ts";
+import { keepDescriptorReserve } from "../../io/net/descriptor-reserve.ts";
+import { tcpKeepAliveMs } from "../../io/net/dial.ts";
+import { guardHeads, maxHeadBytes } from "../../io/net/http-header-limits.ts";
+import { RejectionLog } from "../../io/net/rejection-log.ts";
+import { trustIntermediates } from "../../io/net/tls-trust.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { transferRoutes } from "../../scheduler/transfer/routes.ts";
 import { fetchPage } from "../../store/proxy/fetch-page.ts";

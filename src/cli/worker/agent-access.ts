@@ -2,7 +2,7 @@
 
 import { createHash, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { tidyPem } from "../../io/pem.ts";
+import { tidyPem } from "../../io/net/pem.ts";
 import type { AgentOptions } from "../../scheduler/agent/agent.ts";
 import type { GlobalOptions } from "../commands/global-options.ts";
 

@@ -6,8 +6,8 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { constants } from "node:os";
 import { StatusError } from "../../base/status.ts";
-import { findProgram, requireFolder } from "../../io/process-needs.ts";
-import { commandAs, findUser } from "../../io/process-user.ts";
+import { commandAs, findUser } from "../../io/process/run-as.ts";
+import { findProgram, requireFolder } from "../../io/process/spawn-checks.ts";
 import { EnvironmentError, resolveVariables } from "../../scheduler/agent/environment.ts";
 import { findLogs } from "../../scheduler/control/log-sources.ts";
 import {

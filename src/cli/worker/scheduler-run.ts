@@ -3,7 +3,7 @@
 
 import { randomUUID } from "node:crypto";
 import { userInfo } from "node:os";
-import { systemClock } from "../../io/clock.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import type { Author } from "../../scheduler/control/worker-changes.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";

@@ -3,7 +3,7 @@
 
 import { resolve } from "node:path";
 import { type Document, isPair, parseAllDocuments, visit } from "yaml";
-import { EncodingError, parseSavedText } from "../../base/saved-text.ts";
+import { EncodingError, parseSavedText } from "../../base/text/decode-text-file.ts";
 import { type CliIo, readAll } from "../cli-io.ts";
 import { badArguments } from "../exit-code.ts";
 import { ImportError, type Imported, type Source, type Variables } from "./import/draft.ts";

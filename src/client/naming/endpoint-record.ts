@@ -2,7 +2,7 @@
 // writes it, so that Go programs and ours find each other: under `<service>/<anything>`, in JSON with the
 // fields Op (0: it is there), Addr and Metadata.
 
-import { hostOf, isWildcardHost, parseRemoteAddress } from "../../base/address.ts";
+import { hostOf, isWildcardHost, parseRemoteAddress } from "../../base/text/address.ts";
 import { toText } from "../bytes.ts";
 import { invalidArgument } from "../errors.ts";
 

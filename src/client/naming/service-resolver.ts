@@ -2,8 +2,8 @@
 // `portal:///shop/orders`. A store that is away costs nothing but news: the last list stays in use.
 
 import { errorText } from "../../base/error-text.ts";
-import { type Logger, silentLogger } from "../../base/log.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import type {
   ResolvedEndpoint,
   Resolver,

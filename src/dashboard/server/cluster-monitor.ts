@@ -1,10 +1,10 @@
 // Looks at all members every two seconds while somebody has the dashboard open, and for some minutes after, so that
 // plots are full when the page opens. Asks the members as the last person who looked: it keeps no name of its own.
 
-import { outsideOfCalls } from "../../base/call-context.ts";
-import { type Reading, readMetrics, sampleBetween } from "../../base/metric-samples.ts";
+import { outsideOfCalls } from "../../base/async/call-context.ts";
+import { type Reading, readMetrics, sampleBetween } from "../../base/metrics/metric-samples.ts";
 import type { Client, Member, MemberStatus } from "../../client/index.ts";
-import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
+import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import type { ClusterTick, ClusterView, MemberSample, MemberView } from "../api.ts";
 import { keptTicks } from "./kept-ticks.ts";
 import { leaseText as idText } from "./values.ts";

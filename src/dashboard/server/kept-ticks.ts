@@ -1,6 +1,6 @@
 // What the members have kept of their last day, put side by side minute by minute.
 
-import { HISTORY_STEPS, type KeptSample } from "../../base/metric-samples.ts";
+import { HISTORY_STEPS, type KeptSample } from "../../base/metrics/metric-samples.ts";
 import type { ClusterTick, MemberSample } from "../api.ts";
 
 /** `pages`: each member's id and its /metrics/history. What is no such page counts as empty: etcd has none. */

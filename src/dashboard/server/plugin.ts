@@ -3,7 +3,7 @@
 // a browser may do with it, and refuses what another site's page asks for.
 
 import type { FastifyInstance, FastifyRequest } from "fastify";
-import { type Logger, silentLogger } from "../../base/log.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Client } from "../../client/index.ts";
 import { HostGuard } from "../../scheduler/transfer/host-guard.ts";
 import { RequestTokens, refuseForeignChange } from "../../scheduler/transfer/session.ts";

@@ -1,6 +1,6 @@
 // Time that runs by itself, only faster: for tests with real sockets, which nobody can move on step by step.
 
-import { type Clock, systemClock } from "../clock.ts";
+import { type Clock, systemClock } from "../time/clock.ts";
 
 export function fastClock(factor: number): Clock {
   return {

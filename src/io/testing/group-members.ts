@@ -1,6 +1,6 @@
 // For tests that look at real processes.
 
-import { type ProcessRow, readProcessTable } from "../process-table.ts";
+import { type ProcessRow, readProcessTable } from "../process/process-table.ts";
 
 /** Who lives of the process groups that these have founded. */
 export async function groupMembers(...founders: readonly number[]): Promise<ProcessRow[]> {

@@ -1,7 +1,7 @@
 // Time that a test moves on in small steps, with room for everything that a step sets off. A child is the clock of one
 // process: when it is stopped, the process stands still, for a while or for good.
 
-import type { Clock, Timer } from "../clock.ts";
+import type { Clock, Timer } from "../time/clock.ts";
 import { settle } from "./manual-clock.ts";
 
 interface Alarm {

@@ -1,9 +1,9 @@
 // What all versions of Auth do alike: secrets, tokens and decisions, over accounts and rules that each version keeps in its own way.
 
 import { type KeyObject, randomBytes } from "node:crypto";
-import { Kind } from "../../base/option-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { AccountTokens, type TokenTimes } from "./account-tokens.ts";
 import type {
   Account,

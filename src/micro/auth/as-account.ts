@@ -1,8 +1,8 @@
 // Calls made as an account: each has its access token, which is renewed before it ends.
 
-import { outsideOfCalls } from "../../base/call-context.ts";
+import { outsideOfCalls } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
 import { asMistake } from "../mistakes.ts";
 import type { Auth, Token } from "./auth.ts";

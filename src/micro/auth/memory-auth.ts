@@ -1,7 +1,7 @@
 // Accounts and rules in the memory of one process: for tests, and for programs that make them at their start.
 
 import { Status, StatusError } from "../../base/status.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { PartRules } from "../part-rules.ts";
 import {
   AccountAuth,

@@ -1,15 +1,15 @@
 // Accounts and rules in Portal or etcd, for all services: a key for each. The rules are followed, so that a decision asks nobody; when the
 // store can not be reached, those that were known last go on.
 
-import { type Logger, silentLogger } from "../../base/log.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { toText } from "../../client/bytes.ts";
 import { compare, type KeyspaceClient, op } from "../../client/index.ts";
 import { ClientKeySource, type KeyChange } from "../../client/key-source.ts";
 import { LiveView } from "../../client/live-view.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { atMost } from "../../io/delay.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { atMost } from "../../io/time/delay.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import {

@@ -3,7 +3,7 @@
 
 import { randomBytes } from "node:crypto";
 import { hash, verify } from "@node-rs/bcrypt";
-import { OneAtATime } from "../../base/one-at-a-time.ts";
+import { OneAtATime } from "../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
 const cost = 10;

@@ -1,7 +1,7 @@
 // The key that tokens are signed with, as programs give it, and the method that belongs to it.
 
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
-import { typeName } from "../../base/given-bytes.ts";
+import { typeName } from "../../base/encoding/to-bytes.ts";
 import type { JwtKeys } from "../../base/jwt.ts";
 
 /** Shorter ones can be found by trying. */

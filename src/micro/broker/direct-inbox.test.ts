@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { systemClock } from "../../io/clock.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { encodeMessage } from "../events/message-bytes.ts";
 import { DirectInbox } from "./direct-inbox.ts";
 import { type DirectSender, directService } from "./direct-sender.ts";

@@ -2,9 +2,9 @@
 // to go elsewhere, and where there is no elsewhere, this process that it misses messages. What fails goes to another
 // subscriber of the queue, or is tried here again where there is none.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { MemoryTopics } from "../events/memory-topics.ts";
 import { decodeMessage } from "../events/message-bytes.ts";

@@ -1,6 +1,6 @@
 // Sends messages straight to subscribers: to each one, and to one of each queue, another one when that can not take it.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { Connections } from "../client/connections.ts";
 import { encodeMessage } from "../events/message-bytes.ts";

@@ -1,10 +1,10 @@
 // Who is told when a handler fails: the subscriber's `onError`, else the log, else whoever looks at the process.
 
 import { inspect } from "node:util";
-import { typeName } from "../../base/given-bytes.ts";
-import type { Logger } from "../../base/log.ts";
+import { tell } from "../../base/async/invoke-callback.ts";
+import { typeName } from "../../base/encoding/to-bytes.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { tell } from "../../base/tell.ts";
 import type { BrokerEvent } from "./broker.ts";
 
 export function tellOfFailure<Event extends Pick<BrokerEvent, "topic" | "id" | "attempt">>(

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from "vitest";
-import { type Logger, silentLogger } from "../../base/log.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { TestAuthority } from "../../store/config/testing/authority.ts";
 import { MemoryRegistry, MemoryServices } from "../registry/memory-registry.ts";

@@ -3,12 +3,12 @@
 // What is to survive that belongs into a broker over Portal.
 
 import { randomBytes } from "node:crypto";
-import { outsideOfCalls } from "../../base/call-context.ts";
-import { hint } from "../../base/lenient-rules.ts";
-import type { Logger } from "../../base/log.ts";
-import { Kind } from "../../base/option-rules.ts";
-import { warningLog } from "../../base/text-log.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { outsideOfCalls } from "../../base/async/call-context.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { warningLog } from "../../base/log/text-log.ts";
+import { hint } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { consumerKinds } from "../events/consumer.ts";
 import { checkMessage, checkName } from "../events/topics.ts";

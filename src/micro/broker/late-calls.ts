@@ -1,6 +1,6 @@
 // What is asked of a broker that is closed, as by a service that is about to end.
 
-import { mayBeIgnored } from "../../base/may-be-ignored.ts";
+import { mayBeIgnored } from "../../base/async/mark-handled.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
 /** Rejects with CANCELLED. Nobody has to wait for it: a message that comes too late does not end the process. */

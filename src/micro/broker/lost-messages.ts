@@ -1,8 +1,8 @@
 // Tells who runs a subscriber that it misses messages: in the log, else as a process warning. Once a second at most, since
 // there may be thousands, with the number of those since the last time.
 
-import type { Logger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
 
 const pauseMs = 1_000;
 

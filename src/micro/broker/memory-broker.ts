@@ -1,8 +1,8 @@
 // The broker within one process. Everyone who is given the same `topics` shares the messages.
 
-import type { Logger } from "../../base/log.ts";
-import { Kind } from "../../base/option-rules.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { consumerKinds } from "../events/consumer.ts";
 import { MemoryTopics } from "../events/memory-topics.ts";

@@ -1,7 +1,7 @@
 // What the options of a subscription may be. A queue under another name would give every message to every subscriber.
 
-import { hint } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { hint } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { PartRules } from "../part-rules.ts";
 import type { SubscribeOptions } from "./broker.ts";
 

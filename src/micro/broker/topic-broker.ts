@@ -1,9 +1,9 @@
 // A broker over kept topics: a subscription is a consumer whose messages go to a handler, a queue is a group. What is
 // not acknowledged comes again, and what a slow subscriber has not read waits in the topic, not in memory of its own.
 
-import { type Logger, silentLogger } from "../../base/log.ts";
-import { mayBeIgnored } from "../../base/may-be-ignored.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { mayBeIgnored } from "../../base/async/mark-handled.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { Consumer, type ConsumerOptions, type Delivery } from "../events/consumer.ts";
 import { DeliveryLoop, handling } from "../events/delivery-loop.ts";
 import type { Topics } from "../events/topics.ts";

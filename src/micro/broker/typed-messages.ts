@@ -1,6 +1,6 @@
 // Messages of a broker as values: JSON, checked by the topic's schema where they arrive.
 
-import { isBytes, typeName } from "../../base/given-bytes.ts";
+import { isBytes, typeName } from "../../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { bytesCodec } from "../codec/bytes-codec.ts";
 import type { Codec } from "../codec/codec.ts";

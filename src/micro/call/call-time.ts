@@ -1,9 +1,9 @@
 // How long a call may go on: until its time is over, or somebody who wanted it has given up.
 
-import { listenForAbort } from "../../base/listen-for-abort.ts";
-import { orAborted } from "../../base/or-aborted.ts";
+import { listenForAbort } from "../../base/async/listen-for-abort.ts";
+import { orAborted } from "../../base/async/or-aborted.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
+import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 
 export interface CallTimeOptions {
   /** "greeter/hello", for errors. */

@@ -1,7 +1,7 @@
 // Async iterables of messages, on their way through a call.
 
 import { AsyncResource } from "node:async_hooks";
-import { typeName } from "../../base/given-bytes.ts";
+import { typeName } from "../../base/encoding/to-bytes.ts";
 import { mistake } from "../mistakes.ts";
 import { type Call, runWithin } from "./call.ts";
 import { abortReason } from "./call-time.ts";

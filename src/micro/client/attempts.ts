@@ -3,7 +3,7 @@
 
 import { errorText } from "../../base/error-text.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { Retries, type RetryRule } from "../../rpc/retry/retries.ts";
 import type { Call } from "../call/call.ts";
 import type { CallTime } from "../call/call-time.ts";

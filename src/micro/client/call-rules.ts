@@ -1,7 +1,7 @@
 // What the options of a call may be.
 
-import { hint, insteadOf } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { hint, insteadOf } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { PartRules } from "../part-rules.ts";
 import type { CallOptions, PublishOptions } from "./client.ts";
 

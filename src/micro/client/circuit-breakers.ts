@@ -1,9 +1,9 @@
 // Leaves an endpoint of a node alone while most calls of it fail: closed at first; open when, within the window, at least `callsMin`
 // calls ended and the given part of them failed; after a pause one call is let through, and decides.
 
-import { Kind } from "../../base/option-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, type StatusCode, type StatusError } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { PartRules } from "../part-rules.ts";
 
 export interface BreakerOptions {

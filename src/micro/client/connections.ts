@@ -2,7 +2,7 @@
 // closed: nodes come back under new addresses.
 
 import { Status, StatusError } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { ServiceNode } from "../registry/registry.ts";
 import type { Connection, DialOptions, Transport } from "../transport/transport.ts";
 

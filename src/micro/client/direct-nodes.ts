@@ -2,9 +2,9 @@
 // found nobody there. Such calls need no registry, so one that does not know or does not answer fails none of them.
 
 import { LRUCache } from "lru-cache";
-import { outsideOfCalls } from "../../base/call-context.ts";
-import type { Clock } from "../../io/clock.ts";
-import { atMost } from "../../io/delay.ts";
+import { outsideOfCalls } from "../../base/async/call-context.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { atMost } from "../../io/time/delay.ts";
 import type { Registry, ServiceNode } from "../registry/registry.ts";
 
 const maxAddresses = 10_000;

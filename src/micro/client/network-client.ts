@@ -1,9 +1,9 @@
 // The client that finds instances by a registry and calls them over a transport.
 
-import { hint, insteadOf } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { hint, insteadOf } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Broker } from "../broker/broker.ts";
 import { publishTo } from "../broker/typed-messages.ts";
 import { type Call, requestsAreStreamed } from "../call/call.ts";

@@ -1,9 +1,9 @@
 // What every call has, however it travels: a time that is over at some point, headers, what it takes over from the call that is
 // being handled, middleware, the check of its reply, and a fallback.
 
-import { inOwnContext } from "../../base/call-context.ts";
+import { inOwnContext } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type Call, currentCall, requestsAreStreamed } from "../call/call.ts";
 import { CallTime } from "../call/call-time.ts";
 import { iterateHere, mapEach, untilAborted } from "../call/message-streams.ts";

@@ -1,7 +1,7 @@
 // Replies that are given again for a while. Bounded in bytes; the one that was used longest ago goes first.
 
 import { LRUCache } from "lru-cache";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Reply } from "../transport/transport.ts";
 
 const maxBytes = 32 << 20;

@@ -1,6 +1,6 @@
 // Bytes as they are.
 
-import { bytesIn } from "../../base/given-bytes.ts";
+import { bytesIn } from "../../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Codec } from "./codec.ts";
 

@@ -3,8 +3,8 @@
 
 import { isUtf8 } from "node:buffer";
 import { asBuffer } from "../../base/bytes.ts";
+import { toJson } from "../../base/encoding/strict-json.ts";
 import { errorText } from "../../base/error-text.ts";
-import { toJson } from "../../base/given-json.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Codec, ProtoType } from "./codec.ts";
 import { refusePromises } from "./proto-codec.ts";

@@ -1,7 +1,7 @@
 // Messages as protobuf, by the type that the contract names. The same bytes go by several content types.
 
+import { isThenable } from "../../base/encoding/strict-json.ts";
 import { errorText } from "../../base/error-text.ts";
-import { isThenable } from "../../base/given-json.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Codec, ProtoType } from "./codec.ts";
 

@@ -1,7 +1,7 @@
 // Configuration as a tree of plain objects, and how layers are put on top of each other. Names in variables and flags
 // have no capitals and no certain separators: they are found among the names that the layers below have.
 
-import { isThenable } from "../../base/given-json.ts";
+import { isThenable } from "../../base/encoding/strict-json.ts";
 
 export interface ConfigTree {
   readonly [name: string]: unknown;

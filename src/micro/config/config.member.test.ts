@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it, vi } from "vitest";
 import { z } from "zod";
-import { createLogger } from "../../base/log.ts";
+import { createLogger } from "../../base/log/logger.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { Portal } from "../../portal.ts";
 import { Config } from "./config.ts";

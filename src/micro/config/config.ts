@@ -3,12 +3,12 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { typeName } from "../../base/given-bytes.ts";
-import type { Logger } from "../../base/log.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { typeName } from "../../base/encoding/to-bytes.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { warningLog } from "../../base/log/text-log.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { warningLog } from "../../base/text-log.ts";
-import { systemClock } from "../../io/clock.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { checkMessage, checkSchema, validValue } from "../contract/check-message.ts";
 import { asMistake, mistake } from "../mistakes.ts";
 import { PartRules } from "../part-rules.ts";

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { logTo } from "../../base/text-log.ts";
+import { logTo } from "../../base/log/text-log.ts";
 import { Config } from "./config.ts";
 import { fromEnvironment, fromFile } from "./sources.ts";
 

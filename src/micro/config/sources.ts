@@ -4,19 +4,23 @@
 import { isUtf8 } from "node:buffer";
 import { fileURLToPath } from "node:url";
 import { parseDocument, parse as parseYaml, visit } from "yaml";
+import { repeat } from "../../base/async/repeat.ts";
+import { isThenable } from "../../base/encoding/strict-json.ts";
+import { typeName } from "../../base/encoding/to-bytes.ts";
 import { errorText } from "../../base/error-text.ts";
-import { typeName } from "../../base/given-bytes.ts";
-import { isThenable } from "../../base/given-json.ts";
-import { Kind } from "../../base/option-rules.ts";
-import { repeat } from "../../base/repeat.ts";
-import { decodeSavedText, EncodingError, parseSavedText } from "../../base/saved-text.ts";
+import { logTo } from "../../base/log/text-log.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { logTo } from "../../base/text-log.ts";
+import {
+  decodeSavedText,
+  EncodingError,
+  parseSavedText,
+} from "../../base/text/decode-text-file.ts";
 import { ClientKeySource, type KeyspaceClient, LiveView } from "../../client/index.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { atMost } from "../../io/delay.ts";
-import { type Disk, systemDisk } from "../../io/disk.ts";
-import { readSmallFile } from "../../io/text-file.ts";
+import { type Disk, systemDisk } from "../../io/disk/disk.ts";
+import { readSmallFile } from "../../io/disk/text-file.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { atMost } from "../../io/time/delay.ts";
 import { mistake } from "../mistakes.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";

@@ -2,7 +2,7 @@
 // schemas or from a protobuf service, and shared by the service and its callers, whose types follow from it.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { Kind } from "../../base/option-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import type {
   MessageInit,
   MessageOf,

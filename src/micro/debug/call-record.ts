@@ -1,7 +1,7 @@
 // What came in: how many calls and messages, how they ended, and the last of them one by one.
 
-import { parseTraceParent } from "../../base/trace-parent.ts";
-import type { Clock } from "../../io/clock.ts";
+import { parseTraceParent } from "../../base/text/trace-parent.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { Call } from "../call/call.ts";
 import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
 import type { DebugSpan } from "./debug-contract.ts";

@@ -1,10 +1,10 @@
 // What a service remembers of itself for whoever looks after it: figures, its last calls, its last log lines.
 
 import { PerformanceObserver } from "node:perf_hooks";
-import { createLogger, type Logger } from "../../base/log.ts";
-import { Kind } from "../../base/option-rules.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { readProcessFacts } from "../../io/process-facts.ts";
+import { createLogger, type Logger } from "../../base/log/logger.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import { readProcessFacts } from "../../io/runtime/process-stats.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Call } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
 import { PartRules } from "../part-rules.ts";

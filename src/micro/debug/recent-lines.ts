@@ -1,7 +1,7 @@
 // The last lines of a log, and those that come while somebody reads. Who reads slower than lines come is told how many were left out.
 
 import { Status, StatusError } from "../../base/status.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { LogRequest } from "./debug-contract.ts";
 import { Recent } from "./recent.ts";
 

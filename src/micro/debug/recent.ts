@@ -1,6 +1,6 @@
 // The last items of something that goes on, for whoever asks afterwards. The oldest makes room for the newest.
 
-import { BoundedQueue } from "../../base/queue.ts";
+import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
 
 export class Recent<Item> {
   readonly #items: BoundedQueue<Item>;

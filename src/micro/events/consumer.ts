@@ -2,15 +2,15 @@
 // again, later each time, and after too many attempts it goes to the dead letters of its group. At most `pendingMax`
 // messages are given out and not acknowledged; beyond that `next` waits.
 
-import { backoffDelayMs } from "../../base/backoff.ts";
-import type { Logger } from "../../base/log.ts";
-import { mayBeIgnored } from "../../base/may-be-ignored.ts";
-import { OneAtATime } from "../../base/one-at-a-time.ts";
-import { Kind } from "../../base/option-rules.ts";
-import { warningLog } from "../../base/text-log.ts";
-import { Wakeup } from "../../base/wakeup.ts";
-import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
-import { ProcessHold } from "../../io/process-hold.ts";
+import { backoffDelayMs } from "../../base/async/backoff.ts";
+import { mayBeIgnored } from "../../base/async/mark-handled.ts";
+import { OneAtATime } from "../../base/async/serial-queue.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { warningLog } from "../../base/log/text-log.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import { ProcessHold } from "../../io/runtime/process-keep-alive.ts";
+import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import { aboveZero, PartRules } from "../part-rules.ts";
 import { deadLetter } from "./dead-letters.ts";
 import type { StoredMessage, TakenMessage, TopicReader, Topics } from "./topics.ts";

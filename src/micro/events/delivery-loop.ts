@@ -2,13 +2,13 @@
 // A store that fails is asked again; only a client that is closed ends the loop early.
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { inOwnContext } from "../../base/call-context.ts";
-import type { Logger } from "../../base/log.ts";
-import { warningLog } from "../../base/text-log.ts";
-import { Wakeup } from "../../base/wakeup.ts";
+import { inOwnContext } from "../../base/async/call-context.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { warningLog } from "../../base/log/text-log.ts";
 import { hasReason } from "../../client/index.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { detached } from "../call/call.ts";
 import type { Consumer, Delivery } from "./consumer.ts";
 

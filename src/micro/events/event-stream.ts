@@ -1,12 +1,12 @@
 // The events of a topic for one consumer, as values: read by a loop that acknowledges them, or given to a handler.
 
 import { setMaxListeners } from "node:events";
-import { callAbortController } from "../../base/call-signal.ts";
-import type { Logger } from "../../base/log.ts";
-import { mayBeIgnored } from "../../base/may-be-ignored.ts";
-import { givenOptions, Kind, OptionRules } from "../../base/option-rules.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { atMost } from "../../io/delay.ts";
+import { callAbortController } from "../../base/async/call-signal.ts";
+import { mayBeIgnored } from "../../base/async/mark-handled.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { givenOptions, Kind, OptionRules } from "../../base/options/option-rules.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { atMost } from "../../io/time/delay.ts";
 import { checkHandler, tellOfFailure } from "../broker/handler-errors.ts";
 import { readMessage, topicOf } from "../broker/typed-messages.ts";
 import type { Topic } from "../contract/topic.ts";

@@ -1,9 +1,9 @@
 // Events for services: values that are published to a topic, kept there, and consumed with acknowledgement by any number
 // of groups, now or later. The topics may be in memory, Portal or etcd.
 
-import { isBytes } from "../../base/given-bytes.ts";
-import { insteadOf } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { isBytes } from "../../base/encoding/to-bytes.ts";
+import { insteadOf } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { topicOf, writeMessage } from "../broker/typed-messages.ts";
 import { bytesCodec } from "../codec/bytes-codec.ts";

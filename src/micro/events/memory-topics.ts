@@ -1,10 +1,10 @@
 // Topics in the memory of one process. Each keeps its latest messages, bounded in number, bytes and age; who reads more
 // slowly than that misses the oldest ones. Groups stay, with what they have not read, as long as the topic does.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { warningLog } from "../../base/log/text-log.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { warningLog } from "../../base/text-log.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { aboveZero, PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import {
   checkMessage,

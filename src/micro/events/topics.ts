@@ -2,8 +2,8 @@
 // and are the same for every store. A reader takes messages one at a time; those of a group share what there is.
 
 import { inspect } from "node:util";
-import { bytesOf, typeName } from "../../base/given-bytes.ts";
-import { checkText } from "../../base/given-text.ts";
+import { bytesOf, typeName } from "../../base/encoding/to-bytes.ts";
+import { checkText } from "../../base/options/validate-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { mistake } from "../mistakes.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";

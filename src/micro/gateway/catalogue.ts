@@ -1,8 +1,8 @@
 // The endpoints of all services that the registry knows, kept up to date, so that it can be said at once whether there is one.
 
-import { type Logger, silentLogger } from "../../base/log.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { endpointIn } from "../client/found-endpoint.ts";
 import type { Endpoint } from "../contract/contract.ts";
 import type { Registry, ServiceRecord } from "../registry/registry.ts";

@@ -1,13 +1,13 @@
 // Services for those who speak plain HTTP: `POST /greeter/hello` with JSON calls the endpoint "hello" of any instance of "greeter" that the
 // registry knows. Messages pass as they are; the service reads and checks them.
 
-import { isThenable } from "../../base/given-json.ts";
-import { hint } from "../../base/lenient-rules.ts";
-import type { Logger } from "../../base/log.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { isThenable } from "../../base/encoding/strict-json.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { warningLog } from "../../base/log/text-log.ts";
+import { hint } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { warningLog } from "../../base/text-log.ts";
-import { systemClock } from "../../io/clock.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { requestsAreStreamed } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
 import { NetworkClient, type NetworkClientOptions } from "../client/network-client.ts";

@@ -1,6 +1,6 @@
 // The client within a process.
 
-import { inOwnContext } from "../../base/call-context.ts";
+import { inOwnContext } from "../../base/async/call-context.ts";
 import type { Broker } from "../broker/broker.ts";
 import { publishTo } from "../broker/typed-messages.ts";
 import { type Call, requestsAreStreamed } from "../call/call.ts";

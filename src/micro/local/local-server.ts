@@ -1,6 +1,6 @@
 // The server within a process.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import type { Broker } from "../broker/broker.ts";
 import { topicOf } from "../broker/typed-messages.ts";
 import type { Call } from "../call/call.ts";

@@ -1,6 +1,6 @@
 // Keeps one endpoint from taking everything: so many calls of it at a time, some more wait for their turn, the rest is refused.
 
-import { Kind } from "../../base/option-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Call } from "../call/call.ts";
 import { abortReason } from "../call/call-time.ts";

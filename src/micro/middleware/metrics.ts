@@ -1,8 +1,8 @@
 // Prometheus metrics of calls, at whichever end: how many, how long, how they ended, and how many are under way.
 
 import { Gauge, Histogram, type Registry, register } from "prom-client";
-import { hint } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { hint } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
 import { PartRules } from "../part-rules.ts";
 

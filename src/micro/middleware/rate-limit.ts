@@ -1,9 +1,9 @@
 // So many calls per second, and no more.
 
-import { Kind } from "../../base/option-rules.ts";
+import { TokenBucket } from "../../base/limits/token-bucket.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { TokenBucket } from "../../base/token-bucket.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Call } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
 import { PartRules } from "../part-rules.ts";

@@ -13,7 +13,7 @@ import {
 } from "@opentelemetry/api";
 import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { formatTraceParent, parseTraceParent } from "../../base/trace-parent.ts";
+import { formatTraceParent, parseTraceParent } from "../../base/text/trace-parent.ts";
 import type { Call } from "../call/call.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
 

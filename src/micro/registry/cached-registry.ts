@@ -1,12 +1,12 @@
 // A registry that can be asked for every call: it follows the services that are in use, one watch each, and answers from
 // memory. When the registry behind it is away, what was known stays in use for a while: nodes do not die with it.
 
-import { outsideOfCalls } from "../../base/call-context.ts";
-import { type Logger, silentLogger } from "../../base/log.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { outsideOfCalls } from "../../base/async/call-context.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { StatusError } from "../../base/status.ts";
 import { ClosedError } from "../../client/errors.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import { CachedService } from "./cached-service.ts";

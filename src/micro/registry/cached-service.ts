@@ -1,13 +1,13 @@
 // What is known of one service: read once, then kept by a watch. While the watch is away, and with registries that can not
 // watch, it is read again now and then; what was known stays in use meanwhile.
 
-import { Backoff } from "../../base/backoff.ts";
-import { outsideOfCalls } from "../../base/call-context.ts";
-import type { Logger } from "../../base/log.ts";
+import { Backoff } from "../../base/async/backoff.ts";
+import { outsideOfCalls } from "../../base/async/call-context.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { ClosedError } from "../../client/errors.ts";
-import type { Clock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import type { Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
 import { isStillListed, type NodeRecord } from "./service-record.ts";
 import { ServiceTable } from "./service-table.ts";

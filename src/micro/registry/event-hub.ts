@@ -1,9 +1,9 @@
 // Hands what changes in a registry to those who watch it. Each watch has a queue of its own: a reader that falls too far
 // behind loses its watch and is told so, the others notice nothing.
 
-import { BoundedQueue } from "../../base/queue.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { Wakeup } from "../../base/wakeup.ts";
 import type { Registry, RegistryEvent } from "./registry.ts";
 
 export type WatchOptions = NonNullable<Parameters<Registry["watch"]>[0]>;

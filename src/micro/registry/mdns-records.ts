@@ -2,8 +2,8 @@
 // texts of a TXT record, which is all that registries read.
 
 import { createHash } from "node:crypto";
-import { parseAddress, splitScheme } from "../../base/address.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { parseAddress, splitScheme } from "../../base/text/address.ts";
 import type { DnsRecord } from "./mdns-socket.ts";
 import { decodeRecord, encodeRecord } from "./record-json.ts";
 import type { NodeRecord } from "./service-record.ts";

@@ -2,12 +2,12 @@
 // and again, and remembers what others say for as long as they said it lasts. Whoever is on the network can take part.
 
 import { randomBytes } from "node:crypto";
-import { type Logger, silentLogger } from "../../base/log.ts";
-import { Kind } from "../../base/option-rules.ts";
-import { repeat } from "../../base/repeat.ts";
+import { repeat } from "../../base/async/repeat.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { ClosedError } from "../../client/errors.ts";
-import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { EventHub, type WatchOptions } from "./event-hub.ts";
 import {

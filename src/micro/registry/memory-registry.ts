@@ -1,7 +1,7 @@
 // A registry within one process, for tests and for services that live together. Those who are given the same
 // `MemoryServices` see each other.
 
-import { Kind } from "../../base/option-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { ClosedError } from "../../client/errors.ts";
 import { PartRules } from "../part-rules.ts";
 import { type EventFeed, EventHub, type WatchOptions } from "./event-hub.ts";

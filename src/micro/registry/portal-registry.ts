@@ -1,8 +1,8 @@
 // Services in Portal or etcd, under the keys and in the JSON of go-micro, so that programs of both find each other. All
 // nodes of a process hang on one lease, renewed on one stream; a lease that is lost is replaced, and the keys with it.
 
-import { type Logger, silentLogger } from "../../base/log.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { Client } from "../../client/client.ts";
 import { ClosedError } from "../../client/errors.ts";
@@ -10,8 +10,8 @@ import { KeptKeys } from "../../client/kept-keys.ts";
 import { ClientKeySource, type KeyChange } from "../../client/key-source.ts";
 import type { KeyspaceClient } from "../../client/keyspace-client.ts";
 import { LiveView } from "../../client/live-view.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { atMost } from "../../io/delay.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { atMost } from "../../io/time/delay.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import { EventFeed, type WatchOptions } from "./event-hub.ts";

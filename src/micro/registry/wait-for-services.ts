@@ -1,12 +1,12 @@
 // Waiting for the services that a program depends on, so that programs can be started in any order.
 
-import { Backoff } from "../../base/backoff.ts";
-import { checkText } from "../../base/given-text.ts";
-import type { Logger } from "../../base/log.ts";
-import { Kind, OptionRules } from "../../base/option-rules.ts";
+import { Backoff } from "../../base/async/backoff.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { Kind, OptionRules } from "../../base/options/option-rules.ts";
+import { checkText } from "../../base/options/validate-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { CallTime } from "../call/call-time.ts";
 import type { Contract } from "../contract/contract.ts";
 import { isLasting } from "../events/portal/lasting.ts";

@@ -1,8 +1,8 @@
 // Chooses the node for each call: from what the registry lists, by a strategy, past nodes that do not answer. A killed
 // instance is out of use with the first call that fails there, long before the registry forgets it.
 
-import { Kind } from "../../base/option-rules.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { CachedRegistry } from "../registry/cached-registry.ts";
 import { nodeNotFound, serviceNotFound } from "../registry/not-found.ts";

@@ -1,9 +1,9 @@
 // What was marked of one node, and whether it is left alone: a node that does not answer gets no calls for a while, then
 // one call tries it. If that goes well all is forgotten, else the node rests twice as long.
 
-import { backoffDelayMs } from "../../base/backoff.ts";
-import { hashText } from "../../base/hash-text.ts";
+import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
+import { hashText } from "../../base/text/hash-text.ts";
 import type { ServiceNode } from "../registry/registry.ts";
 import type { Mark } from "./selector.ts";
 import type { Candidate } from "./strategies.ts";

@@ -1,7 +1,7 @@
 // How one of several nodes is chosen: pure functions of what is known about the nodes. What a strategy has to remember
 // (whose turn it is, how fast a node answers) stands in the nodes' own records, so nothing is lost between two calls.
 
-import { hashText, mixBits } from "../../base/hash-text.ts";
+import { hashText, mixBits } from "../../base/text/hash-text.ts";
 import type { ServiceNode } from "../registry/registry.ts";
 
 /** A node that may be chosen, and what was marked of it. */

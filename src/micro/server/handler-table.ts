@@ -2,9 +2,9 @@
 // the bound on calls under way, the check against the contract, middleware, the handler, and what its exceptions mean.
 
 import { Stream } from "node:stream";
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError, statusName } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { HandlerErrors } from "../../rpc/grpc/server/handler-errors.ts";
 import { type Call, repliesAreStreamed, requestsAreStreamed, runWithin } from "../call/call.ts";
 import { abortReason } from "../call/call-time.ts";

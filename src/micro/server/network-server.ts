@@ -2,11 +2,11 @@
 // moment for clients to hear of it, no new calls, time for those under way, closed.
 
 import { randomBytes } from "node:crypto";
-import { toJson } from "../../base/given-json.ts";
-import type { Logger } from "../../base/log.ts";
-import { warningLog } from "../../base/text-log.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { atMost, delay } from "../../io/delay.ts";
+import { toJson } from "../../base/encoding/strict-json.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { warningLog } from "../../base/log/text-log.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { atMost, delay } from "../../io/time/delay.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
 import type { Broker } from "../broker/broker.ts";
 import { topicOf } from "../broker/typed-messages.ts";

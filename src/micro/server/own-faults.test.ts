@@ -3,7 +3,7 @@
 import { Readable } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
-import { createLogger } from "../../base/log.ts";
+import { createLogger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { PortalError } from "../../client/errors.ts";
 import { GroupCache } from "../../groupcache/group-cache.ts";

@@ -1,8 +1,8 @@
 // Keeps a server's services in the registry as long as it is well: a check that fails takes them out, one that passes puts them back.
 // That they stay there otherwise is the registry's care.
 
-import { type Logger, silentLogger } from "../../base/log.ts";
-import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import type { RegisterOptions, Registry, ServiceRecord } from "../registry/registry.ts";
 
 export interface RegistrationOptions extends RegisterOptions {

@@ -1,8 +1,8 @@
 // The topics that a server hears. Messages go through the same middleware as calls.
 
-import { hint } from "../../base/lenient-rules.ts";
-import type { Logger } from "../../base/log.ts";
-import { Kind } from "../../base/option-rules.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { hint } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import type { Broker, BrokerEvent, Subscription } from "../broker/broker.ts";
 import { checkHandler } from "../broker/handler-errors.ts";
 import { needBroker, readMessage } from "../broker/typed-messages.ts";

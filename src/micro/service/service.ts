@@ -1,12 +1,12 @@
 // A service as a program: what it offers, where it listens and is found, and the order in which it starts and stops.
 
-import { insteadOf } from "../../base/lenient-rules.ts";
-import type { Logger } from "../../base/log.ts";
-import { Kind } from "../../base/option-rules.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { warningLog } from "../../base/log/text-log.ts";
+import { insteadOf } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { warningLog } from "../../base/text-log.ts";
-import { systemClock } from "../../io/clock.ts";
-import { atMost } from "../../io/delay.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { atMost } from "../../io/time/delay.ts";
 import type { Call } from "../call/call.ts";
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";

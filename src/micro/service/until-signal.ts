@@ -1,6 +1,6 @@
 // Waits for the signals by which people and process managers end a program.
 
-import { anySignal } from "../../base/any-signal.ts";
+import { anySignal } from "../../base/async/any-signal.ts";
 
 const names = ["SIGTERM", "SIGINT"] as const;
 

@@ -1,9 +1,9 @@
 // When a record in a file expires. A wall clock may be set by days, so the file also says it on the clock that all processes of
 // a machine share, which nobody can set. After a restart, and on another machine, the wall clock counts.
 
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { readBootId } from "../../io/process-table.ts";
-import { machineNow } from "../../io/wakeful-clock.ts";
+import { readBootId } from "../../io/process/process-table.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { machineNow } from "../../io/time/suspend-aware-clock.ts";
 
 /** As the file has it; empty for what never expires. */
 export interface Expiry {

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { patience } from "../../base/testing/patience.ts";
-import { systemDisk } from "../../io/disk.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { FileStore } from "./file-store.ts";
 

@@ -4,12 +4,12 @@
 
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import { Kind } from "../../base/option-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Bytes } from "../../client/bytes.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { type Disk, systemDisk } from "../../io/disk.ts";
-import { readTextFile, writeTextFile } from "../../io/text-file.ts";
+import { type Disk, systemDisk } from "../../io/disk/disk.ts";
+import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { mistake } from "../mistakes.ts";
 import { PartRules } from "../part-rules.ts";
 import { type Expiry, FileExpiry } from "./file-expiry.ts";

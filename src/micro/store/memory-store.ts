@@ -1,10 +1,10 @@
 // A store in the memory of one process: it ends with it, and has a bound. Whoever is given the same object, or a table of
 // it, shares the records.
 
-import { Kind } from "../../base/option-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Bytes } from "../../client/bytes.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { PartRules } from "../part-rules.ts";
 import {
   checkKey,

@@ -1,12 +1,12 @@
 // A store in Portal or etcd, for all instances of a service: a key for each record. What expires hangs on a lease, which
 // records that were written about the same time share.
 
-import { hint } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { hint } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { type Bytes, toBytes } from "../../client/bytes.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
 import { prefixEnd } from "../../client/key-range.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import { SharedLeases } from "./shared-leases.ts";

@@ -2,8 +2,8 @@
 // so that nobody's wall clock decides how long something is there.
 
 import { hasReason, type KeyspaceClient } from "../../client/index.ts";
-import type { Clock } from "../../io/clock.ts";
-import { wakefulClock } from "../../io/wakeful-clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { wakefulClock } from "../../io/time/suspend-aware-clock.ts";
 
 export interface SharedLeasesDependencies {
   readonly client: KeyspaceClient;

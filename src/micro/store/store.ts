@@ -1,11 +1,11 @@
 // State for services: records under keys, in tables of their own, that may expire. For what must change together, or
 // only if nobody else has changed it, use the client's transactions.
 
-import { bytesOf } from "../../base/given-bytes.ts";
-import { checkText } from "../../base/given-text.ts";
-import { insteadOf } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
-import { ttlOptions } from "../../base/ttl.ts";
+import { bytesOf } from "../../base/encoding/to-bytes.ts";
+import { insteadOf } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import { ttlOptions } from "../../base/options/ttl.ts";
+import { checkText } from "../../base/options/validate-text.ts";
 import { type Bytes, toText } from "../../client/bytes.ts";
 import { mistake } from "../mistakes.ts";
 import { PartRules } from "../part-rules.ts";

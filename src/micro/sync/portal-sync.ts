@@ -1,8 +1,8 @@
 // Locks and leaders in Portal or etcd: the client's own, under a prefix of the toolkit.
 
-import { hint } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
-import { leaseSecondsOf } from "../../base/ttl.ts";
+import { hint } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";

@@ -1,9 +1,9 @@
 // Agreement between the instances of a service: one at a time holds a lock, one at a time leads. Whoever loses what it
 // has is told by a signal; hand it to the work.
 
-import { typeName } from "../../base/given-bytes.ts";
-import { hint } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { typeName } from "../../base/encoding/to-bytes.ts";
+import { hint } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { PartRules } from "../part-rules.ts";
 

@@ -1,8 +1,8 @@
 // Plain HTTP: whatever can make a POST can call a service, curl and browsers among them. Between toolkit services it is
 // HTTP/2, which can cancel calls and says which ones were not begun.
 
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { systemNetwork } from "../../io/network.ts";
+import { systemNetwork } from "../../io/net/network.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { NotHttp2Error } from "../../rpc/http2/not-http2-error.ts";
 import { endpointOf, placeOf, tlsFor } from "./calls/address.ts";
 import { wasNotExecuted } from "./calls/call-error.ts";

@@ -3,9 +3,9 @@
 
 import { AsyncResource } from "node:async_hooks";
 import { Status, StatusError } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import type { Connection, NetworkListener } from "../../io/network.ts";
-import { MemoryConnection } from "../../io/network-memory.ts";
+import { MemoryConnection } from "../../io/net/memory-connection.ts";
+import type { Connection, NetworkListener } from "../../io/net/network.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { wasNotExecuted } from "./calls/call-error.ts";
 import { SharedConnection } from "./calls/shared-connection.ts";
 import { HttpListener } from "./http/http-listener.ts";

@@ -23,7 +23,7 @@ import {
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { Status } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
-import { systemNetwork } from "../../io/network.ts";
+import { systemNetwork } from "../../io/net/network.ts";
 import { fastClock } from "../../io/testing/fast-clock.ts";
 import { encodeHead, FrameKind, protocolName, windowBytes } from "./compat/frames.ts";
 import { TcpTransport } from "./tcp-transport.ts";

@@ -1,8 +1,8 @@
 // The HTTP transport under the name "tcp". Programs of version 0.1 mean frames of their own by that name, so each
 // connection begins with a greeting that tells the two apart (`framed/greeting.ts`).
 
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { type Network, systemNetwork } from "../../io/network.ts";
+import { type Network, systemNetwork } from "../../io/net/network.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { listenPlaceOf, placeOf, tlsFor } from "./calls/address.ts";
 import { wasNotExecuted } from "./calls/call-error.ts";
 import { type Session, SharedConnection } from "./calls/shared-connection.ts";

@@ -1,7 +1,7 @@
 // What `listen` and `dial` may hold. Certificates that stand beside `tls` instead of in it would leave calls unencrypted.
 
-import { hint } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { hint } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { PartRules } from "../part-rules.ts";
 import type { DialOptions, ListenOptions } from "./transport.ts";
 

@@ -1,10 +1,14 @@
 // Getting a connection within a time, and what to tell somebody for whom there is none.
 
-import { formatAddress, type HostPort } from "../../base/address.ts";
-import { anySignal } from "../../base/any-signal.ts";
+import { anySignal } from "../../base/async/any-signal.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { systemClock } from "../../io/clock.ts";
-import { type Connection, type NetworkConnectOptions, systemNetwork } from "../../io/network.ts";
+import { formatAddress, type HostPort } from "../../base/text/address.ts";
+import {
+  type Connection,
+  type NetworkConnectOptions,
+  systemNetwork,
+} from "../../io/net/network.ts";
+import { systemClock } from "../../io/time/clock.ts";
 
 /** What a newcomer meets, with what to do about it. */
 const advice: Readonly<Record<string, string>> = {

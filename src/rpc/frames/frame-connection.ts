@@ -2,11 +2,11 @@
 // somebody asks for them, and the other end is slowed down meanwhile; sending waits while the other end does not read. So
 // neither direction holds more than a bounded number of bytes.
 
-import { bytesOf } from "../../base/given-bytes.ts";
-import { mayBeIgnored } from "../../base/may-be-ignored.ts";
+import { mayBeIgnored } from "../../base/async/mark-handled.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { bytesOf } from "../../base/encoding/to-bytes.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
-import { Wakeup } from "../../base/wakeup.ts";
-import type { Connection } from "../../io/network.ts";
+import type { Connection } from "../../io/net/network.ts";
 import { FrameLink, type FrameLinkDependencies, type FrameLinkOwner } from "./frame-link.ts";
 import { frameHeaderBytes } from "./frame-reader.ts";
 import { hasRoom, maxOutputBytes } from "./output-room.ts";

@@ -1,15 +1,15 @@
 // A server and a client that speak in frames of their own, with any bytes in them.
 
-import type { HostPort } from "../../base/address.ts";
-import { ByteBudget } from "../../base/byte-budget.ts";
-import { inOwnContext } from "../../base/call-context.ts";
-import { LenientRules } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
+import { inOwnContext } from "../../base/async/call-context.ts";
+import { tell } from "../../base/async/invoke-callback.ts";
+import { ByteBudget } from "../../base/limits/byte-budget.ts";
+import { LenientRules } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { tell } from "../../base/tell.ts";
-import { systemClock } from "../../io/clock.ts";
-import { type Connection, systemNetwork } from "../../io/network.ts";
-import { OutputHost } from "../../io/output.ts";
+import type { HostPort } from "../../base/text/address.ts";
+import { type Connection, systemNetwork } from "../../io/net/network.ts";
+import { OutputHost } from "../../io/net/output.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { dial, explained } from "./dial.ts";
 import { FrameConnection } from "./frame-connection.ts";
 import type { FrameLinkDependencies } from "./frame-link.ts";

@@ -1,10 +1,10 @@
 // Frames on one connection, for either end and for every protocol that has them: finds them in what comes, gathers what goes,
 // holds the other end up on request, and ends so that the last frames arrive. What a frame means is its owner's affair.
 
-import type { ByteBudget } from "../../base/byte-budget.ts";
-import { linger } from "../../io/linger.ts";
-import type { Connection, ConnectionHandler } from "../../io/network.ts";
-import { Output, type OutputHost } from "../../io/output.ts";
+import type { ByteBudget } from "../../base/limits/byte-budget.ts";
+import { linger } from "../../io/net/linger.ts";
+import type { Connection, ConnectionHandler } from "../../io/net/network.ts";
+import { Output, type OutputHost } from "../../io/net/output.ts";
 import { FrameReader } from "./frame-reader.ts";
 import { writeFrame } from "./write-frame.ts";
 

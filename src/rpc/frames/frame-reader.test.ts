@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { ByteBudget } from "../../base/byte-budget.ts";
+import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { FrameReader } from "./frame-reader.ts";
 
 const maxPayloadBytes = 1000;

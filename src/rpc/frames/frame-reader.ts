@@ -2,8 +2,8 @@
 // by the end of a chunk is copied, into memory that grows with what has come and never with what was promised.
 // A frame that is too long is skipped as it comes, so that the connection stays usable.
 
-import type { ByteBudget } from "../../base/byte-budget.ts";
 import { readUint32 } from "../../base/bytes.ts";
+import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 
 /** Type and length, 4 bytes each, big-endian. */
 export const frameHeaderBytes = 8;

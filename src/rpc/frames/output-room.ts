@@ -1,7 +1,7 @@
 // A request of a few bytes may have a long answer, and thousands of them may be read before the first is answered. So
 // answers wait where the client has not read the ones before.
 
-import type { Output } from "../../io/output.ts";
+import type { Output } from "../../io/net/output.ts";
 
 /** With this much waiting for the client nothing more is read from it, and nothing long is answered. */
 export const maxOutputBytes = 1024 * 1024;

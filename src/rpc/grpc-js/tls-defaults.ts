@@ -1,7 +1,7 @@
 // What gRPC's environment variables say about TLS, for both ends.
 
 import type { SecureContextOptions } from "node:tls";
-import { readFileNow } from "../../io/disk-blocking.ts";
+import { readFileNow } from "../../io/disk/blocking-disk.ts";
 
 /** Whom to trust, unless `rootCerts` says it, and which ciphers to use. */
 export function tlsDefaults(rootCerts: Buffer | null | undefined): SecureContextOptions {

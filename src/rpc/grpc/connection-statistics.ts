@@ -1,6 +1,6 @@
 // What there is to tell about one connection, at either end.
 
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { Http2Session } from "../http2/types.ts";
 import type { Keepalive } from "./keepalive.ts";
 

@@ -2,8 +2,8 @@
 // removing cost the same however many calls there are. A deadline fires up to one slot late and never
 // early; the timer stands still while no call has a deadline.
 
-import { outsideOfCalls } from "../../base/call-context.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import { outsideOfCalls } from "../../base/async/call-context.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 
 const slotMs = 4;
 const slotCount = 512;

@@ -76,7 +76,7 @@ export type {
 
 // For those who build on it: balancers, resolvers, calls on bytes, HTTP/2, and the parts of the types above
 
-export type { RejectedConnection, TlsRules } from "../../io/tls-door.ts";
+export type { RejectedConnection, TlsRules } from "../../io/net/tls-accept.ts";
 export type { FileInit } from "../../wire/file-descriptors.ts";
 export type { HttpHandler, HttpRefusal, HttpReply, HttpRequest } from "../http2/http-handler.ts";
 export type { Acceptor, ListenOptions } from "../http2/listener.ts";

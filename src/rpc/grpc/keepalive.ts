@@ -2,8 +2,8 @@
 // without an answer in time the connection is destroyed. And its enforcement on the server: a client
 // that pings too often is told to calm down.
 
-import { givenOptions, Kind } from "../../base/option-rules.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import { givenOptions, Kind } from "../../base/options/option-rules.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { ErrorCode, type Http2Session } from "../http2/types.ts";
 import { GrpcRules } from "./option-kinds.ts";
 

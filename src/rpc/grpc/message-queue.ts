@@ -1,7 +1,7 @@
 // Messages between a call and the one async iteration that takes them. Bounded: over its limits the
 // queue asks its source to pause, and to resume once the reader has caught up.
 
-import { mayBeIgnored } from "../../base/may-be-ignored.ts";
+import { mayBeIgnored } from "../../base/async/mark-handled.ts";
 
 export interface QueueSource {
   pause(): void;

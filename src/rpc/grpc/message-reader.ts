@@ -3,7 +3,7 @@
 // which grows with what has arrived and never with what was only announced. Everything buffered counts
 // against a budget that many streams share.
 
-import type { ByteBudget } from "../../base/byte-budget.ts";
+import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
 
 export const frameHeaderBytes = 5;

@@ -1,8 +1,8 @@
 // What the options of channels, calls and servers have in common.
 
-import { typeName } from "../../base/given-bytes.ts";
-import { type Advice, insteadOf, LenientRules } from "../../base/lenient-rules.ts";
-import { Kind, nameMeantBy, type OptionKind } from "../../base/option-rules.ts";
+import { typeName } from "../../base/encoding/to-bytes.ts";
+import { type Advice, insteadOf, LenientRules } from "../../base/options/lenient-rules.ts";
+import { Kind, nameMeantBy, type OptionKind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
 /** Also refuse another spelling of an option that is missing: with `timeout` or `interceptor`, a limit or a check would not hold. */

@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { ByteBudget } from "../../base/byte-budget.ts";
+import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status } from "../../base/status.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import type { Http2Session } from "../http2/types.ts";

@@ -1,8 +1,8 @@
 // What a channel connects to: the forms of an address that gRPC and etcd clients accept, and the URIs
 // whose scheme says who knows the addresses.
 
-import { formatAddress, hostOf, parseAddress } from "../../base/address.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { formatAddress, hostOf, parseAddress } from "../../base/text/address.ts";
 
 export interface Endpoint {
   /** Host and port, or the path of a unix socket. */

@@ -1,7 +1,7 @@
 // The client's end of a connection: numbers its requests, keeps to what the server allows at once
 // (the rest waits, bounded), and tells apart what may be repeated (REFUSED_STREAM) from what may not.
 
-import type { Connection } from "../../io/network.ts";
+import type { Connection } from "../../io/net/network.ts";
 import { maxStreamId, PREFACE, readUint32 } from "./frames.ts";
 import { checkResponse, checkTrailers } from "./header-rules.ts";
 import type { HeaderBlock } from "./hpack-decoder.ts";

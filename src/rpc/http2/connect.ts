@@ -1,7 +1,7 @@
 // Opens a client session: connects, with TLS agrees on "h2", and starts HTTP/2.
 
 import type { ConnectionOptions } from "node:tls";
-import { type Network, systemNetwork } from "../../io/network.ts";
+import { type Network, systemNetwork } from "../../io/net/network.ts";
 import { ClientSession } from "./client-session.ts";
 import type { SessionHost } from "./session-host.ts";
 import type { ClientHandler, Http2Options } from "./types.ts";

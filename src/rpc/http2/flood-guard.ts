@@ -1,7 +1,7 @@
 // Counts frames that cost the peer little. Each kind may come so many times a second, plus what useful
 // work done in the same time justifies. The clock is read only when a counter reaches its limit.
 
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 
 export type FloodKind =
   | "settings"

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { MemoryConnection } from "../../io/network-memory.ts";
+import { MemoryConnection } from "../../io/net/memory-connection.ts";
 import { ClientSession } from "./client-session.ts";
 import { Flag, FrameType } from "./frames.ts";
 import {

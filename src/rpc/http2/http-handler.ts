@@ -2,11 +2,11 @@
 // A request is handed over when its body is complete; bodies are bounded.
 
 import type { PeerCertificate } from "node:tls";
-import { ByteBudget } from "../../base/byte-budget.ts";
-import { inOwnContext } from "../../base/call-context.ts";
-import { callAbortController } from "../../base/call-signal.ts";
-import { Wakeup } from "../../base/wakeup.ts";
-import { plainRefusal } from "../../io/http-heads.ts";
+import { inOwnContext } from "../../base/async/call-context.ts";
+import { callAbortController } from "../../base/async/call-signal.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { ByteBudget } from "../../base/limits/byte-budget.ts";
+import { plainRefusal } from "../../io/net/http-header-limits.ts";
 import { joinedValue } from "./header-rules.ts";
 import { type BodyRefusal, RequestBody } from "./request-body.ts";
 import type { HeaderList, Http2Stream, StreamReceiver } from "./types.ts";

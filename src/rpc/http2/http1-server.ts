@@ -3,9 +3,9 @@
 
 import http from "node:http";
 import type { TLSSocket } from "node:tls";
-import { callAbortController } from "../../base/call-signal.ts";
-import { farewellMs, guardHeads, maxHeadBytes } from "../../io/http-heads.ts";
-import { plainAddress } from "../../io/tls-door.ts";
+import { callAbortController } from "../../base/async/call-signal.ts";
+import { farewellMs, guardHeads, maxHeadBytes } from "../../io/net/http-header-limits.ts";
+import { plainAddress } from "../../io/net/tls-accept.ts";
 import type { HttpEntrance, HttpRefusal, HttpReply, HttpRequest } from "./http-handler.ts";
 import type { BodyRefusal } from "./request-body.ts";
 

@@ -5,7 +5,6 @@ import type http from "node:http";
 import type { Duplex } from "node:stream";
 import type { SecureContextOptions, TlsOptions } from "node:tls";
 import { Status } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
 import {
   type Connection,
   type ConnectionHandler,
@@ -13,8 +12,9 @@ import {
   type Network,
   type NetworkListener,
   systemNetwork,
-} from "../../io/network.ts";
-import type { TlsRules } from "../../io/tls-door.ts";
+} from "../../io/net/network.ts";
+import type { TlsRules } from "../../io/net/tls-accept.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { findHeader } from "./header-rules.ts";
 import { HttpEntrance, type HttpHandler, refuseHttp2, serveHttp2 } from "./http-handler.ts";
 import { makeHttp1Server } from "./http1-server.ts";

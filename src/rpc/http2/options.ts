@@ -1,8 +1,12 @@
 // Defaults of the HTTP/2 limits, and the check that a set of them makes sense.
 
 import { assert } from "../../base/assert.ts";
-import { LenientRules } from "../../base/lenient-rules.ts";
-import { givenOptions, type OptionKind, type OptionKinds } from "../../base/option-rules.ts";
+import { LenientRules } from "../../base/options/lenient-rules.ts";
+import {
+  givenOptions,
+  type OptionKind,
+  type OptionKinds,
+} from "../../base/options/option-rules.ts";
 import { defaultFrameBytes, maxFrameBytes, maxWindowBytes } from "./frames.ts";
 import type { Http2Options } from "./types.ts";
 

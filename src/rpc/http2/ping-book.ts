@@ -1,7 +1,7 @@
 // PINGs in both directions: our own, which wait for their acknowledgement (payload: a mark and a counter), and the
 // acknowledgements of the peer's.
 
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import {
   copyBytes,
   Flag,

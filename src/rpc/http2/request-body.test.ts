@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { ByteBudget } from "../../base/byte-budget.ts";
+import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { RequestBody } from "./request-body.ts";
 
 const piece = (length: number, byte = 1) => Buffer.alloc(length, byte);

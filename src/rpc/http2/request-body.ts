@@ -2,7 +2,7 @@
 // however small the pieces are that it comes in, and counted with all other bodies of its listener: many that are
 // begun and never ended may not add up to more than what is set aside for them.
 
-import type { ByteBudget } from "../../base/byte-budget.ts";
+import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 
 /** The status of the refusal. */
 export type BodyRefusal = 413 | 503;

@@ -2,7 +2,7 @@
 // frames within both flow-control windows, and takes turns between streams that have data queued.
 // Invariant: a stream with queued bytes, an id and an open window is in the ready list, once.
 
-import type { Output } from "../../io/output.ts";
+import type { Output } from "../../io/net/output.ts";
 import {
   copyBytes,
   defaultFrameBytes,

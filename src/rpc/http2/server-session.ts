@@ -1,7 +1,7 @@
 // The server's end of a connection: opens a stream for every well-formed request within the limits and
 // hands it to the handler; everything else is refused, reset or ends the connection.
 
-import type { Connection } from "../../io/network.ts";
+import type { Connection } from "../../io/net/network.ts";
 import { maxStreamId, readUint32 } from "./frames.ts";
 import { checkRequest, checkTrailers } from "./header-rules.ts";
 import type { HeaderBlock } from "./hpack-decoder.ts";

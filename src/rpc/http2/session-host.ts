@@ -1,8 +1,8 @@
 // What the sessions of one listener or one client share: the clock, output buffers, the total of bytes
 // held for peers, and one timer that looks after all of them once a second.
 
-import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
-import { OutputHost } from "../../io/output.ts";
+import { OutputHost } from "../../io/net/output.ts";
+import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 
 const sweepIntervalMs = 1_000;
 

@@ -5,8 +5,8 @@
 import { AsyncResource } from "node:async_hooks";
 import type { PeerCertificate } from "node:tls";
 import { AssertionError } from "../../base/assert.ts";
-import type { Connection, ConnectionHandler } from "../../io/network.ts";
-import { Output } from "../../io/output.ts";
+import type { Connection, ConnectionHandler } from "../../io/net/network.ts";
+import { Output } from "../../io/net/output.ts";
 import type { FrameReader } from "./frame-reader.ts";
 import { FrameType, maxStreamId, writeUint32 } from "./frames.ts";
 import { NotHttp2Error } from "./not-http2-error.ts";

@@ -1,8 +1,8 @@
 // Helpers of the session tests: a server whose handler records what it gets, a raw peer that writes
 // frames by hand and reads them back, and a clock that the test moves.
 
-import type { ConnectionHandler } from "../../io/network.ts";
-import { MemoryConnection } from "../../io/network-memory.ts";
+import { MemoryConnection } from "../../io/net/memory-connection.ts";
+import type { ConnectionHandler } from "../../io/net/network.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { Flag, FrameType, PREFACE, readUint32, writeFrameHeader } from "./frames.ts";
 import { HpackEncoder } from "./hpack-encoder.ts";

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
-import { MemoryConnection } from "../../io/network-memory.ts";
+import { MemoryConnection } from "../../io/net/memory-connection.ts";
 import { ClientSession } from "./client-session.ts";
 import { Flag, FrameType, readUint32 } from "./frames.ts";
 import { ServerSession } from "./server-session.ts";

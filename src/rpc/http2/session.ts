@@ -2,7 +2,7 @@
 // windows, resets, SETTINGS, PING and WINDOW_UPDATE. Cheap frames are counted; a flood of them ends the
 // connection.
 
-import type { Connection } from "../../io/network.ts";
+import type { Connection } from "../../io/net/network.ts";
 import { ClosedStreams } from "./closed-streams.ts";
 import { FloodGuard, type FloodKind } from "./flood-guard.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";

@@ -1,13 +1,13 @@
 // One connection of the native protocol's client: gives each reply to its request, and each event to its watch. When it is
 // lost, or brings what is no reply, all that was under way on it fails, and it is of no more use.
 
-import { ByteBudget } from "../../base/byte-budget.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { FieldReader } from "../../base/encoding/varint.ts";
+import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
-import { FieldReader } from "../../base/varint.ts";
-import { Wakeup } from "../../base/wakeup.ts";
-import { systemClock, type Timer } from "../../io/clock.ts";
-import type { Connection } from "../../io/network.ts";
-import { OutputHost } from "../../io/output.ts";
+import type { Connection } from "../../io/net/network.ts";
+import { OutputHost } from "../../io/net/output.ts";
+import { systemClock, type Timer } from "../../io/time/clock.ts";
 import {
   type DeepPartial,
   ErrorResponse,

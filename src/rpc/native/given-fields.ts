@@ -1,10 +1,10 @@
 // The fields of a request as a program hands them over. The generated codecs drop the names that they do not know, and make
 // zeros of a text where bytes belong: a transaction would then do something else than was written.
 
-import { bytesOf, typeName } from "../../base/given-bytes.ts";
-import { nameMeantBy } from "../../base/option-rules.ts";
+import { bytesOf, typeName } from "../../base/encoding/to-bytes.ts";
+import { Warnings } from "../../base/log/warnings.ts";
+import { nameMeantBy } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { Warnings } from "../../base/warnings.ts";
 import type { DeepPartial } from "../../wire/generated/portal.ts";
 import type { Exchange } from "./exchanges.ts";
 

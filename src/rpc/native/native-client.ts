@@ -3,15 +3,20 @@
 // again; the next request connects and logs in anew.
 
 import type { ConnectionOptions } from "node:tls";
-import { type HostPort, isHostName, parseRemoteAddress, splitScheme } from "../../base/address.ts";
-import { outsideOfCalls } from "../../base/call-context.ts";
-import { type Bytes, bytesOf } from "../../base/given-bytes.ts";
-import { LenientRules } from "../../base/lenient-rules.ts";
-import { mayBeIgnored } from "../../base/may-be-ignored.ts";
-import { Kind, OptionRules } from "../../base/option-rules.ts";
-import { orAborted } from "../../base/or-aborted.ts";
+import { outsideOfCalls } from "../../base/async/call-context.ts";
+import { mayBeIgnored } from "../../base/async/mark-handled.ts";
+import { orAborted } from "../../base/async/or-aborted.ts";
+import { type Bytes, bytesOf } from "../../base/encoding/to-bytes.ts";
+import { LenientRules } from "../../base/options/lenient-rules.ts";
+import { Kind, OptionRules } from "../../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { leaseSecondsOf } from "../../base/ttl.ts";
+import {
+  type HostPort,
+  isHostName,
+  parseRemoteAddress,
+  splitScheme,
+} from "../../base/text/address.ts";
 import type * as Native from "../../wire/generated/portal.ts";
 import type { DeepPartial } from "../../wire/generated/portal.ts";
 import { dial } from "../frames/dial.ts";

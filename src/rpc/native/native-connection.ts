@@ -3,8 +3,8 @@
 
 import { AssertionError } from "../../base/assert.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
-import type { Connection } from "../../io/network.ts";
-import type { Output } from "../../io/output.ts";
+import type { Connection } from "../../io/net/network.ts";
+import type { Output } from "../../io/net/output.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
 import {
   FrameLink,

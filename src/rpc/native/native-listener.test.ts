@@ -1,7 +1,7 @@
 // How connections are looked after that do not go on, in a time that the test moves.
 
 import { expect, test } from "vitest";
-import type { Connection, ConnectionHandler, Network } from "../../io/network.ts";
+import type { Connection, ConnectionHandler, Network } from "../../io/net/network.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
 import type { NativeCall } from "./native-call.ts";

@@ -1,18 +1,18 @@
 // One address for the native protocol: takes connections, looks after those that do not go on, closes them in order.
 
 import type { SecureContextOptions } from "node:tls";
-import { ByteBudget } from "../../base/byte-budget.ts";
-import { repeat } from "../../base/repeat.ts";
+import { repeat } from "../../base/async/repeat.ts";
+import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status } from "../../base/status.ts";
-import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
 import {
   type Connection,
   type Network,
   type NetworkListener,
   type NetworkListenOptions,
   systemNetwork,
-} from "../../io/network.ts";
-import { OutputHost } from "../../io/output.ts";
+} from "../../io/net/network.ts";
+import { OutputHost } from "../../io/net/output.ts";
+import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import { NativeConnection } from "./native-connection.ts";
 import type { OpenSession } from "./native-session.ts";
 

@@ -1,7 +1,7 @@
 // What the protocol asks of whoever serves it: one session for each connection.
 
 import type { PeerCertificate } from "node:tls";
-import type { Output } from "../../io/output.ts";
+import type { Output } from "../../io/net/output.ts";
 import type { NativeCall } from "./native-call.ts";
 
 /** Who is at the other end. */

@@ -1,8 +1,8 @@
 // The events of one watch, for one reader: an async iterator that keeps what has come and not been read, and says when that is
 // too much.
 
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { Wakeup } from "../../base/wakeup.ts";
 import type { Event, WatchEvent } from "../../wire/generated/portal.ts";
 
 export interface NativeWatchDependencies {

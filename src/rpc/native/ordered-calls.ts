@@ -4,7 +4,7 @@
 // do, Gets in a row share a round, and a Set behind them waits. Everything else is alone.
 
 import { assert } from "../../base/assert.ts";
-import { BoundedQueue } from "../../base/queue.ts";
+import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
 import { maxOutputBytes } from "../frames/output-room.ts";
 import type { NativeCall } from "./native-call.ts";

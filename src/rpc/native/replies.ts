@@ -2,8 +2,8 @@
 // which it came.
 
 import { copyRange } from "../../base/bytes.ts";
+import { FieldReader, WireType, writeVarint, writeVarintBig } from "../../base/encoding/varint.ts";
 import type { StatusCode } from "../../base/status.ts";
-import { FieldReader, WireType, writeVarint, writeVarintBig } from "../../base/varint.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { frameHeaderBytes } from "../frames/frame-reader.ts";

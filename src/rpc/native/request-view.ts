@@ -1,8 +1,8 @@
 // Reads a request's payload in place: where its key, its value and its id lie. The id is field 15 and comes last when a
 // protobuf library has written it, so that what stands before it is the request as the log and the gRPC services take it.
 
+import { FieldReader, WireType, writeVarintBig } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { FieldReader, WireType, writeVarintBig } from "../../base/varint.ts";
 
 const idField = 15;
 const idTag = idField * 8 + WireType.varint;

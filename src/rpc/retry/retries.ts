@@ -1,10 +1,10 @@
 // The rules of repeating a call, for the client, the proxy, services and gRPC's policies alike. They say only what may be
 // repeated. Invariant: a call that may have been executed is made again only when its maker says that this does no harm.
 
-import { Backoff, type BackoffRule } from "../../base/backoff.ts";
+import { Backoff, type BackoffRule } from "../../base/async/backoff.ts";
 import type { StatusCode, StatusError } from "../../base/status.ts";
-import type { Clock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import type { RetryThrottle } from "./retry-throttle.ts";
 
 export interface RetryRule {

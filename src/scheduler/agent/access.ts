@@ -1,9 +1,9 @@
 // As whom an agent comes to the store, and who else is there: so it knows, when it is refused, whether others are as well.
 // Read before, since who is refused can not ask any more.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/live-view.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { type AccessRecord, accessRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";

@@ -9,9 +9,9 @@
 //   channels/        the unix sockets on which workers talk to it
 
 import { basename, dirname, join } from "node:path";
-import { OneAtATime } from "../../base/one-at-a-time.ts";
-import type { Disk } from "../../io/disk.ts";
-import { readTextFile, writeTextFile } from "../../io/text-file.ts";
+import { OneAtATime } from "../../base/async/serial-queue.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { forgetEnvironment } from "../instance/run-files.ts";
 import { RUN_FILE } from "../instance/run-record.ts";
 import { INSTANCES_FOLDER } from "./leftovers.ts";
@@ -73,7 +73,7 @@ export class AgentFolder {
     this.#bootId = options.bootId ?? "";
   }
 
-  /** Creates what is missing. Who opens it has locked it (src/io/folder-lock.ts). */
+  /** Creates what is missing. Who opens it has locked it (src/io/lock/directory-lock.ts). */
   static async open(
     options: AgentFolderOptions,
     { disk, drawWord }: AgentFolderDependencies,

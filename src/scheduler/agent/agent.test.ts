@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { delay } from "../../io/delay.ts";
+import { delay } from "../../io/time/delay.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
 import { NameTakenError } from "./registration.ts";

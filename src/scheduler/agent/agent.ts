@@ -1,14 +1,14 @@
 // One machine's agent: registers under its name, runs what it is ordered to, and tells how that fares. All its work
 // hangs on one lease. When that is in doubt the work ends; when it is lost, the agent registers again.
 
-import { Backoff } from "../../base/backoff.ts";
+import { Backoff } from "../../base/async/backoff.ts";
 import { errorText } from "../../base/error-text.ts";
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import type { PortalError } from "../../client/index.ts";
 import { LiveView } from "../../client/live-view.ts";
-import type { Clock } from "../../io/clock.ts";
-import type { Disk } from "../../io/disk.ts";
-import type { Machine } from "../../io/machine-facts.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import type { Machine } from "../../io/runtime/machine-stats.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { Bell } from "../bell.ts";
 import { EventQueue } from "../events/event-queue.ts";
 import { EventWriter } from "../events/event-writer.ts";

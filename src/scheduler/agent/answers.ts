@@ -1,6 +1,6 @@
 // What an agent can be asked: an instance's log, the lines of it that have a text, and what was used over time.
 
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
 import { errorFolderOf } from "../instance/log-files.ts";
 import { LogReader } from "../instance/log-reader.ts";
 import { LineFinder } from "../line-finder.ts";

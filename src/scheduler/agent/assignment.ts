@@ -2,8 +2,8 @@
 // time; one loop (`#step`) brings about what is wanted now, and never begins a process before the last one has ended.
 
 import { errorText } from "../../base/error-text.ts";
-import type { Logger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { Bell } from "../bell.ts";
 import type {
   CreateInstance,

@@ -1,6 +1,6 @@
 // All orders of this agent, each as an Assignment: kept in step with what the store says.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Bell } from "../bell.ts";
 import { keys } from "../model/keys.ts";
 import { type OrderRecord, orderRecordSchema, type StateRecord } from "../model/records.ts";

@@ -15,8 +15,8 @@
 // Two of what must be one can run only where an agent that was alone with its user is refused, and another machine is
 // added before it is let in again; the fencing token is for that.
 
-import type { Clock, Timer } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import type { StoreLease } from "../store/store.ts";
 
 /** On the agent's clock. */

@@ -1,5 +1,5 @@
 // By when the processes of an agent must be dead: what the agent writes into its folder after each renewal of its
-// lease, and the guard reads. On the clock that all processes of a machine share (src/io/wakeful-clock.ts), so that a
+// lease, and the guard reads. On the clock that all processes of a machine share (src/io/time/suspend-aware-clock.ts), so that a
 // restart does not matter.
 
 export interface Deadline {

@@ -1,10 +1,10 @@
 // The last step of an order: the agent tells the store that nothing of the slot lives here any more. Until then the
 // claim stands, and nobody else gets the slot.
 
-import { Backoff } from "../../base/backoff.ts";
-import type { Logger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { Backoff } from "../../base/async/backoff.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import type { InstanceOutcome } from "../instance/types.ts";
 import { keys } from "../model/keys.ts";
 import type { OrderRecord, ResultRecord } from "../model/records.ts";

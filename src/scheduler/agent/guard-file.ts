@@ -1,6 +1,6 @@
 // Which process guards a data folder: written by the agent that has started it, read by both.
 
-import type { ProcessIdentity } from "../../io/processes.ts";
+import type { ProcessIdentity } from "../../io/process/processes.ts";
 
 export const GUARD_FILE = "guard.json";
 

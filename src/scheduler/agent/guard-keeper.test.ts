@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { MemoryDisk } from "../../io/disk-memory.ts";
-import { MemoryProcesses } from "../../io/processes-memory.ts";
+import { readTextFile } from "../../io/disk/text-file.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
-import { readTextFile } from "../../io/text-file.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
+import { MemoryProcesses } from "../../io/testing/memory-processes.ts";
 import { CutOffWatch, type WorkDeadline } from "./cut-off.ts";
 import { DEADLINE_FILE, parseDeadline } from "./deadline.ts";
 import { GuardKeeper } from "./guard-keeper.ts";

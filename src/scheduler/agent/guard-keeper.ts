@@ -2,13 +2,13 @@
 // guard, whoever has ended it.
 
 import { join } from "node:path";
-import { OneAtATime } from "../../base/one-at-a-time.ts";
-import type { Clock } from "../../io/clock.ts";
-import type { Disk } from "../../io/disk.ts";
+import { OneAtATime } from "../../base/async/serial-queue.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { installation } from "../../io/installation.ts";
-import type { Processes, ProcessIdentity } from "../../io/processes.ts";
-import { readTextFile, writeTextFile } from "../../io/text-file.ts";
-import { machineNow } from "../../io/wakeful-clock.ts";
+import type { Processes, ProcessIdentity } from "../../io/process/processes.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { machineNow } from "../../io/time/suspend-aware-clock.ts";
 import type { Guard, WorkDeadline } from "./cut-off.ts";
 import { DEADLINE_FILE, type Deadline } from "./deadline.ts";
 import { GUARD_FILE, parseGuard } from "./guard-file.ts";

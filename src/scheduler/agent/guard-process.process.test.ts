@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, rmdirSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { FOLDER_VARIABLE } from "../../io/process-marks.ts";
-import { systemProcesses } from "../../io/processes.ts";
+import { FOLDER_VARIABLE } from "../../io/process/marks.ts";
+import { systemProcesses } from "../../io/process/processes.ts";
 import { RUN_FILE } from "../instance/run-record.ts";
 import { DEADLINE_FILE } from "./deadline.ts";
 import { guard } from "./guard.ts";

@@ -3,12 +3,12 @@
 // acts. Ends by itself when the agent is gone and nothing is left to watch, or when another guard has its place.
 
 import { join } from "node:path";
-import { systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
-import { systemDisk } from "../../io/disk.ts";
-import { systemProcesses } from "../../io/processes.ts";
-import { readTextFile } from "../../io/text-file.ts";
-import { machineNow } from "../../io/wakeful-clock.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
+import { readTextFile } from "../../io/disk/text-file.ts";
+import { systemProcesses } from "../../io/process/processes.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
+import { machineNow } from "../../io/time/suspend-aware-clock.ts";
 import type { ProcessTree } from "../instance/process-tree.ts";
 import { DEADLINE_FILE, type Deadline, parseDeadline } from "./deadline.ts";
 import { GUARD_FILE, parseGuard } from "./guard-file.ts";

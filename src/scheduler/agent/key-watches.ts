@@ -1,9 +1,9 @@
 // The keys whose values the workers of this agent have as their configuration. Each is watched once, however many
 // instances want it, and only as long as one does.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/live-view.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { Store } from "../store/store.ts";
 import { refuseValue } from "./environment.ts";
 

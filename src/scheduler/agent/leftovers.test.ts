@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { silentLogger } from "../../base/log.ts";
-import { systemClock } from "../../io/clock.ts";
-import { MemoryDisk } from "../../io/disk-memory.ts";
-import { readTextFile, writeTextFile } from "../../io/text-file.ts";
+import { silentLogger } from "../../base/log/logger.ts";
+import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { parseRunRecord } from "../instance/run-record.ts";
 import { TableMachine } from "../instance/testing/table-machine.ts";
 import { Leftovers } from "./leftovers.ts";

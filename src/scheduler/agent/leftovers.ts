@@ -2,12 +2,12 @@
 // believed as far as the machine confirms it: a pid may belong to somebody else by now.
 
 import { join } from "node:path";
-import type { Logger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
-import { systemControlGroups } from "../../io/control-groups.ts";
-import { delay } from "../../io/delay.ts";
-import type { Disk } from "../../io/disk.ts";
-import { readTextFile } from "../../io/text-file.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import { readTextFile } from "../../io/disk/text-file.ts";
+import { systemControlGroups } from "../../io/process/control-groups.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { ProcessTree, type ProcessTreeDependencies } from "../instance/process-tree.ts";
 import { parseRunRecord, RUN_FILE, type RunRecord } from "../instance/run-record.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { silentLogger } from "../../base/log.ts";
+import { silentLogger } from "../../base/log/logger.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { LogTails } from "./log-tails.ts";
 import { AgentWorld } from "./testing/agent-world.ts";

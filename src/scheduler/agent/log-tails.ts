@@ -3,11 +3,11 @@
 // Nothing else depends on them: what can not be written is tried again.
 
 import { join } from "node:path";
-import type { Logger } from "../../base/log.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
-import { atMost } from "../../io/delay.ts";
-import type { Disk } from "../../io/disk.ts";
-import { readTextFile, writeTextFile } from "../../io/text-file.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
+import { atMost } from "../../io/time/delay.ts";
 import type { Instance, LogTail } from "../instance/types.ts";
 import { keys } from "../model/keys.ts";
 import type { TailRecord } from "../model/records.ts";

@@ -1,7 +1,7 @@
 // The agent's record in the store: written anew every ten seconds, with how much of the machine is in use.
 
-import type { Clock, Timer } from "../../io/clock.ts";
-import type { Machine } from "../../io/machine-facts.ts";
+import type { Machine } from "../../io/runtime/machine-stats.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { keys } from "../model/keys.ts";
 import type { AgentRecord } from "../model/records.ts";
 import type { Store } from "../store/store.ts";

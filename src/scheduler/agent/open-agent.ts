@@ -2,14 +2,14 @@
 
 import { randomBytes } from "node:crypto";
 import { join, resolve } from "node:path";
-import type { Logger } from "../../base/log.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { systemDisk } from "../../io/disk.ts";
-import { keepToOwner, letOthersThrough } from "../../io/folder-access.ts";
-import { lockFolder } from "../../io/folder-lock.ts";
-import { systemMachine } from "../../io/machine-facts.ts";
-import { systemNetwork } from "../../io/network.ts";
-import { systemProcesses } from "../../io/processes.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { keepToOwner, letOthersThrough } from "../../io/disk/directory-access.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
+import { lockFolder } from "../../io/lock/directory-lock.ts";
+import { systemNetwork } from "../../io/net/network.ts";
+import { systemProcesses } from "../../io/process/processes.ts";
+import { systemMachine } from "../../io/runtime/machine-stats.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { createInstances } from "../instance/create-instances.ts";
 import { PlannerDuty } from "../planner/planner-duty.ts";
 import type { Store } from "../store/store.ts";

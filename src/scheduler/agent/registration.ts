@@ -1,9 +1,9 @@
 // How an agent gets its name in the store: by the lease that an earlier process of the same data folder has left, or
 // anew. Anew means that others may have its work already, so what an earlier process has left running ends first.
 
-import type { Logger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { keys } from "../model/keys.ts";
 import { type AgentRecord, agentRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";

@@ -1,8 +1,8 @@
 // Tells the store how the instances fare: what has changed within a quarter of a second goes into one transaction, on
 // the agent's lease. Each state is bound to its order, so that none is left behind by one that is over.
 
-import type { Logger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { Bell } from "../bell.ts";
 import { keys } from "../model/keys.ts";
 import type { Change, Condition, Store } from "../store/store.ts";

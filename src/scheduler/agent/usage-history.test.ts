@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { MemoryDisk } from "../../io/disk-memory.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { usageView } from "../control/read-usage.ts";
 import type { UsagePoints } from "../model/usage.ts";
 import { UsageHistory } from "./usage-history.ts";

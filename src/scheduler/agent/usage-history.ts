@@ -3,9 +3,9 @@
 
 import { join } from "node:path";
 import { z } from "zod";
-import type { Clock } from "../../io/clock.ts";
-import type { Disk } from "../../io/disk.ts";
-import { readTextFile, writeTextFile } from "../../io/text-file.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { AgentRecord, StateRecord, UsageRequest } from "../model/records.ts";
 import { stepOf, type UsagePoints, usagePointsSchema, usageSpans } from "../model/usage.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
-import { MemoryDisk } from "../../io/disk-memory.ts";
-import type { Connection, Network } from "../../io/network.ts";
-import { MemoryConnection } from "../../io/network-memory.ts";
+import { MemoryConnection } from "../../io/net/memory-connection.ts";
+import type { Connection, Network } from "../../io/net/network.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import type { WorkerMessage } from "../instance/types.ts";
 import { channelsIn } from "./worker-channel.ts";
 

@@ -4,8 +4,8 @@
 import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { z } from "zod";
-import type { Disk } from "../../io/disk.ts";
-import type { Connection, Network, NetworkListener } from "../../io/network.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import type { Connection, Network, NetworkListener } from "../../io/net/network.ts";
 import type { AgentMessage, WorkerMessage } from "../instance/types.ts";
 
 export interface ChannelOptions {

@@ -3,7 +3,7 @@
 
 import { randomUUID } from "node:crypto";
 import { gunzipSync } from "node:zlib";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { gzipSuffix, prefixes } from "../model/keys.ts";
 import type { AgentRequest } from "../model/records.ts";
 import type { Store } from "../store/store.ts";

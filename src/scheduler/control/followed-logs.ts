@@ -1,7 +1,7 @@
 // Several logs that are followed as one, to which more may be added. Each is read no faster than the whole.
 
-import { anySignal } from "../../base/any-signal.ts";
-import { Wakeup } from "../../base/wakeup.ts";
+import { anySignal } from "../../base/async/any-signal.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
 
 /** An agent answers 64 readers at a time. */
 export const maxLogs = 50;

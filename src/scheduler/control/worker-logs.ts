@@ -1,7 +1,7 @@
 // The logs of a worker's instances as one text: that of one as it is, those of several with the instance in front of
 // each line; one after the other, or, when they are followed, as they come.
 
-import { anySignal } from "../../base/any-signal.ts";
+import { anySignal } from "../../base/async/any-signal.ts";
 import { errorText } from "../../base/error-text.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { keys } from "../model/keys.ts";

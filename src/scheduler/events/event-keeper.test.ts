@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { patience } from "../../base/testing/patience.ts";
-import { systemClock } from "../../io/clock.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { MemoryStore } from "../store/memory-store.ts";
 import { EventKeeper } from "./event-keeper.ts";

@@ -1,8 +1,8 @@
 // Keeps the scheduler's events to a number: they go by themselves after a day, but a worker that crashes all day long
 // writes more than everybody who lists them wants to read. Whoever plans does this.
 
-import { type Logger, silentLogger } from "../../base/log.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { prefixes } from "../model/keys.ts";
 import { maxCommitSteps, type Store } from "../store/store.ts";
 

@@ -1,7 +1,7 @@
 // What this agent's instances went through, as events for people: those of half a second are written together. When the
 // store does not take them they are dropped, and beyond a bound too.
 
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { Bell } from "../bell.ts";
 import type { EventRecord } from "../model/records.ts";
 

@@ -1,8 +1,8 @@
 // Tells people what the planner has done: events that go by themselves after a day. They are news, not state: when
 // one can not be written nothing else fails.
 
-import { type Logger, silentLogger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { keys } from "../model/keys.ts";
 import type { EventRecord } from "../model/records.ts";
 import { maxCommitSteps, type Store, type StoreLease } from "../store/store.ts";

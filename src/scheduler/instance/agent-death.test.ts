@@ -2,7 +2,7 @@
 // program runs that run.json does not name. Everything is drawn from a seed.
 import { expect, test } from "vitest";
 import { Random } from "../../base/random.ts";
-import { readTextFile } from "../../io/text-file.ts";
+import { readTextFile } from "../../io/disk/text-file.ts";
 import { parseRunRecord } from "./run-record.ts";
 import { InstanceWorld } from "./testing/instance-world.ts";
 import type { Instance } from "./types.ts";

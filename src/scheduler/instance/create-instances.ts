@@ -1,11 +1,11 @@
 // Binds instances to the machine that they run on.
 
-import type { Clock } from "../../io/clock.ts";
-import { type ControlGroups, systemControlGroups } from "../../io/control-groups.ts";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
 import { installation } from "../../io/installation.ts";
-import type { Network } from "../../io/network.ts";
-import type { Processes } from "../../io/processes.ts";
+import type { Network } from "../../io/net/network.ts";
+import { type ControlGroups, systemControlGroups } from "../../io/process/control-groups.ts";
+import type { Processes } from "../../io/process/processes.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { systemCutFront } from "./cut-front.ts";
 import { ProcessInstance } from "./instance.ts";
 import { createProbes } from "./probes.ts";

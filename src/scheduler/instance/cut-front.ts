@@ -2,8 +2,8 @@
 // between two of their writes. Node has no call for that, but util-linux has a program. On Linux with ext4 or XFS.
 
 import { join } from "node:path";
-import type { Disk } from "../../io/disk.ts";
-import type { Processes } from "../../io/processes.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import type { Processes } from "../../io/process/processes.ts";
 
 /** `bytes`: whole blocks, and less than there are. False: it is as it was. */
 export type CutFront = (path: string, bytes: number) => Promise<boolean>;

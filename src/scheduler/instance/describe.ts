@@ -1,6 +1,6 @@
 // What instances say of themselves in words.
 
-import type { ProcessEnd } from "../../io/processes.ts";
+import type { ProcessEnd } from "../../io/process/processes.ts";
 
 /** "ended with exit code 1" */
 export function describeEnd({ exitCode, signal }: ProcessEnd): string {

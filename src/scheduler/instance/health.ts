@@ -1,7 +1,7 @@
 // Whether one run of an instance is well, by the checks of its worker: first whether it has started, then, side by side,
 // whether it can take work and whether it lives. Without checks it is ready after a second.
 
-import type { Clock, Timer } from "../../io/clock.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { Check, WorkerSpec } from "../model/worker-spec.ts";
 import { describeMs } from "./describe.ts";
 import type { RunProbe } from "./probes.ts";

@@ -1,6 +1,6 @@
 // The life of an instance on a machine whose time and processes are made up.
 import { describe, expect, test } from "vitest";
-import { noRoom } from "../../io/processes-memory.ts";
+import { noRoom } from "../../io/testing/memory-processes.ts";
 import { InstanceWorld } from "./testing/instance-world.ts";
 
 const job = { kind: "job" as const };

@@ -3,8 +3,8 @@
 // whatever is asked in whatever order.
 
 import { Status } from "../../base/status.ts";
-import { FOLDER_VARIABLE } from "../../io/process-marks.ts";
-import { type CommandOptions, type HeldProcess, toStartError } from "../../io/processes.ts";
+import { FOLDER_VARIABLE } from "../../io/process/marks.ts";
+import { type CommandOptions, type HeldProcess, toStartError } from "../../io/process/processes.ts";
 import { Bell } from "../bell.ts";
 import { restartPolicy } from "../model/worker-spec.ts";
 import { describeBytes, describeMs } from "./describe.ts";

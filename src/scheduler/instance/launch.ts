@@ -1,10 +1,10 @@
 // Starts the processes of an instance. Nothing runs that run.json does not name:
 // the program begins only when the file is written.
 
-import type { Clock } from "../../io/clock.ts";
-import type { ControlGroup, ControlGroups } from "../../io/control-groups.ts";
 import { installation } from "../../io/installation.ts";
-import type { CommandOptions, HeldProcess, Processes } from "../../io/processes.ts";
+import type { ControlGroup, ControlGroups } from "../../io/process/control-groups.ts";
+import type { CommandOptions, HeldProcess, Processes } from "../../io/process/processes.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { restartPolicy, type WorkerSpec } from "../model/worker-spec.ts";
 import type { ProcessRules } from "../worker/process-set.ts";
 import type { ThreadRules } from "../worker/thread-set.ts";

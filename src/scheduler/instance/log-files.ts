@@ -5,7 +5,7 @@
 // also when the file in which they were is gone. While `log.cut` is there, lines are on their way from `log` to older files;
 // `log.part` is the same of an earlier version.
 
-import type { Disk, DiskFile } from "../../io/disk.ts";
+import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 
 export interface LogFolder {
   /** Numbers of the older files, in order. */

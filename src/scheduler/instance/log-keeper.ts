@@ -1,8 +1,8 @@
 // Looks after the size of an instance's log: often while it grows fast, seldom while it is quiet, and once more when the
 // instance has ended.
 
-import type { Clock, Timer } from "../../io/clock.ts";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { CutFront } from "./cut-front.ts";
 import { LogRotation } from "./log-rotation.ts";

@@ -2,9 +2,9 @@
 // rotated. Holds one buffer of 64 KiB, however long the log is.
 
 import { join } from "node:path";
-import type { Clock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
-import type { Disk, DiskFile } from "../../io/disk.ts";
+import type { Disk, DiskFile } from "../../io/disk/disk.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { type LogFolder, listLogs, logFileName, olderName, withFile } from "./log-files.ts";
 
 export interface LogReaderOptions {

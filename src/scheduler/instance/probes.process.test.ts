@@ -2,9 +2,9 @@
 import { createServer, type Server } from "node:http";
 import { type AddressInfo, createServer as createTcpServer } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { systemClock } from "../../io/clock.ts";
-import { systemNetwork } from "../../io/network.ts";
-import { systemProcesses } from "../../io/processes.ts";
+import { systemNetwork } from "../../io/net/network.ts";
+import { systemProcesses } from "../../io/process/processes.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { Listener } from "../../rpc/http2/listener.ts";

@@ -1,10 +1,10 @@
 // Asking an instance once whether it is well: by a command, HTTP, TCP or gRPC.
 
-import { hostOf, parseAddress } from "../../base/address.ts";
 import { errorText } from "../../base/error-text.ts";
-import type { Clock } from "../../io/clock.ts";
-import type { Connection, Network, NetworkConnectOptions } from "../../io/network.ts";
-import type { CommandOptions, Processes } from "../../io/processes.ts";
+import { hostOf, parseAddress } from "../../base/text/address.ts";
+import type { Connection, Network, NetworkConnectOptions } from "../../io/net/network.ts";
+import type { CommandOptions, Processes } from "../../io/process/processes.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { Channel } from "../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../rpc/grpc/client/client.ts";
 import {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { ControlGroup } from "../../io/control-groups.ts";
+import type { ControlGroup } from "../../io/process/control-groups.ts";
 import { ProcessTree } from "./process-tree.ts";
 import type { RunRecord } from "./run-record.ts";
 import { TableMachine } from "./testing/table-machine.ts";

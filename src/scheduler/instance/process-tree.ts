@@ -2,9 +2,9 @@
 // nothing else. A process belongs to the run only by what it can not have by chance: the founder's session, the run's mark
 // or control group, or descent from one that belongs. Names, command lines and users count for nothing.
 
-import type { ControlGroup, ControlGroups } from "../../io/control-groups.ts";
-import type { ProcessRow, ProcessTable } from "../../io/process-table.ts";
-import type { Processes, ProcessIdentity } from "../../io/processes.ts";
+import type { ControlGroup, ControlGroups } from "../../io/process/control-groups.ts";
+import type { ProcessRow, ProcessTable } from "../../io/process/process-table.ts";
+import type { Processes, ProcessIdentity } from "../../io/process/processes.ts";
 import type { RunRecord } from "./run-record.ts";
 
 export interface ProcessTreeOptions {

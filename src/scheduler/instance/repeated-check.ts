@@ -1,7 +1,7 @@
 // One check, asked again and again: never twice at a time, and not at the same moment as those of other instances.
 
-import { backoffDelayMs } from "../../base/backoff.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import { backoffDelayMs } from "../../base/async/backoff.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { Check } from "../model/worker-spec.ts";
 import type { ActiveProbe, RunProbe } from "./probes.ts";
 

@@ -1,6 +1,6 @@
 // When something that has ended may start again: later each time, and not too often.
 
-import { Backoff } from "../../base/backoff.ts";
+import { Backoff } from "../../base/async/backoff.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 
 /** What runs for so long, or for the longest delay if that is more, has started well: delays begin anew. */

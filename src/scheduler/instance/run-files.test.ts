@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { MemoryDisk } from "../../io/disk-memory.ts";
-import { readTextFile, writeTextFile } from "../../io/text-file.ts";
+import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { forgetEnvironment, RunFiles } from "./run-files.ts";
 
 const record = {

@@ -2,10 +2,10 @@
 // founder ended (status, written by the shell beside it), and that nothing is to run any more (outcome.json).
 
 import { join } from "node:path";
-import { OneAtATime } from "../../base/one-at-a-time.ts";
-import type { Disk } from "../../io/disk.ts";
-import { type ProcessEnd, parseStatus } from "../../io/processes.ts";
-import { readTextFile, writeTextFile } from "../../io/text-file.ts";
+import { OneAtATime } from "../../base/async/serial-queue.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import { type ProcessEnd, parseStatus } from "../../io/process/processes.ts";
 import { parseRunRecord, RUN_FILE, type RunRecord } from "./run-record.ts";
 import type { InstanceOptions, InstanceOutcome } from "./types.ts";
 

@@ -1,9 +1,9 @@
 // The owner of an instance's processes for one life of theirs, from their start, or from where an earlier agent has left
 // them, until nobody of them lives: what the founder leaves behind is ended too. Others only say by when that has to be.
 
-import { Backoff } from "../../base/backoff.ts";
-import type { Clock } from "../../io/clock.ts";
-import type { ProcessEnd, Processes } from "../../io/processes.ts";
+import { Backoff } from "../../base/async/backoff.ts";
+import type { ProcessEnd, Processes } from "../../io/process/processes.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { Bell } from "../bell.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { ProcessTree, type ProcessTreeDependencies } from "./process-tree.ts";

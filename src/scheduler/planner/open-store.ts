@@ -1,8 +1,8 @@
 // Since when the store has let in everybody, as far as this process has seen. Who may plan looks all the time, also while
 // somebody else does: an agent that was refused a moment ago may have work that outlives its lease (see lost-agents.ts).
 
-import { repeat } from "../../base/repeat.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import { repeat } from "../../base/async/repeat.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { Store } from "../store/store.ts";
 
 const lookMs = 1_000;

@@ -2,11 +2,11 @@
 // when something has changed or is due, and carries the plan out. Every transaction of it holds only while it leads,
 // so one that was replaced without noticing does nothing any more.
 
-import { Backoff } from "../../base/backoff.ts";
-import { type Logger, silentLogger } from "../../base/log.ts";
+import { Backoff } from "../../base/async/backoff.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/live-view.ts";
-import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { EventKeeper } from "../events/event-keeper.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { plannerElection } from "../model/keys.ts";

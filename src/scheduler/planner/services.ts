@@ -2,7 +2,7 @@
 // goes elsewhere after a growing delay, unless its restart policy keeps it down (see exits.ts); older generations and
 // those on drained machines are replaced step by step.
 
-import { backoffDelayMs } from "../../base/backoff.ts";
+import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { isCurrent, type SetbackRecord } from "../model/records.ts";

@@ -3,8 +3,8 @@
 
 import { Status } from "../../base/status.ts";
 import { isDeadlineExceeded, LeaseLostError, PortalError } from "../../client/index.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import {
   type Change,

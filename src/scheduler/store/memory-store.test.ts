@@ -4,7 +4,7 @@ import { expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { LiveView } from "../../client/live-view.ts";
-import { systemClock } from "../../io/clock.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { MemoryStore } from "./memory-store.ts";
 
 ignoreStalls();

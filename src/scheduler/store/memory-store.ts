@@ -2,7 +2,7 @@
 // process has its own MemoryClient of it, which can be cut off, slowed down and robbed of its replies.
 
 import { CompactedError } from "../../client/index.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { leaseNotFound, MemoryClient, type MemoryClientOptions } from "./memory-client.ts";
 import {
   type Change,

@@ -3,7 +3,7 @@
 
 import { Status } from "../../base/status.ts";
 import { type ErrorReason, PortalError } from "../../client/index.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 
 const codes: ReadonlySet<number> = new Set([Status.PERMISSION_DENIED, Status.UNAUTHENTICATED]);
 /** Those to which etcd gives other codes. */

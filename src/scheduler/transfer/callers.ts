@@ -3,7 +3,7 @@
 import { randomUUID } from "node:crypto";
 import type { FastifyRequest } from "fastify";
 import type { Client } from "../../client/client.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Author } from "../control/worker-changes.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { ClientStore } from "../store/client-store.ts";

@@ -3,9 +3,9 @@
 
 import swagger from "@fastify/swagger";
 import type { FastifyInstance } from "fastify";
-import { type Logger, silentLogger } from "../../base/log.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Client } from "../../client/client.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Store } from "../store/store.ts";
 import { Callers } from "./callers.ts";
 import { errorReply } from "./error-reply.ts";

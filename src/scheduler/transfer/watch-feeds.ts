@@ -2,7 +2,7 @@
 // to all of them. Nothing is kept for those that read slowly but what their connection holds.
 
 import { LiveView } from "../../client/live-view.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { prefixes } from "../model/keys.ts";
 import { Picture, picturePrefixes } from "../planner/picture.ts";
 import { isRefusal } from "../store/refusal.ts";

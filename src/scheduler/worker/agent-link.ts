@@ -3,9 +3,9 @@
 
 import type { Duplex } from "node:stream";
 import { StringDecoder } from "node:string_decoder";
-import { Backoff } from "../../base/backoff.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
-import type { Network } from "../../io/network.ts";
+import { Backoff } from "../../base/async/backoff.ts";
+import type { Network } from "../../io/net/network.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { AgentMessage, WorkerMessage } from "../instance/types.ts";
 
 export interface AgentLink {

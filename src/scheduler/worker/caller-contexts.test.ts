@@ -2,7 +2,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
-import { systemClock } from "../../io/clock.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import type { AgentMessage } from "../instance/types.ts";
 import { Worker } from "./worker.ts";
 

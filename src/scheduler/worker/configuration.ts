@@ -2,8 +2,8 @@
 // later ones come from the agent.
 
 import { AsyncResource } from "node:async_hooks";
-import { tell } from "../../base/tell.ts";
-import { Wakeup } from "../../base/wakeup.ts";
+import { tell } from "../../base/async/invoke-callback.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
 
 /** New values by their variables' names. */
 export type ConfigurationChange = Readonly<Record<string, string>>;

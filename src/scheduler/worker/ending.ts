@@ -2,8 +2,8 @@
 // to know has finished; then the process ends.
 
 import { AsyncResource } from "node:async_hooks";
-import { callAbortController } from "../../base/call-signal.ts";
-import type { Clock } from "../../io/clock.ts";
+import { callAbortController } from "../../base/async/call-signal.ts";
+import type { Clock } from "../../io/time/clock.ts";
 
 export interface Stopping {
   /** Until the agent kills what still runs. */

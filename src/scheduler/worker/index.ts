@@ -1,8 +1,8 @@
 // What programs import as "portal-kv/worker".
 
 import { isMainThread, workerData } from "node:worker_threads";
-import { systemClock } from "../../io/clock.ts";
-import { systemNetwork } from "../../io/network.ts";
+import { systemNetwork } from "../../io/net/network.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { type AgentLink, SocketLink } from "./agent-link.ts";
 import { THREAD_DATA, type ThreadData, ThreadLink } from "./thread-link.ts";
 import { Worker } from "./worker.ts";

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { prefix } from "../../client/index.ts";
-import { systemClock } from "../../io/clock.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { Portal } from "../../portal.ts";
 import { leadUntilDone, type Term } from "./leader-work.ts";
 import { Worker } from "./worker.ts";

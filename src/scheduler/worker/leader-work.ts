@@ -1,16 +1,16 @@
 // Work that one of all instances does at a time: campaigns, works while it leads, and campaigns again when the leadership
 // is lost, until the worker stops or the work is done.
 
-import { bindListeners } from "../../base/call-signal.ts";
-import { LenientRules } from "../../base/lenient-rules.ts";
-import { Kind } from "../../base/option-rules.ts";
-import { leaseSecondsOf } from "../../base/ttl.ts";
+import { bindListeners } from "../../base/async/call-signal.ts";
+import { LenientRules } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import type { Client } from "../../client/client.ts";
 import type { Comparison } from "../../client/compare.ts";
 import type { Leadership } from "../../client/election.ts";
 import { hasReason, isDeadlineExceeded, isUnavailable } from "../../client/errors.ts";
-import type { Clock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 
 export interface Term {
   /** Aborts when the leadership is lost, and when the worker stops: end the work then, others begin theirs. */

@@ -3,7 +3,7 @@
 
 import type { Worker } from "node:cluster";
 import { constants } from "node:os";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { RestartPolicy } from "../instance/restart-policy.ts";
 import type { restartPolicy, WorkerSpec } from "../model/worker-spec.ts";
 

@@ -3,8 +3,8 @@
 //   node run-cluster.js RULES NODE ARGUMENT...        RULES: JSON, see ProcessRules
 
 import cluster from "node:cluster";
-import { systemClock } from "../../io/clock.ts";
-import { systemNetwork } from "../../io/network.ts";
+import { systemNetwork } from "../../io/net/network.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { SocketLink } from "./agent-link.ts";
 import { ProcessSet } from "./process-set.ts";
 

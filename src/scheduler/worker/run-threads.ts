@@ -3,8 +3,8 @@
 //   node run-threads.js MODULE RULES [ARGUMENT...]        RULES: JSON, see ThreadRules
 
 import { resolve } from "node:path";
-import { systemClock } from "../../io/clock.ts";
-import { systemNetwork } from "../../io/network.ts";
+import { systemNetwork } from "../../io/net/network.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { SocketLink } from "./agent-link.ts";
 import { type ThreadRules, ThreadSet } from "./thread-set.ts";
 

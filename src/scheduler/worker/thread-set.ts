@@ -2,8 +2,8 @@
 // to the agent as one. When the last one that runs fails, the process ends, and the agent's rules apply.
 
 import { MessageChannel, Worker as NodeThread } from "node:worker_threads";
-import type { Clock, Timer } from "../../io/clock.ts";
 import { installation } from "../../io/installation.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { describeMs } from "../instance/describe.ts";
 import { RestartPolicy } from "../instance/restart-policy.ts";
 import type { AgentMessage, WorkerMessage } from "../instance/types.ts";

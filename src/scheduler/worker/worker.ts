@@ -3,7 +3,7 @@
 
 import { errorText } from "../../base/error-text.ts";
 import type { Client, ClientOptions } from "../../client/client.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { AgentLink } from "./agent-link.ts";
 import { Configuration } from "./configuration.ts";
 import { Ending, type EndingDependencies, type Stopping } from "./ending.ts";

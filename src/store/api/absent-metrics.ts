@@ -1,7 +1,7 @@
 // Names that etcd's dashboards and alerts ask for, of machinery that Portal does not have: they stay at zero, and
 // say why. A panel then shows nothing instead of "no data", and an alert on absence stays quiet.
 
-import { exponentialBounds, Histogram } from "../../base/instruments.ts";
+import { exponentialBounds, Histogram } from "../../base/metrics/instruments.ts";
 import type { MetricRegistry } from "./metrics.ts";
 
 type Absent = readonly [name: string, type: "counter" | "gauge", help: string];

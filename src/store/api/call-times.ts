@@ -1,7 +1,7 @@
 // How long unary calls take, for etcd's metrics: by kind of request, and by method as every gRPC server shows it.
 // Times are taken once per turn of the event loop; what is answered within the turn counts as no time at all.
 
-import { exponentialBounds, Histogram } from "../../base/instruments.ts";
+import { exponentialBounds, Histogram } from "../../base/metrics/instruments.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { MethodInfo, ServerCall } from "../../rpc/grpc/types.ts";

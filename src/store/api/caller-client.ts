@@ -3,8 +3,8 @@
 // outside as UNKNOWN, with the text of the inner error.
 
 import type { PeerCertificate } from "node:tls";
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { Wakeup } from "../../base/wakeup.ts";
 import type { QueueChange, QueueKeys, QueueStore } from "../../client/recipes/key-queue.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { CallContext, MessageType } from "../../rpc/grpc/types.ts";

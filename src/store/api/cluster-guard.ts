@@ -2,8 +2,8 @@
 // with the metadata `hasleader: true` is refused while the member has no leader, and an open stream with that
 // metadata is ended if this lasts. A stopping member refuses new watch and keep-alive streams.
 
-import { repeat } from "../../base/repeat.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import { repeat } from "../../base/async/repeat.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { ServerCallBase } from "../../rpc/grpc/server/server-call.ts";
 import type { CallObserver, ServerCall, ServerInterceptor } from "../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";

@@ -2,7 +2,7 @@
 // shown when their values may be secret.
 
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
-import type { ProcessFacts } from "../../io/process-facts.ts";
+import type { ProcessFacts } from "../../io/runtime/process-stats.ts";
 import { getOnly, type Page, reply } from "./http-page.ts";
 
 export const debugVarsPath = "/debug/vars";

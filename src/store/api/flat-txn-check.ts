@@ -1,7 +1,7 @@
 // Lets the usual transaction into the log without decoding it. It only ever says yes or "not sure": the rules, their
 // order and their errors are those of txn-check.ts.
 
-import { updateCrc32c } from "../../base/crc32c.ts";
+import { updateCrc32c } from "../../base/encoding/crc32c.ts";
 import {
   type FlatList,
   type FlatOperation,

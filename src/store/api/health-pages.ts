@@ -2,8 +2,8 @@
 // when it can not.
 
 import { errorText } from "../../base/error-text.ts";
-import { Counter } from "../../base/instruments.ts";
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { Counter } from "../../base/metrics/instruments.ts";
 import { getOnly, type Page, type PageReply, reply, textReply } from "./http-page.ts";
 import type { MetricRegistry, Sample } from "./metrics.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { Histogram } from "../../base/instruments.ts";
-import { silentLogger } from "../../base/log.ts";
+import { silentLogger } from "../../base/log/logger.ts";
+import { Histogram } from "../../base/metrics/instruments.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../rpc/http2/http-handler.ts";
 import type { HealthSource } from "./health-pages.ts";
 import { HttpPages } from "./http.ts";

@@ -1,8 +1,8 @@
 // Everything beside gRPC: health, version, metrics and the JSON gateway, with etcd's rules about who may ask
 // (hosts, browsers from elsewhere).
 
-import { hostOf } from "../../base/address.ts";
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { hostOf } from "../../base/text/address.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../rpc/http2/http-handler.ts";
 import { Gateway } from "./gateway/gateway.ts";
 import { jsonHeaders, refusalJson } from "./gateway/gateway-status.ts";

@@ -1,8 +1,8 @@
 // The KV service on bytes: checks a request and proposes it; the replica answers the call.
 // Reads are served here, straight from the store.
 
+import { finish, type Steps } from "../../base/async/steps.ts";
 import { StatusError } from "../../base/status.ts";
-import { finish, type Steps } from "../../base/steps.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../wire/decode-request.ts";

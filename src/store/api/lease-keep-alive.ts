@@ -1,10 +1,10 @@
 // One LeaseKeepAlive stream. A renewal that this member can decide at once costs no promise and no object;
 // others are under way together, up to a bound at which the stream pauses. Answers keep the order of the requests.
 
+import { finish } from "../../base/async/steps.ts";
+import { type FieldReader, varintSizeBig } from "../../base/encoding/varint.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
-import { finish } from "../../base/steps.ts";
-import { type FieldReader, varintSizeBig } from "../../base/varint.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { RawStreamCall, RawStreamHandler } from "../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import { type HeaderEncoder, numberFieldSize, type ReplyWriter } from "../../wire/reply-writer.ts";

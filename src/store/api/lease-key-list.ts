@@ -2,8 +2,8 @@
 // the V8 heap, and other calls are served between the pieces.
 
 import { writeLatin1 } from "../../base/bytes.ts";
+import { writeVarint } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { writeVarint } from "../../base/varint.ts";
 import { bytesFieldSize } from "../../wire/reply-writer.ts";
 import { maxReplyBytes } from "../member/apply/packed-key-values.ts";
 

@@ -1,8 +1,8 @@
 // The Lease service: grants and revokes go through the log, the other calls are answered from the lessor.
 // An id that the client leaves open is chosen here, before proposing, so that every member applies the same.
 
-import { FieldReader, varintSizeBig, writeVarintBig } from "../../base/varint.ts";
-import type { Clock } from "../../io/clock.ts";
+import { FieldReader, varintSizeBig, writeVarintBig } from "../../base/encoding/varint.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawStreamCall, RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../wire/decode-request.ts";

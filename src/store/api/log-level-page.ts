@@ -1,7 +1,7 @@
 // The level of the log, read and changed while the member runs: GET and PUT /config/local/log?level=debug. For
 // administrators only, once there are users. etcd had such a page up to 3.4.
 
-import { isLogLevel, type Logger, logLevels } from "../../base/log.ts";
+import { isLogLevel, type Logger, logLevels } from "../../base/log/logger.ts";
 import { adminPage } from "./auth/admin-page.ts";
 import type { CallerSource } from "./auth/caller.ts";
 import { type Page, reply, textReply } from "./http-page.ts";

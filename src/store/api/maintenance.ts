@@ -1,7 +1,7 @@
 // The Maintenance service of one member: status, hashes, alarms, snapshots, and etcd's answers to what a single
 // member has no use for.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { ServiceHandlers } from "../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";

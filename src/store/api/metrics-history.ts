@@ -9,8 +9,8 @@ import {
   readMetrics,
   sampleBetween,
   sampledFamilies,
-} from "../../base/metric-samples.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+} from "../../base/metrics/metric-samples.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { getOnly, type Page, reply } from "./http-page.ts";
 import type { MetricRegistry } from "./metrics.ts";
 

@@ -1,7 +1,7 @@
 // Metrics in Prometheus' text form. The registry only knows names and how to read values: nothing is
 // stored here and nothing happens until someone asks for the page.
 
-import type { Histogram } from "../../base/instruments.ts";
+import type { Histogram } from "../../base/metrics/instruments.ts";
 
 export const metricsContentType = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 

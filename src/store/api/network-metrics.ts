@@ -1,7 +1,7 @@
 // Gives what the traffic between members counts the names of etcd: etcd_network_*, with the ids of both
 // ends as labels.
 
-import type { Counter, Histogram } from "../../base/instruments.ts";
+import type { Counter, Histogram } from "../../base/metrics/instruments.ts";
 import type { PeerCounters, PeerMetrics } from "../peer/peer-metrics.ts";
 import type { Labels, MetricRegistry, Sample } from "./metrics.ts";
 

@@ -1,9 +1,9 @@
 // The pages that members have for each other, asked by the client that members use, over real sockets.
 
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { silentLogger } from "../../base/log.ts";
+import { silentLogger } from "../../base/log/logger.ts";
 import { StatusError } from "../../base/status.ts";
-import { systemClock } from "../../io/clock.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import { LeaseInternalRequest, LeaseInternalResponse } from "../../wire/generated/lease.ts";
 import type { Replica } from "../member/replica-types.ts";

@@ -2,9 +2,9 @@
 // versions, promotions, leases at the leader, hashes. Paths, formats and statuses are etcd's, whose
 // members ask and answer the same.
 
+import { varintSize, writeVarint } from "../../base/encoding/varint.ts";
 import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { varintSize, writeVarint } from "../../base/varint.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import { LeaseInternalRequest } from "../../wire/generated/lease.ts";
 import {

@@ -1,6 +1,6 @@
 // The metrics of the process itself, under the names that every Prometheus client uses.
 
-import type { ProcessFacts } from "../../io/process-facts.ts";
+import type { ProcessFacts } from "../../io/runtime/process-stats.ts";
 import type { MetricRegistry, Sample } from "./metrics.ts";
 
 /** `startedSeconds`: since 1970. What the facts leave open is left out of the page. */

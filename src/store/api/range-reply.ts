@@ -3,8 +3,8 @@
 // big scan does not hold up everyone else. gRPC wants a message's length in front: as long as there is memory for it,
 // the reply is kept until it is whole; from there on it is only measured, and read again while the client takes it.
 
+import type { Steps } from "../../base/async/steps.ts";
 import { StatusError } from "../../base/status.ts";
-import type { Steps } from "../../base/steps.ts";
 import { type EtcdError, EtcdErrors, tooMuch } from "../../wire/errors.ts";
 import {
   bytesFieldSize,

@@ -1,8 +1,8 @@
 // RangeStream: a range in pieces. The first piece is small, later ones aim at the size of a request;
 // all are read at the revision that stood when the call began, and the last one carries the header.
 
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { Wakeup } from "../../base/wakeup.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawStreamCall, RawStreamHandler } from "../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../wire/decode-request.ts";

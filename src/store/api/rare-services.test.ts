@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { silentLogger } from "../../base/log.ts";
+import { silentLogger } from "../../base/log/logger.ts";
 import { StatusError } from "../../base/status.ts";
 import type { CallContext } from "../../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../wire/errors.ts";

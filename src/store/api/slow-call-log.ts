@@ -1,8 +1,8 @@
 // The line for a unary call that took long: who asked what, how long it took. What was asked is not in it: keys and
 // values are the clients' own.
 
-import { formatDuration } from "../../base/durations.ts";
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { formatDuration } from "../../base/text/durations.ts";
 import type { SlowCallOptions } from "../../rpc/grpc/server/slow-calls.ts";
 
 export function slowCallLog(

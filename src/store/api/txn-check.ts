@@ -2,9 +2,9 @@
 // and no key that is put twice or put and deleted. The rules, their order and their errors are etcd's. It overlooks
 // a delete without an end, and a nested one behind a nested put; those are refused here, since they can end an etcd.
 
+import { finish, StepCounter, type Steps } from "../../base/async/steps.ts";
 import { asBuffer, latin1Key } from "../../base/bytes.ts";
-import { finish, StepCounter, type Steps } from "../../base/steps.ts";
-import { FieldReader, WireType } from "../../base/varint.ts";
+import { FieldReader, WireType } from "../../base/encoding/varint.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
 import type {
   DeleteRangeRequest,

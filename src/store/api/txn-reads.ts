@@ -1,8 +1,8 @@
 // Serves transactions that only read. Most are answered at once; a long one takes turns with the long ranges, and sees
 // the state at its start. Its reply is kept whole: when the shared memory is used up, one at a time goes on without.
 
+import type { Steps } from "../../base/async/steps.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import type { Steps } from "../../base/steps.ts";
 import type { RawUnaryCall } from "../../rpc/grpc/types.ts";
 import type { TxnRequest } from "../../wire/generated/rpc.ts";
 import { type HeaderEncoder, ReplyWriter } from "../../wire/reply-writer.ts";

@@ -1,6 +1,6 @@
 // One WatchRequest, read from its bytes. The view is reused; key and range end are copies that may be kept.
 
-import { FieldReader, WireType } from "../../base/varint.ts";
+import { FieldReader, WireType } from "../../base/encoding/varint.ts";
 
 const none = Buffer.alloc(0);
 const noPut = 0;

@@ -1,6 +1,11 @@
 // One watcher of a Watch stream: turns what the hub delivers into responses, whole or in fragments.
 
-import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../../base/varint.ts";
+import {
+  varintSize,
+  varintSizeBig,
+  writeVarint,
+  writeVarintBig,
+} from "../../base/encoding/varint.ts";
 import { tooLargeRevisionText } from "../../wire/watch-limits.ts";
 import type { EventRun } from "../mvcc/watch-run.ts";
 import type { Watcher, WatchSink } from "../mvcc/watcher.ts";

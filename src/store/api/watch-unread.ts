@@ -1,7 +1,7 @@
 // Bounds the memory of large responses that wait for their readers. Streams that get the same events share one buffer,
 // which counts once. At the bound further ones are left to history, and streams that read nothing are cut off.
 
-import type { Clock, Timer } from "../../io/clock.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 
 export const unreadBytesMaxDefault = 256 * 1024 * 1024;
 /** Who takes no byte for so long while others wait for memory is cut off. */

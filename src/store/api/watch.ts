@@ -2,7 +2,7 @@
 // the work at hand is done, so that everything delivered in one round leaves in one write per stream.
 // Behaviour is etcd's, to the fields of each answer.
 
-import type { Clock, Timer } from "../../io/clock.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawStreamCall } from "../../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";

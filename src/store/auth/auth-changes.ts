@@ -1,9 +1,9 @@
 // What the logged commands on users and roles do, in etcd's order of checks. Each returns why it was refused, and has
 // changed nothing then; whether the caller may ask for it at all is not looked at here.
 
+import type { Steps } from "../../base/async/steps.ts";
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { Status } from "../../base/status.ts";
-import type { Steps } from "../../base/steps.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
 import type { Permission } from "../../wire/generated/auth.ts";
 import type {

@@ -1,7 +1,7 @@
 // Who asks: a user's name and the revision of the auth store at which the name was made sure of. Travels with a
 // command as fields 2 and 3 of etcdserverpb.RequestHeader.
 
-import { varintSize, writeVarint } from "../../base/varint.ts";
+import { varintSize, writeVarint } from "../../base/encoding/varint.ts";
 import type { UserPermissions } from "./user-permissions.ts";
 
 const userTag = 0x12;

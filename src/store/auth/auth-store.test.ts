@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from "vitest";
-import { finish } from "../../base/steps.ts";
+import { finish } from "../../base/async/steps.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import { type Permission, Permission_Type, Role, User } from "../../wire/generated/auth.ts";
 import { WriteBatch } from "../storage/backend.ts";

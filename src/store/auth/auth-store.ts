@@ -2,7 +2,7 @@
 // member decides the same at the same entry. Pure: no clock, no crypto; passwords come as hashes.
 // Rows are staged with the command that changes them, so that they are as durable as its data.
 
-import type { Steps } from "../../base/steps.ts";
+import type { Steps } from "../../base/async/steps.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
 import { AuthInfo, nobody } from "./auth-info.ts";
 import {

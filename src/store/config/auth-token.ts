@@ -3,8 +3,8 @@
 
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { parseDuration } from "../../base/durations.ts";
-import { tidyPem } from "../../io/pem.ts";
+import { parseDuration } from "../../base/text/durations.ts";
+import { tidyPem } from "../../io/net/pem.ts";
 import { ConfigError } from "./config-error.ts";
 
 /** What --auth-token says, before any file is read. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { HostPort } from "../../base/address.ts";
+import type { HostPort } from "../../base/text/address.ts";
 import { bindHost } from "./bind-host.ts";
 import { type ListenUrl, parseListenUrl } from "./listen-url.ts";
 

@@ -1,7 +1,7 @@
 // What a host to listen on means, as it does to Go and so to etcd: "0.0.0.0" and "::" are both every address of both
 // families, or of IPv4 where the machine has no other; "localhost" is 127.0.0.1, whatever the resolver prefers.
 
-import { type HostPort, isWildcardHost } from "../../base/address.ts";
+import { type HostPort, isWildcardHost } from "../../base/text/address.ts";
 import type { ListenUrl } from "./listen-url.ts";
 
 /** Calls `open` with what to bind, twice at most. `others` are bound too: IPv6 is left to one that has the same port. */

@@ -3,7 +3,7 @@
 
 import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate, PeerCertificate } from "node:tls";
-import { hostOf } from "../../base/address.ts";
+import { hostOf } from "../../base/text/address.ts";
 import { isIpAddress } from "./listen-url.ts";
 import { type RevokedSerials, revokedSerial } from "./revocation-list.ts";
 

@@ -2,8 +2,8 @@ import { mkdtempSync, renameSync, rmSync, symlinkSync, utimesSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { createLogger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
+import { createLogger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { CertificateWatch, fingerprintOf } from "./certificate-watch.ts";
 
 let folder: string;

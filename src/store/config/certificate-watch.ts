@@ -2,8 +2,8 @@
 // connections that this member opens. Files that can not be used leave everything as it was, and that is said once.
 
 import { statSync } from "node:fs";
-import type { Logger } from "../../base/log.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 
 const checkIntervalMs = 1000;
 

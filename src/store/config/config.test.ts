@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { formatDuration, parseDuration } from "../../base/durations.ts";
+import { formatDuration, parseDuration } from "../../base/text/durations.ts";
 import { ConfigError, nearest } from "./config-error.ts";
 import { flagNames, flags } from "./flag-table.ts";
 import { parseListenUrl, parseListenUrls } from "./listen-url.ts";

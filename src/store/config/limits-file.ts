@@ -1,7 +1,7 @@
 // Reads the limits file: YAML with rates and quotas. What is misspelled is refused and named: a limit that silently does not
 // hold would be worse than none.
 
-import type { LimitRules, QuotaRule, RateRule } from "../../base/limit-rules.ts";
+import type { LimitRules, QuotaRule, RateRule } from "../../base/limits/limit-rules.ts";
 import { fingerprintOf, type LoadedFiles } from "./certificate-watch.ts";
 import { ConfigError, nearest } from "./config-error.ts";
 import type { readYamlFile } from "./yaml-file.ts";

@@ -1,7 +1,7 @@
 // The addresses a member listens on and advertises: http, https, unix and unixs URLs, with the rules
 // and texts that etcd has for them.
 
-import { formatAddress, isWildcardHost, parseAddress } from "../../base/address.ts";
+import { formatAddress, isWildcardHost, parseAddress } from "../../base/text/address.ts";
 
 /** One address to listen on. */
 export interface ListenUrl {

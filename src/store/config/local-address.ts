@@ -1,8 +1,8 @@
 // --feature-gates=SetMemberLocalAddr: connections to other members begin at the address at which this one is reached,
 // so that a certificate made out for that address fits on machines with several.
 
-import { hostOf } from "../../base/address.ts";
-import { isAddressForOthers } from "../../io/ip-address.ts";
+import { hostOf } from "../../base/text/address.ts";
+import { isAddressForOthers } from "../../io/net/ip-address.ts";
 
 /** The first advertised peer URL that names an address other machines can reach; undefined when none does. */
 export function localAddressFrom(advertisePeerUrls: readonly string[]): string | undefined {

@@ -1,6 +1,6 @@
 // What the flags say about the log: how much, in which form, where to, and when a file is put aside.
 
-import type { LogLevel } from "../../base/log.ts";
+import type { LogLevel } from "../../base/log/logger.ts";
 import { ConfigError } from "./config-error.ts";
 import type { FlagValues } from "./flag-table.ts";
 

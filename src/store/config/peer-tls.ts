@@ -10,8 +10,8 @@ import type {
   PeerCertificate,
   TlsOptions,
 } from "node:tls";
-import { firstMatch } from "../../base/first-match.ts";
-import { verifyServerName } from "../../io/tls-door.ts";
+import { firstMatch } from "../../base/async/first-match.ts";
+import { verifyServerName } from "../../io/net/tls-accept.ts";
 import { type CertificateRules, matchesName, refusal } from "./certificate-names.ts";
 import { fingerprintOf } from "./certificate-watch.ts";
 import { isWildcard } from "./listen-url.ts";

@@ -11,7 +11,7 @@ import type {
   TlsOptions,
 } from "node:tls";
 import { errorText } from "../../base/error-text.ts";
-import { checkTlsOptions } from "../../io/tls-door.ts";
+import { checkTlsOptions } from "../../io/net/tls-accept.ts";
 import { type CertificateRules, refusal } from "./certificate-names.ts";
 import { fingerprintOf } from "./certificate-watch.ts";
 import { cipherList } from "./cipher-suites.ts";

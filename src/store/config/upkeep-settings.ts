@@ -1,6 +1,6 @@
 // What the flags say about a member's upkeep: compaction, checks for corruption, space.
 
-import { parseDuration } from "../../base/durations.ts";
+import { parseDuration } from "../../base/text/durations.ts";
 import { ConfigError } from "./config-error.ts";
 import { featuresFrom } from "./feature-gates.ts";
 import type { FlagValues } from "./flag-table.ts";

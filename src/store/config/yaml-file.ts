@@ -3,7 +3,7 @@
 
 import { readFileSync } from "node:fs";
 import { isNode, isScalar, parseAllDocuments, visit } from "yaml";
-import { EncodingError, parseSavedText } from "../../base/saved-text.ts";
+import { EncodingError, parseSavedText } from "../../base/text/decode-text-file.ts";
 import { ConfigError, whyUnreadable } from "./config-error.ts";
 
 export interface YamlFile {

@@ -9,7 +9,7 @@
 // to is never modified; the set replaces it with a copy first.
 
 import { compareRanges, copyRange, writeLatin1, writeUint64Big } from "../../base/bytes.ts";
-import { partitionPoint } from "../../base/sorted-keys.ts";
+import { partitionPoint } from "../../base/collections/sorted-keys.ts";
 
 const idBytes = 8;
 const maxPageEntries = 512;

@@ -2,7 +2,7 @@
 // big-endian) to an encoded leasepb.Lease with one more field, its end; table `leaseKeys` see lease-key-rows.ts.
 
 import { writeUint64Big } from "../../base/bytes.ts";
-import { FieldReader, writeVarint, writeVarintBig } from "../../base/varint.ts";
+import { FieldReader, writeVarint, writeVarintBig } from "../../base/encoding/varint.ts";
 import { Lease as LeaseMessage } from "../../wire/generated/lease.ts";
 import type { LeaseTimeline } from "./lease-timeline.ts";
 

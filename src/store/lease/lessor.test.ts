@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { finish } from "../../base/steps.ts";
+import { finish } from "../../base/async/steps.ts";
 import { LeaseGrantRequest } from "../../wire/generated/rpc.ts";
 import { Store } from "../mvcc/store.ts";
 import { type Backend, maxBackendKeyBytes } from "../storage/backend.ts";

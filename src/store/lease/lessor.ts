@@ -5,8 +5,8 @@
 // Rows are staged with the command that changes them, so that they are as durable as its data.
 
 import { assert } from "../../base/assert.ts";
+import { type Steps, sortInSteps } from "../../base/async/steps.ts";
 import { emptyBytes, latin1Bytes } from "../../base/bytes.ts";
-import { type Steps, sortInSteps } from "../../base/steps.ts";
 import type { Backend } from "../storage/backend.ts";
 import { decodeLease, encodeLease, encodeLeaseId, Lease } from "./lease.ts";
 import { LeaseHeap } from "./lease-heap.ts";

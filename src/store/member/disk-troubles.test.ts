@@ -2,10 +2,10 @@
 
 import { constants } from "node:os";
 import { expect, onTestFinished, test } from "vitest";
-import { createLogger } from "../../base/log.ts";
+import { createLogger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { systemError } from "../../io/disk-memory.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
+import { systemError } from "../../io/testing/memory-disk.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import { DiskTroubles } from "./disk-troubles.ts";
 import type { MemberOptions } from "./open-member.ts";

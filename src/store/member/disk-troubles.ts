@@ -2,10 +2,10 @@
 // now and then while it lasts, and when it is over. It is the member's own knowledge and never proposed: a full log
 // could not take it, and the cluster's NOSPACE alarm would stop the writes of members that have room.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import type { Clock } from "../../io/clock.ts";
-import { isNoSpace } from "../../io/no-space.ts";
+import { isNoSpace } from "../../io/disk/no-space.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
 
 /** Longer than the log's writer waits between tries: while it fails by itself, no probe is needed. */

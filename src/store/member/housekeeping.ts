@@ -1,8 +1,8 @@
 // What a member does beside commands, in bounded pieces between them: flushing the store and letting
 // go of the log behind it, compaction steps, ending leases.
 
-import type { Clock } from "../../io/clock.ts";
-import { Pace } from "../../io/pace.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { Pace } from "../../io/time/time-slicer.ts";
 import { AlarmRequest } from "../../wire/generated/rpc.ts";
 import type { Store } from "../mvcc/store.ts";
 import { WalRefusedError } from "../wal/errors.ts";

@@ -3,7 +3,7 @@
 // that the next leader knows of them.
 
 import { StatusError } from "../../base/status.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import { LeaseCheckpointRequest } from "../../wire/generated/rpc.ts";
 import { type LeaseTimes, type Lessor, RenewResult } from "../lease/lessor.ts";

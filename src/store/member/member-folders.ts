@@ -1,13 +1,13 @@
 // A member's folders are its own while it runs: nobody else opens them, and it does not go on without them.
 
 import { join, resolve } from "node:path";
-import { repeat } from "../../base/repeat.ts";
+import { repeat } from "../../base/async/repeat.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import type { Timer } from "../../io/clock.ts";
-import type { Disk } from "../../io/disk.ts";
-import { hasRecordLock } from "../../io/file-locks.ts";
-import { type FolderLock, lockFolder } from "../../io/folder-lock.ts";
-import { withFile } from "../../io/with-file.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import { withFile } from "../../io/disk/with-file.ts";
+import { type FolderLock, lockFolder } from "../../io/lock/directory-lock.ts";
+import { hasRecordLock } from "../../io/lock/file-locks.ts";
+import type { Timer } from "../../io/time/clock.ts";
 import { isLmdbFile } from "../storage/compat/lmdb-file.ts";
 import type { MemberDependencies } from "./member-options.ts";
 import { databasePath } from "./snapshot/install-database.ts";

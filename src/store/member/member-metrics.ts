@@ -1,7 +1,7 @@
 // What one member counts and measures while it runs. The parts that do the work change these numbers;
 // api/metrics publishes them under etcd's names. All times are in seconds, as Prometheus wants them.
 
-import { Counter, exponentialBounds, Histogram } from "../../base/instruments.ts";
+import { Counter, exponentialBounds, Histogram } from "../../base/metrics/instruments.ts";
 import { ApplyTimes } from "./apply/apply-times.ts";
 
 export class MemberMetrics {

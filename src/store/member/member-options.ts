@@ -1,11 +1,11 @@
 // What a member is opened with: its settings, and the world that it lives in. Whoever opens one (the
 // server, a test, the simulator) decides what disk, clock and network it sees.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import type { Random } from "../../base/random.ts";
-import type { Clock } from "../../io/clock.ts";
-import type { Disk } from "../../io/disk.ts";
-import type { FolderLock } from "../../io/folder-lock.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import type { FolderLock } from "../../io/lock/directory-lock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { PeerClient } from "../peer/peer-client.ts";
 import type { Transport } from "../peer/types.ts";
 import type { DatabaseFiles } from "../storage/database-files.ts";

@@ -3,9 +3,9 @@
 // <dataDir>/member/snap (snapshots in transit, and the placeholder for etcd's database).
 
 import { join } from "node:path";
-import { silentLogger } from "../../base/log.ts";
+import { silentLogger } from "../../base/log/logger.ts";
 import { Random } from "../../base/random.ts";
-import type { FolderLock } from "../../io/folder-lock.ts";
+import type { FolderLock } from "../../io/lock/directory-lock.ts";
 import { AuthStore } from "../auth/auth-store.ts";
 import { Lessor } from "../lease/lessor.ts";
 import { WatchHub } from "../mvcc/watch-hub.ts";

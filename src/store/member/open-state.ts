@@ -5,8 +5,8 @@
 import { join } from "node:path";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { oldHeapBytes } from "../../io/heap-size.ts";
-import { withFile } from "../../io/with-file.ts";
+import { withFile } from "../../io/disk/with-file.ts";
+import { oldHeapBytes } from "../../io/runtime/heap-size.ts";
 import type { Member } from "../../wire/generated/rpc.ts";
 import { readMarks } from "../mvcc/export.ts";
 import { Store, type StoreOptions } from "../mvcc/store.ts";

@@ -1,7 +1,7 @@
 // A member's side towards the others: what the transport brings goes to the loop, and whom the transport
 // reaches follows the members that the log names.
 
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { Transport, TransportHandler } from "../peer/types.ts";
 import type { RawNode } from "../raft/raw-node.ts";
 import type { DiskTroubles } from "./disk-troubles.ts";

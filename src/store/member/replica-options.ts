@@ -1,7 +1,7 @@
 // What a replica is made of: its limits, the opened parts that it drives, and what it says of itself.
 
-import type { Logger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";

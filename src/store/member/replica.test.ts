@@ -2,7 +2,7 @@
 
 import { afterEach, describe, expect, it } from "vitest";
 import { Status } from "../../base/status.ts";
-import { systemError } from "../../io/disk-memory.ts";
+import { systemError } from "../../io/testing/memory-disk.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import type { MemberOptions } from "./open-member.ts";
 import {

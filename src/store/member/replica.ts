@@ -1,9 +1,9 @@
 // One running member: takes proposals and reads, gives each its outcome when it is applied here, and answers
 // for the member's state. The loop in raft-loop.ts orders everything; nothing else applies commands.
 
-import { repeat } from "../../base/repeat.ts";
+import { repeat } from "../../base/async/repeat.ts";
 import { StatusError } from "../../base/status.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import type { Member, ResponseHeader } from "../../wire/generated/rpc.ts";
 import type { AuthInfo } from "../auth/auth-info.ts";

@@ -1,7 +1,7 @@
 // One change that is still in memory: a put or a delete at a revision, its encoded KeyValue lying in its
 // generation's log. It is also the event that watchers get, so that publishing allocates nothing more.
 
-import { varintSize } from "../../base/varint.ts";
+import { varintSize } from "../../base/encoding/varint.ts";
 import { encodeKeyValueHead } from "../../wire/key-value.ts";
 import type { KeyMeta, Location } from "./row-codec.ts";
 

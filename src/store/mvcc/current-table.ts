@@ -6,7 +6,7 @@
 // A folded row: suffix length, suffix, length of the row as above, that row; repeated, by suffix.
 
 import { emptyBytes, latin1Bytes, writeLatin1 } from "../../base/bytes.ts";
-import { writeVarint, writeVarintBig } from "../../base/varint.ts";
+import { writeVarint, writeVarintBig } from "../../base/encoding/varint.ts";
 import { type Backend, type ScanRange, scanRows } from "../storage/backend.ts";
 import {
   afterRow,

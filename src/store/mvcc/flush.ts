@@ -6,10 +6,10 @@
 // A generation with packed deletes can have more rows than fit in memory. Its rows are produced in parts while the backend
 // writes them (`WriteBatch.append`), one table after another and in key order. They still commit atomically.
 
+import { StepCounter, type Steps } from "../../base/async/steps.ts";
 import { latin1Bytes, writeUint64 } from "../../base/bytes.ts";
-import { mergeSorted } from "../../base/merge-sorted.ts";
-import { ascending } from "../../base/sorted-keys.ts";
-import { StepCounter, type Steps } from "../../base/steps.ts";
+import { mergeSorted } from "../../base/collections/merge-sorted.ts";
+import { ascending } from "../../base/collections/sorted-keys.ts";
 import { WriteBatch } from "../storage/backend.ts";
 import type { Change } from "./change.ts";
 import { encodeFolded, encodeMeta } from "./current-table.ts";

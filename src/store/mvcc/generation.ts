@@ -4,7 +4,7 @@
 // Invariant: changes are in revision order; a Change's Location is final when it is made.
 
 import { copyRange } from "../../base/bytes.ts";
-import { SortedKeys } from "../../base/sorted-keys.ts";
+import { SortedKeys } from "../../base/collections/sorted-keys.ts";
 import { keyValueSize, writeKeyValueEnd, writeKeyValueStart } from "../../wire/key-value.ts";
 import { type TableName, WriteBatch } from "../storage/backend.ts";
 import { Change, OpenChunk, type ValueSource } from "./change.ts";

@@ -7,7 +7,7 @@
 // main - its main, its sub, its main - its chunk's main, its chunk's sub; all varints; then the KeyValue.
 // In the database, a chunk of small changes takes the form of packed-chunk.ts.
 
-import { writeVarint } from "../../base/varint.ts";
+import { writeVarint } from "../../base/encoding/varint.ts";
 import { type Location, RowReader } from "./row-codec.ts";
 
 /** A chunk that fits one block of the database: one small read per value read. */

@@ -1,9 +1,9 @@
 // HashKV: a CRC-32C that members compare, over "key" and then every kept revision with its encoded KeyValue, byte
 // for byte what etcd hashes, including which revisions it leaves out after a compaction.
 
+import type { Steps } from "../../base/async/steps.ts";
 import { copyRange, writeUint64 } from "../../base/bytes.ts";
-import { updateCrc32c } from "../../base/crc32c.ts";
-import type { Steps } from "../../base/steps.ts";
+import { updateCrc32c } from "../../base/encoding/crc32c.ts";
 import { Garbage } from "./compaction/garbage.ts";
 import { type ChangeVisitor, walkHistory } from "./history.ts";
 import type { KeySpan } from "./key-span.ts";

@@ -1,7 +1,7 @@
 // The keys that an import has met since it last wrote their rows: what each of them is now, and which of its
 // versions became earlier ones. Taken out in key order.
 
-import { mergeSorted } from "../../base/merge-sorted.ts";
+import { mergeSorted } from "../../base/collections/merge-sorted.ts";
 import type { KeyMeta } from "./row-codec.ts";
 import { type Version, versionAt } from "./versions-table.ts";
 

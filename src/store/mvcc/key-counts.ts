@@ -5,7 +5,7 @@
 // A row: 1 + lower boundary -> count (4 bytes).
 
 import { latin1Bytes, readUint32, writeUint32 } from "../../base/bytes.ts";
-import { lowerBound } from "../../base/sorted-keys.ts";
+import { lowerBound } from "../../base/collections/sorted-keys.ts";
 import type { Tables } from "../storage/backend.ts";
 import { foldedKeyBytes } from "./folded-keys.ts";
 import type { StagedRow } from "./generation.ts";

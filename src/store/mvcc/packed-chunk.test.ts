@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { MemoryDisk } from "../../io/disk-memory.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { SortedDatabases } from "../storage/lsm/sorted-databases.ts";
 import { Generation } from "./generation.ts";
 import { maxChunkBytes } from "./history-chunk.ts";

@@ -6,7 +6,7 @@
 // chunk's first; the value, and what follows it in the KeyValue.
 
 import { copyRange, emptyBytes, sharedBytes } from "../../base/bytes.ts";
-import { writeVarint } from "../../base/varint.ts";
+import { writeVarint } from "../../base/encoding/varint.ts";
 import { KeyValueView, keyValueSize, writeKeyHead, writeNumbers } from "../../wire/key-value.ts";
 import { ChunkReader, maxChunkBytes, writeChangeHead } from "./history-chunk.ts";
 import { type Location, RowReader } from "./row-codec.ts";

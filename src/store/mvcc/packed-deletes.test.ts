@@ -2,8 +2,8 @@
 // chunks. The property tests compare both kinds with the model on a few keys.
 
 import { expect, test, vi } from "vitest";
+import { finish } from "../../base/async/steps.ts";
 import { latin1Bytes } from "../../base/bytes.ts";
-import { finish } from "../../base/steps.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { SortOrder } from "./range.ts";
 import { Store } from "./store.ts";

@@ -12,8 +12,8 @@
 // - A block always decodes to the same chunks of history, so the Location of a tombstone is final when it is added.
 
 import { sharedBytes, writeLatin1 } from "../../base/bytes.ts";
-import { partitionPoint } from "../../base/sorted-keys.ts";
-import { writeVarint } from "../../base/varint.ts";
+import { partitionPoint } from "../../base/collections/sorted-keys.ts";
+import { writeVarint } from "../../base/encoding/varint.ts";
 import { keyValueSize, writeKeyValueStart } from "../../wire/key-value.ts";
 import { type Chunk, maxChangeHeadBytes, maxChunkBytes, writeChangeHead } from "./history-chunk.ts";
 import { isBelow } from "./key-span.ts";

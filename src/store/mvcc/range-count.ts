@@ -1,7 +1,7 @@
 // Counts the keys of a range in steps. Whole buckets are known, so only the two edges are read. An edge may
 // hold any number of deleted keys, as the front of a queue does: then what lies outside of the range is quicker to count.
 
-import type { Steps } from "../../base/steps.ts";
+import type { Steps } from "../../base/async/steps.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { walkHistory } from "./history.ts";
 import { isBelow, type KeySpan } from "./key-span.ts";

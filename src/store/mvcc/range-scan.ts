@@ -2,7 +2,7 @@
 // what order, what a limit cuts off. In the order of the keys, up or down, it reads no further than the limit and holds
 // one page.
 
-import type { Steps } from "../../base/steps.ts";
+import type { Steps } from "../../base/async/steps.ts";
 import { encodeKeyValueHead } from "../../wire/key-value.ts";
 import { type KeySpan, spanOf } from "./key-span.ts";
 import {

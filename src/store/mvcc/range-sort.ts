@@ -1,8 +1,8 @@
 // Chooses and orders the keys of a range that is sorted by anything but the key, in steps. With a limit it keeps only the
 // best so far, and reads only the zones that could hold a better one. Equal rows keep the order of their keys.
 
-import { ascending } from "../../base/sorted-keys.ts";
-import { type Steps, sortInSteps } from "../../base/steps.ts";
+import { type Steps, sortInSteps } from "../../base/async/steps.ts";
+import { ascending } from "../../base/collections/sorted-keys.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { KeySpan } from "./key-span.ts";
 import { type KeyNumbers, unknownZone, type Zone } from "./key-zones.ts";

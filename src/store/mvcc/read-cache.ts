@@ -3,7 +3,7 @@
 // when it is read a second time (TinyLFU's doorkeeper): else reads all over a large store would drive out the hot keys,
 // and pay for the Maps and the collector without ever a hit.
 
-import { hashText } from "../../base/hash-text.ts";
+import { hashText } from "../../base/text/hash-text.ts";
 import type { Generation } from "./generation.ts";
 
 /** What an entry takes beside its bytes, about. */

@@ -4,7 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { emptyBytes } from "../../base/bytes.ts";
-import type { SortedKeys } from "../../base/sorted-keys.ts";
+import type { SortedKeys } from "../../base/collections/sorted-keys.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { Backend } from "../storage/backend.ts";
 import type { ValueSource } from "./change.ts";

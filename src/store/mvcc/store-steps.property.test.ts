@@ -3,10 +3,10 @@
 
 import { expect, test } from "vitest";
 import { byLength } from "../../../test/support/length.ts";
+import { finish, type Steps } from "../../base/async/steps.ts";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { Random } from "../../base/random.ts";
-import { finish, type Steps } from "../../base/steps.ts";
-import { MemoryDisk } from "../../io/disk-memory.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { KeyValue } from "../../wire/generated/kv.ts";
 import { WatchResponse } from "../../wire/generated/rpc.ts";
 import type { Backend } from "../storage/backend.ts";

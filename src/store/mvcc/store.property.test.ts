@@ -7,7 +7,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { byLength } from "../../../test/support/length.ts";
-import { MemoryDisk } from "../../io/disk-memory.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import {
   KeyValueView,
   keyValueSize,

@@ -4,10 +4,10 @@
 // the index that the last flush recorded.
 
 import { assert } from "../../base/assert.ts";
+import { OneAtATime } from "../../base/async/serial-queue.ts";
+import { finish, type Steps } from "../../base/async/steps.ts";
 import { asBuffer, latin1Bytes } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoint.ts";
-import { OneAtATime } from "../../base/one-at-a-time.ts";
-import { finish, type Steps } from "../../base/steps.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
 import type { Change, EventBatch } from "./change.ts";
 import { Compactor } from "./compaction/compactor.ts";

@@ -8,7 +8,7 @@
 // main - chunk's main, chunk's sub.
 
 import { copyRange, latin1Bytes, writeLatin1 } from "../../base/bytes.ts";
-import { writeVarint } from "../../base/varint.ts";
+import { writeVarint } from "../../base/encoding/varint.ts";
 import { type Backend, type ScanRange, scanRows, type WriteBatch } from "../storage/backend.ts";
 import { afterRow, isFolded, maxPageBytes, rowBound, rowNameOf } from "./folded-keys.ts";
 import type { KeySpan } from "./key-span.ts";

@@ -5,7 +5,7 @@
 // revision delays the other watchers by one pass over its keys and no more.
 
 import { assert } from "../../base/assert.ts";
-import type { Steps } from "../../base/steps.ts";
+import type { Steps } from "../../base/async/steps.ts";
 import { Gathering, type GatheringLimits } from "./watch-gathering.ts";
 import type { HeldHistory } from "./watch-held-history.ts";
 import type { WatchIndex } from "./watch-index.ts";

@@ -1,7 +1,7 @@
 // Watchers that catch up from a real store: with previous values, and through very large revisions.
 
 import { expect, onTestFinished, test, vi } from "vitest";
-import { finish, type Steps } from "../../base/steps.ts";
+import { finish, type Steps } from "../../base/async/steps.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { Store } from "./store.ts";
 import { WatchHub } from "./watch-hub.ts";

@@ -2,7 +2,7 @@
 // published, or a piece of history for watchers that are behind. Memory is bounded whatever a revision holds: a group whose
 // events of one revision find no room gets none of them in its run, and is listed in `large` instead.
 
-import type { Steps } from "../../base/steps.ts";
+import type { Steps } from "../../base/async/steps.ts";
 import type { EventChunk, EventHistory, WatchableEvent } from "./watch-event.ts";
 import type { WatchIndex } from "./watch-index.ts";
 import { LargeRevision } from "./watch-large-revision.ts";

@@ -6,8 +6,8 @@
 // too much memory: history gives them in parts.
 
 import { assert } from "../../base/assert.ts";
+import type { Steps } from "../../base/async/steps.ts";
 import { latin1 } from "../../base/bytes.ts";
-import type { Steps } from "../../base/steps.ts";
 import { CatchUp, type CatchUpLimits } from "./watch-catch-up.ts";
 import type { HoldableHistory, WatchableBatch, WatchableEvent } from "./watch-event.ts";
 import { FutureWatchers } from "./watch-future.ts";

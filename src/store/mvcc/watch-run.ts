@@ -2,7 +2,7 @@
 // another in one buffer, to be copied whole into the response of every watcher that gets it.
 // Invariant: revisions never go down from one event to the next.
 
-import { varintSize, writeVarint } from "../../base/varint.ts";
+import { varintSize, writeVarint } from "../../base/encoding/varint.ts";
 import type { WatchableEvent } from "./watch-event.ts";
 
 /** One delete may make a run for each of 100,000 groups. */

@@ -7,7 +7,7 @@
 // always objects, because the size of a request bounds their number. Packing changes no result.
 
 import { assert } from "../../base/assert.ts";
-import { finish, type Steps } from "../../base/steps.ts";
+import { finish, type Steps } from "../../base/async/steps.ts";
 import type { Change } from "./change.ts";
 import { KeyCounts } from "./key-counts.ts";
 import { type KeySpan, spanOf } from "./key-span.ts";

@@ -1,7 +1,7 @@
 // Short replies of peers: read with a bound on size and time, and told apart by what they mean.
 
 import type { IncomingMessage } from "node:http";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { IdleTimer } from "./peer-context.ts";
 
 const maxReplyBytes = 64 << 10;

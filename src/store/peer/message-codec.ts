@@ -4,7 +4,6 @@
 // StatusError; numbers beyond 2^53 (terms, indexes) count as malformed.
 
 import { emptyBytes } from "../../base/bytes.ts";
-import { Status, StatusError } from "../../base/status.ts";
 import {
   FieldReader,
   varintSize,
@@ -12,7 +11,8 @@ import {
   WireType,
   writeVarint,
   writeVarintBig,
-} from "../../base/varint.ts";
+} from "../../base/encoding/varint.ts";
+import { Status, StatusError } from "../../base/status.ts";
 import { bytesFieldSize, numberFieldSize } from "../../wire/reply-writer.ts";
 import {
   type ConfState,

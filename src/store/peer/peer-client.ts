@@ -1,8 +1,8 @@
 // What one member asks another for beside raft's messages: who the members are, versions, promotion,
 // leases at the leader, hashes. The pages and their formats are etcd's, so either side may be etcd.
 
+import { FieldReader } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { FieldReader } from "../../base/varint.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import { LeaseInternalRequest } from "../../wire/generated/lease.ts";
 import {

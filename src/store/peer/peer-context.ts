@@ -2,10 +2,10 @@
 // log). Nothing here has a state of its own.
 
 import { assert } from "../../base/assert.ts";
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import type { Random } from "../../base/random.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { Message } from "../raft/message.ts";
 import type { PeerDialer } from "./peer-dialer.ts";
 import type { PeerCounters, PeerMetrics } from "./peer-metrics.ts";

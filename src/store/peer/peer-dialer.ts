@@ -5,9 +5,9 @@ import http from "node:http";
 import https from "node:https";
 import type { Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
-import type { Clock } from "../../io/clock.ts";
-import { withDial } from "../../io/dial.ts";
-import { usableTls } from "../../io/tls-trust.ts";
+import { withDial } from "../../io/net/dial.ts";
+import { usableTls } from "../../io/net/tls-trust.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { PeerAddress } from "./peer-url.ts";
 
 /** A peer closes idle connections after 5 s. */

@@ -6,22 +6,22 @@ import http, { type IncomingMessage, type ServerResponse } from "node:http";
 import https from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { DetailedPeerCertificate, TLSSocket, TlsOptions } from "node:tls";
-import type { Logger } from "../../base/log.ts";
-import { systemClock } from "../../io/clock.ts";
-import { followClusterWorker } from "../../io/cluster-worker.ts";
-import { keepDescriptorReserve } from "../../io/descriptor-reserve.ts";
-import { tcpKeepAliveMs } from "../../io/dial.ts";
-import { addressToBind } from "../../io/host-names.ts";
-import { guardHeads, maxHeadBytes } from "../../io/http-heads.ts";
-import { RejectionLog } from "../../io/rejection-log.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { addressToBind } from "../../io/dns/host-names.ts";
+import { followClusterWorker } from "../../io/net/cluster-worker.ts";
+import { keepDescriptorReserve } from "../../io/net/descriptor-reserve.ts";
+import { tcpKeepAliveMs } from "../../io/net/dial.ts";
+import { guardHeads, maxHeadBytes } from "../../io/net/http-header-limits.ts";
+import { RejectionLog } from "../../io/net/rejection-log.ts";
 import {
   describeRejected,
   followHandshakes,
   plainAddress,
   shownCertificate,
   turnedAway,
-} from "../../io/tls-door.ts";
-import { setServerContext, trustIntermediates } from "../../io/tls-trust.ts";
+} from "../../io/net/tls-accept.ts";
+import { setServerContext, trustIntermediates } from "../../io/net/tls-trust.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import type { PeerServer } from "./peer-server.ts";
 
 const maxBodyBytes = 4 << 20;

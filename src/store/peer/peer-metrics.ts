@@ -1,7 +1,7 @@
 // What the traffic with other members counts about itself, by peer. Whoever publishes metrics gives
 // the names (etcd_network_*).
 
-import { Counter, exponentialBounds, Histogram } from "../../base/instruments.ts";
+import { Counter, exponentialBounds, Histogram } from "../../base/metrics/instruments.ts";
 
 /** Everything about one other member. Durations in seconds. */
 export class PeerCounters {

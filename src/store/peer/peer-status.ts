@@ -1,8 +1,8 @@
 // Whether messages go through to one peer, and since when. Any stream, post or reply that works makes it
 // active; any that fails makes it inactive until the next that works.
 
-import type { Logger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { PeerCounters } from "./peer-metrics.ts";
 import { formatId } from "./peer-protocol.ts";
 

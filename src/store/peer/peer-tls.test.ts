@@ -1,7 +1,7 @@
 import { connect } from "node:net";
 import { afterEach, beforeAll, expect, test } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
-import { silentLogger } from "../../base/log.ts";
+import { silentLogger } from "../../base/log/logger.ts";
 import { MessageType } from "../raft/message.ts";
 import { PeerListener, type PeerListenTls } from "./index.ts";
 import { aMessage } from "./testing/any-message.ts";

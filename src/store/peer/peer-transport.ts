@@ -5,10 +5,10 @@
 
 import type { ServerResponse } from "node:http";
 import { assert } from "../../base/assert.ts";
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import type { Random } from "../../base/random.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import { Peer } from "./peer.ts";
 import { defaultPeerLimits, type PeerContext, type PeerLimits } from "./peer-context.ts";

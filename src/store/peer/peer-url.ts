@@ -1,6 +1,6 @@
 // Where a peer can be reached: http, https, unix and unixs URLs, and which of several is in use.
 
-import { parseRemoteAddress } from "../../base/address.ts";
+import { parseRemoteAddress } from "../../base/text/address.ts";
 
 /** One address of a peer. */
 export interface PeerAddress {

@@ -3,9 +3,9 @@
 // time, with pauses between them: what waits is old by the time that it is back.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
-import { backoffDelayMs } from "../../base/backoff.ts";
-import { BoundedQueue } from "../../base/queue.ts";
-import type { Timer } from "../../io/clock.ts";
+import { backoffDelayMs } from "../../base/async/backoff.ts";
+import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
+import type { Timer } from "../../io/time/clock.ts";
 import type { Message } from "../raft/message.ts";
 import { isRemovalNotice, readReply } from "./http-reply.ts";
 import { messageSize, writeMessage } from "./message-codec.ts";

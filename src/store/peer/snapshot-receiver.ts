@@ -4,7 +4,7 @@
 import type { IncomingMessage } from "node:http";
 import { dirname } from "node:path";
 import { readUint32 } from "../../base/bytes.ts";
-import type { DiskFile } from "../../io/disk.ts";
+import type { DiskFile } from "../../io/disk/disk.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import { MessageReader } from "./message-codec.ts";
 import { IdleTimer, type PeerContext } from "./peer-context.ts";

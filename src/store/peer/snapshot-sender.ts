@@ -2,9 +2,9 @@
 // by piece, so that memory stays small whatever the size. The outcome is reported exactly once.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { writeUint64 } from "../../base/bytes.ts";
-import { Wakeup } from "../../base/wakeup.ts";
-import type { DiskFile } from "../../io/disk.ts";
+import type { DiskFile } from "../../io/disk/disk.ts";
 import type { Message } from "../raft/message.ts";
 import { isRemovalNotice, readReply } from "./http-reply.ts";
 import { messageSize, writeMessage } from "./message-codec.ts";

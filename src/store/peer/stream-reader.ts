@@ -3,8 +3,8 @@
 // says nothing for too long, or something that makes no sense, is cut off and dialled again.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
-import { Backoff } from "../../base/backoff.ts";
-import type { Timer } from "../../io/clock.ts";
+import { Backoff } from "../../base/async/backoff.ts";
+import type { Timer } from "../../io/time/clock.ts";
 import type { Message } from "../raft/message.ts";
 import { isRemovalNotice, readReply } from "./http-reply.ts";
 import type { PeerLink } from "./peer-link.ts";

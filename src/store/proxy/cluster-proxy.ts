@@ -3,9 +3,9 @@
 // prefix, with a lease, and read there who the others are.
 
 import { hostname } from "node:os";
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Client, ClientKeySource, KeptKeys, LiveView } from "../../client/index.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import { MemberListResponse } from "../../wire/generated/rpc.ts";
 import { answerWith, unaryRelay } from "./relay.ts";

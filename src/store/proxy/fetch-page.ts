@@ -4,8 +4,8 @@ import http from "node:http";
 import https from "node:https";
 import type { ConnectionOptions } from "node:tls";
 import { formatEndpoint, parseEndpoint } from "../../client/endpoint.ts";
-import { withDial } from "../../io/dial.ts";
-import { usableTls } from "../../io/tls-trust.ts";
+import { withDial } from "../../io/net/dial.ts";
+import { usableTls } from "../../io/net/tls-trust.ts";
 
 export interface FetchedPage {
   readonly status: number;

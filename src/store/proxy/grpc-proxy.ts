@@ -2,11 +2,11 @@
 // listens, and looks after certificates. What it can answer by itself are serializable reads and the list of members;
 // watches are shared; all else is passed on.
 
-import type { Logger } from "../../base/log.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import { readProcessFacts } from "../../io/process-facts.ts";
-import { RejectionLog } from "../../io/rejection-log.ts";
-import type { TlsRules } from "../../io/tls-door.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { RejectionLog } from "../../io/net/rejection-log.ts";
+import type { TlsRules } from "../../io/net/tls-accept.ts";
+import { readProcessFacts } from "../../io/runtime/process-stats.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import type { KeepaliveOptions } from "../../rpc/grpc/keepalive.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";

@@ -1,8 +1,8 @@
 import net from "node:net";
 import { afterEach, expect, test } from "vitest";
-import { silentLogger } from "../../base/log.ts";
-import { systemClock } from "../../io/clock.ts";
-import { systemNetwork } from "../../io/network.ts";
+import { silentLogger } from "../../base/log/logger.ts";
+import { systemNetwork } from "../../io/net/network.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { EndpointPicker } from "./endpoint-picker.ts";
 import { TcpGateway } from "./tcp-gateway.ts";
 

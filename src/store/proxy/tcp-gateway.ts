@@ -2,12 +2,12 @@
 // that can not be reached is left out until a later try reaches it. Keeps nothing: what one side has not
 // taken yet stops the other side from being read.
 
-import type { HostPort } from "../../base/address.ts";
-import { formatAddress } from "../../base/address.ts";
-import type { Logger } from "../../base/log.ts";
-import { repeat } from "../../base/repeat.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
-import type { Connection, Network, NetworkListener } from "../../io/network.ts";
+import { repeat } from "../../base/async/repeat.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { HostPort } from "../../base/text/address.ts";
+import { formatAddress } from "../../base/text/address.ts";
+import type { Connection, Network, NetworkListener } from "../../io/net/network.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { bindHost } from "../config/bind-host.ts";
 import { EndpointPicker, type GatewayEndpoint } from "./endpoint-picker.ts";
 

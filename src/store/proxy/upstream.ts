@@ -2,11 +2,11 @@
 // bytes in and bytes out. A call that surely reached nobody is tried again, one that only reads whatever
 // happened to it.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Status } from "../../base/status.ts";
 import { transportOver } from "../../client/grpc-transport.ts";
 import type { Transport } from "../../client/transport.ts";
-import type { Clock, Timer } from "../../io/clock.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import { onlyGrpcProxy } from "../../rpc/grpc/client/proxy-choice.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";

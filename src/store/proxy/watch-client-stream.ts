@@ -5,7 +5,7 @@
 // the shared session is fetched through a session of its own, which the client's pace does control. The stream is
 // reserved for that watch meanwhile, because etcd's client joins fragments only if they are adjacent.
 
-import type { ByteBudget } from "../../base/byte-budget.ts";
+import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
 import { frameHeaderBytes, writeFrameHeader } from "../../rpc/grpc/message-reader.ts";
 import type { RawStreamCall, RawStreamHandler } from "../../rpc/grpc/types.ts";

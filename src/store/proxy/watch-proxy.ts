@@ -1,6 +1,6 @@
 // Watch through the proxy: keeps one session to the cluster for all client streams that have the same credentials.
 
-import { ByteBudget } from "../../base/byte-budget.ts";
+import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status } from "../../base/status.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawStreamCall } from "../../rpc/grpc/types.ts";

@@ -3,9 +3,9 @@
 // it must not miss what the others have been told already. The stream is opened again when it breaks, and every watch
 // goes on where it stood.
 
-import { backoffDelayMs } from "../../base/backoff.ts";
+import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
-import type { Timer } from "../../io/clock.ts";
+import type { Timer } from "../../io/time/clock.ts";
 import type { ClientCallHandle } from "../../rpc/grpc/types.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import {

@@ -1,7 +1,7 @@
 // How much an entry weighs: its payload (what bounds a leader's uncommitted entries and what is in
 // flight) and its protobuf encoding (what bounds messages and what is being applied).
 
-import { varintSize } from "../../base/varint.ts";
+import { varintSize } from "../../base/encoding/varint.ts";
 import type { Entry, Proposal } from "./types.ts";
 
 /** Bytes of one raftpb.Entry. A normal entry has no type field, an empty one no data field. */

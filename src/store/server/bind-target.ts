@@ -1,7 +1,7 @@
 // From one of a member's URLs to the socket that listens there. Each URL identifies one member, so every listener is
 // exclusive: members in different workers of node:cluster would otherwise share a socket and answer for each other.
 
-import type { NetworkAddress } from "../../io/network.ts";
+import type { NetworkAddress } from "../../io/net/network.ts";
 import { bindHost } from "../config/bind-host.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";

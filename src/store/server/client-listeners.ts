@@ -2,10 +2,10 @@
 // addresses, the native protocol on its own; TLS where the address says so, certificates loaded anew when their
 // files change.
 
-import type { Logger } from "../../base/log.ts";
-import { systemClock } from "../../io/clock.ts";
-import { RejectionLog } from "../../io/rejection-log.ts";
-import type { TlsRules } from "../../io/tls-door.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { RejectionLog } from "../../io/net/rejection-log.ts";
+import type { TlsRules } from "../../io/net/tls-accept.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { Keepalive, PingEnforcement } from "../../rpc/grpc/keepalive.ts";
 import { type Listener, type ListenOptions, listen } from "../../rpc/http2/listener.ts";
 import { etcdHeaderLimits } from "../../rpc/http2/options.ts";

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import tls from "node:tls";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { createLogger } from "../../base/log.ts";
+import { createLogger } from "../../base/log/logger.ts";
 import type { FlagName } from "../config/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { TestAuthority, type TestPair } from "../config/testing/authority.ts";

@@ -1,7 +1,7 @@
 // Who a member's callers are: the kind of token that the settings name, passwords, and the guard before the services.
 
-import type { Logger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { AuthGuard } from "../api/auth/auth-guard.ts";
 import { AuthService } from "../api/auth/auth-service.ts";
 import { Callers } from "../api/auth/caller.ts";

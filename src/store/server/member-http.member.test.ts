@@ -5,7 +5,7 @@ import http2 from "node:http2";
 import { connect } from "node:net";
 import { json, text } from "node:stream/consumers";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { silentLogger } from "../../base/log.ts";
+import { silentLogger } from "../../base/log/logger.ts";
 import type { FlagName } from "../config/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { startServer } from "./start-server.ts";

@@ -1,7 +1,7 @@
 // A member's limits against overload, as its settings and its limits file say.
 
-import type { Logger } from "../../base/log.ts";
-import { systemClock } from "../../io/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import type { CallerSource } from "../api/auth/caller.ts";
 import { InFlight } from "../api/limits/in-flight.ts";
 import { LimitsGuard } from "../api/limits/limits-guard.ts";

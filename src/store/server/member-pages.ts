@@ -1,8 +1,8 @@
 // The pages of a member beside gRPC: health, metrics, versions, the JSON gateway, and what is for administrators.
 
-import type { Logger } from "../../base/log.ts";
-import { readProcessFacts } from "../../io/process-facts.ts";
-import { takeHeapSnapshot, takeProcessorProfile } from "../../io/process-profiles.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { readProcessFacts } from "../../io/runtime/process-stats.ts";
+import { takeHeapSnapshot, takeProcessorProfile } from "../../io/runtime/profiles.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import { adminPages } from "../api/auth/admin-page.ts";
 import type { Callers } from "../api/auth/caller.ts";

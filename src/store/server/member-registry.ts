@@ -1,6 +1,6 @@
 // The metrics of a member, all that /metrics shows but what its listeners and its network add.
 
-import { readProcessFacts } from "../../io/process-facts.ts";
+import { readProcessFacts } from "../../io/runtime/process-stats.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import { registerAbsentMetrics } from "../api/absent-metrics.ts";
 import { type CallTimes, registerClientMetrics } from "../api/call-times.ts";

@@ -1,7 +1,7 @@
 // Everything that one member answers: the gRPC services, and the pages beside them.
 
-import type { Logger } from "../../base/log.ts";
-import type { Clock } from "../../io/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";

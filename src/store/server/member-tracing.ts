@@ -1,10 +1,10 @@
 // Puts tracing together, when it is asked for: who makes the spans, who sends them, and the connection to the
 // collector.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { serverVersion } from "../../base/versions.ts";
-import { fineWallClock, systemClock } from "../../io/clock.ts";
-import { delay } from "../../io/delay.ts";
+import { fineWallClock, systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { Channel } from "../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../rpc/grpc/client/client.ts";
 import { onlyGrpcProxy } from "../../rpc/grpc/client/proxy-choice.ts";

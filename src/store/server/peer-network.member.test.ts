@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { freePorts } from "../../../test/support/free-ports.mjs";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
-import { silentLogger } from "../../base/log.ts";
+import { silentLogger } from "../../base/log/logger.ts";
 import { Client } from "../../client/client.ts";
 import type { FlagName } from "../config/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";

@@ -1,12 +1,12 @@
 // The addresses of one member for other members: opened before the member is, so that others can ask who
 // it is while it finds its place; the transport and the pages are put behind them as they come.
 
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Random } from "../../base/random.ts";
 import { serverVersion } from "../../base/versions.ts";
-import { type Clock, systemClock } from "../../io/clock.ts";
-import type { Disk } from "../../io/disk.ts";
-import { systemHostNames } from "../../io/host-names.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import { systemHostNames } from "../../io/dns/host-names.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { PeerPages, type PeerPagesSource } from "../api/peer-pages.ts";
 import { CertificateWatch } from "../config/certificate-watch.ts";
 import type { ListenUrl } from "../config/listen-url.ts";

@@ -1,7 +1,7 @@
 // A unix socket outlives the process that listened on it.
 
-import { systemDisk } from "../../io/disk.ts";
-import { systemNetwork } from "../../io/network.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
+import { systemNetwork } from "../../io/net/network.ts";
 
 /** A socket that a killed server left behind answers nobody. One in use stays, and binding will say so. */
 export async function removeStaleSocket(path: string): Promise<void> {

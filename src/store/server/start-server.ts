@@ -2,12 +2,12 @@
 // services, listens on every address, publishes the member. The one place where all parts meet.
 
 import { uptime } from "node:os";
-import { formatDuration } from "../../base/durations.ts";
-import type { Logger } from "../../base/log.ts";
-import { type Clock, systemClock, type Timer } from "../../io/clock.ts";
-import { type Disk, systemDisk } from "../../io/disk.ts";
-import { diskWithoutSync } from "../../io/disk-without-sync.ts";
-import { wakefulClock } from "../../io/wakeful-clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { formatDuration } from "../../base/text/durations.ts";
+import { type Disk, systemDisk } from "../../io/disk/disk.ts";
+import { diskWithoutSync } from "../../io/disk/disk-without-sync.ts";
+import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
+import { wakefulClock } from "../../io/time/suspend-aware-clock.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
 import { registerNetworkMetrics } from "../api/network-metrics.ts";
 import type { DiscoverySettings } from "../config/discovery-settings.ts";

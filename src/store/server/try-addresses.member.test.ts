@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { brotliDecompressSync } from "node:zlib";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { freePorts } from "../../../test/support/free-ports.mjs";
-import { systemNetwork } from "../../io/network.ts";
+import { systemNetwork } from "../../io/net/network.ts";
 import { Portal } from "../../portal.ts";
 
 const released = new URL("../../../test/released/1/data/plain/member/db.br", import.meta.url);

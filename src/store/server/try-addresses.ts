@@ -1,7 +1,7 @@
 // Finds out whether a member can listen for clients, before it touches its data: a start that fails for an address must
 // not have converted them, or the version that ran before could not go on.
 
-import { systemNetwork } from "../../io/network.ts";
+import { systemNetwork } from "../../io/net/network.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { bindTarget } from "./bind-target.ts";
 

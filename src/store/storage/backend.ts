@@ -4,7 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { emptyBytes } from "../../base/bytes.ts";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
 import { BatchRows, type RowSlot } from "./batch-rows.ts";
 import type { Row } from "./row.ts";
 

@@ -1,8 +1,8 @@
 // The rows that one batch has for one table, as numbers and slabs of bytes. A batch lives through several collections of
 // the young heap, and three objects a row would make those the longest pauses of a member.
 
+import { type Steps, sortNumbersInSteps } from "../../base/async/steps.ts";
 import { compareRanges, copyRange, emptyBytes, sharedBytes } from "../../base/bytes.ts";
-import { type Steps, sortNumbersInSteps } from "../../base/steps.ts";
 import type { Row } from "./row.ts";
 
 export interface RowSlot extends Row {

@@ -1,7 +1,7 @@
 // What can go wrong with a database: callers tell it by type and status, never by text.
 
 import { Status, StatusError } from "../../base/status.ts";
-import { isNoSpace } from "../../io/no-space.ts";
+import { isNoSpace } from "../../io/disk/no-space.ts";
 
 /** A file does not give back what was written to it. */
 export class DatabaseDamagedError extends StatusError {

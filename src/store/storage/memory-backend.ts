@@ -1,9 +1,9 @@
 // The Backend in memory: for tests and for members that keep nothing. Committed state is replaced only when
 // a batch becomes visible, one turn of the event loop after its commit, as on disk. Never durable.
 
+import { OneAtATime } from "../../base/async/serial-queue.ts";
 import { latin1Bytes } from "../../base/bytes.ts";
-import { OneAtATime } from "../../base/one-at-a-time.ts";
-import { SortedKeys } from "../../base/sorted-keys.ts";
+import { SortedKeys } from "../../base/collections/sorted-keys.ts";
 import type {
   Backend,
   BackendSnapshot,

@@ -2,9 +2,9 @@
 // crash leaves of an unfinished write has sectors of zeros, and nothing behind it was acknowledged. Everything
 // else is damage: the log once said something there that someone may have been told.
 
-import { updateCrc32c } from "../../base/crc32c.ts";
-import { FieldReader, WireType } from "../../base/varint.ts";
-import type { DiskFile } from "../../io/disk.ts";
+import { updateCrc32c } from "../../base/encoding/crc32c.ts";
+import { FieldReader, WireType } from "../../base/encoding/varint.ts";
+import type { DiskFile } from "../../io/disk/disk.ts";
 import { frameHeadBytes, RecordType, sectorBytes } from "./format.ts";
 import type { SegmentStop } from "./segment-reader.ts";
 

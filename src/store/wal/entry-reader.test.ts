@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { Random } from "../../base/random.ts";
-import { MemoryDisk } from "../../io/disk-memory.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { segmentFileName } from "./format.ts";
 import { Wal, WalCorruptError, type WalEntry } from "./wal.ts";
 

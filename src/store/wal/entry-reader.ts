@@ -5,8 +5,8 @@
 // Raft guarantees that an index and a term identify one entry, so a record that matches both is the right one.
 
 import { join } from "node:path";
-import { FieldReader } from "../../base/varint.ts";
-import type { Disk, DiskFile } from "../../io/disk.ts";
+import { FieldReader } from "../../base/encoding/varint.ts";
+import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { WalCorruptError } from "./errors.ts";
 import { RecordType, type SegmentName, segmentFileName, type WalEntry } from "./format.ts";
 import { SegmentReader } from "./segment-reader.ts";

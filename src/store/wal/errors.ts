@@ -2,7 +2,7 @@
 
 import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { isNoSpace } from "../../io/no-space.ts";
+import { isNoSpace } from "../../io/disk/no-space.ts";
 
 /** The log on disk does not say what was once acknowledged. It is not opened; nothing was changed. */
 export class WalCorruptError extends StatusError {

@@ -3,8 +3,13 @@
 // Invariant: `crc` is the rolling checksum after the last record in the buffer.
 
 import { viewOf } from "../../base/bytes.ts";
-import { updateCrc32cView } from "../../base/crc32c.ts";
-import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../../base/varint.ts";
+import { updateCrc32cView } from "../../base/encoding/crc32c.ts";
+import {
+  varintSize,
+  varintSizeBig,
+  writeVarint,
+  writeVarintBig,
+} from "../../base/encoding/varint.ts";
 import {
   frameHeadBytes,
   RecordType,

@@ -2,9 +2,9 @@
 // Changes nothing; the one thing that may be wrong with a sound log, a torn last write, is reported.
 
 import { join } from "node:path";
+import { FieldReader } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { FieldReader } from "../../base/varint.ts";
-import type { Disk, DiskFile } from "../../io/disk.ts";
+import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { isZeroFrom, judgeTail } from "./damage.ts";
 import { WalCorruptError } from "./errors.ts";
 import {

@@ -2,7 +2,7 @@
 // come back, or a member would vote as if it had a log that it does not have.
 
 import { expect, test } from "vitest";
-import { MemoryDisk } from "../../io/disk-memory.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { Wal, type WalEntry } from "./wal.ts";
 
 const folder = "/data/wal";

@@ -2,7 +2,7 @@
 // a file system reports says nothing of a user's quota. What a crash leaves of the file goes when the log is opened.
 
 import { join } from "node:path";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
 import { SegmentFile } from "./segment-file.ts";
 
 const minProbeBytes = 256 * 1024;

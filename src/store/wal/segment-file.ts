@@ -4,7 +4,7 @@
 // Invariant: the file is at least `zeroedTo` long, durably; from the end of the log to `zeroedTo` it is zero.
 
 import { assert } from "../../base/assert.ts";
-import type { Disk, DiskFile } from "../../io/disk.ts";
+import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 
 const chunkBytes = 1024 * 1024;
 /** Zeros laid before a new file is ready; more follow as it grows. */

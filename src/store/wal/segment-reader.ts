@@ -2,10 +2,10 @@
 // checksum. It decides nothing about damage: it stops at the first thing that is not a sound record and says
 // what it found there.
 
-import { updateCrc32c } from "../../base/crc32c.ts";
+import { updateCrc32c } from "../../base/encoding/crc32c.ts";
+import { FieldReader, WireType } from "../../base/encoding/varint.ts";
 import { StatusError } from "../../base/status.ts";
-import { FieldReader, WireType } from "../../base/varint.ts";
-import type { DiskFile } from "../../io/disk.ts";
+import type { DiskFile } from "../../io/disk/disk.ts";
 import { frameHeadBytes, RecordType } from "./format.ts";
 
 const windowBytesDefault = 1024 * 1024;

@@ -2,7 +2,7 @@
 // it as far as it has come: on a busy member all 64 MB would keep every write waiting for a tenth of a second.
 
 import { join } from "node:path";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
 import { SegmentFile } from "./segment-file.ts";
 
 export class SpareSegment {

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { byLength } from "../../../test/support/length.ts";
 import { Random } from "../../base/random.ts";
-import { MemoryDisk, systemError } from "../../io/disk-memory.ts";
+import { MemoryDisk, systemError } from "../../io/testing/memory-disk.ts";
 import { WalDescriptorsError } from "./errors.ts";
 import { segmentFileName } from "./format.ts";
 import { Wal, WalCorruptError, type WalEntry, WalFailedError, WalFullError } from "./wal.ts";

@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { failpoints } from "../../base/failpoint.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import type { Disk } from "../../io/disk.ts";
+import type { Disk } from "../../io/disk/disk.ts";
 import { EntryReader } from "./entry-reader.ts";
 import { refusalOf, WalFailedError } from "./errors.ts";
 import {

@@ -3,10 +3,10 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createLogger, silentLogger } from "../../../dist/src/base/log.js";
+import { createLogger, silentLogger } from "../../../dist/src/base/log/logger.js";
 import { Random } from "../../../dist/src/base/random.js";
-import { systemClock } from "../../../dist/src/io/clock.js";
-import { systemDisk } from "../../../dist/src/io/disk.js";
+import { systemDisk } from "../../../dist/src/io/disk/disk.js";
+import { systemClock } from "../../../dist/src/io/time/clock.js";
 import { PeerListener, PeerServer, PeerTransport } from "../../../dist/src/store/peer/index.js";
 import { MessageType } from "../../../dist/src/store/raft/message.js";
 

@@ -3,7 +3,7 @@
 
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { parseDuration } from "../../../base/durations.ts";
+import { parseDuration } from "../../../base/text/durations.ts";
 import { CONTAINER, containerOf, itemsOf, type Project, wordsOf } from "./compose-container.ts";
 import { ComposeVariables } from "./compose-variables.ts";
 import {

@@ -2,7 +2,7 @@
 
 import { closeSync, openSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
-import { parseSavedText } from "../../../base/saved-text.ts";
+import { parseSavedText } from "../../../base/text/decode-text-file.ts";
 import { ImportError } from "./draft.ts";
 
 export const maxFileBytes = 4 * 1024 * 1024;

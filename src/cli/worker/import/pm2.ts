@@ -3,8 +3,8 @@
 import { existsSync } from "node:fs";
 import { availableParallelism, homedir } from "node:os";
 import { basename, dirname, extname, join, parse, resolve } from "node:path";
-import { parseDuration } from "../../../base/durations.ts";
-import { isProgram } from "../../../io/process-needs.ts";
+import { parseDuration } from "../../../base/text/durations.ts";
+import { isProgram } from "../../../io/process/spawn-checks.ts";
 import {
   Draft,
   type Fields,

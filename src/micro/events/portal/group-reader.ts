@@ -3,8 +3,8 @@
 // however many messages it has handled.
 
 import { randomBytes } from "node:crypto";
-import { Backoff } from "../../../base/backoff.ts";
-import { type Logger, silentLogger } from "../../../base/log.ts";
+import { Backoff } from "../../../base/async/backoff.ts";
+import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import {
   ClientKeySource,
   compare,
@@ -15,8 +15,8 @@ import {
   LiveView,
   op,
 } from "../../../client/index.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
-import { atMost } from "../../../io/delay.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
+import { atMost } from "../../../io/time/delay.ts";
 import type { StoredMessage, TakenMessage, TopicReader } from "../topics.ts";
 import { type Claim, GroupClaims } from "./group-claims.ts";
 import { type Candidate, decodeWork, GroupPicture } from "./group-picture.ts";

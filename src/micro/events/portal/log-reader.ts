@@ -1,14 +1,14 @@
 // Reads a topic in the order of publishing and goes on with what comes: pages of what is there, then a watch. When the
 // store is away, or has forgotten the history that the watch needs, it reads on from where it was.
 
-import { Backoff } from "../../../base/backoff.ts";
-import { type Logger, silentLogger } from "../../../base/log.ts";
+import { Backoff } from "../../../base/async/backoff.ts";
+import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import type { KeyspaceClient, KeyValue } from "../../../client/index.ts";
 import { isCompacted } from "../../../client/index.ts";
 import { PageSize } from "../../../client/page-size.ts";
 import { watchUntilSetBack } from "../../../client/set-back.ts";
-import type { Clock } from "../../../io/clock.ts";
-import { delay } from "../../../io/delay.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { delay } from "../../../io/time/delay.ts";
 import { decodeMessage } from "../message-bytes.ts";
 import type { StoredMessage, TakenMessage, TopicReader } from "../topics.ts";
 import { isLasting } from "./lasting.ts";

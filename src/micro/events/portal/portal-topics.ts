@@ -1,13 +1,13 @@
 // Topics in Portal or etcd: a message is a key, publishing is a put, and readers watch. They are bounded by age and
 // number; see `retention.ts`. How a group shares a topic is in `group-reader.ts`.
 
-import type { Logger } from "../../../base/log.ts";
-import { Kind } from "../../../base/option-rules.ts";
-import { warningLog } from "../../../base/text-log.ts";
-import { leaseSecondsOf } from "../../../base/ttl.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import { warningLog } from "../../../base/log/text-log.ts";
+import { Kind } from "../../../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../../../base/options/ttl.ts";
 import { KeptKeys, type KeyspaceClient } from "../../../client/index.ts";
-import { type Clock, systemClock } from "../../../io/clock.ts";
-import { atMost } from "../../../io/delay.ts";
+import { type Clock, systemClock } from "../../../io/time/clock.ts";
+import { atMost } from "../../../io/time/delay.ts";
 import { aboveZero, PartRules, type Surroundings, surroundings } from "../../part-rules.ts";
 import { requiredFirst } from "../../required-first.ts";
 import { encodeMessage } from "../message-bytes.ts";

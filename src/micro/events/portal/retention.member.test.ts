@@ -1,9 +1,9 @@
 // Also on an etcd when PORTAL_TEST_STORE names its endpoint.
 
 import { expect, it, vi } from "vitest";
-import { logTo } from "../../../base/text-log.ts";
+import { logTo } from "../../../base/log/text-log.ts";
 import { Client } from "../../../client/index.ts";
-import { systemClock } from "../../../io/clock.ts";
+import { systemClock } from "../../../io/time/clock.ts";
 import { Portal } from "../../../portal.ts";
 import { Events } from "../events.ts";
 import { PortalTopics } from "./portal-topics.ts";

@@ -3,11 +3,11 @@
 // tenth more for each process that publishes to it. The times in the keys are the publishers' and decide nothing here:
 // one wrong clock would delete what the others have published.
 
-import { outsideOfCalls } from "../../../base/call-context.ts";
-import { type Logger, silentLogger } from "../../../base/log.ts";
-import { repeat } from "../../../base/repeat.ts";
+import { outsideOfCalls } from "../../../base/async/call-context.ts";
+import { repeat } from "../../../base/async/repeat.ts";
+import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { compare, type KeyspaceClient, type KeyValue, op } from "../../../client/index.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { SharedLeases } from "../../store/shared-leases.ts";
 import { TopicKeys } from "./topic-keys.ts";
 import { countUnread } from "./unread.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
+import { logTo } from "../../../base/log/text-log.ts";
 import { patience } from "../../../base/testing/patience.ts";
-import { logTo } from "../../../base/text-log.ts";
 import { Client } from "../../../client/index.ts";
 import { Portal } from "../../../portal.ts";
 import { Config } from "../../config/config.ts";

@@ -9,8 +9,8 @@ import {
   isWildcardHost,
   parseAddress,
   splitScheme,
-} from "../../../base/address.ts";
-import type { NetworkAddress, NetworkListenOptions } from "../../../io/network.ts";
+} from "../../../base/text/address.ts";
+import type { NetworkAddress, NetworkListenOptions } from "../../../io/net/network.ts";
 import { type Endpoint, parseTargets } from "../../../rpc/grpc/target.ts";
 import type { ListenOptions, TransportTls } from "../transport.ts";
 

@@ -1,7 +1,7 @@
 // What may stand in the head of a call and in the headers of a reply: only what every transport can carry, so that a
 // program which works on one works on all.
 
-import { typeName } from "../../../base/given-bytes.ts";
+import { typeName } from "../../../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { CallHead, Headers } from "../transport.ts";
 

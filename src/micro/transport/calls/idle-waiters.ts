@@ -1,6 +1,6 @@
 // Those who wait for the last call to end before they close something, but not for ever.
 
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 
 export class IdleWaiters {
   readonly #waiting = new Set<() => void>();

@@ -2,7 +2,7 @@
 // its answer, by its time, or because the caller gave up. Who carries it learns of the last two.
 
 import type { StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { DeadlineEntry, DeadlineWheel } from "../../../rpc/grpc/deadline-wheel.ts";
 import type { CallHead, Reply } from "../transport.ts";
 import { cancelledError, deadlineError } from "./call-error.ts";

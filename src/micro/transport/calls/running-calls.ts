@@ -3,7 +3,7 @@
 // again, gets no further than who waits.
 
 import { AsyncResource } from "node:async_hooks";
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { type DeadlineEntry, DeadlineWheel } from "../../../rpc/grpc/deadline-wheel.ts";
 import type { CallContext } from "../transport.ts";
 import { deadlineError } from "./call-error.ts";

@@ -1,6 +1,6 @@
 // Runs a server's handler for one call, in a context of its own, and says once what became of it.
 
-import { inOwnContext } from "../../../base/call-context.ts";
+import { inOwnContext } from "../../../base/async/call-context.ts";
 import type { CallFailure, CallHandler, CallHead, Reply } from "../transport.ts";
 import { failureOf } from "./call-error.ts";
 import { checkHeaders } from "./call-head.ts";

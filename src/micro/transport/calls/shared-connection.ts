@@ -1,11 +1,11 @@
 // One connection for all calls to an address: made when a call needs it, and again after it was lost. Calls that come
 // while it is being made wait for it together; when it can not be made, all of them fail as not executed.
 
-import { outsideOfCalls } from "../../../base/call-context.ts";
+import { outsideOfCalls } from "../../../base/async/call-context.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
-import type { Connection as ByteConnection } from "../../../io/network.ts";
+import type { Connection as ByteConnection } from "../../../io/net/network.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { DeadlineWheel } from "../../../rpc/grpc/deadline-wheel.ts";
 import type {
   CallHead,

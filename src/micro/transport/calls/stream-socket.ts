@@ -1,7 +1,7 @@
 // One end of a streaming call as its user sees it, on whatever carries the messages. It exists before there is a
 // connection: what is sent until then waits, and so does its sender.
 
-import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
+import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageQueue } from "../../../rpc/grpc/message-queue.ts";
 import type { Socket } from "../transport.ts";

@@ -1,8 +1,8 @@
 // The frames of calls on a link, for either end. Those that the socket has no room for wait here, as references and in
 // their order, so that a caller knows which calls have never left; streams are told to hold back meanwhile.
 
-import type { Connection } from "../../../io/network.ts";
-import type { OutputHost } from "../../../io/output.ts";
+import type { Connection } from "../../../io/net/network.ts";
+import type { OutputHost } from "../../../io/net/output.ts";
 import {
   FrameLink,
   type FrameLinkDependencies,

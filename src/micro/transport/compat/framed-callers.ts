@@ -1,10 +1,10 @@
 // Stands at the door of a "tcp" listener: greets who comes, passes on who speaks HTTP/2, and serves the others itself.
 
-import { repeat } from "../../../base/repeat.ts";
-import { Wakeup } from "../../../base/wakeup.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
-import type { Connection } from "../../../io/network.ts";
-import { OutputHost } from "../../../io/output.ts";
+import { repeat } from "../../../base/async/repeat.ts";
+import { Wakeup } from "../../../base/async/wakeup.ts";
+import type { Connection } from "../../../io/net/network.ts";
+import { OutputHost } from "../../../io/net/output.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Serving } from "../http/http-unary-call.ts";
 import { greet } from "./greeting.ts";
 import { ServedConnection, type ServedDependencies } from "./served-connection.ts";

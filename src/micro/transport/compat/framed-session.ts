@@ -1,12 +1,12 @@
 // The caller's end of a framed connection: calls by number, each with its answer. It knows of every call whether the
 // server can have begun it: not if its frame never left, and not if the server said that it takes no more before it came.
 
-import { ByteBudget } from "../../../base/byte-budget.ts";
-import { repeat } from "../../../base/repeat.ts";
+import { repeat } from "../../../base/async/repeat.ts";
+import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Timer } from "../../../io/clock.ts";
-import type { Connection } from "../../../io/network.ts";
-import { OutputHost } from "../../../io/output.ts";
+import type { Connection } from "../../../io/net/network.ts";
+import { OutputHost } from "../../../io/net/output.ts";
+import type { Timer } from "../../../io/time/clock.ts";
 import { notExecutedError, tooLongError } from "../calls/call-error.ts";
 import { IdleWaiters } from "../calls/idle-waiters.ts";
 import { type OutgoingCall, StreamCall, UnaryCall } from "../calls/outgoing-call.ts";

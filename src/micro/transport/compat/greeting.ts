@@ -2,7 +2,7 @@
 // `hello` of portal-micro/1, for which callers of version 0.1 wait. The number of a call in that frame means nothing to
 // them: 1 there offers HTTP/2, and a caller takes the offer by beginning with HTTP/2's preface.
 
-import type { Connection } from "../../../io/network.ts";
+import type { Connection } from "../../../io/net/network.ts";
 import { FrameKind, protocolName } from "./frames.ts";
 
 export type Spoken = "http/2" | "portal-micro/1";

@@ -2,11 +2,11 @@
 // under way for its peer, nothing more is read from it. When the server closes, it says how many calls it has taken, so
 // that the caller knows of each later one that it was not begun.
 
-import type { ByteBudget } from "../../../base/byte-budget.ts";
+import type { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
-import { linger } from "../../../io/linger.ts";
-import type { Connection } from "../../../io/network.ts";
-import type { OutputHost } from "../../../io/output.ts";
+import { linger } from "../../../io/net/linger.ts";
+import type { Connection } from "../../../io/net/network.ts";
+import type { OutputHost } from "../../../io/net/output.ts";
 import {
   cancelledError,
   deadlineError,

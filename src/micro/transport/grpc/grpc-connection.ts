@@ -1,7 +1,7 @@
 // The caller's end over gRPC: a channel, whose answers and failures are put in the transport's words.
 
 import { Status, StatusError } from "../../../base/status.ts";
-import { systemClock } from "../../../io/clock.ts";
+import { systemClock } from "../../../io/time/clock.ts";
 import { Channel } from "../../../rpc/grpc/client/channel.ts";
 import { onlyGrpcProxy } from "../../../rpc/grpc/client/proxy-choice.ts";
 import { UnaryListener } from "../../../rpc/grpc/client/unary-listener.ts";

@@ -2,7 +2,7 @@
 // first called, so that any gRPC client can call it by /service/endpoint.
 
 import { Status, StatusError } from "../../../base/status.ts";
-import { type Clock, systemClock } from "../../../io/clock.ts";
+import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import type { Metadata } from "../../../rpc/grpc/metadata.ts";
 import { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import type {

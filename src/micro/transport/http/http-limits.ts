@@ -1,7 +1,7 @@
 // What the ends of a connection between services hold for each other. All calls to a node share one connection, so no
 // few of them may use up what the others need.
 
-import { ByteBudget } from "../../../base/byte-budget.ts";
+import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import type { Http2Options } from "../../../rpc/http2/types.ts";
 import { maxRunning } from "../calls/running-calls.ts";
 

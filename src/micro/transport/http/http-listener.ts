@@ -1,13 +1,13 @@
 // The server's end over HTTP/1.1 and HTTP/2: `curl -d '{"name":"Ann"}' -H 'content-type: application/json'` is a call.
 // Streams go both ways at the same time over HTTP/2; over HTTP/1.1 the server begins when it has all of the request.
 
-import type { Clock } from "../../../io/clock.ts";
 import {
   type Connection,
   type Network,
   type NetworkListener,
   systemNetwork,
-} from "../../../io/network.ts";
+} from "../../../io/net/network.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { findHeader } from "../../../rpc/http2/header-rules.ts";
 import type { HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import {

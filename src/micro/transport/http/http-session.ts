@@ -2,7 +2,7 @@
 // begun it, which HTTP/1.1 can not.
 
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Connection } from "../../../io/network.ts";
+import type { Connection } from "../../../io/net/network.ts";
 import { Keepalive } from "../../../rpc/grpc/keepalive.ts";
 import { codeOfReset } from "../../../rpc/grpc/status-text.ts";
 import { ClientSession } from "../../../rpc/http2/client-session.ts";

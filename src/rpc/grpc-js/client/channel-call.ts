@@ -4,8 +4,8 @@
 
 import { AsyncResource } from "node:async_hooks";
 import type { EventEmitter } from "node:events";
-import { hostOf } from "../../../base/address.ts";
 import type { StatusCode } from "../../../base/status.ts";
+import { hostOf } from "../../../base/text/address.ts";
 import type { OwnListener } from "../../grpc/client/caller-listener.ts";
 import type { Channel as Transport } from "../../grpc/client/channel.ts";
 import type { Metadata as TransportMetadata } from "../../grpc/metadata.ts";

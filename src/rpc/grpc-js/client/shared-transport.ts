@@ -2,7 +2,7 @@
 // share their connections there: programs that make a client for each request, and close none, rely on it.
 
 import type { ConnectionOptions } from "node:tls";
-import { isHostName } from "../../../base/address.ts";
+import { isHostName } from "../../../base/text/address.ts";
 import { nodeTls } from "../../../io/node-modules.ts";
 import { Channel as Transport } from "../../grpc/client/channel.ts";
 

@@ -1,8 +1,8 @@
 // What a channel's target means: addresses that the transport knows, or a name for a resolver that the program has
 // registered. Any other is no error until a call is made, which then fails with the reason.
 
-import { formatAddress, hostOf } from "../../../base/address.ts";
-import { tell } from "../../../base/tell.ts";
+import { tell } from "../../../base/async/invoke-callback.ts";
+import { formatAddress, hostOf } from "../../../base/text/address.ts";
 import type { ResolverFactory, Resolvers } from "../../grpc/resolver/resolver.ts";
 import { parseTargets, parseTargetUri } from "../../grpc/target.ts";
 import type { ChannelOptions } from "../options.ts";

@@ -2,8 +2,8 @@
 // one port; it is bound when one of them is.
 
 import { isDeepStrictEqual } from "node:util";
-import { isHostName } from "../../../base/address.ts";
-import { systemHostNames } from "../../../io/host-names.ts";
+import { isHostName } from "../../../base/text/address.ts";
+import { systemHostNames } from "../../../io/dns/host-names.ts";
 import type { GrpcListenOptions, GrpcServer } from "../../grpc/server/server.ts";
 import { type Endpoint, endpointText, parseTargets } from "../../grpc/target.ts";
 import type { Listener } from "../../http2/listener.ts";

@@ -2,9 +2,9 @@
 // has asked for waits here, with the transport paused. The first status ends the call and later ones are ignored; what the
 // program throws ends its own call, and no other.
 
-import { parseAddress } from "../../../base/address.ts";
 import type { StatusCode } from "../../../base/status.ts";
-import { systemClock } from "../../../io/clock.ts";
+import { parseAddress } from "../../../base/text/address.ts";
+import { systemClock } from "../../../io/time/clock.ts";
 import { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
 import type {
   CallContext,

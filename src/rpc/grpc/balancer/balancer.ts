@@ -2,7 +2,7 @@
 // of them connect and which takes the next call; its state is the channel's. Most strategies connect to
 // all endpoints and only choose: those are a `Picker` for `SpreadBalancer`.
 
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { Subchannel } from "../client/subchannel.ts";
 import type { CallOptions, ChannelState, MethodInfo } from "../types.ts";
 

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { HashRing } from "../../../base/hash-ring.ts";
-import { hashText } from "../../../base/hash-text.ts";
+import { HashRing } from "../../../base/collections/hash-ring.ts";
+import { hashText } from "../../../base/text/hash-text.ts";
 import type { Channel, ChannelOptions } from "../client/channel.ts";
 import type { Subchannel } from "../client/subchannel.ts";
 import { Metadata } from "../metadata.ts";

@@ -1,7 +1,7 @@
 // Stays with one endpoint. It tries them in order, starting the next before the last attempt has failed
 // when that takes long, and begins again when the one that it has is lost or not in the list any more.
 
-import type { Timer } from "../../../io/clock.ts";
+import type { Timer } from "../../../io/time/clock.ts";
 import type { Subchannel } from "../client/subchannel.ts";
 import type { Balancer, BalancerWorld } from "./balancer.ts";
 

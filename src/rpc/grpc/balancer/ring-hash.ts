@@ -2,8 +2,8 @@
 // is the call's `hashKey`, or a metadata header that the config names; calls without one go anywhere. When
 // an endpoint can not be reached, its keys are spread over the others.
 
-import { HashRing } from "../../../base/hash-ring.ts";
-import { hashText } from "../../../base/hash-text.ts";
+import { HashRing } from "../../../base/collections/hash-ring.ts";
+import { hashText } from "../../../base/text/hash-text.ts";
 import type { Subchannel } from "../client/subchannel.ts";
 import type { Metadata } from "../metadata.ts";
 import type { PickedCall } from "./balancer.ts";

@@ -1,6 +1,6 @@
 // The statistics of servers, channels and connections as messages of grpc.channelz.v1.
 
-import { parseAddress } from "../../../base/address.ts";
+import { parseAddress } from "../../../base/text/address.ts";
 import {
   ChannelConnectivityState_State,
   ChannelTraceEvent_Severity,

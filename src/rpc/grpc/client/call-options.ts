@@ -1,10 +1,10 @@
 // What callers give with a call, made sure of before anything is begun: what is wrong is told to the caller at once, and never
 // meets the connection that all share.
 
-import { hint, insteadOf } from "../../../base/lenient-rules.ts";
-import { givenOptions, Kind, type OptionKind } from "../../../base/option-rules.ts";
+import { hint, insteadOf } from "../../../base/options/lenient-rules.ts";
+import { givenOptions, Kind, type OptionKind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { Metadata } from "../metadata.ts";
 import { byteLimitKind, GrpcRules, headerTextKind } from "../option-kinds.ts";
 import { RpcError, UnsentTrailers } from "../rpc-error.ts";

@@ -1,7 +1,7 @@
 // What ends a call from outside: its deadline and its signal. The error says what the call was waiting for, since
 // "deadline exceeded" alone sends people looking at a server that was never reached.
 
-import { listenForAbort } from "../../../base/listen-for-abort.ts";
+import { listenForAbort } from "../../../base/async/listen-for-abort.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
 

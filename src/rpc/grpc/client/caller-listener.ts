@@ -2,8 +2,8 @@
 // resolver or a timer that others may have begun. What the listener throws ends its own call, and nothing else.
 
 import { AsyncResource } from "node:async_hooks";
+import { tell, warn } from "../../../base/async/invoke-callback.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
-import { tell, warn } from "../../../base/tell.ts";
 import { Metadata } from "../metadata.ts";
 import { textOf } from "../rpc-error.ts";
 import type { CallCredentials, ClientCallHandle, ClientCallListener } from "../types.ts";

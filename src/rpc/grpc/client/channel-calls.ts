@@ -1,9 +1,9 @@
 // The calls of a channel: begins each one by its options and its method's rules, gives it headers and a
 // connection, and counts how they end. A call that asks for nothing special takes the short way.
 
-import { ByteBudget } from "../../../base/byte-budget.ts";
+import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { ClientHttp2Session, HeaderList, PreparedHeaders } from "../../http2/types.ts";
 import { RetryThrottle } from "../../retry/retry-throttle.ts";
 import { pickedInCallersContext } from "../balancer/guarded-balancer.ts";

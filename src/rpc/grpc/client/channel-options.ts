@@ -1,11 +1,11 @@
 // What a channel can be told, and the world that tests put in its place.
 
-import { hint, insteadOf } from "../../../base/lenient-rules.ts";
-import { Kind } from "../../../base/option-rules.ts";
-import type { Clock } from "../../../io/clock.ts";
-import type { HostNames } from "../../../io/host-names.ts";
-import type { Network } from "../../../io/network.ts";
-import type { TextRecords } from "../../../io/text-records.ts";
+import { hint, insteadOf } from "../../../base/options/lenient-rules.ts";
+import { Kind } from "../../../base/options/option-rules.ts";
+import type { HostNames } from "../../../io/dns/host-names.ts";
+import type { TextRecords } from "../../../io/dns/txt-records.ts";
+import type { Network } from "../../../io/net/network.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { http2OptionRules } from "../../http2/options.ts";
 import type { Balancers } from "../balancer/balancer.ts";
 import type { BalancerChoice } from "../balancer/choose-balancer.ts";

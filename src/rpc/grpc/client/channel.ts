@@ -3,13 +3,13 @@
 // does. Without a connection to be had, calls that do not wait fail with UNAVAILABLE.
 
 import { AsyncResource } from "node:async_hooks";
-import { listenForAbort } from "../../../base/listen-for-abort.ts";
-import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
-import { givenOptions, Kind } from "../../../base/option-rules.ts";
+import { tell } from "../../../base/async/invoke-callback.ts";
+import { listenForAbort } from "../../../base/async/listen-for-abort.ts";
+import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
+import { givenOptions, Kind } from "../../../base/options/option-rules.ts";
 import { Status } from "../../../base/status.ts";
-import { tell } from "../../../base/tell.ts";
-import { type Clock, systemClock } from "../../../io/clock.ts";
-import { systemNetwork } from "../../../io/network.ts";
+import { systemNetwork } from "../../../io/net/network.ts";
+import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { completeKeepalive } from "../keepalive.ts";
 import { methodInfoOf } from "../method-info.ts";
 import { checkArgument, GrpcRules, graceMsOf } from "../option-kinds.ts";

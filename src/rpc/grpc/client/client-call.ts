@@ -2,7 +2,7 @@
 // stream when a server refused the first unseen; it ends once. Everything that was written is kept
 // for such a repeat until the server answers, but only up to a bound.
 
-import type { ByteBudget } from "../../../base/byte-budget.ts";
+import type { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { findHeader, headerListBytes } from "../../http2/header-rules.ts";
 import {

@@ -2,11 +2,11 @@
 // them, and calls wait here (a bounded number) while there is none. Endpoints that stay in the list keep
 // their connection; calls on one that is removed finish. Without calls for long enough all of it rests.
 
-import { outsideOfCalls } from "../../../base/call-context.ts";
+import { outsideOfCalls } from "../../../base/async/call-context.ts";
+import { tell } from "../../../base/async/invoke-callback.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
-import { tell } from "../../../base/tell.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
-import { ProcessHold } from "../../../io/process-hold.ts";
+import { ProcessHold } from "../../../io/runtime/process-keep-alive.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Balancer, Balancers } from "../balancer/balancer.ts";
 import { type BalancerChoice, chooseBalancer } from "../balancer/choose-balancer.ts";
 import type { StartResolver } from "../resolver/choose-resolver.ts";

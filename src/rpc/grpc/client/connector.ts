@@ -2,8 +2,8 @@
 // counts once the server's SETTINGS have come.
 
 import type { ConnectionOptions } from "node:tls";
-import { hostOf, isHostName } from "../../../base/address.ts";
-import type { Network } from "../../../io/network.ts";
+import { hostOf, isHostName } from "../../../base/text/address.ts";
+import type { Network } from "../../../io/net/network.ts";
 import { connect } from "../../http2/connect.ts";
 import { withHighWater } from "../../http2/options.ts";
 import { SessionHost } from "../../http2/session-host.ts";

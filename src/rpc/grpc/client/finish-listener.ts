@@ -1,8 +1,8 @@
 // Tells a call's `onFinish` how the call went, and passes everything on to whom it belongs.
 
+import { tell } from "../../../base/async/invoke-callback.ts";
 import type { StatusCode } from "../../../base/status.ts";
-import { tell } from "../../../base/tell.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { Metadata } from "../metadata.ts";
 import type { CallReport, ClientCallListener, MethodInfo } from "../types.ts";
 import { PassingListener } from "./passing-listener.ts";

@@ -1,7 +1,7 @@
 // The interceptors of a channel, around the start of each call. Whoever waits for a call hears of its end once, also when an
 // interceptor's listener fails instead of passing it on.
 
-import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
+import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Metadata } from "../metadata.ts";
 import { RpcError } from "../rpc-error.ts";

@@ -2,11 +2,11 @@
 // variables that other gRPC libraries read.
 
 import { unescape as percentDecoded } from "node:querystring";
-import { parseAddress } from "../../../base/address.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import { type HttpProxy, tunnelledNetwork } from "../../../io/http-tunnel.ts";
-import { isInNetwork, isOwnMachine } from "../../../io/ip-address.ts";
-import type { Network } from "../../../io/network.ts";
+import { parseAddress } from "../../../base/text/address.ts";
+import { type HttpProxy, tunnelledNetwork } from "../../../io/net/http-tunnel.ts";
+import { isInNetwork, isOwnMachine } from "../../../io/net/ip-address.ts";
+import type { Network } from "../../../io/net/network.ts";
 import type { Endpoint } from "../target.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;

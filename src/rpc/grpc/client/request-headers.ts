@@ -1,7 +1,7 @@
 // The headers of requests. What all calls of a method have in common is prepared once per connection, so
 // that HPACK encodes it once; only what a call adds makes a list of its own.
 
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { prepareHeaders } from "../../http2/prepared-headers.ts";
 import type { ClientHttp2Session, HeaderList, PreparedHeaders } from "../../http2/types.ts";
 import { acceptEncoding } from "../compression.ts";

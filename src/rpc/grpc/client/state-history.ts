@@ -1,7 +1,7 @@
 // What a channel, or one of its subchannels, has been through lately: for people who ask why calls fail. The list is
 // short, and nothing is written to it while a state lasts.
 
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { ChannelState } from "../types.ts";
 
 export interface StateChange {

@@ -2,10 +2,10 @@
 // failure TRANSIENT_FAILURE until its backoff is over. It never connects on its own. Only an attempt to
 // connect can fail: a connection that stood and ends is no failure, however soon.
 
-import { backoffDelayMs } from "../../../base/backoff.ts";
-import { outsideOfCalls } from "../../../base/call-context.ts";
+import { backoffDelayMs } from "../../../base/async/backoff.ts";
+import { outsideOfCalls } from "../../../base/async/call-context.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { ClientHandler, ClientHttp2Session } from "../../http2/types.ts";
 import { ErrorCode } from "../../http2/types.ts";
 import {

@@ -1,9 +1,9 @@
 // A streaming call with messages, promises and async iteration. The answer counts, however early it comes: a write that
 // the server no longer wants is no failure while the answer is still to be read.
 
-import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
+import { tell } from "../../../base/async/invoke-callback.ts";
+import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
-import { tell } from "../../../base/tell.ts";
 import { MessageQueue } from "../message-queue.ts";
 import { Metadata } from "../metadata.ts";
 import { RpcError, statusOfError } from "../rpc-error.ts";

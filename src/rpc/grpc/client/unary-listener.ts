@@ -1,7 +1,7 @@
 // The client's side of a call with one reply: settles a promise's two functions.
 
+import { tell } from "../../../base/async/invoke-callback.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
-import { tell } from "../../../base/tell.ts";
 import type { Metadata } from "../metadata.ts";
 import { RpcError, statusOfError } from "../rpc-error.ts";
 import type { CallOptions, ClientCallHandle } from "../types.ts";

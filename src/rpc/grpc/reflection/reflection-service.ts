@@ -1,7 +1,7 @@
 // Server reflection, v1 and v1alpha: tells tools such as grpcurl which services there are and what their messages look
 // like. Whoever reaches the server can ask, so leave it out where the API is a secret.
 
-import { Kind } from "../../../base/option-rules.ts";
+import { Kind } from "../../../base/options/option-rules.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { grpcDescriptors } from "../../../wire/generated/grpc-descriptors.ts";
 import {

@@ -1,9 +1,9 @@
 // Which resolver a target needs. A list of targets is taken as it is: names in it are looked up with each
 // connection. A single target is resolved by its scheme; without one it is a host name, or an address.
 
-import { isHostName } from "../../../base/address.ts";
-import { type HostNames, systemHostNames } from "../../../io/host-names.ts";
-import { createTextRecords, type TextRecords } from "../../../io/text-records.ts";
+import { isHostName } from "../../../base/text/address.ts";
+import { type HostNames, systemHostNames } from "../../../io/dns/host-names.ts";
+import { createTextRecords, type TextRecords } from "../../../io/dns/txt-records.ts";
 import {
   type Endpoint,
   invalidTarget,

@@ -2,11 +2,11 @@
 // and soon after a connection was lost, but never in quick succession; after a failure it tries again
 // at growing intervals.
 
-import { backoffDelayMs } from "../../../base/backoff.ts";
+import { backoffDelayMs } from "../../../base/async/backoff.ts";
 import { errorText } from "../../../base/error-text.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
-import type { HostNames } from "../../../io/host-names.ts";
-import type { TextRecords } from "../../../io/text-records.ts";
+import type { HostNames } from "../../../io/dns/host-names.ts";
+import type { TextRecords } from "../../../io/dns/txt-records.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { connectionBackoff } from "../client/backoff.ts";
 import { type Endpoint, targetText } from "../target.ts";
 import { DnsServiceConfig } from "./dns-service-config.ts";

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { hostname } from "node:os";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { patience } from "../../../base/testing/patience.ts";
-import { createTextRecords } from "../../../io/text-records.ts";
+import { createTextRecords } from "../../../io/dns/txt-records.ts";
 import type { ChannelOptions } from "../client/channel.ts";
 import type { ServiceConfig } from "../client/service-config.ts";
 import { ask, MemoryServices } from "../testing/memory-services.ts";

@@ -3,8 +3,8 @@
 
 import { hostname } from "node:os";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
-import type { TextRecords } from "../../../io/text-records.ts";
+import type { TextRecords } from "../../../io/dns/txt-records.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { ConfigReader } from "../client/config-reader.ts";
 import type { ServiceConfig } from "../client/service-config.ts";
 

@@ -3,7 +3,7 @@
 // own are given to a channel by the scheme of their targets: `resolvers: { consul: ... }`.
 
 import type { StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { ServiceConfig } from "../client/service-config.ts";
 import type { TargetUri } from "../target.ts";
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { HostNames } from "../../../io/host-names.ts";
+import type { HostNames } from "../../../io/dns/host-names.ts";
 import { answerText, ask, MemoryServices, settle } from "../testing/memory-services.ts";
 import type { ResolverFactory, ResolverListener } from "./resolver.ts";
 

@@ -3,9 +3,9 @@
 // With the first response headers, or when more would have to be kept than is allowed, the call commits: one
 // attempt is the call from then on, and nothing is repeated any more.
 
-import type { ByteBudget } from "../../../base/byte-budget.ts";
+import type { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { Retries } from "../../retry/retries.ts";
 import type { RetryThrottle } from "../../retry/retry-throttle.ts";
 import { withDeadline } from "../client/call-options.ts";

@@ -2,8 +2,8 @@
 
 import * as protobuf from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { MemoryDisk } from "../../../io/disk-memory.ts";
-import { writeTextFile } from "../../../io/text-file.ts";
+import { writeTextFile } from "../../../io/disk/text-file.ts";
+import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { makeFile, standardFiles } from "../../../wire/file-descriptors.ts";
 import { Channel } from "../client/channel.ts";
 import { createClient } from "../client/client.ts";

@@ -3,10 +3,10 @@
 
 import { fileURLToPath } from "node:url";
 import type protobuf from "protobufjs";
-import { hint } from "../../../base/lenient-rules.ts";
-import { Kind } from "../../../base/option-rules.ts";
+import { hint } from "../../../base/options/lenient-rules.ts";
+import { Kind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import { type Disk, systemDisk } from "../../../io/disk.ts";
+import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
 import type { FileInit } from "../../../wire/file-descriptors.ts";
 import { GrpcRules } from "../option-kinds.ts";
 import type { MessageType, MethodDefinition, ServiceDefinition } from "../types.ts";

@@ -1,6 +1,6 @@
 // A value that does not fit its field. The path is put together on the way out, so that values that fit pay nothing for it.
 
-import { typeName } from "../../../base/given-bytes.ts";
+import { typeName } from "../../../base/encoding/to-bytes.ts";
 
 export class Misfit extends Error {
   /** From the outermost message that it has left so far: `.lines[0].count`. */

@@ -3,8 +3,8 @@
 
 import { basename, dirname, isAbsolute, join, relative, resolve } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Disk } from "../../../io/disk.ts";
-import { readAt, withFile } from "../../../io/with-file.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import { readAt, withFile } from "../../../io/disk/with-file.ts";
 
 export interface FinderSettings {
   readonly includeFolders: readonly string[] | undefined;

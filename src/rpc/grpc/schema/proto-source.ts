@@ -3,7 +3,7 @@
 
 import { resolve } from "node:path";
 import type protobuf from "protobufjs";
-import { parseSavedText } from "../../../base/saved-text.ts";
+import { parseSavedText } from "../../../base/text/decode-text-file.ts";
 import { cannotLoad, type FoundFile, type ProtoFinder } from "./proto-finder.ts";
 import { addDeclarations, isForGenerators, standardFile } from "./standard-files.ts";
 

@@ -1,7 +1,7 @@
 // Ends a server's connections in good time: those that are old, so that clients spread over servers that came later,
 // and those that nobody uses. The client is told first (GOAWAY) and connects again; no call is lost.
 
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Http2Session } from "../../http2/types.ts";
 
 export interface ConnectionLimits {

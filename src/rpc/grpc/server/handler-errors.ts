@@ -3,7 +3,7 @@
 // fill the disk: there is one warning a second, with the number of those left out.
 
 import { AssertionError } from "../../../base/assert.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { MethodInfo } from "../types.ts";
 
 const pauseMs = 1_000;

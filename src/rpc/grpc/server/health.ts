@@ -1,7 +1,7 @@
 // The health service (grpc.health.v1). Whoever serves sets the status of each service; the empty name
 // stands for the whole server. Watchers of a service that is not known hear SERVICE_UNKNOWN and wait.
 
-import { Kind } from "../../../base/option-rules.ts";
+import { Kind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { HealthDefinition } from "../../../wire/generated/health.ts";
 import { checkArgument } from "../option-kinds.ts";

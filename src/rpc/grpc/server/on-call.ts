@@ -2,9 +2,9 @@
 // changes metadata and messages, refuses calls, turns one error into another. For typed methods; those registered on
 // bytes have `ServerInterceptor.begin`.
 
-import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
-import { Kind } from "../../../base/option-rules.ts";
-import { orAborted } from "../../../base/or-aborted.ts";
+import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
+import { orAborted } from "../../../base/async/or-aborted.ts";
+import { Kind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageQueue } from "../message-queue.ts";
 import { checkArgument } from "../option-kinds.ts";

@@ -3,10 +3,10 @@
 // and the other is ignored. What only some calls need lives in `extras`, made when first needed.
 
 import { AsyncResource } from "node:async_hooks";
-import type { ByteBudget } from "../../../base/byte-budget.ts";
-import { callAbortController } from "../../../base/call-signal.ts";
+import { callAbortController } from "../../../base/async/call-signal.ts";
+import type { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { headerListBytes } from "../../http2/header-rules.ts";
 import { prepareHeaders } from "../../http2/prepared-headers.ts";
 import type { HeaderList, Http2Session, Http2Stream, StreamReceiver } from "../../http2/types.ts";

@@ -1,8 +1,8 @@
 // The connections of a gRPC server: pings to silent clients, clients that ping too much, the end of old and unused
 // connections, and what there is to tell about each.
 
-import { givenOptions } from "../../../base/option-rules.ts";
-import { type Clock, systemClock } from "../../../io/clock.ts";
+import { givenOptions } from "../../../base/options/option-rules.ts";
+import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import type { Http2Session, SessionEvents } from "../../http2/types.ts";
 import {
   type ConnectionMark,

@@ -1,9 +1,9 @@
 // What a server and its addresses can be told, and the rules by which it is read.
 
-import { hint, insteadOf } from "../../../base/lenient-rules.ts";
-import { Kind } from "../../../base/option-rules.ts";
-import type { Clock } from "../../../io/clock.ts";
-import type { Network, NetworkListenOptions } from "../../../io/network.ts";
+import { hint, insteadOf } from "../../../base/options/lenient-rules.ts";
+import { Kind } from "../../../base/options/option-rules.ts";
+import type { Network, NetworkListenOptions } from "../../../io/net/network.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { ListenOptions } from "../../http2/listener.ts";
 import { http2OptionRules, streamLimit } from "../../http2/options.ts";
 import { keepaliveRules, type PingPolicy } from "../keepalive.ts";

@@ -3,13 +3,13 @@
 // and one object per call.
 
 import type { SecureContextOptions } from "node:tls";
-import { ByteBudget } from "../../../base/byte-budget.ts";
-import { inOwnContext } from "../../../base/call-context.ts";
-import { mayBeIgnored } from "../../../base/may-be-ignored.ts";
-import { givenOptions, Kind } from "../../../base/option-rules.ts";
+import { inOwnContext } from "../../../base/async/call-context.ts";
+import { tell, warn } from "../../../base/async/invoke-callback.ts";
+import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
+import { ByteBudget } from "../../../base/limits/byte-budget.ts";
+import { givenOptions, Kind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import { tell, warn } from "../../../base/tell.ts";
-import { systemClock } from "../../../io/clock.ts";
+import { systemClock } from "../../../io/time/clock.ts";
 import type { HttpHandler } from "../../http2/http-handler.ts";
 import {
   type Acceptor,

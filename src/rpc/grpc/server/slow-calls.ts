@@ -2,7 +2,7 @@
 // call costs no more than a comparison.
 
 import type { StatusCode } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { ServerCall } from "../types.ts";
 
 export interface SlowCallOptions {

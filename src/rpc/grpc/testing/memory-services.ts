@@ -2,8 +2,8 @@
 // Together with a clock that the test moves, nothing in them depends on the machine's pace.
 
 import { type StatusCode, statusName } from "../../../base/status.ts";
-import type { Connection, Network, NetworkConnectOptions } from "../../../io/network.ts";
-import { MemoryConnection } from "../../../io/network-memory.ts";
+import { MemoryConnection } from "../../../io/net/memory-connection.ts";
+import type { Connection, Network, NetworkConnectOptions } from "../../../io/net/network.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { ServerSession } from "../../http2/server-session.ts";
 import type { Http2Session } from "../../http2/types.ts";

@@ -1,10 +1,10 @@
 // An agent in a world without machines: the store is a model, time stands until a test moves it, processes are rows of
 // a table. The agent can be killed at any moment, and another one started on what it has left.
 
-import { createLogger } from "../../../base/log.ts";
-import type { Timer } from "../../../io/clock.ts";
-import { MemoryDisk } from "../../../io/disk-memory.ts";
+import { createLogger } from "../../../base/log/logger.ts";
+import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { SteppedClock } from "../../../io/testing/stepped-clock.ts";
+import type { Timer } from "../../../io/time/clock.ts";
 import { keys, prefixes } from "../../model/keys.ts";
 import type { OrderRecord } from "../../model/records.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../../model/worker-spec.ts";

@@ -1,6 +1,6 @@
 // The processes of one machine as a table: they live on when an agent ends, and are taken up by the next one.
 
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { RunRecord } from "../../instance/run-record.ts";
 import type {
   CreateInstance,

@@ -1,10 +1,10 @@
 // Instances on a machine that is made up: its time moves when a test says so, and its processes do as they are told.
 
-import type { ControlGroups } from "../../../io/control-groups.ts";
-import { MemoryDisk } from "../../../io/disk-memory.ts";
-import type { Network } from "../../../io/network.ts";
-import { MemoryProcesses } from "../../../io/processes-memory.ts";
+import type { Network } from "../../../io/net/network.ts";
+import type { ControlGroups } from "../../../io/process/control-groups.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
+import { MemoryProcesses } from "../../../io/testing/memory-processes.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../../model/worker-spec.ts";
 import { createInstances, type InstancesDependencies } from "../create-instances.ts";
 import type {

@@ -1,7 +1,7 @@
 // A machine whose table of processes a test writes row by row. Only SIGKILL ends anybody.
 
-import { type ProcessRow, tableOf } from "../../../io/process-table.ts";
-import type { ProcessIdentity } from "../../../io/processes.ts";
+import { type ProcessRow, tableOf } from "../../../io/process/process-table.ts";
+import type { ProcessIdentity } from "../../../io/process/processes.ts";
 
 export class TableMachine {
   readonly rows = new Map<number, ProcessRow>();

@@ -1,7 +1,7 @@
 // For tests: a store, a picture of it, and agents that do at once what they are told, so that a plan can be carried out
 // again and again until nothing is left to do. Time passes when it is told to.
 
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { Author } from "../../control/worker-changes.ts";
 import { keys, prefixes } from "../../model/keys.ts";
 import {

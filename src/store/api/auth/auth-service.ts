@@ -1,7 +1,7 @@
 // The Auth service: users, roles and logins. All of it goes through the log, where it is decided who may; passwords
 // become hashes before, and are compared before. Neither a password nor a token is logged or put into an entry.
 
-import type { Logger } from "../../../base/log.ts";
+import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { CallContext, MessageType, ServiceHandlers } from "../../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";

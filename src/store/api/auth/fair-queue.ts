@@ -2,7 +2,7 @@
 // after the other's, so that a flood delays the sender of the flood and nobody else for longer than one job.
 // At the bound of one sender the job is refused; at the bound of all, the newest job of whoever has most waits no more.
 
-import { hostOf } from "../../../base/address.ts";
+import { hostOf } from "../../../base/text/address.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { clientOf } from "../limits/client-of.ts";
 

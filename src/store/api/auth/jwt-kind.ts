@@ -2,7 +2,7 @@
 // here, once: off the main loop, and one sender's after the other's, since a signature costs a hundred times a call.
 // Verified tokens are remembered until they expire, a bounded number of them.
 
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import { FairQueue } from "./fair-queue.ts";

@@ -1,7 +1,7 @@
 // A log for what strangers can cause: so many lines in a second, and then how many were left out.
 
-import type { LogFields, Logger } from "../../../base/log.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { LogFields, Logger } from "../../../base/log/logger.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 
 const periodMs = 1000;
 

@@ -3,8 +3,8 @@
 // log wait for that, a while.
 
 import { randomInt } from "node:crypto";
-import { repeat } from "../../../base/repeat.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
+import { repeat } from "../../../base/async/repeat.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { AuthChange, AuthStore } from "../../auth/auth-store.ts";
 import { type SimpleToken, SimpleTokens } from "./simple-tokens.ts";

@@ -2,8 +2,8 @@
 // service: a request becomes the bytes of the call's message, goes through the same door as gRPC's own calls, and
 // what comes back becomes JSON. Bodies are bounded by the listener, replies by how fast they are read.
 
+import { finish, type Steps } from "../../../base/async/steps.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import { finish, type Steps } from "../../../base/steps.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import type { HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import { metadataOf } from "./gateway-metadata.ts";

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { finish } from "../../../base/steps.ts";
+import { finish } from "../../../base/async/steps.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
 import { JsonError, scanValue } from "./json-scan.ts";
 import { messageOfJson } from "./json-to-message.ts";

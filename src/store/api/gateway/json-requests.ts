@@ -1,7 +1,7 @@
 // The messages in a request's body, read in steps: a body of megabytes is a long piece of work.
 
-import { decodeSavedText } from "../../../base/saved-text.ts";
-import type { Steps } from "../../../base/steps.ts";
+import type { Steps } from "../../../base/async/steps.ts";
+import { decodeSavedText } from "../../../base/text/decode-text-file.ts";
 import { scanValue, skipSpace } from "./json-scan.ts";
 import { messageOfJson } from "./json-to-message.ts";
 import type { MessageTable } from "./message-table.ts";

@@ -1,7 +1,7 @@
 // Finds where JSON values end in a request's body, which may hold several, and refuses what is not JSON with
 // the texts that Go's encoding/json has: clients compare them. Values are not kept; depth is bounded.
 
-import type { Steps } from "../../../base/steps.ts";
+import type { Steps } from "../../../base/async/steps.ts";
 
 /** What is wrong with the text; the message is what a client reads. */
 export class JsonError extends Error {

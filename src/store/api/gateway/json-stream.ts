@@ -1,7 +1,7 @@
 // JSON of framed messages while their bytes arrive, a bounded piece at a time. Only a single value is ever needed whole,
 // so a list of any length takes neither memory nor a long turn of the main thread.
 
-import { FieldReader, WireType } from "../../../base/varint.ts";
+import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
 import { frameHeaderBytes } from "../../../rpc/grpc/message-reader.ts";
 import { type MessageTable, messageTable } from "./message-table.ts";
 import { JsonObject } from "./message-to-json.ts";

@@ -4,7 +4,7 @@
 
 import { isAscii } from "node:buffer";
 import { unreachable } from "../../../base/assert.ts";
-import type { Steps } from "../../../base/steps.ts";
+import type { Steps } from "../../../base/async/steps.ts";
 import { integerRanges, parseInteger } from "./json-number.ts";
 import { JsonError, scanScalar, scanValue, skipSpace, stepBytes } from "./json-scan.ts";
 import { type Field, type MessageTable, messageTable } from "./message-table.ts";

@@ -3,7 +3,7 @@
 // writes to it is taken apart and handed over at once.
 
 import type { PeerCertificate } from "node:tls";
-import { ByteBudget } from "../../../base/byte-budget.ts";
+import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { causeTrailer } from "../../../rpc/grpc/failure-cause.ts";
 import {

@@ -2,7 +2,7 @@
 // out of the generated rows; no message has code of its own.
 
 import { assert } from "../../../base/assert.ts";
-import { WireType } from "../../../base/varint.ts";
+import { WireType } from "../../../base/encoding/varint.ts";
 import {
   enumRows,
   type FieldKind,

@@ -2,7 +2,7 @@
 // base64, enums by name, fields with their default value left out. Reads what our own services wrote.
 
 import { unreachable } from "../../../base/assert.ts";
-import { FieldReader, WireType } from "../../../base/varint.ts";
+import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
 import { type Field, type MessageTable, messageTable } from "./message-table.ts";
 
 /** JSON of the message source[start, end). Throws on bytes that are no such message. */

@@ -1,7 +1,7 @@
 // A protobuf message being written into a buffer that grows. Nested messages are written in place and get
 // their length afterwards, in its shortest form.
 
-import { varintSize, writeVarint, writeVarintBig } from "../../../base/varint.ts";
+import { varintSize, writeVarint, writeVarintBig } from "../../../base/encoding/varint.ts";
 
 export class MessageWriter {
   #target: Buffer;

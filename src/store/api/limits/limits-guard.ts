@@ -1,7 +1,7 @@
 // Applies the rates and key quotas of the limits file to KV calls before their handlers run. A quota is checked against
 // the keys that exist when a call arrives, so writes that are in flight at that moment can exceed it.
 
-import type { LimitRules, QuotaRule } from "../../../base/limit-rules.ts";
+import type { LimitRules, QuotaRule } from "../../../base/limits/limit-rules.ts";
 import type {
   MethodInfo,
   RawStreamOpener,

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { TokenBucket } from "../../../base/token-bucket.ts";
+import { TokenBucket } from "../../../base/limits/token-bucket.ts";
 import { type KeyUse, touches } from "./key-uses.ts";
 import { RateLimits } from "./rate-limits.ts";
 

@@ -1,8 +1,8 @@
 // The rates of the limits file, kept in token buckets: one per rule, and where a rule is about each user or client, one for
 // each of them. A call takes from all rules that it fits, or, when one of them has not enough, from none.
 
-import type { RateRule } from "../../../base/limit-rules.ts";
-import { TokenBucket } from "../../../base/token-bucket.ts";
+import type { RateRule } from "../../../base/limits/limit-rules.ts";
+import { TokenBucket } from "../../../base/limits/token-bucket.ts";
 import { type EtcdError, tooMuch } from "../../../wire/errors.ts";
 import { type KeyUses, touches, worstCaseCount } from "./key-uses.ts";
 

@@ -1,7 +1,7 @@
 // Long work in small pieces: everyone who waits gets one piece after the other, and everything else a member does gets
 // its turn of the event loop after a few milliseconds of them, however many wait.
 
-import type { Steps } from "../../../base/steps.ts";
+import type { Steps } from "../../../base/async/steps.ts";
 
 const turnMs = 4;
 const laterMs = 10;

@@ -2,8 +2,8 @@
 // spans, never memory and never a client's time.
 
 import { errorText } from "../../../base/error-text.ts";
-import type { Logger } from "../../../base/log.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { ExportTraceServiceRequest, KeyValue, Span } from "../../../wire/generated/otlp.ts";
 
 /** As OpenTelemetry's own batches are. */

@@ -1,6 +1,6 @@
 // Where a call stands in its trace: read from the metadata that W3C Trace Context names, or begun here.
 
-import { parseTraceParent } from "../../../base/trace-parent.ts";
+import { parseTraceParent } from "../../../base/text/trace-parent.ts";
 import type { HeaderList } from "../../../rpc/http2/types.ts";
 
 export interface TraceContext {

@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from "vitest";
-import { silentLogger } from "../../../base/log.ts";
+import { silentLogger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { Channel } from "../../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../../rpc/grpc/client/client.ts";

@@ -1,7 +1,7 @@
 // Applies the commands on users, roles and authentication itself. Each leaves its encoded reply in the writer, or
 // returns why it was refused; the entries are etcd's, and so are the checks and their order.
 
-import type { Steps } from "../../../base/steps.ts";
+import type { Steps } from "../../../base/async/steps.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import { Permission_Type } from "../../../wire/generated/auth.ts";

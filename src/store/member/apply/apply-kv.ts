@@ -1,9 +1,9 @@
 // Applies the key-value commands: put, delete, transaction, compaction. Each leaves its encoded reply
 // in the writer, or returns why it failed; a command that fails changes nothing.
 
+import type { Steps } from "../../../base/async/steps.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import { Status } from "../../../base/status.ts";
-import type { Steps } from "../../../base/steps.ts";
 import { decodeRequest, UnreadableRequest } from "../../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import { FlatTxnView } from "../../../wire/flat-txn.ts";

@@ -1,8 +1,8 @@
 // Applies the lease commands: grant, revoke (which deletes the lease's keys in one transaction),
 // checkpoint. Each leaves its encoded reply in the writer, or returns why it failed.
 
-import type { Steps } from "../../../base/steps.ts";
-import { FieldReader, varintSizeBig } from "../../../base/varint.ts";
+import type { Steps } from "../../../base/async/steps.ts";
+import { FieldReader, varintSizeBig } from "../../../base/encoding/varint.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import {

@@ -1,7 +1,7 @@
 // How long commands take to apply, by kind and outcome. The clock is read once for a run of commands of one
 // kind, and each of them counts with the mean: a put takes hardly longer than reading the clock.
 
-import { Counter, exponentialBounds, Histogram } from "../../../base/instruments.ts";
+import { Counter, exponentialBounds, Histogram } from "../../../base/metrics/instruments.ts";
 
 /** A command that takes longer is slow. */
 const slowMs = 100;

@@ -1,7 +1,7 @@
 // Who asks for a logged command, from the bytes in its header. A few users ask for most commands: the last ones are
 // known again by their bytes, so that a command costs no string and no lookup by name.
 
-import { FieldReader, WireType } from "../../../base/varint.ts";
+import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
 import { AuthInfo, nobody } from "../../auth/auth-info.ts";
 
 /** A power of two. Users whose bytes fall on the same place drive each other out, which costs some time only. */

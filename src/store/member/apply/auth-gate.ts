@@ -1,8 +1,8 @@
 // Whether who asks for a command may have it, looked at when the command is applied: what counts is what the user may
 // do at that entry of the log, the same on every member. etcd's checks; those that take long are steps.
 
+import { finish, StepCounter, type Steps } from "../../../base/async/steps.ts";
 import { asBuffer } from "../../../base/bytes.ts";
-import { finish, StepCounter, type Steps } from "../../../base/steps.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
 import type {
   DeleteRangeRequest,

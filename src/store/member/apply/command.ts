@@ -2,9 +2,9 @@
 // the client's request, whose bytes are copied in as they came, never decoded and encoded again.
 
 import { copyRange } from "../../../base/bytes.ts";
-import type { Slabs } from "../../../base/slabs.ts";
+import type { Slabs } from "../../../base/encoding/slab-allocator.ts";
+import { FieldReader, varintSize, WireType, writeVarint } from "../../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import { FieldReader, varintSize, WireType, writeVarint } from "../../../base/varint.ts";
 import { RequestIdReader, requestIdSize, writeRequestId } from "../loop/request-id.ts";
 
 const headerField = 100;

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { finish } from "../../../base/steps.ts";
+import { finish } from "../../../base/async/steps.ts";
 import { RequestOp, TxnRequest } from "../../../wire/generated/rpc.ts";
 import { decodeTxn } from "./decode-txn.ts";
 

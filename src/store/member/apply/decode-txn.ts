@@ -1,8 +1,8 @@
 // Decodes a transaction of thousands of operations in steps. Its fields are all lists, so that any stretch of them is a
 // TxnRequest of its own. A long transaction within it is taken apart in the same way.
 
-import type { Steps } from "../../../base/steps.ts";
-import { FieldReader, WireType } from "../../../base/varint.ts";
+import type { Steps } from "../../../base/async/steps.ts";
+import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { type RequestOp, TxnRequest } from "../../../wire/generated/rpc.ts";
 

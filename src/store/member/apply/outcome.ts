@@ -2,7 +2,7 @@
 // that may take long gives steps that lead there. Invariant: at each of their yields the store's transaction is open, so
 // that no reader and no flush sees half of a command.
 
-import type { Steps } from "../../../base/steps.ts";
+import type { Steps } from "../../../base/async/steps.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
 import type { Store } from "../../mvcc/store.ts";
 

@@ -2,7 +2,7 @@
 // of one for each key.
 
 import { copyRange, emptyBytes } from "../../../base/bytes.ts";
-import { writeVarint } from "../../../base/varint.ts";
+import { writeVarint } from "../../../base/encoding/varint.ts";
 import { bytesFieldSize } from "../../../wire/reply-writer.ts";
 import type { BytesVisitor } from "../../mvcc/reader.ts";
 

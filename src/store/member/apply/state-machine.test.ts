@@ -2,8 +2,8 @@
 // client should send.
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { finish } from "../../../base/async/steps.ts";
 import { Status } from "../../../base/status.ts";
-import { finish } from "../../../base/steps.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { AlarmRequest, AlarmResponse, TxnRequest } from "../../../wire/generated/rpc.ts";
 import { CommandField } from "../replica-types.ts";

@@ -1,9 +1,9 @@
 // What a committed entry means: finds the command in it and applies it to the store, the leases, the
 // alarms or the membership. The same entries in the same order give the same state on every member.
 
+import type { Steps } from "../../../base/async/steps.ts";
 import { asBuffer } from "../../../base/bytes.ts";
 import { failpoints } from "../../../base/failpoint.ts";
-import type { Steps } from "../../../base/steps.ts";
 import { decodeRequest, UnreadableRequest } from "../../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import {

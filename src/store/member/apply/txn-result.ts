@@ -1,7 +1,7 @@
 // The outcome of a transaction's operations, and its encoding as a TxnResponse. Sizes are worked out
 // first, then everything is written once. For the KeyValues of a long reply room is left, and filled in steps.
 
-import type { Steps } from "../../../base/steps.ts";
+import type { Steps } from "../../../base/async/steps.ts";
 import {
   bytesFieldSize,
   type HeaderEncoder,

@@ -7,8 +7,8 @@
 // although their limits differ.
 
 import { assert } from "../../../base/assert.ts";
+import type { Steps } from "../../../base/async/steps.ts";
 import { asBuffer } from "../../../base/bytes.ts";
-import type { Steps } from "../../../base/steps.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type {
   Compare,

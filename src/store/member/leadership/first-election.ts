@@ -2,7 +2,7 @@
 // to wait for, so its clock is put forward to shortly before an election. A leader that is there already
 // speaks up in time.
 
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 
 export interface FirstElectionOptions {

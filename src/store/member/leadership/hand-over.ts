@@ -1,8 +1,8 @@
 // Leadership handed to another member before this one stops, so that the others need not wait for an
 // election.
 
-import type { Clock } from "../../../io/clock.ts";
-import { delay } from "../../../io/delay.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { delay } from "../../../io/time/delay.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { RaftStatus } from "../../raft/ready.ts";
 

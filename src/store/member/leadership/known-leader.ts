@@ -1,7 +1,7 @@
 // Who leads, since when, and what this member's own leadership starts and ends: the clock of leases, the
 // check of the cluster's version. It also knows why a request that ran out of time may have done so.
 
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { PeerHealth } from "../../peer/types.ts";

@@ -2,7 +2,7 @@
 // connections, forget the leader, and campaign one after the other in the order of their ids. Nothing rests on
 // it being true: a campaign begins by asking a quorum, and whoever still hears the leader says no.
 
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 
 export interface SuccessionDependencies {

@@ -4,7 +4,7 @@
 // A question also names, as its `commit`, the long entry that the asker works on, so that all can end it together. That
 // only shortens waits: no result depends on it.
 
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { Transport } from "../../peer/types.ts";
 import { makeMessage, noBytes } from "../../raft/make-message.ts";
 import { type Message, MessageType } from "../../raft/message.ts";

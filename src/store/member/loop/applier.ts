@@ -6,9 +6,9 @@
 // waits between two entries until a flush has made room. This also holds on followers and during the replay at startup.
 
 import { assert } from "../../../base/assert.ts";
-import type { Steps } from "../../../base/steps.ts";
-import type { Clock } from "../../../io/clock.ts";
-import { sliceMsAfter } from "../../../io/pace.ts";
+import type { Steps } from "../../../base/async/steps.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { sliceMsAfter } from "../../../io/time/time-slicer.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Entry } from "../../raft/types.ts";
 import { isUnfinished, type Outcome } from "../apply/outcome.ts";

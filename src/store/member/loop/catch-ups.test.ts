@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { silentLogger } from "../../../base/log.ts";
+import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { turns } from "../testing/member-world.ts";
 import { CatchUps } from "./catch-ups.ts";

@@ -12,8 +12,8 @@
 // makes no progress, or when the backlog exceeds its disk budget. Abandoning one is always safe: the core then finds
 // the entries missing and sends another snapshot.
 
-import type { Logger } from "../../../base/log.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { endWithin } from "../../raft/entry-size.ts";
 import type { Backlog, LogStorage } from "../../raft/log-storage.ts";
 import type { RawNode } from "../../raft/raw-node.ts";

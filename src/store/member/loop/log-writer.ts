@@ -3,7 +3,7 @@
 // since other members may have been told already.
 
 import { type ArmedFailpoint, failpoints } from "../../../base/failpoint.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Message, Snapshot } from "../../raft/message.ts";
 import type { Entry, HardState } from "../../raft/types.ts";
 import { WalFullError, WalRefusedError } from "../../wal/errors.ts";

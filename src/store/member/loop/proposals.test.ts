@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { Counter } from "../../../base/instruments.ts";
+import { Counter } from "../../../base/metrics/instruments.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { CommandView } from "../apply/command.ts";
 import { Proposals, type Proposer } from "./proposals.ts";

@@ -2,10 +2,10 @@
 // again by that id when its entry is applied. Each proposer is told exactly once. Bounded in items and bytes, so that a
 // slow disk or a lost quorum turns into a clear refusal.
 
-import type { Counter } from "../../../base/instruments.ts";
-import { Slabs } from "../../../base/slabs.ts";
+import { Slabs } from "../../../base/encoding/slab-allocator.ts";
+import type { Counter } from "../../../base/metrics/instruments.ts";
 import { type StatusCode, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { type ConfChangeFields, encodeConfChange } from "../../../wire/conf-change.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";

@@ -3,7 +3,7 @@
 // to the other members while its own disk still writes them.
 
 import { failpoints } from "../../../base/failpoint.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { Transport } from "../../peer/types.ts";
 import type { LogStorage } from "../../raft/log-storage.ts";
 import {

@@ -2,7 +2,7 @@
 // round, also a repeated one, has a context of its own, so that no late answer to an earlier question can
 // pass for an answer to a later one (etcd issue 20418). A change of leader voids the round under way.
 
-import type { Counter } from "../../../base/instruments.ts";
+import type { Counter } from "../../../base/metrics/instruments.ts";
 import type { StatusCode } from "../../../base/status.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
 import type { RequestIds } from "./request-id.ts";

@@ -1,7 +1,7 @@
 // How a member without data begins: founds a cluster together with those that --initial-cluster names, or
 // joins one that runs. Ids, first entries and refusals are etcd's, so members of both kinds agree on them.
 
-import { firstMatch } from "../../../base/first-match.ts";
+import { firstMatch } from "../../../base/async/first-match.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";

@@ -1,8 +1,8 @@
 // The version that the cluster agrees on: the lowest of its members', so that nobody is sent what it does
 // not know. The leader asks the members over their peer URLs and proposes it; members may be etcd's.
 
-import type { Logger } from "../../../base/log.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import type { DowngradeInfo, Membership } from "./membership.ts";
 

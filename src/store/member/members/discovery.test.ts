@@ -1,7 +1,7 @@
 // Members that find each other at a registry: everybody gets the same list, and nobody too many.
 
 import { expect, test } from "vitest";
-import { silentLogger } from "../../../base/log.ts";
+import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { discoverMembers, type Registry } from "./discovery.ts";
 

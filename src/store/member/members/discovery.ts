@@ -2,10 +2,10 @@
 // URLs under the cluster's token, and waits until as many have done so as the size there says. Keys and words are
 // etcd's, so that members and services of both kinds go together.
 
-import { Backoff } from "../../../base/backoff.ts";
-import type { Logger } from "../../../base/log.ts";
-import type { Clock } from "../../../io/clock.ts";
-import { delay } from "../../../io/delay.ts";
+import { Backoff } from "../../../base/async/backoff.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { delay } from "../../../io/time/delay.ts";
 import type { NamedMember } from "./bootstrap.ts";
 
 /** What is needed of the cluster that serves as the registry. All reject when it can not be reached. */

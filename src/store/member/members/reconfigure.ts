@@ -1,10 +1,10 @@
 // Changes of members on request: checks what can be checked before, proposes the change and waits until
 // it is applied here. Promotions need the leader's knowledge and are handed on to it.
 
-import { OneAtATime } from "../../../base/one-at-a-time.ts";
+import { OneAtATime } from "../../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
-import { delay } from "../../../io/delay.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { delay } from "../../../io/time/delay.ts";
 import { ConfChangeKind } from "../../../wire/conf-change.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";

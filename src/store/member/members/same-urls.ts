@@ -1,7 +1,12 @@
 // Whether two lists of URLs lead to the same places: equal as texts, or after names were looked up.
 
-import { formatAddress, isHostName, parseAddress, splitScheme } from "../../../base/address.ts";
 import { errorText } from "../../../base/error-text.ts";
+import {
+  formatAddress,
+  isHostName,
+  parseAddress,
+  splitScheme,
+} from "../../../base/text/address.ts";
 
 type LookUpHost = (name: string) => Promise<string>;
 

@@ -3,13 +3,13 @@
 // not mistake it for the state. Invariant: until then etcd can go on with the directory, whatever ends this member.
 
 import { join } from "node:path";
-import type { Logger } from "../../../base/log.ts";
+import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
-import type { Disk } from "../../../io/disk.ts";
-import { isLocked } from "../../../io/file-locks.ts";
-import { isFolder } from "../../../io/folder-access.ts";
-import { tryHardLink } from "../../../io/hard-link.ts";
+import { isFolder } from "../../../io/disk/directory-access.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import { tryHardLink } from "../../../io/disk/hard-link.ts";
+import { isLocked } from "../../../io/lock/file-locks.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 import type { Log, LogReader, LogSnapshot } from "../loop/log.ts";

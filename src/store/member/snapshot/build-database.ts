@@ -3,9 +3,9 @@
 
 import { latin1Bytes } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
-import type { Disk } from "../../../io/disk.ts";
-import { Pace } from "../../../io/pace.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { Pace } from "../../../io/time/time-slicer.ts";
 import { Lease } from "../../../wire/generated/lease.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";

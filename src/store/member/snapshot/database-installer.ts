@@ -4,8 +4,8 @@
 
 import { assert } from "../../../base/assert.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
-import type { Disk } from "../../../io/disk.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { readMarks } from "../../mvcc/export.ts";
 import type { Store } from "../../mvcc/store.ts";

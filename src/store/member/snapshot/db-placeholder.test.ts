@@ -1,8 +1,8 @@
 // The placeholder at member/snap/db: when it exists, and what the readers of etcd's format make of it.
 
 import { expect, test } from "vitest";
-import { systemClock as clock } from "../../../io/clock.ts";
-import { MemoryDisk } from "../../../io/disk-memory.ts";
+import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
+import { systemClock as clock } from "../../../io/time/clock.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { confStateOf } from "../members/conf-state.ts";

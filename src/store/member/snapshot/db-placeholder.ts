@@ -17,9 +17,9 @@
 
 import { dirname, join } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Disk } from "../../../io/disk.ts";
-import { isFolder } from "../../../io/folder-access.ts";
-import { readAt, withFile } from "../../../io/with-file.ts";
+import { isFolder } from "../../../io/disk/directory-access.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
 import { firstDataPage, pageSizeBytes } from "../../storage/bbolt/format.ts";
 import { Bucket, encodeNumber, MetaRow } from "./schema.ts";

@@ -1,8 +1,8 @@
 // A member refuses a snapshot, in either format, that would take the space that its log needs.
 
 import { expect, onTestFinished, test, vi } from "vitest";
-import { systemClock as clock } from "../../../io/clock.ts";
-import { MemoryDisk } from "../../../io/disk-memory.ts";
+import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
+import { systemClock as clock } from "../../../io/time/clock.ts";
 import { Store } from "../../mvcc/store.ts";
 import { SortedDatabases } from "../../storage/lsm/sorted-databases.ts";
 import { MemberSnapshots } from "./member-snapshots.ts";

@@ -1,7 +1,7 @@
 // Keeps a snapshot that is being written from taking the disk space that the log and the database need.
 
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Disk, DiskFile } from "../../../io/disk.ts";
+import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 
 const mebibyte = 1024 * 1024;
 /** The reserve is as large as the snapshot, within these bounds. The upper one is four log segments. */

@@ -3,8 +3,8 @@
 import { createHash } from "node:crypto";
 import { errorText } from "../../../base/error-text.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Disk, DiskFile } from "../../../io/disk.ts";
-import { readAt, withFile } from "../../../io/with-file.ts";
+import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
+import { readAt, withFile } from "../../../io/disk/with-file.ts";
 
 const hashBytes = 32;
 /** A database is a multiple of it, so what is left over tells whether a hash follows. */

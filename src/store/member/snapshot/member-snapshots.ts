@@ -4,12 +4,12 @@
 // Invariant: a database is closed only after everyone who reads a snapshot of it has ended.
 
 import { join } from "node:path";
-import type { Histogram } from "../../../base/instruments.ts";
-import { orAborted } from "../../../base/or-aborted.ts";
+import { orAborted } from "../../../base/async/or-aborted.ts";
+import type { Histogram } from "../../../base/metrics/instruments.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
-import type { Disk } from "../../../io/disk.ts";
-import { diskWithoutSync } from "../../../io/disk-without-sync.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import { diskWithoutSync } from "../../../io/disk/disk-without-sync.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Backend } from "../../storage/backend.ts";

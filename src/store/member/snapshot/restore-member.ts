@@ -4,8 +4,8 @@
 
 import { join } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Clock } from "../../../io/clock.ts";
-import type { Disk } from "../../../io/disk.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import { ConfChange, ConfChangeType } from "../../../wire/generated/raft.ts";
 import { EntryType } from "../../raft/types.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { systemClock as clock } from "../../../io/clock.ts";
-import { MemoryDisk, systemError } from "../../../io/disk-memory.ts";
+import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
+import { systemClock as clock } from "../../../io/time/clock.ts";
 import { Store } from "../../mvcc/store.ts";
 import { SortedDatabases } from "../../storage/lsm/sorted-databases.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";

@@ -4,7 +4,7 @@
 
 import { join } from "node:path";
 import { failpoints } from "../../../base/failpoint.ts";
-import type { Disk } from "../../../io/disk.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
 import type { Transport } from "../../peer/types.ts";
 import type { Message, Snapshot } from "../../raft/message.ts";
 import type { HardState } from "../../raft/types.ts";

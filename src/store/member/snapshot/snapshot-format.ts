@@ -2,8 +2,8 @@
 // the same mistakes in the same words.
 
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Disk } from "../../../io/disk.ts";
-import { readAt, withFile } from "../../../io/with-file.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import { isArchive } from "../../storage/lsm/archive.ts";
 import { isPlaceholder } from "./db-placeholder.ts";
 import type { SnapshotFormat } from "./snapshot-reader.ts";

@@ -2,7 +2,7 @@
 // closed; what a crash leaves is removed at the next start.
 
 import { join } from "node:path";
-import type { Disk, DiskFile } from "../../../io/disk.ts";
+import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 
 /** etcd's database file, or an archive of this database's own files where it has any. */
 export type SnapshotFormat = "etcd" | "archive";

@@ -1,8 +1,8 @@
 // When the core hears that a snapshot has failed. It tries again at the next heartbeat, and each try writes and sends
 // the whole database: a member whose disk is full would keep its leader at that ten times a second.
 
-import { backoffDelayMs } from "../../../base/backoff.ts";
-import type { Clock } from "../../../io/clock.ts";
+import { backoffDelayMs } from "../../../base/async/backoff.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 
 /** A lost connection or two cost no time. */
 const failuresWithoutPause = 2;

@@ -3,9 +3,9 @@
 
 import { latin1Bytes } from "../../../base/bytes.ts";
 import { storageVersionIn } from "../../../base/versions.ts";
-import type { Clock } from "../../../io/clock.ts";
-import type { Disk } from "../../../io/disk.ts";
-import { Pace } from "../../../io/pace.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { Pace } from "../../../io/time/time-slicer.ts";
 import { withoutEnd } from "../../lease/lease.ts";
 import { HistoryExport, readMarks, type StoreMarks } from "../../mvcc/export.ts";
 import type { BackendSnapshot, TableName } from "../../storage/backend.ts";

@@ -2,11 +2,11 @@
 // starved of space and time, and every reply is kept with the moment at which it came.
 
 import { asBuffer } from "../../../base/bytes.ts";
-import { type Logger, silentLogger } from "../../../base/log.ts";
+import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import type { StatusCode } from "../../../base/status.ts";
-import type { Disk, DiskFile } from "../../../io/disk.ts";
-import { MemoryDisk, systemError } from "../../../io/disk-memory.ts";
+import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { KeyValue } from "../../../wire/generated/kv.ts";
 import {
   CompactionRequest,

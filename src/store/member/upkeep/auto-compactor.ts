@@ -1,9 +1,9 @@
 // Drives automatic compaction: every round it looks whether a revision is due, and proposes it when this
 // member leads. All members keep count, so that a new leader goes on where the old one was.
 
-import { formatDuration } from "../../../base/durations.ts";
-import type { Logger } from "../../../base/log.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import { formatDuration } from "../../../base/text/durations.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import {
   type AutoCompaction,

@@ -1,8 +1,8 @@
 // Notes in the member's log when the space of compacted revisions is free again.
 
-import { formatDuration } from "../../../base/durations.ts";
-import type { Logger } from "../../../base/log.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import { formatDuration } from "../../../base/text/durations.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { silentLogger } from "../../../base/log.ts";
+import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock, settle } from "../../../io/testing/manual-clock.ts";
 import { Store } from "../../mvcc/store.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";

@@ -1,7 +1,7 @@
 // Runs the steps of compactions at the rate that is set. On a busy member timers come late; the steps that are due by
 // then are made up for, in a third of the time at most, or history would grow faster than it is compacted.
 
-import { Backoff } from "../../../base/backoff.ts";
+import { Backoff } from "../../../base/async/backoff.ts";
 import { maxDropsPerStep } from "../../mvcc/compaction/removal.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";

@@ -1,8 +1,8 @@
 // Compares this member's data with the others', over their hashes: before it serves, now and then, and after
 // compactions. The rules are etcd's, whose members may be among the others; so are the words of the log.
 
-import { formatDuration } from "../../../base/durations.ts";
-import type { Logger } from "../../../base/log.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import { formatDuration } from "../../../base/text/durations.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import type { KeyValueHash } from "../../mvcc/history-hash.ts";
 import { judgeCompaction, judgePeriodic, type PeerHash } from "./corruption-rules.ts";

@@ -2,7 +2,7 @@
 // checkpoints. Nobody is told of these proposals, so a member that leads no more never hands them on.
 
 import { emptyBytes } from "../../../base/bytes.ts";
-import { writeVarintBig } from "../../../base/varint.ts";
+import { writeVarintBig } from "../../../base/encoding/varint.ts";
 import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
 import type { ReplicaDependencies } from "../replica-options.ts";
 import { CommandField, type Replica } from "../replica-types.ts";

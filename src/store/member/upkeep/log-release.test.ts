@@ -1,9 +1,9 @@
 // The WAL is bounded in bytes although far fewer entries are written than --snapshot-count.
 
 import { expect, onTestFinished, test } from "vitest";
-import { silentLogger } from "../../../base/log.ts";
-import { MemoryDisk } from "../../../io/disk-memory.ts";
+import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { recover } from "../../wal/recover.ts";
 import { Wal } from "../../wal/wal.ts";
 import { type Log, MemoryLog } from "../loop/log.ts";

@@ -3,8 +3,8 @@
 // A record is due after `snapshotCount` entries, and also whenever the applied entries have reached a new segment.
 // The second rule bounds the WAL, and the replay at a start, in bytes however large the entries are.
 
-import type { Logger } from "../../../base/log.ts";
-import type { Clock } from "../../../io/clock.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import type { Clock } from "../../../io/time/clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { CatchUps } from "../loop/catch-ups.ts";
 import type { Log, LogSnapshot } from "../loop/log.ts";

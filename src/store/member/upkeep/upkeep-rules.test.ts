@@ -1,7 +1,7 @@
 // The rules of upkeep: when to compact, who is corrupt, when to take an alarm back. Time and numbers are given.
 
 import { expect, test } from "vitest";
-import { silentLogger } from "../../../base/log.ts";
+import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { autoCompaction } from "./auto-compaction.ts";
 import { AutoCompactor } from "./auto-compactor.ts";

@@ -2,9 +2,9 @@
 // members, taking the alarm for space back. The rules are in the files beside; this one knows the clock and whom to
 // ask.
 
-import { formatDuration } from "../../../base/durations.ts";
-import type { Logger } from "../../../base/log.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Logger } from "../../../base/log/logger.ts";
+import { formatDuration } from "../../../base/text/durations.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { AlarmRequest, CompactionRequest } from "../../../wire/generated/rpc.ts";
 import type { PeerClient } from "../../peer/peer-client.ts";

@@ -13,7 +13,7 @@
 // and a stalled client affects none.
 
 import { failpoints } from "../../../base/failpoint.ts";
-import type { Clock, Timer } from "../../../io/clock.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { responsesPerFlush, type WatchHub } from "../../mvcc/watch-hub.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
 

@@ -2,8 +2,8 @@
 // one atomic batch; after a restart the work begins again where the last finished compaction ended.
 // Invariant: only changes that are in the backend are touched, and never a row that a flush changes.
 
+import type { Steps } from "../../../base/async/steps.ts";
 import { failpoints } from "../../../base/failpoint.ts";
-import type { Steps } from "../../../base/steps.ts";
 import type { WriteBatch } from "../../storage/backend.ts";
 import { readMarks } from "../export.ts";
 import { metaKeys, uint64 } from "../flush.ts";

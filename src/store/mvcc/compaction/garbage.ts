@@ -2,8 +2,8 @@
 // the order in which they lie, so that no chunk is rewritten twice. They wait as sorted runs of varints, some 6 bytes
 // each: an object for each would make the collector's pauses the longest waits of a compaction.
 
-import { mergeSorted } from "../../../base/merge-sorted.ts";
-import { writeVarint } from "../../../base/varint.ts";
+import { mergeSorted } from "../../../base/collections/merge-sorted.ts";
+import { writeVarint } from "../../../base/encoding/varint.ts";
 import { compareRevisions, type Location, RowArena, RowReader } from "../row-codec.ts";
 
 /** Sorted in a fraction of a millisecond. */

@@ -2,8 +2,8 @@
 // compacted name the garbage: no index and no look-up per live key. It is marked first, then swept from front to back.
 // Invariant: a change goes no sooner than the version that it names, so after a restart all that is left is found again.
 
+import type { Steps } from "../../../base/async/steps.ts";
 import { copyRange } from "../../../base/bytes.ts";
-import type { Steps } from "../../../base/steps.ts";
 import type { Backend } from "../../storage/backend.ts";
 import { chunkKeyOf, walkChunks } from "../history.ts";
 import { ChunkReader, maxChunkBytes } from "../history-chunk.ts";

@@ -1,8 +1,8 @@
-import { silentLogger } from "../../../base/log.ts";
+import { silentLogger } from "../../../base/log/logger.ts";
 import { Random } from "../../../base/random.ts";
 import { patienceMs } from "../../../base/testing/patience.ts";
-import { systemClock } from "../../../io/clock.ts";
-import { type Disk, systemDisk } from "../../../io/disk.ts";
+import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
+import { systemClock } from "../../../io/time/clock.ts";
 import type { Message } from "../../raft/message.ts";
 import {
   PeerListener,

@@ -2,7 +2,7 @@
 // reads ends for thousands at once, and each answer may be long.
 
 import { Status } from "../../../base/status.ts";
-import type { Output } from "../../../io/output.ts";
+import type { Output } from "../../../io/net/output.ts";
 import { hasRoom } from "../../../rpc/frames/output-room.ts";
 import type { NativeCall } from "../../../rpc/native/native-call.ts";
 

@@ -1,8 +1,8 @@
 // Gets at a member that has to ask the others first, with the leader's word in the hands of the test.
 
 import { expect, test } from "vitest";
-import type { Connection } from "../../../io/network.ts";
-import { Output, OutputHost } from "../../../io/output.ts";
+import type { Connection } from "../../../io/net/network.ts";
+import { Output, OutputHost } from "../../../io/net/output.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { NativeCall } from "../../../rpc/native/native-call.ts";
 import { RequestView } from "../../../rpc/native/request-view.ts";

@@ -3,7 +3,7 @@
 import { readFile } from "node:fs/promises";
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { createLogger, silentLogger } from "../../../base/log.ts";
+import { createLogger, silentLogger } from "../../../base/log/logger.ts";
 import { ErrorResponse, GetResponse, MessageType } from "../../../wire/generated/portal.ts";
 import type { FlagName } from "../../config/flag-table.ts";
 import { buildServerConfig } from "../../config/server-config.ts";

@@ -3,7 +3,7 @@
 
 import { Status } from "../../../base/status.ts";
 import { serverVersion } from "../../../base/versions.ts";
-import type { Output } from "../../../io/output.ts";
+import type { Output } from "../../../io/net/output.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import type { CallAccount, Peer } from "../../../rpc/grpc/types.ts";
 import type { HeaderList } from "../../../rpc/http2/types.ts";

@@ -1,9 +1,9 @@
 // The watches of one connection: one stream of the watch service, whose responses become frames. An event's bytes are copied
 // once. A client that does not read holds the stream back, as over gRPC.
 
+import { FieldReader, varintSize, writeVarint } from "../../../base/encoding/varint.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
-import { FieldReader, varintSize, writeVarint } from "../../../base/varint.ts";
-import type { Output } from "../../../io/output.ts";
+import type { Output } from "../../../io/net/output.ts";
 import type { NativeCall } from "../../../rpc/native/native-call.ts";
 import { writeEvent } from "../../../rpc/native/replies.ts";
 import { WatchCancelRequest, WatchEvent } from "../../../wire/generated/portal.ts";

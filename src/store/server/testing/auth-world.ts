@@ -1,6 +1,6 @@
 // A member in memory with users, and calls on it with whatever credentials a test wants to try.
 
-import { createLogger } from "../../../base/log.ts";
+import { createLogger } from "../../../base/log/logger.ts";
 import { Channel, type ChannelOptions } from "../../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../../rpc/grpc/client/client.ts";
 import { Metadata, type MetadataInit } from "../../../rpc/grpc/metadata.ts";

@@ -5,7 +5,7 @@
 import { compareBytes } from "../../../base/bytes.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Disk, DiskFile } from "../../../io/disk.ts";
+import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 import { checkFreePages, PageSet } from "./check-pages.ts";
 import {
   bucketHeaderBytes,

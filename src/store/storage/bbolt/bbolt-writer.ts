@@ -4,7 +4,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import { asBuffer, compareBytes } from "../../../base/bytes.ts";
-import type { Disk, DiskFile } from "../../../io/disk.ts";
+import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 import { ChunkOutput } from "./chunk-output.ts";
 import {
   bucketFlag,

@@ -2,7 +2,7 @@
 // never waits: the owner looks at `isBehind` and waits for `drained()`. Invariant: at most one write is under way.
 
 import { assert } from "../../../base/assert.ts";
-import type { DiskFile } from "../../../io/disk.ts";
+import type { DiskFile } from "../../../io/disk/disk.ts";
 
 /** Chunks that may wait before appending counts as behind; and before it is a bug that nobody looked. */
 const behindFrom = 2;

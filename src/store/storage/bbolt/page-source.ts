@@ -3,7 +3,7 @@
 
 import { errorText } from "../../../base/error-text.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { DiskFile } from "../../../io/disk.ts";
+import type { DiskFile } from "../../../io/disk/disk.ts";
 import { damaged, firstDataPage } from "./format.ts";
 import { claimedBytes, Entries, type PageHeader, parseHeader, tableBytes } from "./page.ts";
 

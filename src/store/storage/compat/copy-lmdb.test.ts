@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { Random } from "../../../base/random.ts";
-import { MemoryDisk, systemError } from "../../../io/disk-memory.ts";
+import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { type Backend, tableNames, WriteBatch } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
 import { SortedDatabases } from "../lsm/sorted-databases.ts";

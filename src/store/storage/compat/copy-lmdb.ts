@@ -1,7 +1,7 @@
 // Copies a database of format 1 into a Backend. Its tables and rows are valid in format 2 as they are.
 
-import type { Disk } from "../../../io/disk.ts";
-import { withFile } from "../../../io/with-file.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import { withFile } from "../../../io/disk/with-file.ts";
 import { type Backend, tableNames, WriteBatch } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
 import { LmdbFile } from "./lmdb-file.ts";

@@ -3,8 +3,8 @@
 // to ascend, and each tree has to have as many rows as its record tells.
 
 import { emptyBytes } from "../../../base/bytes.ts";
-import type { DiskFile } from "../../../io/disk.ts";
-import { readAt } from "../../../io/with-file.ts";
+import type { DiskFile } from "../../../io/disk/disk.ts";
+import { readAt } from "../../../io/disk/with-file.ts";
 import { maxBackendKeyBytes } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
 

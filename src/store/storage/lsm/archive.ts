@@ -3,8 +3,8 @@
 
 import { join } from "node:path";
 import { readUint32, writeUint32 } from "../../../base/bytes.ts";
-import type { Disk, DiskFile } from "../../../io/disk.ts";
-import { readAt, withFile } from "../../../io/with-file.ts";
+import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
+import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import type { Tables } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
 import { keyOf, valueIn } from "../row.ts";

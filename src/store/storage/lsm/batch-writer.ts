@@ -7,9 +7,9 @@
 // previous key begins a newer run. All files enter the manifest in one edit, so the commit stays atomic.
 
 import { compareRanges } from "../../../base/bytes.ts";
-import type { Clock } from "../../../io/clock.ts";
-import type { Disk } from "../../../io/disk.ts";
-import { Pace } from "../../../io/pace.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { Pace } from "../../../io/time/time-slicer.ts";
 import { newRowSlot, type TableName, type WriteBatch } from "../backend.ts";
 import type { BatchRows, RowSlot } from "../batch-rows.ts";
 import { FileWriter } from "./format/file-writer.ts";

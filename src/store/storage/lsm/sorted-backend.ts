@@ -3,8 +3,8 @@
 // Invariant: once it has found damage it writes nothing more, so nothing that rests on a failed read is kept.
 
 import { assert } from "../../../base/assert.ts";
+import { OneAtATime } from "../../../base/async/serial-queue.ts";
 import { failpoints } from "../../../base/failpoint.ts";
-import { OneAtATime } from "../../../base/one-at-a-time.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import {
   type Backend,

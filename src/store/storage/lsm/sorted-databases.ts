@@ -3,13 +3,13 @@
 // first commit puts a manifest in its place: a crash or a refusal before that leaves it to the version that wrote it.
 
 import { dirname, join } from "node:path";
-import { type Logger, silentLogger } from "../../../base/log.ts";
+import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { StatusError } from "../../../base/status.ts";
-import { type Clock, systemClock } from "../../../io/clock.ts";
-import { type Disk, systemDisk } from "../../../io/disk.ts";
-import { diskWithoutSync } from "../../../io/disk-without-sync.ts";
-import { freeBytesIn } from "../../../io/no-space.ts";
-import { readAt, withFile } from "../../../io/with-file.ts";
+import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
+import { diskWithoutSync } from "../../../io/disk/disk-without-sync.ts";
+import { freeBytesIn } from "../../../io/disk/no-space.ts";
+import { readAt, withFile } from "../../../io/disk/with-file.ts";
+import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { copyLmdb } from "../compat/copy-lmdb.ts";
 import { isLmdbFile } from "../compat/lmdb-file.ts";
 import type { DatabaseFiles, OpenDatabaseOptions } from "../database-files.ts";

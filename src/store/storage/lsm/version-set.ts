@@ -4,10 +4,10 @@
 // Invariant: whichever manifest a crash leaves, all its files are there.
 
 import { dirname, join } from "node:path";
-import { OneAtATime } from "../../../base/one-at-a-time.ts";
+import { OneAtATime } from "../../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { Disk } from "../../../io/disk.ts";
-import { withFile } from "../../../io/with-file.ts";
+import type { Disk } from "../../../io/disk/disk.ts";
+import { withFile } from "../../../io/disk/with-file.ts";
 import { type Manifest, ManifestEncoder } from "./format/manifest.ts";
 import { allRuns, filesOf, type Version } from "./format/version.ts";
 import { OpenFiles } from "./read/open-files.ts";

@@ -1,7 +1,7 @@
 // A client that knows nothing but frames: what a test sends goes out as it is, what comes is shown as it came.
 
-import { Wakeup } from "../../../../base/wakeup.ts";
-import { type Connection, systemNetwork } from "../../../../io/network.ts";
+import { Wakeup } from "../../../../base/async/wakeup.ts";
+import { type Connection, systemNetwork } from "../../../../io/net/network.ts";
 import { MessageType } from "../../../../wire/generated/portal.ts";
 
 export interface Frame {

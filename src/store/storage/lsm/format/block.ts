@@ -2,7 +2,7 @@
 // the file's name and the block's offset, so a sound block in the wrong place is damage too. See docs/storage.md.
 
 import { readUint32, writeUint32 } from "../../../../base/bytes.ts";
-import { updateCrc32c } from "../../../../base/crc32c.ts";
+import { updateCrc32c } from "../../../../base/encoding/crc32c.ts";
 
 export const blockHeadBytes = 4;
 export const blockSumBytes = 4;

@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import { copyRange, emptyBytes } from "../../../../base/bytes.ts";
-import type { Disk, DiskFile } from "../../../../io/disk.ts";
+import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
 import { sealBlock, seedOf } from "./block.ts";
 
 /** Each write is durable by itself. The log's writes wait behind it at the disk, so it is short. */

@@ -4,7 +4,7 @@
 // lets each row be read alone: a search halves, and a scan goes backwards as cheaply as forwards.
 
 import { compareRanges, copyRange, emptyBytes, sharedBytes } from "../../../../base/bytes.ts";
-import { writeVarint } from "../../../../base/varint.ts";
+import { writeVarint } from "../../../../base/encoding/varint.ts";
 import type { Row } from "../../row.ts";
 import { blockHeadBytes, blockSumBytes } from "./block.ts";
 

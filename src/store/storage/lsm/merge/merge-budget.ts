@@ -1,8 +1,8 @@
 // How many bytes a second merges may take. The log's writes share disk and processor with them, and every request waits
 // for one: when they take twice as long as without merges, the budget shrinks; else it grows.
 
-import type { Clock } from "../../../../io/clock.ts";
-import { delay } from "../../../../io/delay.ts";
+import type { Clock } from "../../../../io/time/clock.ts";
+import { delay } from "../../../../io/time/delay.ts";
 
 const minBytesPerSecond = 32 * 1024 * 1024;
 const maxBytesPerSecond = 1024 * 1024 * 1024;

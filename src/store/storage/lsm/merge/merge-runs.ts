@@ -2,7 +2,7 @@
 // thread. A large segment that no other run reaches into is kept as it is: history, which grows at its end, is
 // written a few times however large it gets, and is often compacted before the second.
 
-import type { Disk } from "../../../../io/disk.ts";
+import type { Disk } from "../../../../io/disk/disk.ts";
 import { FileWriter } from "../format/file-writer.ts";
 import { SegmentWriter } from "../format/segment-writer.ts";
 import { filesOf, type Run, type Segment, segmentOf, sumOf } from "../format/version.ts";

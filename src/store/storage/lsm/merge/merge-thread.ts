@@ -2,9 +2,9 @@
 
 import { getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
-import { systemClock } from "../../../../io/clock.ts";
-import { blockingDisk } from "../../../../io/disk-blocking.ts";
-import { freeBytesIn } from "../../../../io/no-space.ts";
+import { blockingDisk } from "../../../../io/disk/blocking-disk.ts";
+import { freeBytesIn } from "../../../../io/disk/no-space.ts";
+import { systemClock } from "../../../../io/time/clock.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import { Throttle } from "./merge-budget.ts";
 import { type MergeJob, mergeRuns } from "./merge-runs.ts";

@@ -2,9 +2,9 @@
 // that a merge of minutes holds up no small one. A merge that fails has changed nothing, and is tried again later.
 // Invariant: no run is in two merges.
 
-import type { Logger } from "../../../../base/log.ts";
-import type { Clock, Timer } from "../../../../io/clock.ts";
-import type { Disk } from "../../../../io/disk.ts";
+import type { Logger } from "../../../../base/log/logger.ts";
+import type { Disk } from "../../../../io/disk/disk.ts";
+import type { Clock, Timer } from "../../../../io/time/clock.ts";
 import { type TableName, tableNames } from "../../backend.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import { allRuns, garbageOf, type Run, type Segment } from "../format/version.ts";

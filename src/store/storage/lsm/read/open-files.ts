@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import { assert } from "../../../../base/assert.ts";
-import type { Disk, DiskFile } from "../../../../io/disk.ts";
+import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
 import type { Segment } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
 import { BlockCache } from "./block-cache.ts";

@@ -2,7 +2,7 @@
 // leaves it unchecked.
 
 import { basename } from "node:path";
-import type { Disk, DiskFile } from "../../../../io/disk.ts";
+import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import { isSoundBlock, seedOf } from "../format/block.ts";
 

@@ -1,0 +1,145 @@
+// Asks the name servers directly, through Node's c-ares resolver. A query waits on a socket of the event loop and occupies no
+// thread, so any number of unanswered queries leave the others alone. c-ares applies neither the hosts file nor the search
+// domains to these queries; resolver-config.ts does that.
+
+import type { Resolver } from "node:dns/promises";
+import { anySignal } from "../../base/async/any-signal.ts";
+import { listenForAbort } from "../../base/async/listen-for-abort.ts";
+import { nodeDns } from "../node-modules.ts";
+import type { Clock, Timer } from "../time/clock.ts";
+import { atMost } from "../time/delay.ts";
+
+/**
+ * Addresses (at least one), or why there are none, as a code of getaddrinfo: ENOTFOUND if the name does not exist, and
+ * EAI_AGAIN if that could not be found out.
+ */
+export type Answer = readonly string[] | "ENOTFOUND" | "EAI_AGAIN";
+
+export interface NameServers {
+  /** The addresses of the first candidate that has any, IPv4 before IPv6. Ends when `signal` aborts, and never rejects. */
+  addressesOf(candidates: readonly string[], signal: AbortSignal): Promise<Answer>;
+  /** The names in the PTR records of an address. */
+  namesOf(address: string): Promise<readonly string[]>;
+}
+
+/** Some name servers drop AAAA queries. After a name's IPv4 addresses have arrived, the IPv6 ones are given this long. */
+const ipv6GraceMs = 500;
+/** An attempt waits as long as glibc does, but the next attempt starts beside it after `nextAttemptMs`. */
+const attemptOptions = { timeout: 5_000, tries: 1 };
+const nextAttemptMs = 1_000;
+const maxAttempts = 4;
+/**
+ * The search continues with the next candidate after `candidateMs`, and straight to the last one after `searchMs`. The last is
+ * usually the name as it was given, which must not be lost to search domains that are silent.
+ */
+const candidateMs = 8_000;
+const searchMs = 6_000;
+const notFoundCodes: ReadonlySet<string | undefined> = new Set([
+  "ENOTFOUND",
+  "ENODATA",
+  "EBADNAME",
+]);
+
+/** `servers` are "address" or "address:port". Default: those of the system. */
+export function createNameServers(clock: Clock, servers?: readonly string[]): NameServers {
+  // A new resolver reads the current list of servers, and can be cancelled without affecting other look-ups.
+  const createResolver = (attempt: number): Resolver => {
+    const resolver = new (nodeDns().promises.Resolver)(attemptOptions);
+    if (servers) resolver.setServers(servers);
+    const all = resolver.getServers();
+    const first = attempt % all.length;
+    if (first > 0) resolver.setServers(all.slice(first));
+    return resolver;
+  };
+  return {
+    async addressesOf(candidates, signal) {
+      let failure: Answer = "ENOTFOUND";
+      const searchEndMs = clock.now() + searchMs;
+      for (const [index, candidate] of candidates.entries()) {
+        if (index < candidates.length - 1 && clock.now() > searchEndMs) continue;
+        const query = queryServers(createResolver, candidate, clock, signal);
+        const answer = (await atMost(clock, candidateMs, query)) ?? "EAI_AGAIN";
+        if (typeof answer !== "string") return answer;
+        if (answer === "EAI_AGAIN") failure = answer;
+      }
+      return failure;
+    },
+    async namesOf(address) {
+      const resolver = new (nodeDns().promises.Resolver)();
+      if (servers) resolver.setServers(servers);
+      return resolver.reverse(address);
+    },
+  };
+}
+
+/**
+ * Asks the servers in turn, and resolves with the first definite answer. Earlier attempts stay open meanwhile. The retries
+ * of c-ares are no substitute: they discard an answer that arrives after the query has been repeated, so a slow server never
+ * succeeds, and they take one server's SERVFAIL or REFUSED as final.
+ */
+function queryServers(
+  createResolver: (attempt: number) => Resolver,
+  name: string,
+  clock: Clock,
+  givenUp: AbortSignal,
+): Promise<Answer> {
+  const answered = new AbortController();
+  const { signal, dispose } = anySignal([givenUp, answered.signal]);
+  let timer: Timer | undefined;
+  let [started, failed] = [0, 0];
+  return new Promise<Answer>((resolve) => {
+    const startNext = (): void => {
+      timer?.cancel();
+      if (started === maxAttempts) return;
+      const attempt = started++;
+      timer = clock.setTimer(nextAttemptMs, startNext);
+      void queryBothFamilies(() => createResolver(attempt), name, clock, signal).then((answer) => {
+        if (answer !== "EAI_AGAIN" || signal.aborted || ++failed === maxAttempts) resolve(answer);
+        else startNext();
+      });
+    };
+    startNext();
+  }).finally(() => {
+    timer?.cancel();
+    answered.abort();
+    dispose();
+  });
+}
+
+async function queryBothFamilies(
+  createResolver: () => Resolver,
+  name: string,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<Answer> {
+  if (signal.aborted) return "EAI_AGAIN";
+  let resolver: Resolver | undefined;
+  const cancel = (): void => resolver?.cancel();
+  listenForAbort(signal, cancel);
+  try {
+    resolver = createResolver();
+    const ipv6Query = toAnswer(resolver.resolve6(name));
+    const ipv4 = await toAnswer(resolver.resolve4(name));
+    const ipv6 = await (typeof ipv4 === "string"
+      ? ipv6Query
+      : atMost(clock, ipv6GraceMs, ipv6Query));
+    const answers = [ipv4, ipv6 ?? "EAI_AGAIN"] as const;
+    const addresses = answers.flatMap((answer) => (typeof answer === "string" ? [] : answer));
+    if (addresses.length > 0) return addresses;
+    return answers.includes("EAI_AGAIN") ? "EAI_AGAIN" : "ENOTFOUND";
+  } catch {
+    // c-ares cannot be set up in some sandboxes. The system resolver may still work there.
+    return "EAI_AGAIN";
+  } finally {
+    signal.removeEventListener("abort", cancel);
+    cancel();
+  }
+}
+
+/** Turns the outcome of a query, or of getaddrinfo, into an answer. */
+export function toAnswer(query: Promise<readonly string[]>): Promise<Answer> {
+  return query.then(
+    (addresses) => (addresses.length > 0 ? addresses : "ENOTFOUND"),
+    ({ code }: NodeJS.ErrnoException) => (notFoundCodes.has(code) ? "ENOTFOUND" : "EAI_AGAIN"),
+  );
+}

@@ -1,0 +1,157 @@
+// One process at a time has a folder, also when the others see it from containers of their own.
+import { type StdioOptions, spawnSync } from "node:child_process";
+import { closeSync, openSync } from "node:fs";
+import { mkdir, mkdtemp, readdir, rename, rm, writeFile } from "node:fs/promises";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join, relative } from "node:path";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { lockFileName, lockFolder } from "./directory-lock.ts";
+import { takeFlock } from "./flock.ts";
+import { holdFolder, isHeldBySocket } from "./socket-lock.ts";
+
+let folder: string;
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), "lock-"));
+});
+afterEach(async () => {
+  vi.unstubAllEnvs();
+  await rm(folder, { recursive: true, force: true });
+});
+
+test("a locked folder can not be locked, and afterwards it can", async () => {
+  const lock = await lockFolder(folder);
+  await expect(lockFolder(folder)).rejects.toThrow(`${folder}: another process is using it`);
+  await lock.release();
+  await (await lockFolder(folder)).release();
+});
+
+// What a process in another network namespace meets: of the lock it sees only what is in the folder.
+test.runIf(process.platform === "linux")("the lock is in the folder", async () => {
+  const inner = join(folder, "inner");
+  await mkdir(inner);
+  for (const place of [undefined, inner]) {
+    const take = () =>
+      place ? takeFlock(place, "folder") : takeFlock(join(folder, lockFileName), "file");
+    const lock = await lockFolder(folder, place);
+    expect((await take()).isHeld).toBe(false);
+    expect(await readdir(inner)).toEqual([]); // Programs that copy folders fail at sockets.
+    await lock.release();
+    const other = await take();
+    expect(other.isHeld).toBe(true);
+    await expect(lockFolder(folder, place)).rejects.toThrow("perhaps in another container");
+    other.release();
+    await (await lockFolder(folder, place)).release();
+  }
+  expect(await readdir(folder)).toEqual([lockFileName, "inner"]);
+});
+
+test.runIf(process.platform === "linux")(
+  "without flock there is a socket in the folder",
+  async () => {
+    vi.stubEnv("PATH", folder);
+    const lock = await lockFolder(folder);
+    expect(await readdir(folder)).toHaveLength(2);
+    expect(await holdFolder(folder)).toBeUndefined();
+    await lock.release();
+    const other = await holdFolder(folder);
+    expect(other).toBeDefined();
+    await expect(lockFolder(folder)).rejects.toThrow("perhaps in another container");
+    await other?.release();
+    await (await lockFolder(folder)).release();
+    expect(await readdir(folder)).toEqual([lockFileName]);
+  },
+);
+
+test.runIf(process.platform === "linux")(
+  "a process with flock sees the socket of one without",
+  async () => {
+    const other = await holdFolder(folder);
+    await expect(lockFolder(folder)).rejects.toThrow("perhaps in another container");
+    await other?.release();
+    await leaveSocket("lock-0123456789ab");
+    await (await lockFolder(folder)).release();
+    expect(await readdir(folder)).toEqual([lockFileName]);
+  },
+);
+
+test.runIf(process.platform === "linux")(
+  "a flock that does not exclude is not trusted",
+  async () => {
+    await writeFile(join(folder, "flock"), "#!/bin/sh\nexit 0\n", { mode: 0o755 });
+    vi.stubEnv("PATH", folder);
+    const lock = await lockFolder(folder);
+    expect(await isHeldBySocket(folder)).toBe(true);
+    await lock.release();
+  },
+);
+
+test("a second release leaves the next holder's lock alone", async () => {
+  const first = await lockFolder(folder);
+  await first.release();
+  const second = await lockFolder(folder);
+  await first.release();
+  await expect(lockFolder(folder)).rejects.toThrow("another process");
+  await second.release();
+});
+
+// As in `flock FOLDER portal backup ...`.
+test.runIf(process.platform === "linux")("who starts it may lock the folder itself", async () => {
+  const descriptor = openSync(folder, "r");
+  const stdio: StdioOptions = ["ignore", "ignore", "ignore", descriptor];
+  expect(spawnSync("flock", ["-x", "-n", "3"], { stdio }).status).toBe(0);
+  await (await lockFolder(folder)).release();
+  closeSync(descriptor);
+});
+
+/** As a process leaves it that was killed. */
+async function leaveSocket(name: string): Promise<void> {
+  const server = createServer();
+  await new Promise<void>((resolve) => server.listen(join(folder, "socket"), resolve));
+  await rename(join(folder, "socket"), join(folder, name));
+  await new Promise((resolve) => server.close(resolve));
+}
+
+test.runIf(process.platform === "linux")("what dead processes left is removed", async () => {
+  await leaveSocket("lock-0123456789ab");
+  await leaveSocket("lock-ba9876543210.new");
+  expect(await readdir(folder)).toHaveLength(2);
+  const held = await holdFolder(folder);
+  expect(await readdir(folder)).toHaveLength(1);
+  await held?.release();
+  expect(await readdir(folder)).toEqual([]);
+});
+
+test.runIf(process.platform === "linux")("a folder that takes no sockets can be held", async () => {
+  await (await lockFolder("/proc/self")).release();
+});
+
+test.runIf(process.platform === "linux")("of many at once never two have it", async () => {
+  let holders = 0;
+  let wins = 0;
+  const contend = async () => {
+    for (let round = 0; round < 5; round++) {
+      const held = await holdFolder(folder);
+      if (!held) continue;
+      holders++;
+      wins++;
+      expect(holders).toBe(1);
+      await new Promise((resolve) => setImmediate(resolve));
+      expect(holders).toBe(1);
+      holders--;
+      await held.release();
+    }
+  };
+  await Promise.all([contend(), contend(), contend(), contend(), contend(), contend()]);
+  expect(wins).toBeGreaterThan(0);
+  expect(await readdir(folder)).toEqual([]);
+});
+
+test("a path may be long, or relative", async () => {
+  const long = join(folder, "long".repeat(40));
+  await mkdir(long);
+  const lock = await lockFolder(long);
+  await expect(lockFolder(relative(process.cwd(), long))).rejects.toThrow("another process");
+  await lock.release();
+  await (await lockFolder(relative(process.cwd(), long))).release();
+});

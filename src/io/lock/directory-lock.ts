@@ -1,0 +1,82 @@
+// Keeps two processes, or two threads of one, from using the same directory. The operating system holds the lock and frees it
+// however the process ends, so no lock is ever judged stale. The lock belongs to the directory's inode, not to its path, and
+// child processes do not inherit it. It does not reach other machines: use a network file system from one machine only.
+//
+// Linux has two locks. A listening socket in the abstract namespace, named after the directory's device and inode, excludes
+// processes in the same network namespace, including every earlier release. A lock inside the directory excludes other
+// containers: flock (folder-flock.ts), or a socket where flock is unavailable (folder-sockets.ts).
+// Other systems lock a file as they open it (folder-open-lock.ts).
+
+import { stat } from "node:fs/promises";
+import { join } from "node:path";
+import { Status, StatusError } from "../../base/status.ts";
+import { isLocked } from "./file-locks.ts";
+import { takeFlock } from "./flock.ts";
+import { lockByOpening } from "./open-lock.ts";
+import { holdFolder, holdSocketName, isHeldBySocket } from "./socket-lock.ts";
+
+export interface FolderLock {
+  release(): Promise<void>;
+}
+
+/** On Linux this file stays after a release: removing it could remove the file that the next process has just locked. */
+export const lockFileName = "LOCK";
+
+/**
+ * Locks an existing directory. Rejects with FAILED_PRECONDITION if it is locked already. `inner` is a directory inside it that
+ * users leave alone, if there is one; Linux locks that and writes nothing. Otherwise a file is locked, never `folder` itself,
+ * because users start programs with `flock FOLDER COMMAND`.
+ */
+export async function lockFolder(folder: string, inner?: string): Promise<FolderLock> {
+  const file = join(folder, lockFileName);
+  const lock = await (process.platform === "linux"
+    ? lockOnLinux(folder, file, inner)
+    : lockByOpening({ folder, file, inner }));
+  if (lock === undefined) {
+    throw new StatusError(
+      Status.FAILED_PRECONDITION,
+      `Cannot open data directory ${folder}: another process is using it, perhaps in another container. Stop that process, or choose another --data-dir.`,
+    );
+  }
+  // A second release must not close a descriptor whose number has been reused.
+  let released: Promise<void> | undefined;
+  return { release: () => (released ??= lock.release()) };
+}
+
+async function lockOnLinux(
+  folder: string,
+  file: string,
+  inner: string | undefined,
+): Promise<FolderLock | undefined> {
+  const { dev, ino } = await stat(folder);
+  const name = await holdSocketName(`\0portal-data-${dev}-${ino}`);
+  if (name === undefined) return undefined;
+  let held: FolderLock | undefined;
+  try {
+    held = await lockForContainers(folder, file, inner);
+  } finally {
+    if (held === undefined) await name.release();
+  }
+  return held && { release: () => held.release().finally(() => name.release()) };
+}
+
+/**
+ * Containers may differ in whether they have the program flock, so each kind of lock also looks for the other. A socket is
+ * always found. A flock is found only where /proc/locks lists it, which is outside PID namespaces.
+ */
+async function lockForContainers(
+  folder: string,
+  file: string,
+  inner: string | undefined,
+): Promise<FolderLock | undefined> {
+  const flock = await takeFlock(inner ?? file, inner === undefined ? "file" : "folder");
+  if (flock.isHeld === false) return undefined;
+  const held = flock.isHeld
+    ? { release: async () => flock.release() }
+    : await holdFolder(inner ?? folder);
+  if (held === undefined) return undefined;
+  const hasRival = await (flock.isHeld ? isHeldBySocket(inner ?? folder) : isLocked(inner ?? file));
+  if (!hasRival) return held;
+  await held.release();
+  return undefined;
+}

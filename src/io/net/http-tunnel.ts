@@ -1,0 +1,81 @@
+// Connections through an HTTP proxy (CONNECT, RFC 9110 section 9.3.6). The proxy looks the name up; TLS runs from end to end
+// within the tunnel. Errors name the proxy and who chose it, never its password.
+
+import { isIP } from "node:net";
+import type { Duplex } from "node:stream";
+import { orAborted } from "../../base/async/or-aborted.ts";
+import { formatAddress, type HostPort } from "../../base/text/address.ts";
+import {
+  type Connection,
+  connectionOver,
+  type Network,
+  type NetworkConnectOptions,
+} from "./network.ts";
+
+export interface HttpProxy extends HostPort {
+  /** The way to the proxy has TLS of its own. */
+  readonly secure: boolean;
+  /** "user:password", or "". */
+  readonly login: string;
+  /** The variable or option that names it. */
+  readonly source: string;
+}
+
+const maxAnswerBytes = 16_384;
+
+export function tunnelledNetwork(proxy: HttpProxy, direct: Network): Network {
+  return {
+    listen: (options, onConnection) => direct.listen(options, onConnection),
+    async connect(options) {
+      const socket = await openTunnel(proxy, direct, options);
+      if (options.tls === undefined) return connectionOver(socket);
+      return direct.connect({ ...options, tls: { ...options.tls, socket } });
+    },
+  };
+}
+
+async function openTunnel(
+  proxy: HttpProxy,
+  direct: Network,
+  options: NetworkConnectOptions,
+): Promise<Duplex> {
+  const { host, port, secure, login, source } = proxy;
+  const target = formatAddress(options.host ?? "127.0.0.1", options.port ?? 0);
+  const lines = [`CONNECT ${target} HTTP/1.1`, `Host: ${target}`];
+  if (login !== "")
+    lines.push(`Proxy-Authorization: Basic ${Buffer.from(login).toString("base64")}`);
+  const tls = secure ? { ...(isIP(host) === 0 && { servername: host }) } : undefined;
+  let connection: Connection | undefined;
+  try {
+    connection = await direct.connect({ ...options, host, port, tls });
+    const opened = readAnswer(connection);
+    connection.write(Buffer.from(`${lines.join("\r\n")}\r\n\r\n`));
+    return await (options.signal ? orAborted(opened, options.signal) : opened);
+  } catch (cause) {
+    connection?.destroy();
+    const { message, code } = cause as NodeJS.ErrnoException;
+    throw new Error(`proxy ${formatAddress(host, port)} (from ${source}): ${message || code}`, {
+      cause,
+    });
+  }
+}
+
+function readAnswer(connection: Connection): Promise<Duplex> {
+  return new Promise((resolve, reject) => {
+    let seen = Buffer.alloc(0);
+    const onClose = (error?: Error) => reject(error ?? new Error("it closed without an answer"));
+    const onData = (chunk: Buffer): void => {
+      seen = Buffer.concat([seen, chunk]);
+      const text = seen.toString("latin1", 0, maxAnswerBytes);
+      const end = /\r?\n\r?\n/.exec(text);
+      const isBegun = "HTTP/".startsWith(text.slice(0, 5)) && text.length < maxAnswerBytes;
+      if (end === null && isBegun) return;
+      const status = /^HTTP\/1\.[01] (\d{3}[\x20-\x7e]{0,80})/.exec(text)?.[1];
+      if (end === null || status === undefined) reject(new Error("its answer is not HTTP"));
+      else if (!status.startsWith("2")) reject(new Error(`it answered ${status}`));
+      // The server may have spoken already.
+      else resolve(connection.handOver(seen.subarray(end.index + end[0].length)));
+    };
+    connection.handler = { onData, onWritable() {}, onEnd: onClose, onClose };
+  });
+}

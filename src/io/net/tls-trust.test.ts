@@ -1,0 +1,42 @@
+import type { ConnectionOptions } from "node:tls";
+import { expect, onTestFinished, test } from "vitest";
+import { TestAuthority } from "../../store/config/testing/authority.ts";
+import { systemNetwork } from "./network.ts";
+import { socketAddress } from "./tls-accept.ts";
+
+test("an intermediate authority is a root of trust at both ends, for what it has signed and while it is valid", async () => {
+  const root = await TestAuthority.create("root");
+  const [ours, theirs] = [await root.delegate("ours"), await root.delegate("theirs")];
+  const expired = await root.delegate("expired", -1);
+  const own = await ours.issue("server");
+  const ca = (ours.cert + expired.cert).replaceAll("\n", "\n\n");
+  const listener = await systemNetwork.listen(
+    { tls: { ...own, ca, requestCert: true } },
+    (connection) => {
+      connection.write(Buffer.from("welcome"));
+      connection.end();
+    },
+  );
+  onTestFinished(() => listener.close());
+  const isWelcome = async (tls: ConnectionOptions) => {
+    const connection = await systemNetwork.connect({ port: listener.port, tls: { ca, ...tls } });
+    return new Promise((resolve) => {
+      const [onData, onClose] = [() => resolve(true), () => resolve(false)];
+      connection.handler = { onData, onClose, onEnd() {}, onWritable() {} };
+    });
+  };
+  const stranger = await theirs.issue("client");
+  expect(await isWelcome(own)).toBe(true);
+  expect(await isWelcome({ ...stranger, cert: stranger.cert + theirs.cert })).toBe(false);
+  expect(await isWelcome(await expired.issue("client"))).toBe(false);
+  await expect(isWelcome({ ...own, ca: theirs.cert })).rejects.toThrow(/issuer|verify/);
+
+  listener.setSecureContext({ ...own, ca: theirs.cert });
+  expect(await isWelcome(stranger)).toBe(true);
+  expect(await isWelcome(own)).toBe(false);
+});
+
+test("an IPv4 address is the same on a socket for both families", () => {
+  expect(socketAddress("::ffff:10.0.0.2", 1)).toBe("10.0.0.2:1");
+  expect(socketAddress("::ffff:1", 1)).toBe("[::ffff:1]:1");
+});

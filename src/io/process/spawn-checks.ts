@@ -1,0 +1,48 @@
+// What has to be there before a process can be started, looked at beforehand: the system's own errors ("ENOENT") do
+// not say whether it was the program, the folder or the user.
+
+import { accessSync, constants, statSync } from "node:fs";
+import { isAbsolute, join, resolve } from "node:path";
+import { Status, StatusError } from "../../base/status.ts";
+
+const defaultPath = "/usr/local/bin:/usr/bin:/bin";
+
+/** Throws FAILED_PRECONDITION when it is no folder. */
+export function requireFolder(path: string): void {
+  if (!statSync(path, { throwIfNoEntry: false })?.isDirectory()) {
+    throw missing(`the directory ${path} is not there`);
+  }
+}
+
+/** Throws FAILED_PRECONDITION when the program is not there or is no program. */
+export function findProgram(options: {
+  readonly command: readonly string[];
+  readonly environment: Readonly<Record<string, string>>;
+  readonly directory?: string | undefined;
+}): void {
+  const name = options.command[0] ?? "";
+  const directory = options.directory ?? ".";
+  if (name.includes("/")) {
+    const path = isAbsolute(name) ? name : resolve(directory, name);
+    if (!statSync(path, { throwIfNoEntry: false })) throw missing(`there is no program ${path}`);
+    if (!isProgram(path)) throw missing(`${path} is not executable (chmod +x)`);
+    return;
+  }
+  const path = options.environment.PATH ?? defaultPath;
+  const folders = path.split(":").map((folder) => resolve(directory, folder));
+  if (name !== "" && folders.some((folder) => isProgram(join(folder, name)))) return;
+  throw missing(`there is no program "${name}" in the PATH (${path})`);
+}
+
+export function isProgram(path: string): boolean {
+  try {
+    accessSync(path, constants.X_OK);
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
+}
+
+export function missing(what: string, cause?: unknown): StatusError {
+  return new StatusError(Status.FAILED_PRECONDITION, `Cannot start: ${what}`, { cause });
+}

@@ -1,0 +1,40 @@
+import { expect, test } from "vitest";
+import { systemClock } from "./clock.ts";
+import { machineNow, wakefulClock } from "./suspend-aware-clock.ts";
+
+test("time passes also while the machine sleeps, and never goes back", () => {
+  let awakeMs = 1_000;
+  let sleptMs = 0;
+  const now = () => awakeMs;
+  // As /proc/uptime: in hundredths.
+  const machineMs = () => Math.floor((awakeMs + sleptMs + 77_777) / 10) * 10;
+  const clock = wakefulClock({ ...systemClock, now }, machineMs, now);
+  expect(clock.now()).toBe(1_000);
+  awakeMs += 65;
+  expect(clock.now()).toBe(1_065);
+  sleptMs = 3_600_000;
+  awakeMs += 60;
+  const woken = clock.now();
+  expect(Math.abs(woken - 3_601_125)).toBeLessThanOrEqual(10);
+  awakeMs += 60;
+  expect(clock.now()).toBe(woken + 60);
+});
+
+test("being held up while it looks is no sleep", () => {
+  let awakeMs = 0;
+  const now = () => awakeMs;
+  const holdUpsMs = [5_000];
+  const machineMs = () => {
+    const seenMs = awakeMs;
+    awakeMs += holdUpsMs.pop() ?? 0;
+    return seenMs;
+  };
+  const clock = wakefulClock({ ...systemClock, now }, machineMs, now);
+  expect([clock.now(), clock.now()]).toEqual([0, 5_000]);
+});
+
+test("the machine's time is that of all its processes", () => {
+  const before = machineNow();
+  expect(before).toBeGreaterThan(0);
+  expect(machineNow()).toBeGreaterThanOrEqual(before);
+});
