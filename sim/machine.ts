@@ -11,7 +11,7 @@ import {
   openMember,
 } from "../src/store/member/open-member.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
-import { SortedDatabases } from "../src/store/storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../src/store/storage/lsm/lsm-database-files.ts";
 import { tinyTuning } from "../src/store/storage/testing/tiny-tuning.ts";
 import type { Story } from "./story.ts";
 import type { EventQueue } from "./world/event-queue.ts";

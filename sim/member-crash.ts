@@ -19,7 +19,11 @@ import {
   revokeCommand,
   turns,
 } from "../src/store/member/testing/member-world.ts";
-import { type ModelKeyValue, type ModelOperation, StoreModel } from "../src/store/mvcc/model.ts";
+import {
+  type ModelKeyValue,
+  type ModelOperation,
+  StoreModel,
+} from "../src/store/mvcc/testing/store-model.ts";
 import { EtcdErrors } from "../src/wire/errors.ts";
 import { KeyValue } from "../src/wire/generated/kv.ts";
 import {

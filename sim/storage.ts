@@ -10,8 +10,8 @@ import { MemoryDisk, systemError } from "../src/io/testing/memory-disk.ts";
 import type { Clock } from "../src/io/time/clock.ts";
 import { type BackendSnapshot, type ScanRange, WriteBatch } from "../src/store/storage/backend.ts";
 import { allRuns, filesOf } from "../src/store/storage/lsm/format/version.ts";
-import type { SortedBackend } from "../src/store/storage/lsm/sorted-backend.ts";
-import { SortedDatabases } from "../src/store/storage/lsm/sorted-databases.ts";
+import type { SortedBackend } from "../src/store/storage/lsm/lsm-backend.ts";
+import { SortedDatabases } from "../src/store/storage/lsm/lsm-database-files.ts";
 import { tinyTuning } from "../src/store/storage/testing/tiny-tuning.ts";
 
 const tables = ["current", "history", "meta"] as const;

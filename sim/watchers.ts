@@ -3,8 +3,8 @@
 
 import type { Random } from "../src/base/random.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
-import type { EventRun } from "../src/store/mvcc/watch-run.ts";
-import type { Watcher, WatchSink } from "../src/store/mvcc/watcher.ts";
+import type { EventRun } from "../src/store/mvcc/watch/event-run.ts";
+import type { Watcher, WatchSink } from "../src/store/mvcc/watch/watcher.ts";
 import type { EventSeen, WatchSeen } from "./checkers/history.ts";
 import type { ClientWorld } from "./clients.ts";
 import { bytes, decodeWatchEvent } from "./requests.ts";

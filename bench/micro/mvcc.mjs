@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 const dist = process.env.PORTAL_DIST ?? "../../dist";
-const { SortedDatabases } = await import(`${dist}/src/store/storage/lsm/sorted-databases.js`);
+const { SortedDatabases } = await import(`${dist}/src/store/storage/lsm/lsm-database-files.js`);
 const { Store } = await import(`${dist}/src/store/mvcc/store.js`);
 
 const total = Number(process.env.KEYS ?? 1_000_000);

@@ -6,9 +6,9 @@ import type { RawStreamCall } from "../../src/rpc/grpc/types.ts";
 import { anyCaller } from "../../src/store/api/auth/caller.ts";
 import { WatchService } from "../../src/store/api/watch.ts";
 import { AuthStore } from "../../src/store/auth/auth-store.ts";
-import type { WatchableBatch } from "../../src/store/mvcc/watch-event.ts";
-import { WatchHub } from "../../src/store/mvcc/watch-hub.ts";
-import { ArrayHistory } from "../../src/store/mvcc/watch-testing.ts";
+import { ArrayHistory } from "../../src/store/mvcc/testing/watch-fakes.ts";
+import type { WatchableBatch } from "../../src/store/mvcc/watch/watch-event.ts";
+import { WatchHub } from "../../src/store/mvcc/watch/watch-hub.ts";
 import { WatchRequest } from "../../src/wire/generated/rpc.ts";
 
 const auth = new AuthStore({ stage: () => {} });

@@ -1,12 +1,12 @@
 // Bugs in merge, manifest and cache that sim/storage.ts has to find. Each plants itself, and returns what takes it out.
 
 import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
+import { Merge } from "../../src/store/storage/lsm/compaction/merge-runs.ts";
 import { ManifestEncoder } from "../../src/store/storage/lsm/format/manifest.ts";
 import { versionOf } from "../../src/store/storage/lsm/format/version.ts";
-import { Merge } from "../../src/store/storage/lsm/merge/merge-runs.ts";
 import { BlockCache } from "../../src/store/storage/lsm/read/block-cache.ts";
-import { MergedRows } from "../../src/store/storage/lsm/read/merged-rows.ts";
-import { SegmentFilter } from "../../src/store/storage/lsm/read/segment-filter.ts";
+import { MergedRows } from "../../src/store/storage/lsm/read/merging-iterator.ts";
+import { SegmentFilter } from "../../src/store/storage/lsm/read/sstable-filter.ts";
 import { VersionSet } from "../../src/store/storage/lsm/version-set.ts";
 import { replaceMethod } from "./patch.ts";
 

@@ -9,7 +9,9 @@ import { pathToFileURL } from "node:url";
 /** What an agent starts as processes of their own. */
 export type OwnProgram = "agent/guard-process" | "worker/run-threads" | "worker/run-cluster";
 /** The first modules of threads. */
-export type OwnThread = "scheduler/worker/thread-entry" | "store/storage/lsm/merge/merge-thread";
+export type OwnThread =
+  | "scheduler/worker/thread-entry"
+  | "store/storage/lsm/compaction/compaction-thread";
 
 /** Paths begin at the folder of package.json. */
 export interface Installation {

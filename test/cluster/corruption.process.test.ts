@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 import { WriteBatch } from "../../src/store/storage/backend.ts";
-import { SortedDatabases } from "../../src/store/storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../../src/store/storage/lsm/lsm-database-files.ts";
 import { type Cluster, type Member, startCluster } from "../support/cluster.mjs";
 import { electionFlags } from "../support/stretch.ts";
 

@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import { type Backend, maxBackendKeyBytes, WriteBatch } from "../../src/store/storage/backend.ts";
-import { SortedDatabases } from "../../src/store/storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../../src/store/storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../../src/store/storage/memory-backend.ts";
 import { tinyTuning } from "../../src/store/storage/testing/tiny-tuning.ts";
 import { byLength } from "../support/length.ts";

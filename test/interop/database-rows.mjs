@@ -11,7 +11,7 @@ import { buildDatabase } from "../../dist/src/store/member/snapshot/build-databa
 import { writeDatabaseFile } from "../../dist/src/store/member/snapshot/write-database-file.js";
 import { Store } from "../../dist/src/store/mvcc/store.js";
 import { BboltFile } from "../../dist/src/store/storage/bbolt/bbolt-file.js";
-import { SortedDatabases } from "../../dist/src/store/storage/lsm/sorted-databases.js";
+import { SortedDatabases } from "../../dist/src/store/storage/lsm/lsm-database-files.js";
 import { createChecks } from "../support/checks.mjs";
 import { connect } from "../support/etcd-client.mjs";
 import { startEtcd } from "../support/servers.mjs";

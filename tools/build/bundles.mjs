@@ -19,7 +19,7 @@ export const entries = Object.values(manifest.exports).flatMap(
 /** Bundled with the entries, so that a thread and the module that it runs have the same `worker`. */
 export const threads = [
   "src/scheduler/worker/thread-entry",
-  "src/store/storage/lsm/merge/merge-thread",
+  "src/store/storage/lsm/compaction/compaction-thread",
 ];
 export const agentPrograms = [
   "src/scheduler/agent/guard-process",

@@ -47,7 +47,7 @@ import {
 import type { SnapshotFormat } from "../../store/member/snapshot/snapshot-reader.ts";
 import { snapshotWriters } from "../../store/member/snapshot/write-database-file.ts";
 import { Store } from "../../store/mvcc/store.ts";
-import { SortedDatabases } from "../../store/storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../../store/storage/lsm/lsm-database-files.ts";
 import { tablesFolderOf } from "../../store/storage/lsm/version-set.ts";
 import { WalCorruptError } from "../../store/wal/errors.ts";
 import { recover, type WalRecovered } from "../../store/wal/recover.ts";

@@ -9,10 +9,10 @@ import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { Portal } from "../../portal.ts";
 import { appendHash } from "../../store/member/snapshot/file-hash.ts";
 import { MemberSnapshots } from "../../store/member/snapshot/member-snapshots.ts";
-import { metaKeys, uint64 } from "../../store/mvcc/flush.ts";
+import { metaKeys, uint64 } from "../../store/mvcc/memtable/flush.ts";
 import { WriteBatch } from "../../store/storage/backend.ts";
 import { BboltWriter } from "../../store/storage/bbolt/bbolt-writer.ts";
-import { SortedDatabases } from "../../store/storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../../store/storage/lsm/lsm-database-files.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../test-io.ts";
 

@@ -15,7 +15,7 @@ import {
   restoreMember,
 } from "../../store/member/snapshot/restore-member.ts";
 import { DatabaseDamagedError } from "../../store/storage/errors.ts";
-import { SortedDatabases } from "../../store/storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../../store/storage/lsm/lsm-database-files.ts";
 import { parseMemberUrls } from "../../wire/peer-urls.ts";
 import { snapshotDirectory, stoppedMemberAt } from "../backup/directory-source.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";

@@ -13,8 +13,8 @@ import {
   ReplyWriter,
 } from "../../wire/reply-writer.ts";
 import { rangeErrorOf } from "../member/apply/range-options.ts";
-import type { RangeFailure, RangeOptions } from "../mvcc/range.ts";
-import type { RangeScan } from "../mvcc/range-scan.ts";
+import type { RangeFailure, RangeOptions } from "../mvcc/range/range.ts";
+import type { RangeScan } from "../mvcc/range/range-scan.ts";
 import type { Store } from "../mvcc/store.ts";
 import { type LongRanges, stepsPerPiece } from "./limits/long-ranges.ts";
 

@@ -17,7 +17,7 @@ import {
 } from "../../wire/reply-writer.ts";
 import { rangeErrorOf, rangeOptionsOf } from "../member/apply/range-options.ts";
 import type { Replica } from "../member/replica-types.ts";
-import type { RangeScan } from "../mvcc/range-scan.ts";
+import type { RangeScan } from "../mvcc/range/range-scan.ts";
 import { type CallerSource, refuseStale } from "./auth/caller.ts";
 import type { Turns } from "./limits/turns.ts";
 import { checkRange } from "./txn-check.ts";

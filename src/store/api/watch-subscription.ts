@@ -7,8 +7,8 @@ import {
   writeVarintBig,
 } from "../../base/encoding/varint.ts";
 import { tooLargeRevisionText } from "../../wire/watch-limits.ts";
-import type { EventRun } from "../mvcc/watch-run.ts";
-import type { Watcher, WatchSink } from "../mvcc/watcher.ts";
+import type { EventRun } from "../mvcc/watch/event-run.ts";
+import type { Watcher, WatchSink } from "../mvcc/watch/watcher.ts";
 import type { WatchId } from "./watch-request.ts";
 
 /** Room for the header and the watch id in a response. */

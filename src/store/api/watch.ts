@@ -8,7 +8,7 @@ import type { RawStreamCall } from "../../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
 import { HeaderEncoder, ReplyWriter } from "../../wire/reply-writer.ts";
 import type { Replica } from "../member/replica-types.ts";
-import type { WatchHub } from "../mvcc/watch-hub.ts";
+import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import { CallerRefusedError, type CallerSource, type StreamCaller } from "./auth/caller.ts";
 import { TurnQuota } from "./limits/turn-quota.ts";
 import { OutputPool } from "./watch-output.ts";

@@ -8,7 +8,7 @@ import { Random } from "../../base/random.ts";
 import type { FolderLock } from "../../io/lock/directory-lock.ts";
 import { AuthStore } from "../auth/auth-store.ts";
 import { Lessor } from "../lease/lessor.ts";
-import { WatchHub } from "../mvcc/watch-hub.ts";
+import { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import { LogStorage } from "../raft/log-storage.ts";
 import { RawNode } from "../raft/raw-node.ts";
 import { confStateOfStore, MetaKey, StateMachine } from "./apply/state-machine.ts";

@@ -5,7 +5,7 @@ import type { Clock } from "../../io/time/clock.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
-import type { WatchHub } from "../mvcc/watch-hub.ts";
+import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import type { Transport } from "../peer/types.ts";
 import type { LogStorage } from "../raft/log-storage.ts";
 import type { RawNode } from "../raft/raw-node.ts";

@@ -6,7 +6,7 @@ import type { AuthInfo } from "../auth/auth-info.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
 import type { LeaseTimes, Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
-import type { WatchHub } from "../mvcc/watch-hub.ts";
+import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import type { PeerHealth } from "../peer/types.ts";
 import type { RaftStatus } from "../raft/ready.ts";
 import type { Proposer } from "./loop/proposals.ts";

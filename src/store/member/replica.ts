@@ -10,7 +10,7 @@ import type { AuthInfo } from "../auth/auth-info.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
-import type { WatchHub } from "../mvcc/watch-hub.ts";
+import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import type { PeerHealth, Transport } from "../peer/types.ts";
 import type { RawNode } from "../raft/raw-node.ts";
 import type { RaftStatus, SoftState } from "../raft/ready.ts";

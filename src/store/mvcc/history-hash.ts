@@ -4,12 +4,12 @@
 import type { Steps } from "../../base/async/steps.ts";
 import { copyRange, writeUint64 } from "../../base/bytes.ts";
 import { updateCrc32c } from "../../base/encoding/crc32c.ts";
-import { Garbage } from "./compaction/garbage.ts";
+import { Garbage } from "./compaction/garbage-list.ts";
 import { type ChangeVisitor, walkHistory } from "./history.ts";
 import type { KeySpan } from "./key-span.ts";
 import type { Page } from "./reader.ts";
-import { compareRevisions, type Location } from "./row-codec.ts";
 import type { StoreState } from "./store-state.ts";
+import { compareRevisions, type Location } from "./tables/row-codec.ts";
 
 export interface KeyValueHash {
   readonly hash: number;

@@ -3,13 +3,19 @@
 
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { Backend } from "../storage/backend.ts";
-import type { ValueSource } from "./change.ts";
-import { Change, type Event, EventType, encodeDeleted } from "./change.ts";
-import type { Generation } from "./generation.ts";
-import { ChunkReader, maxChunkBytes } from "./history-chunk.ts";
-import { unpackChunk } from "./packed-chunk.ts";
-import { compareRevisions, type Location, mainOfKey, revisionKey, subOfKey } from "./row-codec.ts";
+import type { ValueSource } from "./memtable/change.ts";
+import { Change, type Event, EventType, encodeDeleted } from "./memtable/change.ts";
+import type { Generation } from "./memtable/memtable.ts";
 import type { StoreState } from "./store-state.ts";
+import { ChunkReader, maxChunkBytes } from "./tables/history-chunk.ts";
+import { unpackChunk } from "./tables/packed-chunk.ts";
+import {
+  compareRevisions,
+  type Location,
+  mainOfKey,
+  revisionKey,
+  subOfKey,
+} from "./tables/row-codec.ts";
 
 /** A change at source[start, end), valid only during the call; false ends the walk. */
 export type ChangeVisitor = (

@@ -4,7 +4,7 @@
 // and pay for the Maps and the collector without ever a hit.
 
 import { hashText } from "../../base/text/hash-text.ts";
-import type { Generation } from "./generation.ts";
+import type { Generation } from "./memtable/memtable.ts";
 
 /** What an entry takes beside its bytes, about. */
 const entryOverheadBytes = 160;

@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { emptyBytes, latin1Bytes } from "../../base/bytes.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
-import { DeleteLayer } from "./packed-deletes.ts";
-import { SortOrder } from "./range.ts";
+import { DeleteLayer } from "./memtable/packed-deletes.ts";
+import { SortOrder } from "./range/range.ts";
 import { Reader } from "./reader.ts";
 import { Store } from "./store.ts";
 

@@ -7,17 +7,22 @@ import { emptyBytes } from "../../base/bytes.ts";
 import type { SortedKeys } from "../../base/collections/sorted-keys.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { Backend } from "../storage/backend.ts";
-import type { ValueSource } from "./change.ts";
-import { Change } from "./change.ts";
-import { CurrentTable } from "./current-table.ts";
-import { successor } from "./folded-keys.ts";
-import type { Generation } from "./generation.ts";
-import { ChunkReader, maxChunkBytes } from "./history-chunk.ts";
 import { isBelow, type KeySpan, lesserEnd } from "./key-span.ts";
-import { unpackChunk } from "./packed-chunk.ts";
-import type { PackedDelete } from "./packed-deletes.ts";
-import { type KeyMeta, type Location, revisionKeyBytes, writeRevisionKey } from "./row-codec.ts";
-import { type Version, VersionsTable } from "./versions-table.ts";
+import type { ValueSource } from "./memtable/change.ts";
+import { Change } from "./memtable/change.ts";
+import type { Generation } from "./memtable/memtable.ts";
+import type { PackedDelete } from "./memtable/packed-deletes.ts";
+import { CurrentTable } from "./tables/current-table.ts";
+import { successor } from "./tables/folded-keys.ts";
+import { ChunkReader, maxChunkBytes } from "./tables/history-chunk.ts";
+import { unpackChunk } from "./tables/packed-chunk.ts";
+import {
+  type KeyMeta,
+  type Location,
+  revisionKeyBytes,
+  writeRevisionKey,
+} from "./tables/row-codec.ts";
+import { type Version, VersionsTable } from "./tables/versions-table.ts";
 
 /** A live version of a key: with numbers when they are known without reading the value. */
 export type Found = KeyMeta | Version;

@@ -1,10 +1,10 @@
 // What the parts of the store share: the numbers, the generations in memory and the readers of the tables.
 
 import type { Backend } from "../storage/backend.ts";
-import { Generation, type StagedRow } from "./generation.ts";
-import { KeyCounts } from "./key-counts.ts";
-import { KeyZones } from "./key-zones.ts";
+import { Generation, type StagedRow } from "./memtable/memtable.ts";
+import { KeyZones } from "./range/zone-map.ts";
 import { type Found, Reader } from "./reader.ts";
+import { KeyCounts } from "./tables/key-counts.ts";
 
 /** Told when a put or delete takes a key from one lease to another; 0 is none. The key has one char per byte. */
 export type LeaseChangeListener = (key: string, oldLease: bigint, newLease: bigint) => void;

@@ -10,15 +10,15 @@ import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { KeyValue } from "../../wire/generated/kv.ts";
 import { WatchResponse } from "../../wire/generated/rpc.ts";
 import type { Backend } from "../storage/backend.ts";
-import { SortedDatabases } from "../storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
-import { type ModelOperation, type ModelRange, StoreModel } from "./model.ts";
 import { copyInto } from "./reader.ts";
 import { Store } from "./store.ts";
-import type { EventChunk } from "./watch-event.ts";
-import { WatchHub } from "./watch-hub.ts";
-import type { EventRun } from "./watch-run.ts";
+import { type ModelOperation, type ModelRange, StoreModel } from "./testing/store-model.ts";
+import type { EventRun } from "./watch/event-run.ts";
+import type { EventChunk } from "./watch/watch-event.ts";
+import { WatchHub } from "./watch/watch-hub.ts";
 
 const text = (bytes: Uint8Array) => Buffer.from(bytes).toString("latin1");
 const keys = ["a", "a\0", "b", "l".repeat(950), "m", "\xff"].flatMap((head) =>

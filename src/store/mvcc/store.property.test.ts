@@ -15,12 +15,17 @@ import {
   writeKeyValueStart,
 } from "../../wire/key-value.ts";
 import type { Backend } from "../storage/backend.ts";
-import { SortedDatabases } from "../storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
 import { HistoryHasher } from "./history-hash.ts";
-import { type ModelKeyValue, type ModelOperation, type ModelRange, StoreModel } from "./model.ts";
 import { Store, type StoreOptions } from "./store.ts";
+import {
+  type ModelKeyValue,
+  type ModelOperation,
+  type ModelRange,
+  StoreModel,
+} from "./testing/store-model.ts";
 
 const bytes = (text: string) => Buffer.from(text, "latin1");
 

@@ -6,11 +6,11 @@ import { describe, expect, it } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { WriteBatch } from "../storage/backend.ts";
-import { SortedDatabases } from "../storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
-import type { EventBatch } from "./change.ts";
-import { maxBucketKeys } from "./key-counts.ts";
+import type { EventBatch } from "./memtable/change.ts";
 import { Store } from "./store.ts";
+import { maxBucketKeys } from "./tables/key-counts.ts";
 
 const bytes = (text: string) => Buffer.from(text, "latin1");
 const all = { key: bytes("\0"), rangeEnd: bytes("\0") };

@@ -9,18 +9,24 @@ import { finish, type Steps } from "../../base/async/steps.ts";
 import { asBuffer, latin1Bytes } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoint.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
-import type { Change, EventBatch } from "./change.ts";
-import { Compactor } from "./compaction/compactor.ts";
-import { readMarks, type StoreMarks } from "./export.ts";
-import { flushBatch, metaKeys, uint64 } from "./flush.ts";
-import { rowNameOf } from "./folded-keys.ts";
+import { Compactor } from "./compaction/mvcc-compactor.ts";
 import { type EventsResult, eventsSince, walkHistory } from "./history.ts";
 import { HashWalk, HistoryHasher, type KeyValueHash } from "./history-hash.ts";
-import type { RangeFailure, RangeOptions, RangeResult, RangeSummary, ReadPoint } from "./range.ts";
-import { RangeScan } from "./range-scan.ts";
+import { readMarks, type StoreMarks } from "./import-export/history-export.ts";
+import type { Change, EventBatch } from "./memtable/change.ts";
+import { flushBatch, metaKeys, uint64 } from "./memtable/flush.ts";
+import type {
+  RangeFailure,
+  RangeOptions,
+  RangeResult,
+  RangeSummary,
+  ReadPoint,
+} from "./range/range.ts";
+import { RangeScan } from "./range/range-scan.ts";
 import { ReadCache } from "./read-cache.ts";
 import { type BytesVisitor, copyInto } from "./reader.ts";
 import { type LeaseChangeListener, StoreState } from "./store-state.ts";
+import { rowNameOf } from "./tables/folded-keys.ts";
 import { WriteTxn } from "./write-txn.ts";
 
 export interface StoreOptions {

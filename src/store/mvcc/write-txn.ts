@@ -8,13 +8,13 @@
 
 import { assert } from "../../base/assert.ts";
 import { finish, type Steps } from "../../base/async/steps.ts";
-import type { Change } from "./change.ts";
-import { KeyCounts } from "./key-counts.ts";
 import { type KeySpan, spanOf } from "./key-span.ts";
-import { stepBytes } from "./range-scan.ts";
+import type { Change } from "./memtable/change.ts";
+import { stepBytes } from "./range/range-scan.ts";
 import { type BytesVisitor, copyInto, type Page } from "./reader.ts";
-import type { KeyMeta } from "./row-codec.ts";
 import type { StoreState } from "./store-state.ts";
+import { KeyCounts } from "./tables/key-counts.ts";
+import type { KeyMeta } from "./tables/row-codec.ts";
 
 const noChanges: readonly Change[] = [];
 /** A block of packed deletes is decoded as a whole, so a block of long keys ends early. */

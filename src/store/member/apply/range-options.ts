@@ -3,7 +3,7 @@
 import { asBuffer } from "../../../base/bytes.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { RangeRequest } from "../../../wire/generated/rpc.ts";
-import type { RangeFailure, RangeOptions } from "../../mvcc/range.ts";
+import type { RangeFailure, RangeOptions } from "../../mvcc/range/range.ts";
 
 /** A decoded RangeRequest in the store's form. */
 export function rangeOptionsOf(request: RangeRequest): RangeOptions {

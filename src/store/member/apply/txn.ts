@@ -20,8 +20,8 @@ import type {
 } from "../../../wire/generated/rpc.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
 import type { Lessor } from "../../lease/lessor.ts";
-import type { RangeFailure, RangeOptions, ReadPoint } from "../../mvcc/range.ts";
-import type { RangeScan } from "../../mvcc/range-scan.ts";
+import type { RangeFailure, RangeOptions, ReadPoint } from "../../mvcc/range/range.ts";
+import type { RangeScan } from "../../mvcc/range/range-scan.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { WriteTxn } from "../../mvcc/write-txn.ts";
 import { holdsFor, holdsForMissing, needsValue } from "./compare.ts";

@@ -28,7 +28,7 @@ import { ConfChangeKind, encodeConfChange } from "../../../wire/conf-change.ts";
 import { PutRequest } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";
 import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
-import { SortedDatabases } from "../../storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../../storage/lsm/lsm-database-files.ts";
 import { Wal } from "../../wal/wal.ts";
 import { encodeCommand } from "../apply/command.ts";
 import type { MemberOptions } from "../member-options.ts";

@@ -7,7 +7,7 @@ import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
-import { readMarks } from "../../mvcc/export.ts";
+import { readMarks } from "../../mvcc/import-export/history-export.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Backend } from "../../storage/backend.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";

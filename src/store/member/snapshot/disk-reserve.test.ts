@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import { Store } from "../../mvcc/store.ts";
-import { SortedDatabases } from "../../storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../../storage/lsm/lsm-database-files.ts";
 import { MemberSnapshots } from "./member-snapshots.ts";
 
 const mebibyte = 1024 * 1024;

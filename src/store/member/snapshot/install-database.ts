@@ -5,7 +5,7 @@
 
 import { join } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
-import { readMarks } from "../../mvcc/export.ts";
+import { readMarks } from "../../mvcc/import-export/history-export.ts";
 import type { Backend } from "../../storage/backend.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 

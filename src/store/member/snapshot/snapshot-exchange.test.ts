@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import { Store } from "../../mvcc/store.ts";
-import { SortedDatabases } from "../../storage/lsm/sorted-databases.ts";
+import { SortedDatabases } from "../../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { WalRefusedError } from "../../wal/errors.ts";
 import { MemoryLog } from "../loop/log.ts";

@@ -7,7 +7,11 @@ import type { Disk } from "../../../io/disk/disk.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { Pace } from "../../../io/time/time-slicer.ts";
 import { withoutEnd } from "../../lease/lease.ts";
-import { HistoryExport, readMarks, type StoreMarks } from "../../mvcc/export.ts";
+import {
+  HistoryExport,
+  readMarks,
+  type StoreMarks,
+} from "../../mvcc/import-export/history-export.ts";
 import type { BackendSnapshot, TableName } from "../../storage/backend.ts";
 import { type BboltBucket, BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
 import { AlarmSet } from "../apply/alarm-set.ts";

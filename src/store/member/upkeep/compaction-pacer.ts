@@ -2,7 +2,7 @@
 // then are made up for, in a third of the time at most, or history would grow faster than it is compacted.
 
 import { Backoff } from "../../../base/async/backoff.ts";
-import { maxDropsPerStep } from "../../mvcc/compaction/removal.ts";
+import { maxDropsPerStep } from "../../mvcc/compaction/removal-batcher.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
 import { CompactionNote } from "./compaction-note.ts";

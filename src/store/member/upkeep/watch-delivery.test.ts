@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
-import { WatchHub } from "../../mvcc/watch-hub.ts";
-import { ArrayHistory, RecordingSink } from "../../mvcc/watch-testing.ts";
-import type { WatchSink } from "../../mvcc/watcher.ts";
+import { ArrayHistory, RecordingSink } from "../../mvcc/testing/watch-fakes.ts";
+import { WatchHub } from "../../mvcc/watch/watch-hub.ts";
+import type { WatchSink } from "../../mvcc/watch/watcher.ts";
 import { MemberWorld, turns } from "../testing/member-world.ts";
 import { holdCheckMs, maxCompactionDelayMs, maxPacedMs, WatchDelivery } from "./watch-delivery.ts";
 

@@ -14,7 +14,7 @@
 
 import { failpoints } from "../../../base/failpoint.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
-import { responsesPerFlush, type WatchHub } from "../../mvcc/watch-hub.ts";
+import { responsesPerFlush, type WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
 
 /** After a delivery of live events: about what a response costs its reader. */

@@ -6,12 +6,12 @@ import type { Steps } from "../../../base/async/steps.ts";
 import { copyRange } from "../../../base/bytes.ts";
 import type { Backend } from "../../storage/backend.ts";
 import { chunkKeyOf, walkChunks } from "../history.ts";
-import { ChunkReader, maxChunkBytes } from "../history-chunk.ts";
 import { HistoryHasher } from "../history-hash.ts";
-import { isWorthPacking, packChunk, unpackChunk } from "../packed-chunk.ts";
-import { type Location, revisionKey } from "../row-codec.ts";
-import { byRevision, Garbage } from "./garbage.ts";
-import { bytesPerStep, type Removal, type Work } from "./removal.ts";
+import { ChunkReader, maxChunkBytes } from "../tables/history-chunk.ts";
+import { isWorthPacking, packChunk, unpackChunk } from "../tables/packed-chunk.ts";
+import { type Location, revisionKey } from "../tables/row-codec.ts";
+import { byRevision, Garbage } from "./garbage-list.ts";
+import { bytesPerStep, type Removal, type Work } from "./removal-batcher.ts";
 
 export interface CompactedSpan {
   readonly revision: number;

@@ -3,10 +3,10 @@
 // Invariant: all rows of a name change in one commit. A tombstone that went first would bring a put back to life.
 
 import type { Reader } from "../reader.ts";
-import { RowArena } from "../row-codec.ts";
-import type { Version, VersionRows, VersionSection } from "../versions-table.ts";
-import { byRevision } from "./garbage.ts";
-import { maxDropsPerStep, type Removal, type Work } from "./removal.ts";
+import { RowArena } from "../tables/row-codec.ts";
+import type { Version, VersionRows, VersionSection } from "../tables/versions-table.ts";
+import { byRevision } from "./garbage-list.ts";
+import { maxDropsPerStep, type Removal, type Work } from "./removal-batcher.ts";
 
 export function* dropVersions(reader: Reader, revision: number, removal: Removal): Work {
   const arena = new RowArena();

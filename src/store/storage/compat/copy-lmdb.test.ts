@@ -8,7 +8,7 @@ import { Random } from "../../../base/random.ts";
 import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { type Backend, tableNames, WriteBatch } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
-import { SortedDatabases } from "../lsm/sorted-databases.ts";
+import { SortedDatabases } from "../lsm/lsm-database-files.ts";
 
 const packed = new URL("../../../../test/released/1/data/users/member/db.br", import.meta.url);
 const released = brotliDecompressSync(readFileSync(packed));

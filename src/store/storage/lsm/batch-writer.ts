@@ -13,7 +13,7 @@ import { Pace } from "../../../io/time/time-slicer.ts";
 import { newRowSlot, type TableName, type WriteBatch } from "../backend.ts";
 import type { BatchRows, RowSlot } from "../batch-rows.ts";
 import { FileWriter } from "./format/file-writer.ts";
-import { SegmentWriter } from "./format/segment-writer.ts";
+import { SegmentWriter } from "./format/sstable-writer.ts";
 import { type Run, type Segment, segmentOf, sumOf, versionOf } from "./format/version.ts";
 import type { Tuning } from "./tuning.ts";
 import type { Edit, VersionSet } from "./version-set.ts";

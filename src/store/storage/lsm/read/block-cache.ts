@@ -5,7 +5,7 @@
 
 import { emptyBytes } from "../../../../base/bytes.ts";
 import { maxUsualBlockBytes } from "../format/block.ts";
-import type { SortedFile } from "./sorted-file.ts";
+import type { SortedFile } from "./sstable-file.ts";
 
 /** Remembers in which slots its blocks are, each under a number. */
 export interface SlotIndex {

@@ -7,8 +7,8 @@ import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
 import type { Segment } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
 import { BlockCache } from "./block-cache.ts";
-import { SegmentFilter } from "./segment-filter.ts";
-import { SortedFile } from "./sorted-file.ts";
+import { SortedFile } from "./sstable-file.ts";
+import { SegmentFilter } from "./sstable-filter.ts";
 
 export type OpenFilesOptions = Pick<Tuning, "guideCacheBytes" | "rowCacheBytes"> & {
   readonly folder: string;

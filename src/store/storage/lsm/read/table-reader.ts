@@ -3,13 +3,13 @@
 
 import { compareRanges, readUint32 } from "../../../../base/bytes.ts";
 import type { ScanRange } from "../../backend.ts";
-import { hashKey } from "../format/filter.ts";
+import { hashKey } from "../format/bloom-filter.ts";
 import { RowBlock } from "../format/row-block.ts";
 import type { Run, Segment } from "../format/version.ts";
-import { MergedRows } from "./merged-rows.ts";
+import { MergedRows } from "./merging-iterator.ts";
 import type { OpenFiles } from "./open-files.ts";
 import { compareKeys, RunCursor, segmentIndexOf } from "./run-cursor.ts";
-import type { SegmentFilter } from "./segment-filter.ts";
+import type { SegmentFilter } from "./sstable-filter.ts";
 
 /** Finding one's place in one more run costs about what passing so many rows does. */
 const rowsPerSeek = 8;

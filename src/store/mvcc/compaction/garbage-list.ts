@@ -1,0 +1,71 @@
+// The versions that a compaction has found dead. They are found in the order in which they were replaced, and wanted in
+// the order in which they lie, so that no chunk is rewritten twice. They wait as sorted runs of varints, some 6 bytes
+// each: an object for each would make the collector's pauses the longest waits of a compaction.
+
+import { mergeSorted } from "../../../base/collections/merge-sorted.ts";
+import { writeVarint } from "../../../base/encoding/varint.ts";
+import { compareRevisions, type Location, RowArena, RowReader } from "../tables/row-codec.ts";
+
+/** Sorted in a fraction of a millisecond. */
+const runLength = 1024;
+const maxLocationBytes = 8 + 5 + 8 + 5;
+
+export class Garbage {
+  count = 0;
+  readonly #arena = new RowArena();
+  readonly #runs: Buffer[] = [];
+  #unsorted: Location[] = [];
+
+  add(location: Location): void {
+    this.count++;
+    if (this.#unsorted.push(location) === runLength) this.#endRun();
+  }
+
+  /** All versions in revision order. Nothing may be added afterwards. */
+  inOrder(): Generator<Location, undefined> {
+    this.#endRun();
+    return mergeSorted(this.#runs.map(readRun), byRevision);
+  }
+
+  /** For each chunk, in order, its dead versions, in order. */
+  *byChunk(): Generator<readonly Location[]> {
+    let dead: Location[] = [];
+    for (const location of this.inOrder()) {
+      const first = dead[0] ?? location;
+      if (first.chunkMain !== location.chunkMain || first.chunkSub !== location.chunkSub) {
+        yield dead;
+        dead = [];
+      }
+      dead.push(location);
+    }
+    if (dead.length > 0) yield dead;
+  }
+
+  #endRun(): void {
+    const block = this.#arena.reserve(this.#unsorted.length * maxLocationBytes);
+    let at = this.#arena.offset;
+    let mainBefore = 0;
+    for (const { main, sub, chunkMain, chunkSub } of this.#unsorted.sort(byRevision)) {
+      at = writeVarint(block, at, main - mainBefore);
+      at = writeVarint(block, at, sub);
+      at = writeVarint(block, at, main - chunkMain);
+      at = writeVarint(block, at, chunkSub);
+      mainBefore = main;
+    }
+    this.#runs.push(this.#arena.take(at));
+    this.#unsorted = [];
+  }
+}
+
+function* readRun(run: Buffer): Generator<Location> {
+  const reader = new RowReader(run);
+  for (let main = 0; reader.at < reader.end; ) {
+    main += reader.number();
+    const sub = reader.number();
+    yield { main, sub, chunkMain: main - reader.number(), chunkSub: reader.number() };
+  }
+}
+
+export function byRevision(a: Location, b: Location): number {
+  return compareRevisions(a.main, a.sub, b.main, b.sub);
+}

@@ -1,0 +1,86 @@
+// Lays imported changes into chunks of history, by the same rule as a generation does for new ones.
+
+import { maxChangeHeadBytes, maxChunkBytes, writeChangeHead } from "../tables/history-chunk.ts";
+import { isWorthPacking, packForeignChunk } from "../tables/packed-chunk.ts";
+import { type Location, revisionKey } from "../tables/row-codec.ts";
+
+interface ChunkRow {
+  readonly key: Buffer;
+  readonly value: Buffer;
+}
+
+const slabBytes = 256 * 1024;
+
+export class ChunkWriter {
+  /** The chunk of the change that was added last. */
+  chunkMain = 0;
+  chunkSub = 0;
+  /** Of chunks that are complete and not taken yet. */
+  sizeBytes = 0;
+  #chunks: ChunkRow[] = [];
+  #slab: Buffer = Buffer.alloc(0);
+  #at = 0;
+  #chunkStart = 0;
+  #changes = 0;
+
+  /** Appends a change whose encoded KeyValue is source[start, end). */
+  add(
+    source: Buffer,
+    start: number,
+    end: number,
+    main: number,
+    sub: number,
+    isTombstone: boolean,
+    replaced: Location | undefined,
+  ): void {
+    const size = end - start;
+    this.#reserve(size + maxChangeHeadBytes, main, sub);
+    const slab = this.#slab;
+    this.#at = writeChangeHead(
+      slab,
+      this.#at,
+      this.chunkMain,
+      main,
+      sub,
+      isTombstone,
+      replaced,
+      size,
+    );
+    this.#at += source.copy(slab, this.#at, start, end);
+    this.#changes++;
+  }
+
+  /** Completes the chunk that is open. */
+  close(): void {
+    if (this.#at === this.#chunkStart) return;
+    const plain = this.#slab.subarray(this.#chunkStart, this.#at);
+    const packs = isWorthPacking(plain.length, this.#changes);
+    const value = packs ? packForeignChunk(plain, this.chunkMain) : plain;
+    this.#changes = 0;
+    this.#chunks.push({ key: revisionKey(this.chunkMain, this.chunkSub), value });
+    this.sizeBytes += plain.length;
+    this.#chunkStart = this.#at;
+  }
+
+  /** The complete chunks, in order. */
+  take(): readonly ChunkRow[] {
+    const chunks = this.#chunks;
+    this.#chunks = [];
+    this.sizeBytes = 0;
+    return chunks;
+  }
+
+  #reserve(maxBytes: number, main: number, sub: number): void {
+    const fitsChunk = this.#at - this.#chunkStart + maxBytes <= maxChunkBytes;
+    const fitsSlab = this.#at + maxBytes <= this.#slab.length;
+    if (fitsChunk && fitsSlab && this.#at > this.#chunkStart) return;
+    this.close();
+    if (!fitsSlab || this.#slab.length - this.#at < maxChunkBytes) {
+      this.#slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, maxBytes));
+      this.#at = 0;
+      this.#chunkStart = 0;
+    }
+    this.chunkMain = main;
+    this.chunkSub = sub;
+  }
+}

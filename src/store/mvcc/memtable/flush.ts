@@ -1,0 +1,227 @@
+// Turns a closed generation into one batch for the backend: the chunks of history, a row for every
+// key that is now live or gone, a row of earlier versions for every key that was replaced, the counts and the
+// marks. All of it commits together, so replaying the log from the flushed index gives the same state.
+// Invariant: the backend's visible state is that before the generation when this runs.
+//
+// A generation with packed deletes can have more rows than fit in memory. Its rows are produced in parts while the backend
+// writes them (`WriteBatch.append`), one table after another and in key order. They still commit atomically.
+
+import { StepCounter, type Steps } from "../../../base/async/steps.ts";
+import { latin1Bytes, writeUint64 } from "../../../base/bytes.ts";
+import { mergeSorted } from "../../../base/collections/merge-sorted.ts";
+import { ascending } from "../../../base/collections/sorted-keys.ts";
+import { WriteBatch } from "../../storage/backend.ts";
+import type { Reader } from "../reader.ts";
+import type { ClosedGeneration, StoreState } from "../store-state.ts";
+import { encodeFolded, encodeMeta } from "../tables/current-table.ts";
+import { foldedKeyBytes, rowNameOf } from "../tables/folded-keys.ts";
+import type { Chunk } from "../tables/history-chunk.ts";
+import { isWorthPacking, packChunk } from "../tables/packed-chunk.ts";
+import { compareRevisions, type KeyMeta, RowArena, revisionKey } from "../tables/row-codec.ts";
+import { type Version, type VersionSection, versionAt } from "../tables/versions-table.ts";
+import type { Change } from "./change.ts";
+import type { Generation } from "./memtable.ts";
+import type { PackedDelete, PackedDeletes } from "./packed-deletes.ts";
+
+export const metaKeys = {
+  consistentIndex: latin1Bytes("consistentIndex"),
+  revision: latin1Bytes("revision"),
+  scheduledCompaction: latin1Bytes("scheduledCompactRev"),
+  finishedCompaction: latin1Bytes("finishedCompactRev"),
+} as const;
+
+const rowsPerStep = 256;
+const bytesPerPart = 256 * 1024;
+
+type AnyChange = Change | PackedDelete;
+
+/** What a generation did to one key. */
+interface KeyUpdate extends VersionSection {
+  readonly newest: AnyChange;
+  /** Whether the backend holds a live version of the key. */
+  readonly wasFlushed: boolean;
+}
+
+export function* flushBatch(state: StoreState, closed: ClosedGeneration): Steps<WriteBatch> {
+  const { generation, counts, index, revision } = closed;
+  const batch = new WriteBatch();
+  const work = new StepCounter(rowsPerStep);
+  for (const chunk of generation.chunks()) if (work.endsStep(addChunk(batch, chunk))) yield;
+  const { packed, leaseRows } = generation;
+  if (packed) batch.append(() => partsOf(state.reader, generation, packed));
+  else yield* addKeys(state.reader, batch, generation);
+  if (leaseRows.rows > 0) batch.append(() => [leaseRows]);
+  for (const rows of [counts, generation.staged.values()]) {
+    for (const { table, key, value } of rows) {
+      if (value) batch.put(table, key, value);
+      else batch.delete(table, key);
+      if (work.endsStep()) yield;
+    }
+  }
+  batch.put("meta", metaKeys.consistentIndex, uint64(index));
+  batch.put("meta", metaKeys.revision, uint64(revision));
+  return batch;
+}
+
+export function uint64(value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(8);
+  writeUint64(bytes, 0, value);
+  return bytes;
+}
+
+/** Returns the work done, in rows. */
+function addChunk(batch: WriteBatch, { main, sub, slab, start, end, changes }: Chunk): number {
+  const plain = slab.subarray(start, end);
+  const packs = isWorthPacking(plain.length, changes);
+  batch.put("history", revisionKey(main, sub), packs ? packChunk(plain, main) : plain);
+  return packs ? changes : 1;
+}
+
+/** Adds the rows of `current` and `versions` for a generation without packed deletes. */
+function* addKeys(reader: Reader, batch: WriteBatch, generation: Generation): Steps {
+  const arena = new RowArena();
+  const work = new StepCounter(rowsPerStep);
+  const folded = new Map<string, KeyUpdate[]>();
+  for (const newest of generation.newest.values()) {
+    if (work.endsStep()) yield;
+    const update = updateOf(chainOf(newest));
+    if (update.key.length < foldedKeyBytes) {
+      addCurrent(batch, arena, newest.key, update);
+      if (update.versions.length > 0) reader.versions.add(batch, arena, update.key, [update]);
+      continue;
+    }
+    const name = rowNameOf(update.key);
+    const updates = folded.get(name);
+    if (updates) updates.push(update);
+    else folded.set(name, [update]);
+  }
+  for (const [name, updates] of folded) {
+    addFoldedCurrent(reader, batch, arena, name, updates);
+    addVersions(reader, batch, arena, name, updates);
+    if (work.endsStep()) yield;
+  }
+}
+
+/** The history of the packed deletes, then the rows of `current` and of `versions` for all keys of the generation. */
+function* partsOf(
+  reader: Reader,
+  generation: Generation,
+  packed: PackedDeletes,
+): Iterable<WriteBatch> {
+  const arena = new RowArena();
+  yield* inParts(packed.blocks, 1, (part, block) => {
+    for (const chunk of block.chunks()) addChunk(part, chunk);
+  });
+  yield* inParts(updatesByRow(generation, packed), rowsPerStep, (part, updates) => {
+    const first = updates[0] as KeyUpdate;
+    if (first.key.length < foldedKeyBytes) addCurrent(part, arena, arena.text(first.key), first);
+    else addFoldedCurrent(reader, part, arena, rowNameOf(first.key), updates);
+  });
+  yield* inParts(updatesByRow(generation, packed), rowsPerStep, (part, updates) => {
+    addVersions(reader, part, arena, rowNameOf((updates[0] as KeyUpdate).key), updates);
+  });
+}
+
+/** A part ends after `itemsPerPart` items even if it is empty, so that the backend can yield to other work. */
+function* inParts<Item>(
+  items: Iterable<Item>,
+  itemsPerPart: number,
+  add: (part: WriteBatch, item: Item) => void,
+): Iterable<WriteBatch> {
+  const work = new StepCounter(itemsPerPart);
+  let part = new WriteBatch();
+  for (const item of items) {
+    add(part, item);
+    if (!work.endsStep() && part.bytes < bytesPerPart) continue;
+    yield part;
+    part = new WriteBatch();
+  }
+  yield part;
+}
+
+/** The updates of all keys in key order, grouped by row name. A group has several updates only if its keys are folded. */
+function* updatesByRow(generation: Generation, packed: PackedDeletes): Iterable<KeyUpdate[]> {
+  const sources = [changesInKeyOrder(generation), ...packed.layers];
+  const order = (a: AnyChange, b: AnyChange) =>
+    ascending(a.keyText, b.keyText) || compareRevisions(a.main, a.sub, b.main, b.sub);
+  let updates: KeyUpdate[] = [];
+  let changes: AnyChange[] = [];
+  for (const change of mergeSorted<AnyChange>(sources, order)) {
+    const key = changes[0]?.keyText;
+    if (key !== undefined && key !== change.keyText) {
+      updates.push(updateOf(changes));
+      changes = [];
+      if (key.length < foldedKeyBytes || rowNameOf(key) !== rowNameOf(change.keyText)) {
+        yield updates;
+        updates = [];
+      }
+    }
+    changes.push(change);
+  }
+  yield [...updates, updateOf(changes)];
+}
+
+function* changesInKeyOrder({ keys, newest }: Generation): Iterable<Change> {
+  for (const key of keys.slice("", undefined, keys.size)) yield* chainOf(newest.get(key) as Change);
+}
+
+/** The Change objects of one key in a generation, oldest first. */
+function chainOf(newest: Change): Change[] {
+  const changes = [newest];
+  for (let older = newest.older; older; older = older.older) changes.push(older);
+  return changes.reverse();
+}
+
+/**
+ * `changes` are all changes of one key in a generation, oldest first. The versions of the result are those that are no
+ * longer current once the generation is in the backend, oldest first.
+ */
+function updateOf(changes: readonly AnyChange[]): KeyUpdate {
+  const newest = changes[changes.length - 1] as AnyChange;
+  // The first change of the generation replaced the version that the backend holds as current.
+  const flushed = (changes[0] as AnyChange).replaced();
+  const versions: Version[] = flushed ? [versionAt(flushed, false)] : [];
+  for (const change of changes) if (change !== newest || change.isTombstone) versions.push(change);
+  return { key: newest.keyText, versions, newest, wasFlushed: flushed !== undefined };
+}
+
+function addCurrent(
+  batch: WriteBatch,
+  arena: RowArena,
+  key: Buffer,
+  { newest, wasFlushed }: KeyUpdate,
+): void {
+  if (!newest.isTombstone) {
+    const row = encodeMeta(arena, newest);
+    batch.put("current", key, row, wasFlushed ? row.length : undefined);
+  } else if (wasFlushed) batch.delete("current", key);
+}
+
+/** Rewrites a row of folded keys with what changed in it. */
+function addFoldedCurrent(
+  reader: Reader,
+  batch: WriteBatch,
+  arena: RowArena,
+  name: string,
+  updates: readonly KeyUpdate[],
+): void {
+  const row = reader.current.folded(name);
+  for (const { key, newest } of updates) {
+    if (newest.isTombstone) row.delete(key);
+    else row.set(key, newest);
+  }
+  const keys: [string, KeyMeta][] = [...row].sort(([a], [b]) => (a < b ? -1 : 1));
+  if (keys.length > 0) batch.put("current", latin1Bytes(name), encodeFolded(arena, keys));
+  else batch.delete("current", latin1Bytes(name));
+}
+
+function addVersions(
+  reader: Reader,
+  batch: WriteBatch,
+  arena: RowArena,
+  name: string,
+  updates: readonly KeyUpdate[],
+): void {
+  const sections = updates.filter(({ versions }) => versions.length > 0);
+  if (sections.length > 0) reader.versions.add(batch, arena, name, sections);
+}

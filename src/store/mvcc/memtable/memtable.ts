@@ -1,0 +1,232 @@
+// What one flush will write: all changes since the generation was opened, laid into the chunks of
+// the history table, and the newest change of every key. Also rows of other tables that
+// must reach the disk together with them.
+// Invariant: changes are in revision order; a Change's Location is final when it is made.
+
+import { copyRange } from "../../../base/bytes.ts";
+import { SortedKeys } from "../../../base/collections/sorted-keys.ts";
+import { keyValueSize, writeKeyValueEnd, writeKeyValueStart } from "../../../wire/key-value.ts";
+import { type TableName, WriteBatch } from "../../storage/backend.ts";
+import {
+  type Chunk,
+  ChunkReader,
+  maxChangeHeadBytes,
+  maxChunkBytes,
+  writeChangeHead,
+} from "../tables/history-chunk.ts";
+import { compareRevisions, type KeyMeta, type Location } from "../tables/row-codec.ts";
+import { Change, OpenChunk, type ValueSource } from "./change.ts";
+import { type PackedDelete, PackedDeletes } from "./packed-deletes.ts";
+
+export interface StagedRow {
+  readonly table: TableName;
+  readonly key: Buffer;
+  /** undefined deletes the row. */
+  readonly value: Uint8Array | undefined;
+}
+
+const noSlab = Buffer.alloc(0);
+const slabBytes = 256 * 1024;
+/** What a change and its map entries take beside its encoded bytes, about. */
+const changeOverheadBytes = 256;
+/** The bookkeeping of one row in a WriteBatch. */
+const leaseRowOverheadBytes = 48;
+
+export class Generation {
+  readonly values: ValueSource;
+  /** The newest of `changes` for every key. */
+  readonly newest = new Map<string, Change>();
+  /** The keys of `newest`, in order. */
+  readonly keys = new SortedKeys();
+  /** All changes except those in `packed`. */
+  readonly changes: Change[] = [];
+  /** The deletes of large transactions. Most generations have none. */
+  packed: PackedDeletes | undefined;
+  readonly staged = new Map<string, StagedRow>();
+  /** One entry can stage millions of lease rows, and they are never looked up, so they are kept outside the heap. */
+  readonly leaseRows = new WriteBatch();
+  /** Memory held, about. */
+  bytes = 0;
+  /** The most of it that one command with pauses has added. */
+  longCommandBytes = 0;
+  readonly #closed: Chunk[] = [];
+  readonly #head = new ChunkReader();
+  #slab: Buffer = noSlab;
+  #at = 0;
+  #chunk: OpenChunk;
+  #closedChanges = 0;
+
+  constructor(values: ValueSource) {
+    this.values = values;
+    this.#chunk = new OpenChunk(0, 0, noSlab, 0, this);
+  }
+
+  get isEmpty(): boolean {
+    return this.changes.length + this.staged.size + this.leaseRows.rows === 0 && !this.packed;
+  }
+
+  /** Appends a put; value bytes are copied from source[valueStart, valueEnd). */
+  put(
+    keyText: string,
+    source: Uint8Array,
+    valueStart: number,
+    valueEnd: number,
+    main: number,
+    sub: number,
+    lease: bigint,
+    replaced: KeyMeta | undefined,
+  ): Change {
+    const create = replaced ? replaced.create : main;
+    const version = replaced ? replaced.version + 1 : 1;
+    const valueBytes = valueEnd - valueStart;
+    const size = keyValueSize(keyText.length, create, main, version, valueBytes, lease);
+    this.#reserve(size, main, sub);
+    const slab = this.#slab;
+    const headStart = this.#at;
+    const chunkMain = this.#chunk.main;
+    const start = writeChangeHead(slab, headStart, chunkMain, main, sub, false, replaced, size);
+    let at = writeKeyValueStart(slab, start, keyText, create, main, version, valueBytes);
+    at = copyRange(source, valueStart, valueEnd, slab, at);
+    this.#at = writeKeyValueEnd(slab, at, lease);
+    const older = this.newest.get(keyText);
+    return this.#add(keyText, main, sub, create, version, lease, headStart, start, older);
+  }
+
+  /** Appends a delete of the live version `replaced`. */
+  delete(keyText: string, main: number, sub: number, replaced: KeyMeta): Change {
+    const older = replaced instanceof Change && replaced.generation === this ? replaced : undefined;
+    const size = keyValueSize(keyText.length, 0, 0, 0, 0, 0n);
+    this.#reserve(size, main, sub);
+    const slab = this.#slab;
+    const headStart = this.#at;
+    const chunkMain = this.#chunk.main;
+    const start = writeChangeHead(slab, headStart, chunkMain, main, sub, true, replaced, size);
+    this.#at = writeKeyValueStart(slab, start, keyText, 0, 0, 0, 0);
+    return this.#add(keyText, main, sub, 0, 0, 0n, headStart, start, older);
+  }
+
+  /** Appends deletes of live keys, which must be ascending, without creating an object for each. */
+  deletePacked(
+    keys: readonly string[],
+    main: number,
+    sub: number,
+    replaced: readonly KeyMeta[],
+  ): void {
+    // A chunk holds consecutive changes, so the next Change must begin a new one.
+    this.#closeChunk();
+    this.packed ??= new PackedDeletes();
+    this.bytes += this.packed.add(keys, main, sub, replaced);
+  }
+
+  /** The newest change of `key` at or before revision `main`. */
+  changeAt(key: string, main: number): Change | PackedDelete | undefined {
+    const change = this.newest.get(key)?.at(main);
+    const deleted = this.packed?.at(key, main);
+    if (!change || !deleted) return change ?? deleted;
+    return compareRevisions(change.main, change.sub, deleted.main, deleted.sub) > 0
+      ? change
+      : deleted;
+  }
+
+  stage(table: TableName, key: Buffer, value: Uint8Array | undefined): void {
+    const isOfLease = table === "lease" || table === "leaseKeys";
+    this.bytes +=
+      key.length + (value?.length ?? 0) + (isOfLease ? leaseRowOverheadBytes : changeOverheadBytes);
+    if (!isOfLease)
+      this.staged.set(`${table}/${key.latin1Slice(0, key.length)}`, { table, key, value });
+    else if (value) this.leaseRows.put(table, key, value);
+    else this.leaseRows.delete(table, key);
+  }
+
+  stagedRow(table: TableName, key: Buffer): StagedRow | undefined {
+    return this.staged.get(`${table}/${key.latin1Slice(0, key.length)}`);
+  }
+
+  /** The chunks of `changes`, in revision order. Nothing may be added afterwards. */
+  chunks(): readonly Chunk[] {
+    this.#closeChunk();
+    return this.#closed;
+  }
+
+  /** The change of exactly this revision. */
+  find(main: number, sub: number): Change | undefined {
+    const change = this.changes[this.indexOf(main, sub)];
+    return change && change.main === main && change.sub === sub ? change : undefined;
+  }
+
+  /** Position of the first change at or after this revision. */
+  indexOf(main: number, sub: number): number {
+    let low = 0;
+    let high = this.changes.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const change = this.changes[middle] as Change;
+      if (compareRevisions(change.main, change.sub, main, sub) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Where the version lies that `change`, one of ours, replaced. */
+  replacedBy(change: Change): Location | undefined {
+    const { slab, headStart, end, chunkMain, chunkSub } = change;
+    const head = this.#head.reset(slab, headStart, end, chunkMain, chunkSub);
+    head.next();
+    return head.replaced();
+  }
+
+  #add(
+    keyText: string,
+    main: number,
+    sub: number,
+    create: number,
+    version: number,
+    lease: bigint,
+    headStart: number,
+    start: number,
+    older: Change | undefined,
+  ): Change {
+    const change = new Change(
+      keyText,
+      main,
+      sub,
+      create,
+      version,
+      lease,
+      this.#chunk,
+      headStart,
+      start,
+      this.#at,
+      older,
+    );
+    if (!older) this.keys.add(keyText);
+    this.newest.set(keyText, change);
+    this.changes.push(change);
+    this.bytes += this.#at - headStart + changeOverheadBytes;
+    return change;
+  }
+
+  /** Makes room for a change, in the open chunk when it fits there, else in a new one. */
+  #reserve(keyValueBytes: number, main: number, sub: number): void {
+    const maxBytes = keyValueBytes + maxChangeHeadBytes;
+    const chunkStart = this.#chunk.start;
+    const fitsChunk = this.#at - chunkStart + maxBytes <= maxChunkBytes;
+    const fitsSlab = this.#at + maxBytes <= this.#slab.length;
+    if (fitsChunk && fitsSlab && this.#at > chunkStart) return;
+    this.#closeChunk();
+    if (!fitsSlab || this.#slab.length - this.#at < maxChunkBytes) {
+      this.#slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, maxBytes));
+      this.#at = 0;
+    }
+    this.#chunk = new OpenChunk(main, sub, this.#slab, this.#at, this);
+  }
+
+  #closeChunk(): void {
+    const { main, sub, slab, start } = this.#chunk;
+    if (this.#at === start) return;
+    const changes = this.changes.length - this.#closedChanges;
+    this.#closedChanges += changes;
+    this.#closed.push({ main, sub, slab, start, end: this.#at, changes });
+    this.#chunk = new OpenChunk(main, sub, slab, this.#at, this);
+  }
+}

@@ -1,0 +1,98 @@
+// Counts the keys of a range in steps. Whole buckets are known, so only the two edges are read. An edge may
+// hold any number of deleted keys, as the front of a queue does: then what lies outside of the range is quicker to count.
+
+import type { Steps } from "../../../base/async/steps.ts";
+import { KeyValueView } from "../../../wire/key-value.ts";
+import { walkHistory } from "../history.ts";
+import { isBelow, type KeySpan } from "../key-span.ts";
+import type { Page } from "../reader.ts";
+import type { StoreState } from "../store-state.ts";
+
+/** Beyond this, walking the range is likely cheaper. */
+const maxChangesLookedAt = 2000;
+/** Enough for two usual edges. */
+const headStartSteps = 4;
+
+/** Takes what is known at once, since that changes with every write; the steps may be run later. */
+export function countKeys(state: StoreState, span: KeySpan, revision: number): Steps<number> {
+  const within = countWithin(state, span, revision);
+  const around = revision === state.visibleRevision && state.counts.countAround(span);
+  return around ? quickerOf(within, countFromOutside(state, span, revision, around)) : within;
+}
+
+function* quickerOf(usual: Steps<number>, other: Steps<number>): Steps<number> {
+  for (let steps = 0; ; steps++) {
+    const step = (steps > headStartSteps && steps % 2 === 1 ? other : usual).next();
+    if (step.done) return step.value;
+    yield;
+  }
+}
+
+function* countFromOutside(
+  state: StoreState,
+  span: KeySpan,
+  revision: number,
+  around: KeySpan & { readonly count: number },
+): Steps<number> {
+  const margins: KeySpan[] = [{ start: around.start, end: span.start }];
+  if (span.end !== undefined) margins.push({ start: span.end, end: around.end });
+  return around.count - (yield* countByReading(state, margins, revision, 0));
+}
+
+function countWithin(state: StoreState, span: KeySpan, revision: number): Steps<number> {
+  const whole = state.counts.countWhole(span);
+  const gone = whole && goneSince(state, whole, revision);
+  if (!whole || gone === undefined) return countByReading(state, [span], revision, 0);
+  const edges: KeySpan[] = [{ start: span.start, end: whole.start }];
+  if (whole.end !== undefined) edges.push({ start: whole.end, end: span.end });
+  return countByReading(state, edges, revision, whole.count + gone);
+}
+
+/**
+ * How many more keys were live in `span` at `revision` than are now; undefined when much has changed. Pages of a
+ * listing at a fixed revision ask again and again.
+ */
+function goneSince(state: StoreState, span: KeySpan, revision: number): number | undefined {
+  if (revision === state.visibleRevision) return 0;
+  const changed = changedSince(state, revision);
+  if (!changed) return undefined;
+  let gone = 0;
+  for (const key of changed) {
+    if (key < span.start || !isBelow(key, span.end)) continue;
+    if (state.reader.meta(key)) gone--;
+    if (state.reader.metaAt(key, revision)) gone++;
+  }
+  return gone;
+}
+
+/** The keys changed after `revision`; undefined when they are many. */
+function changedSince(state: StoreState, revision: number): ReadonlySet<string> | undefined {
+  if (state.currentRevision - revision > maxChangesLookedAt) return undefined;
+  const keys = new Set<string>();
+  const view = new KeyValueView();
+  let count = 0;
+  walkHistory(state, revision + 1, state.visibleRevision, (_, source, start, end) => {
+    const { keyStart, keyEnd } = view.read(source, start, end);
+    keys.add(source.latin1Slice(keyStart, keyEnd));
+    return ++count <= maxChangesLookedAt;
+  });
+  return count <= maxChangesLookedAt ? keys : undefined;
+}
+
+function* countByReading(
+  state: StoreState,
+  spans: readonly KeySpan[],
+  revision: number,
+  known: number,
+): Steps<number> {
+  let count = known;
+  for (const first of spans) {
+    for (let span: KeySpan | undefined = first; span; ) {
+      const page: Page = state.reader.page(span, 2 * state.stepKeys, state.ifPast(revision));
+      count += page.keys.length;
+      span = page.rest;
+      if (span) yield;
+    }
+  }
+  return count;
+}

@@ -1,0 +1,95 @@
+// What ranges cost, counted in rows of the database.
+
+import { beforeAll, expect, test } from "vitest";
+import { KeyValue } from "../../../wire/generated/kv.ts";
+import { MemoryBackend } from "../../storage/memory-backend.ts";
+import { Store } from "../store.ts";
+import { type RangeOptions, SortOrder, SortTarget } from "./range.ts";
+import type { RangeScan } from "./range-scan.ts";
+
+const keys = 30_000;
+const prefix = { key: Buffer.from("k/"), rangeEnd: Buffer.from("k0") };
+/** In no order. */
+const nameOf = (i: number) => `k/${String((i * 7919 + 12_345) % keys).padStart(5, "0")}`;
+let rows = 0;
+
+class CountingBackend extends MemoryBackend {
+  override scan(...[table, range, visit]: Parameters<MemoryBackend["scan"]>): void {
+    super.scan(table, range, (key, value) => {
+      rows++;
+      return visit(key, value);
+    });
+  }
+}
+
+const store = Store.open({}, { backend: new CountingBackend() });
+
+function put(key: string): void {
+  const txn = store.begin();
+  txn.put(Buffer.from(key), Buffer.from("v"), 0n, false);
+  txn.end();
+}
+
+function first(options: Partial<RangeOptions>): string {
+  rows = 0;
+  const result = store.range({ ...prefix, limit: 1, ...options });
+  if ("error" in result) throw new Error(result.error);
+  expect([result.count, result.more]).toEqual([keys, true]);
+  return Buffer.from(KeyValue.decode(result.kvs[0] as Uint8Array).key).toString();
+}
+
+beforeAll(async () => {
+  for (let i = 0; i < keys; i++) put(nameOf(i));
+  put("later");
+  await store.flush(1);
+});
+
+test.each([
+  ["last", { sortOrder: SortOrder.descend }, "k/29999"],
+  ["last, a revision ago", { sortOrder: SortOrder.descend, revision: keys + 1 }, "k/29999"],
+  ["last changed", { sortOrder: SortOrder.descend, sortTarget: SortTarget.mod }, nameOf(keys - 1)],
+  [
+    "last created",
+    { sortOrder: SortOrder.descend, sortTarget: SortTarget.create },
+    nameOf(keys - 1),
+  ],
+  ["first created", { sortOrder: SortOrder.ascend, sortTarget: SortTarget.create }, nameOf(0)],
+  ["first of equals", { sortOrder: SortOrder.descend, sortTarget: SortTarget.version }, "k/00000"],
+])("one key of a prefix does not cost all of them: the %s", (_, options, key) => {
+  expect([first(options), first(options)]).toEqual([key, key]);
+  expect(rows).toBeLessThan(keys / 5);
+});
+
+test("the newest key stays cheap while keys change", () => {
+  const newest = { sortOrder: SortOrder.descend, sortTarget: SortTarget.mod };
+  first(newest);
+  for (let i = 0; i < 300; i++) put(nameOf(i));
+  expect(first(newest)).toBe(nameOf(299));
+  expect(rows).toBeLessThan(keys / 5);
+});
+
+test.each([
+  { sortOrder: SortOrder.ascend, sortTarget: SortTarget.value },
+  { minModRevision: 1e9 },
+  { countOnly: true, revision: 5 },
+])("no step of a long range is long: %o", (options) => {
+  const steps = (store.scan({ ...prefix, ...options }) as RangeScan).read(() => rows++);
+  for (let isDone = false; !isDone; ) {
+    rows = 0;
+    isDone = steps.next().done === true;
+    expect(rows).toBeLessThan(2100);
+  }
+});
+
+test("counting a queue does not cost the keys that were taken from its front", () => {
+  const queue = Store.open({ stepKeys: 16 }, { backend: new MemoryBackend() });
+  const txn = queue.begin();
+  const names = Array.from({ length: 2000 }, (_, i) => `k/${1000 + i}`);
+  for (const name of ["before", ...names, "later"])
+    txn.put(Buffer.from(name), Buffer.from("v"), 0n, false);
+  txn.deleteRange(prefix.key, Buffer.from("k/2990"), false);
+  txn.end();
+  const scan = queue.scan({ ...prefix, countOnly: true }) as RangeScan;
+  expect([...scan.read(() => {})].length).toBeLessThan(10);
+  expect(scan.count).toBe(10);
+});

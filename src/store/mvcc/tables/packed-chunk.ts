@@ -1,0 +1,207 @@
+// How a chunk of small changes lies in the database. In memory a change has a head and a whole KeyValue, ready to be sent:
+// some 20 bytes of numbers, most of which follow from the change before. Packed, it has only those that do not.
+//
+// A packed chunk: the byte 1, with which no change begins, then its changes. Each: a varint with a bit for every Field that
+// is not as in the change before (0 before the first); for each of those the difference, as a zigzag varint; what its key does not share with the
+// chunk's first; the value, and what follows it in the KeyValue.
+
+import { copyRange, emptyBytes, sharedBytes } from "../../../base/bytes.ts";
+import { writeVarint } from "../../../base/encoding/varint.ts";
+import { KeyValueView, keyValueSize, writeKeyHead, writeNumbers } from "../../../wire/key-value.ts";
+import { ChunkReader, maxChunkBytes, writeChangeHead } from "./history-chunk.ts";
+import { type Location, RowReader } from "./row-codec.ts";
+
+/** Those that differ most often come first: seven bits make a byte. */
+const Field = {
+  /** Main revision, less that of the change before, or of the chunk. */
+  step: 0,
+  valueBytes: 1,
+  /** Main revision less create revision. */
+  age: 2,
+  /** 0: a tombstone. */
+  version: 3,
+  /** Main revision less that of the version replaced, + 1; 0 when there is none. */
+  replacedAge: 4,
+  /** Its main revision less its chunk's. */
+  replacedDepth: 5,
+  sharedKeyBytes: 6,
+  keyBytes: 7,
+  /** Sub-revision, less the next one of its revision. */
+  skipped: 8,
+  /** Of the version replaced, less the own. */
+  replacedSub: 9,
+  replacedChunkSub: 10,
+  /** After the value: the lease. */
+  tailBytes: 11,
+} as const;
+const fieldCount = 12;
+const packedMark = 1;
+/** Zigzag encoding doubles a difference of revisions, and the result must stay below 2^53 to be exact. */
+const maxPackedRevision = 2 ** 52 - 1;
+/** Changes that are longer on average gain too little for one more copy. */
+const maxChangeBytes = 256;
+
+type Fields = number[] & Record<(typeof Field)[keyof typeof Field], number>;
+interface Revision {
+  readonly main: number;
+  readonly sub: number;
+}
+
+const chunk = new ChunkReader();
+const keyValue = new KeyValueView();
+const reader = new RowReader(emptyBytes);
+const fields = Array.from({ length: fieldCount }, () => 0) as Fields;
+const before = Array.from({ length: fieldCount }, () => 0);
+const packed = Buffer.allocUnsafeSlow(2 * maxChunkBytes);
+const unpacked = Buffer.allocUnsafeSlow(2 * maxChunkBytes);
+
+export function isWorthPacking(chunkBytes: number, changes: number): boolean {
+  return changes > 1 && chunkBytes <= Math.min(maxChunkBytes, changes * maxChangeBytes);
+}
+
+/** A new buffer, or `plain` when that is no longer. Its KeyValues must be encoded as Portal and etcd do it. */
+export function packChunk(plain: Buffer, chunkMain: number): Buffer {
+  before.fill(0);
+  packed[0] = packedMark;
+  let at = 1;
+  let [main, sub, firstStart, firstBytes] = [chunkMain, -1, -1, 0];
+  for (chunk.reset(plain, 0, plain.length, chunkMain, 0); chunk.next(); { main, sub } = chunk) {
+    if (chunk.main > maxPackedRevision || !readKeyValue(plain)) return plain;
+    const { keyStart, keyEnd } = keyValue;
+    const most = Math.min(firstBytes, keyEnd - keyStart);
+    const shared = sharedBytes(plain, firstStart, plain, keyStart, most);
+    if (firstStart < 0) [firstStart, firstBytes] = [keyStart, keyEnd - keyStart];
+    fields[Field.sharedKeyBytes] = shared;
+    readHead(main, sub);
+    at = copyRange(plain, keyStart + shared, keyEnd, packed, writeDifferences(at));
+    const restStart = chunk.keyValueEnd - fields[Field.tailBytes] - fields[Field.valueBytes];
+    at = copyRange(plain, restStart, chunk.keyValueEnd, packed, at);
+    if (at >= plain.length) return plain;
+  }
+  return Buffer.from(packed.subarray(0, at));
+}
+
+/**
+ * The chunk as ChunkReader reads it: `stored` itself, or the front of `target`, which has `maxChunkBytes` bytes. With `only`,
+ * changes of other revisions may be missing.
+ */
+export function unpackChunk(
+  stored: Buffer,
+  chunkMain: number,
+  target: Buffer,
+  only?: Revision,
+): Buffer {
+  if (stored[0] !== packedMark) return stored;
+  fields.fill(0);
+  reader.source = stored;
+  reader.at = 1;
+  let [at, main, sub, firstStart] = [0, chunkMain, -1, -1];
+  while (reader.at < stored.length) {
+    readDifferences();
+    main += fields[Field.step];
+    sub = (fields[Field.step] === 0 ? sub + 1 : 0) + fields[Field.skipped];
+    if (firstStart < 0) firstStart = reader.at;
+    if (!only || (only.main === main && only.sub === sub)) {
+      at = writeChange(target, at, chunkMain, main, sub, firstStart);
+      if (only) break;
+    }
+    const ownKeyBytes = fields[Field.keyBytes] - fields[Field.sharedKeyBytes];
+    reader.at += ownKeyBytes + fields[Field.valueBytes] + fields[Field.tailBytes];
+  }
+  return target.subarray(0, at);
+}
+
+/** As `packChunk`, for KeyValues from elsewhere: hashes cover their bytes, so what would come back otherwise stays plain. */
+export function packForeignChunk(plain: Buffer, chunkMain: number): Buffer {
+  const stored = packChunk(plain, chunkMain);
+  return unpackChunk(stored, chunkMain, unpacked).equals(plain) ? stored : plain;
+}
+
+/** False when the fields can not describe it. */
+function readKeyValue(plain: Buffer): boolean {
+  const { main, isTombstone, keyValueStart, keyValueEnd } = chunk;
+  const { createRevision, version } = keyValue.read(plain, keyValueStart, keyValueEnd);
+  const keyBytes = keyValue.keyEnd - keyValue.keyStart;
+  const valueBytes = keyValue.valueEnd - keyValue.valueStart;
+  const modRevision = isTombstone ? 0 : main;
+  const size = keyValueSize(keyBytes, createRevision, modRevision, version, valueBytes, 0n);
+  fields[Field.keyBytes] = keyBytes;
+  fields[Field.valueBytes] = valueBytes;
+  fields[Field.tailBytes] = keyValueEnd - keyValueStart - size;
+  fields[Field.version] = version;
+  fields[Field.age] = modRevision - createRevision;
+  return isTombstone === (version === 0) && fields[Field.tailBytes] >= 0;
+}
+
+function readHead(mainBefore: number, subBefore: number): void {
+  const { main, sub, replaces, replacedMain } = chunk;
+  fields[Field.step] = main - mainBefore;
+  fields[Field.skipped] = main === mainBefore ? sub - subBefore - 1 : sub;
+  fields[Field.replacedAge] = replaces ? main - replacedMain + 1 : 0;
+  fields[Field.replacedDepth] = replaces ? replacedMain - chunk.replacedChunkMain : 0;
+  fields[Field.replacedSub] = replaces ? chunk.replacedSub - sub : 0;
+  fields[Field.replacedChunkSub] = replaces ? chunk.replacedChunkSub : 0;
+}
+
+function writeDifferences(at: number): number {
+  let mask = 0;
+  for (let i = 0; i < fieldCount; i++) if (fields[i] !== before[i]) mask |= 1 << i;
+  at = writeVarint(packed, at, mask);
+  for (; mask !== 0; mask &= mask - 1) {
+    const i = lowestBit(mask);
+    const difference = (fields[i] as number) - (before[i] as number);
+    at = writeVarint(packed, at, difference < 0 ? -2 * difference - 1 : 2 * difference);
+    before[i] = fields[i] as number;
+  }
+  return at;
+}
+
+function readDifferences(): void {
+  for (let mask = reader.number(); mask !== 0; mask &= mask - 1) {
+    const i = lowestBit(mask);
+    const zigzag = reader.number();
+    fields[i] = (fields[i] as number) + (zigzag & 1 ? -(zigzag + 1) / 2 : zigzag / 2);
+  }
+}
+
+function lowestBit(mask: number): number {
+  return 31 - Math.clz32(mask & -mask);
+}
+
+/** The change that `fields` describes, at whose key `reader` stands. */
+function writeChange(
+  target: Buffer,
+  at: number,
+  chunkMain: number,
+  main: number,
+  sub: number,
+  firstKeyStart: number,
+): number {
+  const version = fields[Field.version];
+  const modRevision = version === 0 ? 0 : main;
+  const create = modRevision - fields[Field.age];
+  const keyBytes = fields[Field.keyBytes];
+  const shared = fields[Field.sharedKeyBytes];
+  const valueBytes = fields[Field.valueBytes];
+  const tailBytes = fields[Field.tailBytes];
+  const size = keyValueSize(keyBytes, create, modRevision, version, valueBytes, 0n) + tailBytes;
+  at = writeChangeHead(target, at, chunkMain, main, sub, version === 0, replaced(main, sub), size);
+  const { source, at: keyStart } = reader;
+  const keyEnd = keyStart + keyBytes - shared;
+  at = writeKeyHead(target, at, keyBytes);
+  at = copyRange(source, firstKeyStart, firstKeyStart + shared, target, at);
+  at = copyRange(source, keyStart, keyEnd, target, at);
+  at = writeNumbers(target, at, create, modRevision, version, valueBytes);
+  return copyRange(source, keyEnd, keyEnd + valueBytes + tailBytes, target, at);
+}
+
+function replaced(byMain: number, bySub: number): Location | undefined {
+  if (fields[Field.replacedAge] === 0) return undefined;
+  const main = byMain + 1 - fields[Field.replacedAge];
+  return {
+    main,
+    sub: bySub + fields[Field.replacedSub],
+    chunkMain: main - fields[Field.replacedDepth],
+    chunkSub: fields[Field.replacedChunkSub],
+  };
+}

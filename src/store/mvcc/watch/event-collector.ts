@@ -1,0 +1,130 @@
+// Sorts events into a run for each group of watchers that wants them, in steps: those of one large revision before it is
+// published, or a piece of history for watchers that are behind. Memory is bounded whatever a revision holds: a group whose
+// events of one revision find no room gets none of them in its run, and is listed in `large` instead.
+
+import type { Steps } from "../../../base/async/steps.ts";
+import type { EventRun, RunPool } from "./event-run.ts";
+import { LargeRevision } from "./large-revision.ts";
+import type { EventChunk, EventHistory, WatchableEvent } from "./watch-event.ts";
+import type { WatchIndex } from "./watch-index.ts";
+import type { WatchGroup, WatchRange } from "./watcher.ts";
+
+/** Beyond this, of one run or of all, no further revision is begun: previous values may be far larger than the events. */
+const maxRunBytes = 256 * 1024;
+const maxAllBytes = 4 * 1024 * 1024;
+/** The work of one step, in bytes; looking at an event, or at a group for it, counts as so many. */
+const stepBytes = 512 * 1024;
+const lookBytes = 256;
+
+export interface GatheringLimits {
+  /** A run beyond this size takes no more events, not even of the same revision. */
+  readonly responseBytesMax: number;
+  /** The same for all runs together. */
+  readonly heldBytesMax: number;
+}
+
+export class Gathering {
+  readonly runs = new Map<WatchGroup, EventRun>();
+  /** Groups that want a previous value which is compacted, and the revision of that event. */
+  readonly lackingPrevious = new Map<WatchGroup, number>();
+  /** Groups that must get the last revision in parts. Their runs hold earlier revisions only. */
+  readonly large = new Map<WatchGroup, LargeRevision>();
+  readonly #limits: GatheringLimits;
+  readonly #index: WatchIndex;
+  readonly #isFor: (group: WatchGroup) => boolean;
+  readonly #pool: RunPool;
+  readonly #hits: WatchRange[] = [];
+  #revision = 0;
+  #bytes = 0;
+  #isFull = false;
+  #work = 0;
+
+  constructor(
+    limits: GatheringLimits,
+    index: WatchIndex,
+    pool: RunPool,
+    isFor: (group: WatchGroup) => boolean,
+  ) {
+    this.#limits = limits;
+    this.#index = index;
+    this.#pool = pool;
+    this.#isFor = isFor;
+  }
+
+  /** Returns the first revision that found no room, if there is one. */
+  *add(events: readonly WatchableEvent[]): Steps<number | undefined> {
+    for (const event of events) {
+      if (this.#isFull && event.main !== this.#revision) return event.main;
+      this.#revision = event.main;
+      this.#addOne(event);
+      if (this.#work < stepBytes) continue;
+      this.#work = 0;
+      yield;
+    }
+    return undefined;
+  }
+
+  /** Adds `first` and the rest of its last revision, which must not be compacted meanwhile. Returns the next revision. */
+  *addHistory(history: EventHistory, first: EventChunk, chunkBytes: number): Steps<number> {
+    for (let chunk = first; ; ) {
+      const cut = yield* this.add(chunk.events);
+      if (cut !== undefined || !chunk.nextSub) return cut ?? chunk.nextRevision;
+      yield;
+      chunk = history.eventsSince(chunk.nextRevision, chunkBytes, chunk.nextSub) as EventChunk;
+    }
+  }
+
+  #addOne(event: WatchableEvent): void {
+    this.#work += lookBytes;
+    this.#index.find(event.keyText, this.#hits);
+    for (let range = this.#hits.pop(); range; range = this.#hits.pop()) {
+      for (const group of range.groups) {
+        this.#work += lookBytes;
+        if (group.wants(event) && this.#isFor(group)) this.#append(group, event);
+      }
+    }
+  }
+
+  #append(group: WatchGroup, event: WatchableEvent): void {
+    const large = this.large.size > 0 ? this.large.get(group) : undefined;
+    if (large) {
+      large.lastSub = event.sub;
+      return;
+    }
+    let run = this.runs.get(group);
+    const { responseBytesMax, heldBytesMax } = this.#limits;
+    if ((run?.sizeBytes ?? 0) > responseBytesMax || this.#bytes > heldBytesMax) {
+      this.#leaveForParts(group, run, event);
+      return;
+    }
+    if (!run) {
+      this.#work += 4 * lookBytes;
+      run = this.#pool.take();
+      this.runs.set(group, run);
+    }
+    const before = run.sizeBytes;
+    const prevKv = group.prevKv ? event.prevKv : undefined;
+    if (group.prevKv && event.replaces && !prevKv) this.lackingPrevious.set(group, event.main);
+    run.append(event, event.main, prevKv);
+    this.#work += run.sizeBytes - before;
+    this.#bytes += run.sizeBytes - before;
+    this.#isFull ||= run.sizeBytes > maxRunBytes || this.#bytes > maxAllBytes;
+  }
+
+  #leaveForParts(
+    group: WatchGroup,
+    run: EventRun | undefined,
+    { main, sub }: WatchableEvent,
+  ): void {
+    const large = new LargeRevision(
+      group,
+      main,
+      run?.lastRevision === main ? run.firstSubOfLast : sub,
+    );
+    large.lastSub = sub;
+    this.large.set(group, large);
+    this.#isFull = true;
+    run?.truncate(main);
+    if (run?.count === 0) this.runs.delete(group);
+  }
+}

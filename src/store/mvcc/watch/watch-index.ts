@@ -1,0 +1,64 @@
+// Which watchers want which key. Watchers with the same range and the same options form one group, so that
+// an event is matched and encoded once for all of them. Single keys are found in a Map, ranges in an
+// interval tree; both by latin1 string.
+
+import { assert } from "../../../base/assert.ts";
+import { type IntervalEnd, IntervalTree } from "./interval-tree.ts";
+import { WatchGroup, type WatchOptions, type WatchRange } from "./watcher.ts";
+
+/** A group is served at once, so more that want the same form another. */
+const maxGroupWatchers = 2048;
+
+export class WatchIndex {
+  /** All there are. */
+  readonly groups = new Set<WatchGroup>();
+  groupsWithPrevKv = 0;
+  readonly #keys = new Map<string, WatchRange>();
+  readonly #ranges = new IntervalTree<WatchRange>();
+
+  /** The group for this range and these options, made when it is missing; counts one watcher in. */
+  acquire(start: string, end: IntervalEnd | undefined, options: WatchOptions): WatchGroup {
+    let range = end === undefined ? this.#keys.get(start) : this.#ranges.get(start, end);
+    if (range === undefined) {
+      range = { start, end, groups: [] };
+      if (end === undefined) this.#keys.set(start, range);
+      else this.#ranges.insert(start, end, range);
+    }
+    let group = range.groups.findLast(
+      (other) => other.watcherCount < maxGroupWatchers && sameOptions(other, options),
+    );
+    if (group === undefined) {
+      group = new WatchGroup(range, options);
+      range.groups.push(group);
+      this.groups.add(group);
+      if (group.prevKv) this.groupsWithPrevKv++;
+    }
+    group.watcherCount++;
+    return group;
+  }
+
+  /** Counts one watcher out; the last one takes the group along. */
+  release(group: WatchGroup): void {
+    assert(group.watcherCount > 0, "a watch group is released more often than acquired");
+    group.watcherCount--;
+    if (group.watcherCount > 0) return;
+    this.groups.delete(group);
+    if (group.prevKv) this.groupsWithPrevKv--;
+    const range = group.range;
+    range.groups.splice(range.groups.indexOf(group), 1);
+    if (range.groups.length > 0) return;
+    if (range.end === undefined) this.#keys.delete(range.start);
+    else this.#ranges.remove(range.start, range.end);
+  }
+
+  /** Appends to `out` every range that holds `key`. */
+  find(key: string, out: WatchRange[]): void {
+    const single = this.#keys.get(key);
+    if (single !== undefined) out.push(single);
+    if (this.#ranges.size > 0) this.#ranges.stab(key, out);
+  }
+}
+
+function sameOptions(a: WatchOptions, b: WatchOptions): boolean {
+  return a.prevKv === b.prevKv && a.noPut === b.noPut && a.noDelete === b.noDelete;
+}

@@ -1,0 +1,401 @@
+// What sorted files have and other backends have not: merges, checksums, archives, a thread.
+
+import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { failpoints } from "../../../base/failpoint.ts";
+import { Status } from "../../../base/status.ts";
+import { installation } from "../../../io/installation.ts";
+import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
+import { systemClock } from "../../../io/time/clock.ts";
+import { Pace } from "../../../io/time/time-slicer.ts";
+import { type Backend, WriteBatch } from "../backend.ts";
+import { tinyTuning } from "../testing/tiny-tuning.ts";
+import { MergeBudget } from "./compaction/compaction-budget.ts";
+import { MergeWorker } from "./compaction/compaction-worker.ts";
+import { FileWriter } from "./format/file-writer.ts";
+import { type Segment, sumOf } from "./format/version.ts";
+import { SortedDatabases } from "./lsm-database-files.ts";
+import { BlockCache } from "./read/block-cache.ts";
+import { SortedFile } from "./read/sstable-file.ts";
+import { defaultTuning } from "./tuning.ts";
+
+const key = (number: number) => Buffer.from(String(number).padStart(8, "0"));
+
+/** Puts rows of so many bytes, or deletes them. */
+function write(
+  backend: Backend,
+  from: number,
+  to: number,
+  bytes?: number,
+  table: "history" | "meta" = "history",
+) {
+  const batch = new WriteBatch();
+  for (let at = from; at < to; at++) {
+    if (bytes === undefined) batch.delete(table, key(at));
+    else batch.put(table, key(at), Buffer.alloc(bytes, at));
+  }
+  return backend.commit(batch);
+}
+
+/** By a scan and by each key: that reads every block. */
+function countRows(backend: Backend): number {
+  let count = 0;
+  backend.scan("history", {}, (name, value) => {
+    if (value[0] === Number(name) % 256 && backend.get("history", name)?.equals(value)) count++;
+    return true;
+  });
+  return count;
+}
+
+async function inMemory(tuning = {}) {
+  const disk = new MemoryDisk(1);
+  const databases = new SortedDatabases(tuning, { disk });
+  const backend = await databases.open("/m/db");
+  onTestFinished(() => backend.close());
+  return { disk, databases, backend };
+}
+
+async function onDisk() {
+  const folder = await mkdtemp(join(tmpdir(), "sorted-"));
+  const backend = await new SortedDatabases().open(join(folder, "db"));
+  onTestFinished(async () => {
+    vi.restoreAllMocks();
+    await backend.close();
+    await rm(folder, { recursive: true });
+  });
+  return backend;
+}
+
+test("what is deleted is not in use at once, and a thread gives it back to the disk unasked", async () => {
+  const run = vi.spyOn(MergeWorker.prototype, "run");
+  const backend = await onDisk();
+  await write(backend, 0, 3000, 2048);
+  expect(backend.size().totalBytes).toBeGreaterThan(6_000_000);
+  await write(backend, 100, 3000);
+  expect(backend.size().inUseBytes).toBeLessThan(300_000);
+  await expect.poll(() => readdir(backend.versions.folder)).toHaveLength(1);
+  expect(backend.size().totalBytes).toBeLessThan(300_000);
+  expect(run).toHaveResolved();
+  expect(countRows(backend)).toBe(100);
+});
+
+test("a large commit is cut into files of bounded size that form one run and survive a restart", async () => {
+  const { databases, backend } = await inMemory({ segmentBytes: 200_000, freshFiles: 100 });
+  await write(backend, 0, 2000, 1000);
+  const [run, ...others] = backend.versions.current.history;
+  expect(others).toEqual([]);
+  expect(Math.max(...(run?.segments ?? []).map(({ fileBytes }) => fileBytes))).toBeLessThan(
+    400_000,
+  );
+  await backend.close();
+  const reopened = await databases.open("/m/db");
+  onTestFinished(() => reopened.close());
+  expect(countRows(reopened)).toBe(2000);
+});
+
+test("when a series of deletes has ended, its last ones are given back too", async () => {
+  const { backend } = await inMemory({ smallBytes: 1024 });
+  await write(backend, 0, 2000, 1000);
+  await write(backend, 1000, 2000);
+  await expect.poll(() => backend.size().totalBytes).toBeLessThan(1_050_000);
+  await write(backend, 950, 1000);
+  backend.reclaim();
+  await expect.poll(() => backend.size().totalBytes).toBeLessThan(1_000_000);
+  expect(countRows(backend)).toBe(950);
+});
+
+test("during a series of deletes a table is merged once, at the end", async () => {
+  const { backend } = await inMemory({ smallBytes: 1024 });
+  await write(backend, 0, 2000, 1000);
+  await backend.defragment();
+  const [whole] = backend.versions.current.history;
+  backend.deferReclaim();
+  for (let at = 0; at < 800; at += 20) await write(backend, at, at + 20);
+  expect(backend.versions.current.history).toContain(whole);
+  backend.reclaim();
+  await expect.poll(() => backend.size().totalBytes).toBeLessThan(1_260_000);
+});
+
+test("no thread is started for a sweep that keeps its files", async () => {
+  const run = vi.spyOn(MergeWorker.prototype, "run");
+  const backend = await onDisk();
+  for (let at = 0; at < 80; at += 10) await write(backend, at, at + 10, 220_000);
+  await expect.poll(() => backend.versions.current.history).toHaveLength(1);
+  expect(run).not.toHaveBeenCalled();
+});
+
+test("where no thread can be had, merges go on without", async () => {
+  const backend = await onDisk();
+  vi.spyOn(installation, "threadEntry").mockReturnValue(new URL("file:///nowhere.js"));
+  await write(backend, 0, 1000, 2048);
+  await write(backend, 10, 1000);
+  await expect.poll(() => backend.size().totalBytes).toBeLessThan(100_000);
+});
+
+test("damage that the thread finds is told with its place, and nothing is written after it", async () => {
+  const backend = await onDisk();
+  backend.onDamage = vi.fn();
+  await write(backend, 0, 1000, 2048);
+  const file = join(backend.versions.folder, "1-0");
+  await writeFile(file, (await readFile(file)).fill(1, 100, 101));
+  await expect(backend.defragment()).rejects.toThrow(`${file} is damaged at byte 0`);
+  await expect(write(backend, 0, 1, 1)).rejects.toMatchObject({ code: Status.DATA_LOSS });
+  expect(backend.onDamage).toHaveBeenCalled();
+});
+
+test("a bit that flips anywhere is found, and named with file and offset", async () => {
+  const { disk, databases, backend } = await inMemory(tinyTuning);
+  await write(backend, 0, 40, 10);
+  await backend.close();
+  const readAll = async () => countRows(await databases.open("/m/db"));
+  for (const file of ["/m/db", "/m/tables/1/1-0"]) {
+    const bytes = disk.bytesOf(file);
+    for (const [at, byte] of bytes.entries()) {
+      bytes[at] = byte ^ (1 << (at % 8));
+      const error = await readAll().catch((thrown) => thrown);
+      expect([error.code, error.file], `byte ${at}`).toEqual([Status.DATA_LOSS, file]);
+      bytes[at] = byte;
+      if (file === "/m/db") continue;
+      // The offset is that of the block with this byte in it.
+      expect(Math.floor((at - error.offsetBytes) / bytes.readUInt32BE(error.offsetBytes))).toBe(0);
+    }
+  }
+  expect(await readAll()).toBe(40);
+  disk.replace("/m/tables/1/1-0", Buffer.alloc(9));
+  await expect(readAll()).rejects.toThrow("1-0 is damaged at byte 9");
+  await disk.remove("/m/tables/1/1-0");
+  await expect(readAll()).rejects.toThrow("the file is missing");
+});
+
+test.each(["ENOSPC", "EDQUOT"])(
+  "%s is called a full disk, on which a database opens and is read",
+  async (code) => {
+    const { disk, databases, backend } = await inMemory();
+    await write(backend, 0, 10, 10);
+    disk.fault = (step, path) => (step === "write" ? systemError(code, path) : undefined);
+    const full = {
+      code: Status.RESOURCE_EXHAUSTED,
+      message: expect.stringContaining("no space left"),
+    };
+    await expect(write(backend, 10, 20, 10)).rejects.toMatchObject(full);
+    expect(await disk.list("/m/tables/1")).toEqual(["1-0"]);
+    await backend.close();
+    expect(countRows(await databases.open("/m/db"))).toBe(10);
+  },
+);
+
+test("a defragmentation that fails leaves everything as it was, and the next one works", async () => {
+  const { backend } = await inMemory();
+  await write(backend, 0, 100, 1000);
+  await write(backend, 10, 100);
+  const before = backend.size();
+  failpoints.defragdbFail = { term: "", reach: async () => "some error", reachNow: () => "" };
+  const failure = await backend.defragment().catch(String);
+  failpoints.defragdbFail = undefined;
+  expect(failure).toContain("some error");
+  await expect(backend.defragment(AbortSignal.abort(new Error("given up")))).rejects.toThrow(
+    "given up",
+  );
+  expect(backend.size()).toEqual(before);
+  await backend.defragment();
+  expect(backend.size().totalBytes).toBeLessThan(before.totalBytes / 4);
+  expect(countRows(backend)).toBe(10);
+});
+
+test("commits wait for merges that fall behind, and what is only appended is not rewritten for ever", async () => {
+  const { backend } = await inMemory(tinyTuning);
+  await write(backend, 0, 48, 10);
+  await backend.defragment();
+  const runs = () => backend.versions.current.history;
+  const first = runs()[0]?.segments[0];
+  for (let at = 48; at < 1000; at += 4) {
+    await write(backend, at, at + 4, 10);
+    expect(runs().length).toBeLessThan(30);
+  }
+  await backend.defragment();
+  expect(runs()[0]?.segments[0]).toEqual(first);
+  expect(countRows(backend)).toBe(1000);
+});
+
+test("a block is read once while it is in the cache, and gives up its slot with its file", async () => {
+  const { backend } = await inMemory();
+  const load = vi.spyOn(BlockCache.prototype, "load");
+  onTestFinished(() => load.mockRestore());
+  const slotsOfRound = async () => {
+    await write(backend, 0, 5000, 10);
+    await backend.defragment();
+    load.mockClear();
+    expect(countRows(backend)).toBe(5000);
+    const slots = load.mock.results.map(({ value }) => value);
+    expect(countRows(backend)).toBe(5000);
+    expect(load).toHaveBeenCalledTimes(slots.length);
+    return load.mock.contexts.map((cache, at) => [cache, slots[at]] as const);
+  };
+  const first = await slotsOfRound();
+  for (const [cache, slot] of await slotsOfRound())
+    expect(first.some((one) => one[0] === cache && one[1] === slot)).toBe(true);
+});
+
+test("tombstones that scans pass again and again are merged away", async () => {
+  const { backend } = await inMemory();
+  await write(backend, 0, 1, 1_000_000, "meta");
+  await write(backend, 0, 1000, 1);
+  await write(backend, 0, 999);
+  const tombstones = () => sumOf(backend.versions.current.history, "tombstones");
+  expect(tombstones()).toBe(999);
+  for (let scan = 0; scan < 200; scan++) expect(countRows(backend)).toBe(1);
+  await expect.poll(tombstones).toBe(0);
+});
+
+test("an archive makes the same database elsewhere; a damaged one is refused and leaves nothing", async () => {
+  const { disk, databases, backend } = await inMemory(tinyTuning);
+  for (let at = 0; at < 200; at += 20) await write(backend, at, at + 20, 10);
+  await write(backend, 200, 201, 3_000_000);
+  const snapshot = backend.snapshot();
+  await write(backend, 0, 201);
+  await backend.defragment();
+  expect(await snapshot.writeArchive?.("/archive")).toBe(disk.bytesOf("/archive").length);
+  snapshot.close();
+  const sound = disk.bytesOf("/archive");
+  const flipped = Buffer.from(sound).fill(0, 1_000_000, 1_000_001);
+  for (const bytes of [flipped, sound.subarray(0, -512), sound.subarray(0, 17)]) {
+    disk.replace("/bad", bytes);
+    const copy = await databases.open("/other/db");
+    await expect(copy.readArchive("/bad")).rejects.toThrow("/bad is damaged at byte");
+    await copy.close();
+    expect(await disk.list("/other/tables")).toEqual([]);
+  }
+  const copy = await databases.open("/other/db");
+  await copy.readArchive("/archive");
+  for (let at = 201; at < 230; at++) await write(copy, at, at + 1, 10);
+  await copy.close();
+  expect(countRows(await databases.open("/other/db"))).toBe(230);
+});
+
+test("a database whose name was taken is still read, and writes no manifest over the new one", async () => {
+  const { disk, databases, backend } = await inMemory();
+  await write(backend, 0, 5, 10);
+  const next = await databases.open("/m/db.next");
+  await write(next, 0, 7, 10);
+  await databases.rename("/m/db.next", "/m/db");
+  await write(next, 7, 9, 10);
+  await expect(write(backend, 0, 1, 10)).rejects.toThrow("closed");
+  expect(countRows(backend)).toBe(5);
+  await next.close();
+  expect(await disk.list("/m/tables")).toEqual(["2"]);
+  expect(countRows(await databases.open("/m/db"))).toBe(9);
+});
+
+test("the budget of merges shrinks while they slow the log down, not to nothing, and grows back", () => {
+  const budget = new MergeBudget();
+  const whole = budget.bytesPerSecond;
+  let nowMs = 0;
+  const after = (ms: number, isMerging: boolean) => {
+    for (let write = 0; write < 500; write++, nowMs += 10) budget.note(ms, isMerging, nowMs);
+    return budget.bytesPerSecond / whole;
+  };
+  expect([after(5, false), after(8, true), after(20, true), after(6, true)]).toEqual([
+    1,
+    1,
+    1 / 32,
+    1,
+  ]);
+});
+
+test("a large flush of history is not written again, unless its file has much else", async () => {
+  const { backend } = await inMemory({ segmentBytes: 1_000_000 });
+  for (const [at, otherBytes] of [10, 50_000].entries()) {
+    const batch = new WriteBatch();
+    batch.put("history", key(at), Buffer.alloc(200_000, at));
+    batch.put("meta", key(0), Buffer.alloc(otherBytes));
+    await backend.commit(batch);
+  }
+  await backend.defragment();
+  expect(backend.versions.files.names).toContain("1-0");
+  expect(backend.versions.files.names).not.toContain("2-0");
+  expect(countRows(backend)).toBe(2);
+});
+
+test("a merge gives up before the disk is full", async () => {
+  const { backend, databases } = await inMemory();
+  await write(backend, 0, 2000, 2048);
+  await write(backend, 1000, 1001, 2048);
+  let freeBytes = 3_000_000;
+  vi.spyOn(databases, "freeBytes").mockImplementation(async () => (freeBytes -= 900_000));
+  await expect(backend.defragment()).rejects.toThrow("merging would fill the disk");
+  expect(countRows(backend)).toBe(2000);
+});
+
+test("others have turns while a large batch in no order is written", async () => {
+  const { backend } = await inMemory();
+  const batch = new WriteBatch();
+  for (let at = 0; at < 100_000; at++) batch.delete("history", key((at * 7919) % 50_000));
+  const rest = vi.spyOn(Pace.prototype, "rest");
+  onTestFinished(() => rest.mockRestore());
+  await backend.commit(batch, () => {
+    expect(sumOf(backend.versions.current.history, "rows")).toBe(50_000);
+  });
+  expect(rest.mock.calls.length).toBeGreaterThan(300);
+});
+
+test.each([
+  ["calm", 0, 1, 6, 7],
+  ["busy", 10, 0.001, 1, 2],
+])(
+  "a %s member writes a commit of 6 MB in short or in few writes",
+  async (_, turnMs, stepMs, least, most) => {
+    let nowMs = 0;
+    let others = setImmediate(function turn() {
+      nowMs += turnMs;
+      others = setImmediate(turn);
+    });
+    onTestFinished(() => clearImmediate(others));
+    const clock = { ...systemClock, now: () => (nowMs += stepMs) };
+    const backend = await new SortedDatabases({}, { disk: new MemoryDisk(1), clock }).open("/m/db");
+    onTestFinished(() => backend.close());
+    const drain = vi.spyOn(FileWriter.prototype, "drain");
+    onTestFinished(() => drain.mockRestore());
+    await write(backend, 0, 1600, 4000);
+    expect(drain.mock.calls.length + 1).toBeGreaterThanOrEqual(least);
+    expect(drain.mock.calls.length + 1).toBeLessThanOrEqual(most);
+  },
+);
+
+test("a filter that many keys ask is fetched in long pieces, once; one key fetches one block", async () => {
+  const { backend } = await inMemory();
+  await write(backend, 0, 200_000, 1);
+  const ahead = vi.spyOn(SortedFile.prototype, "readAhead");
+  onTestFinished(() => ahead.mockRestore());
+  expect(backend.get("history", key(7))).toEqual(Buffer.of(7));
+  expect(ahead).not.toHaveBeenCalled();
+  for (let at = 0; at < 5000; at++) backend.get("history", key(at));
+  const segment = backend.versions.current.history[0]?.segments[0] as Segment;
+  const start = segment.rootOffset + segment.rootBytes;
+  const pieces = ahead.mock.calls.map(([offset, length]) => [offset - start, length] as const);
+  expect(pieces.sort(([a], [b]) => a - b)).toEqual([
+    [0, 64 * 4104],
+    [64 * 4104, 34 * 4104],
+  ]);
+});
+
+test("the thread outlasts the pause between a slow writer's sweeps, and then ends", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "sorted-"));
+  const worker = new MergeWorker();
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  onTestFinished(async () => {
+    vi.useRealTimers();
+    await worker.close();
+    await rm(folder, { recursive: true });
+  });
+  const job = { folder, number: 1, inputs: [], tuning: defaultTuning };
+  for (let sweep = 0; sweep < 2; sweep++) {
+    await worker.run(job, new AbortController().signal);
+    // A flush each second.
+    vi.advanceTimersByTime(defaultTuning.freshFiles * 1000 + 2000);
+    expect(worker.isRunning).toBe(true);
+  }
+  vi.advanceTimersByTime(10_000);
+  expect(worker.isRunning).toBe(false);
+});

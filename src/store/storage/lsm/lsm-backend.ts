@@ -1,0 +1,234 @@
+// The Backend on immutable sorted files: a commit writes a new one, a read asks the runs from the newest on, merges keep
+// the runs few. ARCHITECTURE.md tells how they go, docs/storage.md has the format.
+// Invariant: once it has found damage it writes nothing more, so nothing that rests on a failed read is kept.
+
+import { assert } from "../../../base/assert.ts";
+import { OneAtATime } from "../../../base/async/serial-queue.ts";
+import { failpoints } from "../../../base/failpoint.ts";
+import { Status, StatusError } from "../../../base/status.ts";
+import {
+  type Backend,
+  type BackendSnapshot,
+  type RowVisitor,
+  type ScanRange,
+  type ScanVisitor,
+  type TableName,
+  tableNames,
+  type WriteBatch,
+} from "../backend.ts";
+import { DatabaseDamagedError, writeError } from "../errors.ts";
+import { keyOf, valueIn } from "../row.ts";
+import { readArchive, writeArchive } from "./archive.ts";
+import { BatchWriter } from "./batch-writer.ts";
+import { Merger, type MergerDependencies } from "./compaction/lsm-compactor.ts";
+import { allRuns, garbageOf, type Run, sumOf, type Version } from "./format/version.ts";
+import type { RunCursor } from "./read/run-cursor.ts";
+import { TableReader } from "./read/table-reader.ts";
+import type { Tuning } from "./tuning.ts";
+import type { VersionSet } from "./version-set.ts";
+
+export interface SortedBackendDependencies extends Omit<MergerDependencies, "onDamage"> {
+  readonly onClosed: () => Promise<void>;
+}
+
+/** What the manifest is counted as. */
+const emptyDatabaseBytes = 4096;
+
+export class SortedBackend implements Backend {
+  onDamage: ((error: Error) => void) | undefined;
+  readonly versions: VersionSet;
+  readonly #dependencies: SortedBackendDependencies;
+  readonly #reader: TableReader;
+  readonly #writer: BatchWriter;
+  readonly #merger: Merger;
+  readonly #commits = new OneAtATime();
+  /** Measured once for each version: the quota asks on every put. */
+  #measured: { readonly version: Version; readonly size: ReturnType<Backend["size"]> } | undefined;
+  #defragmenting: Promise<void> | undefined;
+  #closing: Promise<void> | undefined;
+
+  constructor(tuning: Tuning, dependencies: SortedBackendDependencies) {
+    this.versions = dependencies.versions;
+    this.#dependencies = dependencies;
+    this.#reader = new TableReader(this.versions.files);
+    this.#writer = new BatchWriter(tuning, dependencies);
+    this.#merger = new Merger(tuning, { ...dependencies, onDamage: (error) => this.#noted(error) });
+  }
+
+  get(table: TableName, key: Uint8Array): Buffer | undefined {
+    return copyOf(this.view(table, key));
+  }
+
+  view(table: TableName, key: Uint8Array): Buffer | undefined {
+    return this.#view(this.versions.current[table], key);
+  }
+
+  scan(table: TableName, range: ScanRange, visit: ScanVisitor): void {
+    this.#scan(this.versions.current, table, range, (row) => visit(keyOf(row), valueIn(row)));
+  }
+
+  scanRows(table: TableName, range: ScanRange, visit: RowVisitor): void {
+    this.#scan(this.versions.current, table, range, visit, true);
+  }
+
+  scanKeys(table: TableName, range: ScanRange, visit: (key: Buffer) => boolean | undefined): void {
+    this.#scan(this.versions.current, table, range, (row) => visit(keyOf(row)));
+  }
+
+  commit(batch: WriteBatch, onVisible?: () => void): Promise<void> {
+    return this.#writing(this.#commits.run(() => this.#commit(batch, onVisible)));
+  }
+
+  snapshot(): BackendSnapshot {
+    const { current: version, files } = this.versions;
+    let release: (() => void) | undefined = this.versions.hold();
+    return {
+      get: (table, key) => copyOf(this.#view(version[table], key)),
+      scan: (table, range, visit) =>
+        this.#scan(version, table, range, (row) => visit(keyOf(row), valueIn(row))),
+      writeArchive: (path, signal, disk = this.#dependencies.disk) =>
+        writeArchive(version, files, { disk, path, signal }).catch(async (error: unknown) => {
+          await disk.remove(path).catch(() => {}); // the next start tries again
+          throw writeError(this.#noted(error), path);
+        }),
+      close: () => {
+        release?.();
+        release = undefined;
+      },
+    };
+  }
+
+  readArchive(path: string, signal?: AbortSignal): Promise<void> {
+    const { versions, disk } = this.#dependencies;
+    assert(
+      !versions.isWritten && allRuns(versions.current).length === 0,
+      "an archive needs a new database",
+    );
+    return this.#writing(
+      versions.change(async () => {
+        const version = await readArchive(versions.folder, { disk, path, signal });
+        return () => version;
+      }),
+    );
+  }
+
+  deferReclaim(): void {
+    this.#merger.deferReclaim();
+  }
+
+  reclaim(): void {
+    void this.#merger.reclaim();
+  }
+
+  noteLatency(ms: number): void {
+    this.#merger.noteLatency(ms);
+  }
+
+  size(): ReturnType<Backend["size"]> {
+    const version = this.versions.current;
+    if (this.#measured?.version !== version) {
+      const totalBytes = emptyDatabaseBytes + sumOf(allRuns(version), "bytes");
+      const inUseBytes = tableNames.reduce(
+        (left, table) => left - garbageOf(version[table]),
+        totalBytes,
+      );
+      this.#measured = { version, size: { totalBytes, inUseBytes } };
+    }
+    return this.#measured.size;
+  }
+
+  defragment(signal?: AbortSignal): Promise<void> {
+    this.#defragmenting ??= this.#writing(this.#defragment(signal)).finally(() => {
+      this.#defragmenting = undefined;
+    });
+    return this.#defragmenting;
+  }
+
+  /** Another database is to take its name: it writes nothing more once this resolves, and may still be read. */
+  async retire(): Promise<void> {
+    await this.#commits.whenDone();
+    await this.#merger.close();
+    await this.versions.freeze();
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.retire()
+      .then(() => this.versions.files.close())
+      .then(this.#dependencies.onClosed);
+    return this.#closing;
+  }
+
+  async #commit(batch: WriteBatch, onVisible: (() => void) | undefined): Promise<void> {
+    await this.#merger.whenRoom();
+    await failpoints.beforeStartDBTxn?.reach();
+    await this.versions.change(
+      async (number) => {
+        failpoints.afterStartDBTxn?.reachNow();
+        const edit = await this.#writer.write(batch, number);
+        failpoints.beforeCommit?.reachNow();
+        return edit;
+      },
+      async (makeVisible) => {
+        await failpoints.afterCommit?.reach();
+        failpoints.beforeWritebackBuf?.reachNow();
+        makeVisible();
+        onVisible?.();
+        failpoints.afterWritebackBuf?.reachNow();
+      },
+    );
+    this.#merger.look();
+  }
+
+  async #defragment(signal: AbortSignal | undefined): Promise<void> {
+    failWith(await failpoints.defragOpenFileError?.reach());
+    await failpoints.defragBeforeCopy?.reach();
+    failWith(await failpoints.defragdbFail?.reach());
+    signal?.throwIfAborted();
+    await this.#merger.mergeAll(signal);
+    await failpoints.defragBeforeRename?.reach();
+  }
+
+  #writing(work: Promise<void>): Promise<void> {
+    return work.catch((error: unknown) => Promise.reject(writeError(error, this.versions.path)));
+  }
+
+  #view(runs: readonly Run[], key: Uint8Array): Buffer | undefined {
+    try {
+      return this.#reader.view(runs, key);
+    } catch (error) {
+      throw this.#noted(error);
+    }
+  }
+
+  #scan(
+    version: Version,
+    table: TableName,
+    range: ScanRange,
+    visit: (row: RunCursor) => boolean | undefined,
+    withTombstones = false,
+  ): void {
+    try {
+      const wasted = this.#reader.scan(version[table], range, visit, withTombstones);
+      if (wasted > 0 && version === this.versions.current) this.#merger.noteWaste(table, wasted);
+    } catch (error) {
+      throw this.#noted(error);
+    }
+  }
+
+  #noted(error: unknown): unknown {
+    if (error instanceof DatabaseDamagedError) {
+      void this.versions.freeze(error);
+      // Not from within the read: its caller is in the middle of something.
+      queueMicrotask(() => this.onDamage?.(error));
+    }
+    return error;
+  }
+}
+
+function copyOf(view: Buffer | undefined): Buffer | undefined {
+  return view && Buffer.from(view);
+}
+
+function failWith(text: string | undefined): void {
+  if (text !== undefined) throw new StatusError(Status.UNKNOWN, text);
+}

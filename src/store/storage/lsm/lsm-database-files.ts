@@ -1,0 +1,187 @@
+// DatabaseFiles for sorted files. A database's path is that of its manifest, so renaming one is one step however many
+// files it has. A file of format 1 (LMDB's) is read into sorted files when it is opened, and stays as it is until the
+// first commit puts a manifest in its place: a crash or a refusal before that leaves it to the version that wrote it.
+
+import { dirname, join } from "node:path";
+import { type Logger, silentLogger } from "../../../base/log/logger.ts";
+import { StatusError } from "../../../base/status.ts";
+import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
+import { diskWithoutSync } from "../../../io/disk/disk-without-sync.ts";
+import { freeBytesIn } from "../../../io/disk/no-space.ts";
+import { readAt, withFile } from "../../../io/disk/with-file.ts";
+import { type Clock, systemClock } from "../../../io/time/clock.ts";
+import { copyLmdb } from "../compat/copy-lmdb.ts";
+import { isLmdbFile } from "../compat/lmdb-file.ts";
+import type { DatabaseFiles, OpenDatabaseOptions } from "../database-files.ts";
+import { MergeWorker } from "./compaction/compaction-worker.ts";
+import { decodeManifest, type Manifest, maxManifestBytes } from "./format/manifest.ts";
+import { allRuns, filesOf, versionOf } from "./format/version.ts";
+import { SortedBackend } from "./lsm-backend.ts";
+import { defaultTuning, type Tuning } from "./tuning.ts";
+import { tablesFolderOf, VersionSet } from "./version-set.ts";
+
+/** Default: the machine's. On another disk, merges run on this thread. */
+export interface SortedDatabasesDependencies {
+  readonly disk?: Disk;
+  readonly clock?: Clock;
+  readonly logger?: Logger | undefined;
+}
+
+export class SortedDatabases implements DatabaseFiles {
+  readonly #tuning: Tuning;
+  readonly #disk: Disk;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #open = new Map<string, SortedBackend>();
+  #lastId = 0;
+
+  constructor(tuning: Partial<Tuning> = {}, dependencies: SortedDatabasesDependencies = {}) {
+    this.#tuning = { ...defaultTuning, ...tuning };
+    this.#disk = dependencies.disk ?? systemDisk;
+    this.#clock = dependencies.clock ?? systemClock;
+    this.#logger = (dependencies.logger ?? silentLogger).named("storage/sorted");
+  }
+
+  async open(path: string, { isDurable = true }: OpenDatabaseOptions = {}): Promise<SortedBackend> {
+    const found = await this.#read(path);
+    // A process that was killed may have renamed it without that being durable, and the log is about to rely on it.
+    if (found !== "none") await this.#disk.syncFolder(dirname(path));
+    const isStored = typeof found === "object";
+    const manifest = isStored
+      ? found
+      : await (found === "lmdb" ? this.#convert(path) : this.#newManifest(path));
+    const disk = isDurable ? this.#disk : diskWithoutSync(this.#disk);
+    const versions = new VersionSet({ ...manifest, path, tuning: this.#tuning }, disk);
+    const backend: SortedBackend = new SortedBackend(this.#tuning, {
+      versions,
+      disk,
+      clock: this.#clock,
+      logger: this.#logger,
+      worker: this.#disk === systemDisk ? new MergeWorker() : undefined,
+      freeBytes: (folder) => this.freeBytes(folder),
+      onClosed: async () => {
+        if (this.#open.get(versions.path) === backend) this.#open.delete(versions.path);
+        if (!isStored && !versions.isWritten) await this.#removeTables(path, versions.id);
+      },
+    });
+    this.#open.set(path, backend);
+    try {
+      await versions.files.open(filesOf(allRuns(manifest.version)));
+    } catch (error) {
+      await backend.close();
+      throw error;
+    }
+    return backend;
+  }
+
+  exists(path: string): Promise<boolean> {
+    return this.#disk.exists(path);
+  }
+
+  async makeDurable(path: string): Promise<void> {
+    const disk = this.#disk;
+    const manifest = await this.#read(path);
+    if (typeof manifest !== "object") return;
+    const folder = tablesFolderOf(path, manifest.id);
+    const files = [...filesOf(allRuns(manifest.version)).keys()].map((name) => join(folder, name));
+    for (const one of [...files, path])
+      await withFile(disk, one, "read-write", (file) => file.datasync());
+    for (const one of [folder, dirname(folder), dirname(path)]) await disk.syncFolder(one);
+  }
+
+  async rename(from: string, to: string): Promise<void> {
+    // Its next manifest would undo this.
+    await this.#open.get(to)?.retire();
+    const replaced = await this.#idOf(to);
+    const backend = this.#open.get(from);
+    await (backend ? backend.versions.rename(to) : this.#disk.rename(from, to));
+    this.#open.delete(from);
+    this.#open.delete(to);
+    if (backend) this.#open.set(to, backend);
+    await this.#disk.syncFolder(dirname(to));
+    if (replaced !== undefined) await this.#removeTables(to, replaced);
+  }
+
+  async remove(path: string): Promise<void> {
+    if (!(await this.#disk.exists(path))) return;
+    const id = await this.#idOf(path);
+    await this.#disk.remove(path);
+    await this.#disk.syncFolder(dirname(path));
+    if (id !== undefined) await this.#removeTables(path, id);
+  }
+
+  async removeOthers(path: string): Promise<void> {
+    const own = this.#open.get(path)?.versions.id;
+    if (own === undefined) return;
+    for (const id of await this.#idsBeside(path))
+      if (id !== own) await this.#removeTables(path, id);
+  }
+
+  async freeBytes(folder: string): Promise<number> {
+    return this.#disk === systemDisk ? freeBytesIn(folder) : Number.POSITIVE_INFINITY;
+  }
+
+  /** A file without a byte is what LMDB left of a first start that was killed. */
+  async #read(path: string): Promise<Manifest | "lmdb" | "none"> {
+    if (!(await this.#disk.exists(path))) return "none";
+    return withFile(this.#disk, path, "read", async (file) => {
+      const size = await file.size();
+      if (size === 0) return "none";
+      if (await isLmdbFile(file)) return "lmdb";
+      return decodeManifest(await readAt(file, 0, Math.min(size, maxManifestBytes)), path);
+    });
+  }
+
+  /** The files of a manifest that can not be read are left to `removeOthers`. */
+  async #idOf(path: string): Promise<number | undefined> {
+    try {
+      const found = await this.#read(path);
+      return typeof found === "object" ? found.id : undefined;
+    } catch (error) {
+      if (error instanceof StatusError) return undefined;
+      throw error;
+    }
+  }
+
+  async #idsBeside(path: string): Promise<number[]> {
+    return (await this.#disk.list(tablesFolderOf(path))).map(Number).filter(Number.isSafeInteger);
+  }
+
+  async #newManifest(path: string): Promise<Manifest> {
+    const taken = await this.#idsBeside(path);
+    this.#lastId = Math.max(this.#lastId, ...taken) + 1;
+    return { id: this.#lastId, version: versionOf(() => []) };
+  }
+
+  async #convert(path: string): Promise<Manifest> {
+    this.#logger.warn("reading a database of format 1 into sorted files; this is done once", {
+      path,
+    });
+    const draft = `${path}.converted`;
+    await this.remove(draft);
+    const backend = await this.open(draft, { isDurable: false });
+    try {
+      await copyLmdb(this.#disk, path, backend).finally(() => backend.close());
+      await this.makeDurable(draft);
+      await this.#disk.remove(draft);
+      await this.#disk.syncFolder(dirname(path));
+    } catch (error) {
+      await this.remove(draft).catch(() => {}); // the next start tries again
+      throw error;
+    }
+    return { id: backend.versions.id, version: backend.versions.current };
+  }
+
+  /** Never rejects: the next start finds what stays. */
+  async #removeTables(path: string, id: number): Promise<void> {
+    // A manifest may outlive its folder in a crash, and its id be given again.
+    if ([...this.#open.values()].some(({ versions }) => versions.id === id)) return;
+    try {
+      await this.#disk.remove(tablesFolderOf(path, id));
+      const isEmpty = (await this.#disk.list(tablesFolderOf(path))).length === 0;
+      if (isEmpty && this.#open.size === 0) await this.#disk.remove(tablesFolderOf(path));
+    } catch (error) {
+      this.#logger.warn("files of a database that is gone could not be removed", { error });
+    }
+  }
+}
