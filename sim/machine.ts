@@ -3,7 +3,7 @@
 
 import type { Random } from "../src/base/random.ts";
 import { MemoryDisk } from "../src/io/testing/memory-disk.ts";
-import type { NamedMember } from "../src/store/member/members/bootstrap.ts";
+import type { NamedMember } from "../src/store/member/membership/bootstrap.ts";
 import {
   type MemberDependencies,
   type MemberOptions,

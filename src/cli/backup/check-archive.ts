@@ -7,7 +7,7 @@ import { StatusError } from "../../base/status.ts";
 import { storageVersionIn } from "../../base/versions.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { MetaKey } from "../../store/member/apply/state-machine.ts";
-import { Membership } from "../../store/member/members/membership.ts";
+import { Membership } from "../../store/member/membership/membership.ts";
 import { verifyFileHash } from "../../store/member/snapshot/file-hash.ts";
 import { checkStartRevision } from "../../store/member/snapshot/revision-limits.ts";
 import { readMarks } from "../../store/mvcc/import-export/history-export.ts";

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { Portal } from "../../portal.ts";
-import { encodeConfState } from "../../store/member/members/conf-state.ts";
+import { encodeConfState } from "../../store/member/membership/conf-state.ts";
 import { isPlaceholder } from "../../store/member/snapshot/db-placeholder.ts";
 import { Wal } from "../../store/wal/wal.ts";
 import { ConfChangeKind, encodeConfChange } from "../../wire/conf-change.ts";

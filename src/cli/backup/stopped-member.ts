@@ -29,8 +29,8 @@ import {
   refuseOlderMember,
 } from "../../store/member/member-folders.ts";
 import { MemberMetrics } from "../../store/member/member-metrics.ts";
-import { confStateOf } from "../../store/member/members/conf-state.ts";
-import { Membership } from "../../store/member/members/membership.ts";
+import { confStateOf } from "../../store/member/membership/conf-state.ts";
+import { Membership } from "../../store/member/membership/membership.ts";
 import { openLessor } from "../../store/member/open-member.ts";
 import { adoptEtcdData, isUsedByEtcd } from "../../store/member/snapshot/adopt-etcd-data.ts";
 import {

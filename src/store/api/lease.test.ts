@@ -18,7 +18,7 @@ import type { KnownLeader } from "../member/leadership/known-leader.ts";
 import { LeaseCalls } from "../member/lease-calls.ts";
 import type { Proposer } from "../member/loop/proposals.ts";
 import { MemberMetrics } from "../member/member-metrics.ts";
-import { Membership } from "../member/members/membership.ts";
+import { Membership } from "../member/membership/membership.ts";
 import { noPeerCalls } from "../member/no-peers.ts";
 import { CommandField } from "../member/replica-types.ts";
 import { Store } from "../mvcc/store.ts";

@@ -16,11 +16,11 @@ import {
   type SnapshotResponse,
 } from "../../wire/generated/rpc.ts";
 import { archiveMetadata } from "../../wire/snapshot-format.ts";
+import { hashKvInTurns } from "../member/maintenance/hash-in-turns.ts";
 import { shownAlarms } from "../member/member-status.ts";
-import { clusterVersionOf, downgradeTargetOf } from "../member/members/cluster-version.ts";
+import { clusterVersionOf, downgradeTargetOf } from "../member/membership/cluster-version.ts";
 import { CommandField, type Replica } from "../member/replica-types.ts";
 import type { SnapshotFormat } from "../member/snapshot/snapshot-reader.ts";
-import { hashKvInTurns } from "../member/upkeep/hash-in-turns.ts";
 import { snapshotPieces } from "./snapshot-stream.ts";
 
 type Handlers = ServiceHandlers<typeof MaintenanceDefinition>;

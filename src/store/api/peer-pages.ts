@@ -14,8 +14,8 @@ import {
   ResponseHeader,
 } from "../../wire/generated/rpc.ts";
 import { memberJson } from "../../wire/member-json.ts";
+import { hashKvInTurns } from "../member/maintenance/hash-in-turns.ts";
 import type { Replica } from "../member/replica-types.ts";
-import { hashKvInTurns } from "../member/upkeep/hash-in-turns.ts";
 import type { CallerSource } from "./auth/caller.ts";
 import type { Versions } from "./http.ts";
 import { encodeLeaseKeys } from "./lease-key-list.ts";

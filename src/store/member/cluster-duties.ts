@@ -5,8 +5,8 @@ import type { LoggedCommand } from "./apply/state-machine.ts";
 import type { KnownLeader } from "./leadership/known-leader.ts";
 import { LeaseCalls } from "./lease-calls.ts";
 import { versionOfServer } from "./member-status.ts";
-import { VersionMonitor } from "./members/cluster-version.ts";
-import { type ConfChangeRequest, Reconfigurer } from "./members/reconfigure.ts";
+import { VersionMonitor } from "./membership/cluster-version.ts";
+import { type ConfChangeRequest, Reconfigurer } from "./membership/reconfigure.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import type { Replica } from "./replica-types.ts";
 

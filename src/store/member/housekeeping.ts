@@ -9,15 +9,15 @@ import { WalRefusedError } from "../wal/errors.ts";
 import { AlarmType } from "./apply/alarm-set.ts";
 import type { StateMachine } from "./apply/state-machine.ts";
 import { DiskTroubles } from "./disk-troubles.ts";
+import { CompactionPacer } from "./maintenance/compaction-pacer.ts";
+import { LeaseRush } from "./maintenance/lease-rush.ts";
+import { LeaseUpkeep } from "./maintenance/lease-upkeep.ts";
+import { LogRelease } from "./maintenance/log-release.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
-import { encodeConfState } from "./members/conf-state.ts";
+import { encodeConfState } from "./membership/conf-state.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import { CommandField, type Replica } from "./replica-types.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
-import { CompactionPacer } from "./upkeep/compaction-pacer.ts";
-import { LeaseRush } from "./upkeep/lease-rush.ts";
-import { LeaseUpkeep } from "./upkeep/lease-upkeep.ts";
-import { LogRelease } from "./upkeep/log-release.ts";
 
 /** About 6 ms of work for the main thread. */
 const maxFlushKeys = 4000;

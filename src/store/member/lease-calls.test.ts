@@ -5,7 +5,7 @@ import type { Lessor } from "../lease/lessor.ts";
 import { KnownLeader, type KnownLeaderDependencies } from "./leadership/known-leader.ts";
 import { LeaseCalls, type LeaseCallsDependencies } from "./lease-calls.ts";
 import { MemberMetrics } from "./member-metrics.ts";
-import { Membership } from "./members/membership.ts";
+import { Membership } from "./membership/membership.ts";
 import { noPeerCalls } from "./no-peers.ts";
 
 function open(clock: ManualClock, parts: Partial<LeaseCallsDependencies> = {}): LeaseCalls {

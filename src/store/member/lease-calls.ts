@@ -10,8 +10,8 @@ import { type LeaseTimes, type Lessor, RenewResult } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
 import type { KnownLeader } from "./leadership/known-leader.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
-import type { Membership } from "./members/membership.ts";
-import type { PeerCalls } from "./members/peer-calls.ts";
+import type { Membership } from "./membership/membership.ts";
+import type { PeerCalls } from "./membership/peer-calls.ts";
 import { CommandField, type Replica } from "./replica-types.ts";
 
 export interface LeaseCallsDependencies {

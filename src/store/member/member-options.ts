@@ -9,7 +9,7 @@ import type { Clock } from "../../io/time/clock.ts";
 import type { PeerClient } from "../peer/peer-client.ts";
 import type { Transport } from "../peer/types.ts";
 import type { DatabaseFiles } from "../storage/database-files.ts";
-import type { BootstrapOptions, Discover } from "./members/bootstrap.ts";
+import type { BootstrapOptions, Discover } from "./membership/bootstrap.ts";
 import type { MemberReplica } from "./replica.ts";
 import type { ReplicaOptions } from "./replica-options.ts";
 

@@ -4,7 +4,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import type { PeerClient } from "../peer/peer-client.ts";
 import type { PeerHealth, Transport } from "../peer/types.ts";
-import type { PeerCalls } from "./members/peer-calls.ts";
+import type { PeerCalls } from "./membership/peer-calls.ts";
 import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
 
 export class NoTransport implements Transport {

@@ -13,11 +13,12 @@ import { LogStorage } from "../raft/log-storage.ts";
 import { RawNode } from "../raft/raw-node.ts";
 import { confStateOfStore, MetaKey, StateMachine } from "./apply/state-machine.ts";
 import { CatchUps } from "./loop/catch-ups.ts";
+import { WatchDelivery } from "./maintenance/watch-delivery.ts";
 import { lockMemberFolders } from "./member-folders.ts";
 import { MemberMetrics } from "./member-metrics.ts";
 import type { MemberDependencies, MemberOptions } from "./member-options.ts";
-import { Membership } from "./members/membership.ts";
-import { RemoteMembers } from "./members/remote-members.ts";
+import { Membership } from "./membership/membership.ts";
+import { RemoteMembers } from "./membership/remote-members.ts";
 import { NoTransport, noPeerCalls, noSnapshotFiles } from "./no-peers.ts";
 import { type OpenedState, openState } from "./open-state.ts";
 import { MemberReplica } from "./replica.ts";
@@ -25,7 +26,6 @@ import { ensurePlaceholder } from "./snapshot/db-placeholder.ts";
 import { MemberSnapshots } from "./snapshot/member-snapshots.ts";
 import { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
-import { WatchDelivery } from "./upkeep/watch-delivery.ts";
 
 export type { MemberDependencies, MemberOptions, TransportFacts } from "./member-options.ts";
 

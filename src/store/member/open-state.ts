@@ -22,9 +22,9 @@ import { type Log, MemoryLog } from "./loop/log.ts";
 import { lastSegmentIn } from "./member-folders.ts";
 import type { MemberDependencies, MemberOptions } from "./member-options.ts";
 import { versionOfServer } from "./member-status.ts";
-import { type Beginning, beginMember } from "./members/bootstrap.ts";
-import { forceNewCluster } from "./members/force-new-cluster.ts";
-import { Membership } from "./members/membership.ts";
+import { type Beginning, beginMember } from "./membership/bootstrap.ts";
+import { forceNewCluster } from "./membership/force-new-cluster.ts";
+import { Membership } from "./membership/membership.ts";
 import { noPeerClient, unreachable } from "./no-peers.ts";
 import { adoptEtcdData, LogTakenOver, type Takeover } from "./snapshot/adopt-etcd-data.ts";
 import {

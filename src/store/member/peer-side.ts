@@ -8,7 +8,7 @@ import type { DiskTroubles } from "./disk-troubles.ts";
 import { Succession } from "./leadership/succession.ts";
 import type { CatchUps } from "./loop/catch-ups.ts";
 import type { RaftLoop } from "./loop/raft-loop.ts";
-import type { Membership, MembershipEffect } from "./members/membership.ts";
+import type { Membership, MembershipEffect } from "./membership/membership.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import { SnapshotRetries } from "./snapshot/snapshot-retries.ts";
 

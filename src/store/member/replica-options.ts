@@ -14,11 +14,11 @@ import type { StateMachine } from "./apply/state-machine.ts";
 import type { ApplierOptions } from "./loop/applier.ts";
 import type { CatchUps } from "./loop/catch-ups.ts";
 import type { Log } from "./loop/log.ts";
+import type { WatchDelivery } from "./maintenance/watch-delivery.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
-import type { Membership } from "./members/membership.ts";
-import type { PeerCalls } from "./members/peer-calls.ts";
+import type { Membership } from "./membership/membership.ts";
+import type { PeerCalls } from "./membership/peer-calls.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
-import type { WatchDelivery } from "./upkeep/watch-delivery.ts";
 
 export interface ReplicaOptions extends ApplierOptions {
   readonly clusterId: bigint;

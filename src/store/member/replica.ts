@@ -31,8 +31,8 @@ import { type Reader, ReadRounds } from "./loop/read-rounds.ts";
 import { RequestIds } from "./loop/request-id.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import { memberStatus, shownAlarms, versionOfStorage } from "./member-status.ts";
-import type { DowngradeInfo, Membership, MembershipEffect } from "./members/membership.ts";
-import type { ConfChangeRequest } from "./members/reconfigure.ts";
+import type { DowngradeInfo, Membership, MembershipEffect } from "./membership/membership.ts";
+import type { ConfChangeRequest } from "./membership/reconfigure.ts";
 import { type KnownPeer, PeerSide } from "./peer-side.ts";
 import type { MemberAttributes, ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import type {

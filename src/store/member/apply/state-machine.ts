@@ -26,8 +26,8 @@ import {
 import type { ConfState } from "../../raft/message.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
-import { encodeConfState, storedConfState } from "../members/conf-state.ts";
-import type { Membership, MembershipEffect } from "../members/membership.ts";
+import { encodeConfState, storedConfState } from "../membership/conf-state.ts";
+import type { Membership, MembershipEffect } from "../membership/membership.ts";
 import { type Alarm, CommandField } from "../replica-types.ts";
 import { AlarmSet, AlarmType } from "./alarm-set.ts";
 import { AuthApplier } from "./apply-auth.ts";

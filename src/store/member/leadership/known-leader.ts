@@ -7,7 +7,7 @@ import type { Lessor } from "../../lease/lessor.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { Role, SoftState } from "../../raft/ready.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
-import type { Membership } from "../members/membership.ts";
+import type { Membership } from "../membership/membership.ts";
 
 export interface KnownLeaderDependencies {
   readonly memberId: bigint;

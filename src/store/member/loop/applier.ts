@@ -13,8 +13,8 @@ import type { Store } from "../../mvcc/store.ts";
 import type { Entry } from "../../raft/types.ts";
 import { isUnfinished, type Outcome } from "../apply/outcome.ts";
 import type { StateMachine } from "../apply/state-machine.ts";
+import type { WatchDelivery } from "../maintenance/watch-delivery.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
-import type { WatchDelivery } from "../upkeep/watch-delivery.ts";
 import type { Proposals } from "./proposals.ts";
 
 export interface ApplierOptions {

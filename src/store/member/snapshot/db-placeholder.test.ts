@@ -5,7 +5,7 @@ import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
-import { confStateOf } from "../members/conf-state.ts";
+import { confStateOf } from "../membership/conf-state.ts";
 import { MemberWorld } from "../testing/member-world.ts";
 import { buildDatabase } from "./build-database.ts";
 import { ensurePlaceholder, isPlaceholder } from "./db-placeholder.ts";

@@ -4,7 +4,7 @@
 import { AlarmMember, type Member } from "../../../wire/generated/rpc.ts";
 import { memberJson, parseChangeContext } from "../../../wire/member-json.ts";
 import { AlarmSet } from "../apply/alarm-set.ts";
-import { Membership } from "../members/membership.ts";
+import { Membership } from "../membership/membership.ts";
 import {
   Bucket,
   ClusterRow,

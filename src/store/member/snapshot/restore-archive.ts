@@ -10,8 +10,8 @@ import { readMarks } from "../../mvcc/import-export/history-export.ts";
 import { metaKeys, uint64 } from "../../mvcc/memtable/flush.ts";
 import { type Backend, WriteBatch } from "../../storage/backend.ts";
 import { MetaKey } from "../apply/state-machine.ts";
-import { encodeConfState } from "../members/conf-state.ts";
-import { Membership } from "../members/membership.ts";
+import { encodeConfState } from "../membership/conf-state.ts";
+import { Membership } from "../membership/membership.ts";
 import type { DatabaseEdit } from "./build-database.ts";
 import { bumpedRevision, checkStartRevision } from "./revision-limits.ts";
 

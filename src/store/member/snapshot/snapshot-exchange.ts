@@ -11,7 +11,7 @@ import type { HardState } from "../../raft/types.ts";
 import { refusalOf, WalFailedError, WalRefusedError } from "../../wal/errors.ts";
 import type { Log } from "../loop/log.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
-import { encodeConfState } from "../members/conf-state.ts";
+import { encodeConfState } from "../membership/conf-state.ts";
 import type { SnapshotFacts, SnapshotFiles } from "./snapshot-files.ts";
 import type { SnapshotFormat, SnapshotReader } from "./snapshot-reader.ts";
 

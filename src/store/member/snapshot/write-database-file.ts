@@ -16,8 +16,8 @@ import type { BackendSnapshot, TableName } from "../../storage/backend.ts";
 import { type BboltBucket, BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
 import { AlarmSet } from "../apply/alarm-set.ts";
 import { MetaKey } from "../apply/state-machine.ts";
-import { storedConfState } from "../members/conf-state.ts";
-import { Membership } from "../members/membership.ts";
+import { storedConfState } from "../membership/conf-state.ts";
+import { Membership } from "../membership/membership.ts";
 import { memberRows, type Row } from "./member-rows.ts";
 import {
   authTables,
