@@ -34,16 +34,16 @@ import { Membership } from "../../store/member/membership/membership.ts";
 import { openLessor } from "../../store/member/open-member.ts";
 import { adoptEtcdData, isUsedByEtcd } from "../../store/member/snapshot/adopt-etcd-data.ts";
 import {
+  databasePath,
+  finishInstall,
+  nextDatabasePath,
+} from "../../store/member/snapshot/database-swap.ts";
+import {
   etcdDatabasePath,
   isPlaceholder,
   lonePlaceholderError,
 } from "../../store/member/snapshot/db-placeholder.ts";
 import { appendHash } from "../../store/member/snapshot/file-hash.ts";
-import {
-  databasePath,
-  finishInstall,
-  nextDatabasePath,
-} from "../../store/member/snapshot/install-database.ts";
 import type { SnapshotFormat } from "../../store/member/snapshot/snapshot-reader.ts";
 import { snapshotWriters } from "../../store/member/snapshot/write-database-file.ts";
 import { Store } from "../../store/mvcc/store.ts";

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
-import { KnownLeader } from "../member/leadership/known-leader.ts";
+import { KnownLeader } from "../member/leadership/leader-tracker.ts";
 import { MemberMetrics } from "../member/member-metrics.ts";
 import { ClusterGuard } from "./cluster-guard.ts";
 

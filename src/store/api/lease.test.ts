@@ -14,8 +14,8 @@ import {
   LeaseTimeToLiveResponse,
 } from "../../wire/generated/rpc.ts";
 import { Lessor, type LessorOptions } from "../lease/lessor.ts";
-import type { KnownLeader } from "../member/leadership/known-leader.ts";
-import { LeaseCalls } from "../member/lease-calls.ts";
+import type { KnownLeader } from "../member/leadership/leader-tracker.ts";
+import { LeaseCalls } from "../member/leases/lease-calls.ts";
 import type { Proposer } from "../member/loop/proposals.ts";
 import { MemberMetrics } from "../member/member-metrics.ts";
 import { Membership } from "../member/membership/membership.ts";

@@ -16,7 +16,7 @@ import {
   type SnapshotResponse,
 } from "../../wire/generated/rpc.ts";
 import { archiveMetadata } from "../../wire/snapshot-format.ts";
-import { hashKvInTurns } from "../member/maintenance/hash-in-turns.ts";
+import { hashKvInTurns } from "../member/maintenance/incremental-hash.ts";
 import { shownAlarms } from "../member/member-status.ts";
 import { clusterVersionOf, downgradeTargetOf } from "../member/membership/cluster-version.ts";
 import { CommandField, type Replica } from "../member/replica-types.ts";

@@ -14,7 +14,7 @@ import {
   ResponseHeader,
 } from "../../wire/generated/rpc.ts";
 import { memberJson } from "../../wire/member-json.ts";
-import { hashKvInTurns } from "../member/maintenance/hash-in-turns.ts";
+import { hashKvInTurns } from "../member/maintenance/incremental-hash.ts";
 import type { Replica } from "../member/replica-types.ts";
 import type { CallerSource } from "./auth/caller.ts";
 import type { Versions } from "./http.ts";

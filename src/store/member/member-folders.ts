@@ -10,7 +10,7 @@ import { hasRecordLock } from "../../io/lock/file-locks.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import { isLmdbFile } from "../storage/compat/lmdb-file.ts";
 import type { MemberDependencies } from "./member-options.ts";
-import { databasePath } from "./snapshot/install-database.ts";
+import { databasePath } from "./snapshot/database-swap.ts";
 
 const lookMs = 2_000;
 

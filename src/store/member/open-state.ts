@@ -27,12 +27,12 @@ import { forceNewCluster } from "./membership/force-new-cluster.ts";
 import { Membership } from "./membership/membership.ts";
 import { noPeerClient, unreachable } from "./no-peers.ts";
 import { adoptEtcdData, LogTakenOver, type Takeover } from "./snapshot/adopt-etcd-data.ts";
+import { databasePath, finishInstall, removeUnusedDatabases } from "./snapshot/database-swap.ts";
 import {
   etcdDatabasePath,
   isPlaceholder,
   lonePlaceholderError,
 } from "./snapshot/db-placeholder.ts";
-import { databasePath, finishInstall, removeUnusedDatabases } from "./snapshot/install-database.ts";
 import { removeLeftovers } from "./snapshot/snapshot-reader.ts";
 
 export interface OpenedState {

@@ -13,7 +13,7 @@ import type { Proposer } from "./loop/proposals.ts";
 import type { Reader } from "./loop/read-rounds.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import type { DowngradeInfo } from "./membership/membership.ts";
-import type { Reconfigurer } from "./membership/reconfigure.ts";
+import type { Reconfigurer } from "./membership/reconfigurer.ts";
 import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-reader.ts";
 
 /** Field numbers of InternalRaftRequest: which command a proposal carries. */

@@ -16,12 +16,11 @@ import type { RawNode } from "../raft/raw-node.ts";
 import type { RaftStatus, SoftState } from "../raft/ready.ts";
 import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
 import type { StateMachine } from "./apply/state-machine.ts";
-import { type ClusterDuties, clusterDuties } from "./cluster-duties.ts";
-import { Housekeeping } from "./housekeeping.ts";
+import { type ClusterDuties, clusterDuties } from "./cluster-services.ts";
 import { hastenFirstElection } from "./leadership/first-election.ts";
-import { handOver } from "./leadership/hand-over.ts";
-import { KnownLeader } from "./leadership/known-leader.ts";
-import type { LeaseCalls } from "./lease-calls.ts";
+import { KnownLeader } from "./leadership/leader-tracker.ts";
+import { handOver } from "./leadership/transfer-leadership.ts";
+import type { LeaseCalls } from "./leases/lease-calls.ts";
 import { AppliedPoll } from "./loop/applied-poll.ts";
 import { Applier } from "./loop/applier.ts";
 import type { Log } from "./loop/log.ts";
@@ -29,11 +28,11 @@ import { outcomeOf, Proposals, type Proposer } from "./loop/proposals.ts";
 import { RaftLoop } from "./loop/raft-loop.ts";
 import { type Reader, ReadRounds } from "./loop/read-rounds.ts";
 import { RequestIds } from "./loop/request-id.ts";
+import { Housekeeping } from "./maintenance/housekeeping.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import { memberStatus, shownAlarms, versionOfStorage } from "./member-status.ts";
 import type { DowngradeInfo, Membership, MembershipEffect } from "./membership/membership.ts";
-import type { ConfChangeRequest } from "./membership/reconfigure.ts";
-import { type KnownPeer, PeerSide } from "./peer-side.ts";
+import type { ConfChangeRequest } from "./membership/reconfigurer.ts";
 import type { MemberAttributes, ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import type {
   Alarm,
@@ -44,7 +43,8 @@ import type {
 } from "./replica-types.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-reader.ts";
-import { SpaceGate } from "./space-gate.ts";
+import { type KnownPeer, PeerSide } from "./transport-bridge.ts";
+import { SpaceGate } from "./write-admission.ts";
 
 const retryMs = 200;
 /** How long a stopping member waits for outcomes. */

@@ -16,7 +16,7 @@ import type { ListenUrl } from "../config/listen-url.ts";
 import { lapseOf } from "../config/pem-files.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { ServerTls } from "../config/tls.ts";
-import { Upkeep } from "../member/maintenance/upkeep.ts";
+import { Upkeep } from "../member/maintenance/periodic-maintenance.ts";
 import { hasOlderData, refuseOlderMember, watchLogFolder } from "../member/member-folders.ts";
 import type { Discover } from "../member/membership/bootstrap.ts";
 import { discoverMembers, type Registry } from "../member/membership/discovery.ts";

@@ -33,10 +33,10 @@ import { AlarmSet, AlarmType } from "./alarm-set.ts";
 import { AuthApplier } from "./apply-auth.ts";
 import { KvApplier } from "./apply-kv.ts";
 import { LeaseApplier } from "./apply-lease.ts";
-import { Askers } from "./askers.ts";
 import { AuthGate } from "./auth-gate.ts";
 import { CommandView, v2RequestField } from "./command.ts";
 import { type Applying, isUnfinished, type Outcome } from "./outcome.ts";
+import { Askers } from "./principal-cache.ts";
 import { costOfTxn } from "./quota.ts";
 
 export interface StateMachineOptions {

@@ -5,7 +5,7 @@ import { Backoff } from "../../../base/async/backoff.ts";
 import { maxDropsPerStep } from "../../mvcc/compaction/removal-batcher.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
-import { CompactionNote } from "./compaction-note.ts";
+import { CompactionNote } from "./compaction-reporter.ts";
 
 type PacerOptions = Pick<ReplicaOptions, "compactionSleepMs" | "compactionBatchLimit">;
 type PacerDependencies = Pick<ReplicaDependencies, "store" | "clock" | "logger" | "metrics">;

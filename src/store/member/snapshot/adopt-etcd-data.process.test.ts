@@ -35,8 +35,8 @@ import type { MemberOptions } from "../member-options.ts";
 import { openState } from "../open-state.ts";
 import { CommandField } from "../replica-types.ts";
 import { adoptEtcdData } from "./adopt-etcd-data.ts";
+import { databasePath, indexOf } from "./database-swap.ts";
 import { isPlaceholder } from "./db-placeholder.ts";
-import { databasePath, indexOf } from "./install-database.ts";
 import { encodeNumber } from "./schema.ts";
 
 const term = 2;

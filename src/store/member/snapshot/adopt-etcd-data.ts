@@ -14,13 +14,8 @@ import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 import type { Log, LogReader, LogSnapshot } from "../loop/log.ts";
 import { buildDatabase } from "./build-database.ts";
+import { buildNextDatabase, databasePath, indexOf, installNextDatabase } from "./database-swap.ts";
 import { etcdDatabasePath, isPlaceholder, replaceWithPlaceholder } from "./db-placeholder.ts";
-import {
-  buildNextDatabase,
-  databasePath,
-  indexOf,
-  installNextDatabase,
-} from "./install-database.ts";
 import { Bucket, decodeNumber, MetaRow } from "./schema.ts";
 
 export interface AdoptDependencies {

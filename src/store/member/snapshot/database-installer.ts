@@ -18,7 +18,7 @@ import {
   completeDatabasePart,
   installNextDatabase,
   openNextDatabase,
-} from "./install-database.ts";
+} from "./database-swap.ts";
 import type { SnapshotPoint } from "./snapshot-files.ts";
 
 export interface DatabaseInstallerDependencies {

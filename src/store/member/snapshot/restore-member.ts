@@ -14,9 +14,9 @@ import { lockMemberFolders } from "../member-folders.ts";
 import { type Beginning, type FoundingOptions, foundingMembers } from "../membership/bootstrap.ts";
 import { confStateOf, encodeConfState } from "../membership/conf-state.ts";
 import { buildDatabase, type DatabaseEdit } from "./build-database.ts";
+import { buildNextDatabase, installNextDatabase } from "./database-swap.ts";
 import { ensurePlaceholder, isPlaceholder } from "./db-placeholder.ts";
 import { verifyFileHash } from "./file-hash.ts";
-import { buildNextDatabase, installNextDatabase } from "./install-database.ts";
 import { restoreArchive } from "./restore-archive.ts";
 import { snapshotFormatOf } from "./snapshot-format.ts";
 

@@ -25,7 +25,7 @@ import { MetaKey } from "../apply/state-machine.ts";
 import { encodeConfState } from "../membership/conf-state.ts";
 import { Membership } from "../membership/membership.ts";
 import { buildDatabase } from "./build-database.ts";
-import { finishInstall } from "./install-database.ts";
+import { finishInstall } from "./database-swap.ts";
 import { MemberSnapshots } from "./member-snapshots.ts";
 import { confStateJson, parseConfState } from "./schema.ts";
 import type { SnapshotPoint } from "./snapshot-files.ts";

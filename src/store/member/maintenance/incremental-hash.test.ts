@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { Store } from "../../mvcc/store.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
-import { hashKvInTurns } from "./hash-in-turns.ts";
+import { hashKvInTurns } from "./incremental-hash.ts";
 
 async function filled(keys: number): Promise<{ store: Store; index: { at: number } }> {
   const store = Store.open({}, { backend: new MemoryBackend() });

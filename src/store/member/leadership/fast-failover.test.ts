@@ -3,7 +3,7 @@
 import { expect, it } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import { Succession } from "./succession.ts";
+import { Succession } from "./fast-failover.ts";
 
 function follower(memberId: bigint, voters: readonly bigint[], leader: bigint) {
   const clock = new ManualClock();

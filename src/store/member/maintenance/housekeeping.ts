@@ -1,23 +1,23 @@
 // What a member does beside commands, in bounded pieces between them: flushing the store and letting
 // go of the log behind it, compaction steps, ending leases.
 
-import type { Clock } from "../../io/time/clock.ts";
-import { Pace } from "../../io/time/time-slicer.ts";
-import { AlarmRequest } from "../../wire/generated/rpc.ts";
-import type { Store } from "../mvcc/store.ts";
-import { WalRefusedError } from "../wal/errors.ts";
-import { AlarmType } from "./apply/alarm-set.ts";
-import type { StateMachine } from "./apply/state-machine.ts";
-import { DiskTroubles } from "./disk-troubles.ts";
-import { CompactionPacer } from "./maintenance/compaction-pacer.ts";
-import { LeaseRush } from "./maintenance/lease-rush.ts";
-import { LeaseUpkeep } from "./maintenance/lease-upkeep.ts";
-import { LogRelease } from "./maintenance/log-release.ts";
-import type { MemberMetrics } from "./member-metrics.ts";
-import { encodeConfState } from "./membership/conf-state.ts";
-import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
-import { CommandField, type Replica } from "./replica-types.ts";
-import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { Pace } from "../../../io/time/time-slicer.ts";
+import { AlarmRequest } from "../../../wire/generated/rpc.ts";
+import type { Store } from "../../mvcc/store.ts";
+import { WalRefusedError } from "../../wal/errors.ts";
+import { AlarmType } from "../apply/alarm-set.ts";
+import type { StateMachine } from "../apply/state-machine.ts";
+import { DiskTroubles } from "../disk-health.ts";
+import { LeaseRush } from "../leases/expiry-burst-detector.ts";
+import { LeaseUpkeep } from "../leases/lease-expirer.ts";
+import type { MemberMetrics } from "../member-metrics.ts";
+import { encodeConfState } from "../membership/conf-state.ts";
+import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
+import { CommandField, type Replica } from "../replica-types.ts";
+import type { SnapshotExchange } from "../snapshot/snapshot-exchange.ts";
+import { CompactionPacer } from "./compaction-pacer.ts";
+import { LogRelease } from "./log-release.ts";
 
 /** About 6 ms of work for the main thread. */
 const maxFlushKeys = 4000;

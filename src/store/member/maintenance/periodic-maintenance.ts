@@ -15,7 +15,7 @@ import { AutoCompactor } from "./auto-compactor.ts";
 import { shouldDisarm } from "./auto-disarm.ts";
 import { CorruptionChecks } from "./corruption-checks.ts";
 import type { PeerHash } from "./corruption-rules.ts";
-import { hashKvInTurns } from "./hash-in-turns.ts";
+import { hashKvInTurns } from "./incremental-hash.ts";
 
 export interface UpkeepOptions {
   readonly autoCompaction: AutoCompactionSettings | undefined;

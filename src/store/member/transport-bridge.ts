@@ -4,8 +4,8 @@
 import type { Clock } from "../../io/time/clock.ts";
 import type { Transport, TransportHandler } from "../peer/types.ts";
 import type { RawNode } from "../raft/raw-node.ts";
-import type { DiskTroubles } from "./disk-troubles.ts";
-import { Succession } from "./leadership/succession.ts";
+import type { DiskTroubles } from "./disk-health.ts";
+import { Succession } from "./leadership/fast-failover.ts";
 import type { CatchUps } from "./loop/catch-ups.ts";
 import type { RaftLoop } from "./loop/raft-loop.ts";
 import type { Membership, MembershipEffect } from "./membership/membership.ts";

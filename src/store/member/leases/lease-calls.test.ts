@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
-import { ManualClock } from "../../io/testing/manual-clock.ts";
-import { EtcdErrors } from "../../wire/errors.ts";
-import type { Lessor } from "../lease/lessor.ts";
-import { KnownLeader, type KnownLeaderDependencies } from "./leadership/known-leader.ts";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import { EtcdErrors } from "../../../wire/errors.ts";
+import type { Lessor } from "../../lease/lessor.ts";
+import { KnownLeader, type KnownLeaderDependencies } from "../leadership/leader-tracker.ts";
+import { MemberMetrics } from "../member-metrics.ts";
+import { Membership } from "../membership/membership.ts";
+import { noPeerCalls } from "../no-peers.ts";
 import { LeaseCalls, type LeaseCallsDependencies } from "./lease-calls.ts";
-import { MemberMetrics } from "./member-metrics.ts";
-import { Membership } from "./membership/membership.ts";
-import { noPeerCalls } from "./no-peers.ts";
 
 function open(clock: ManualClock, parts: Partial<LeaseCallsDependencies> = {}): LeaseCalls {
   return new LeaseCalls({

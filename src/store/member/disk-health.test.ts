@@ -7,7 +7,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { systemError } from "../../io/testing/memory-disk.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
-import { DiskTroubles } from "./disk-troubles.ts";
+import { DiskTroubles } from "./disk-health.ts";
 import type { MemberOptions } from "./open-member.ts";
 import { MemberWorld } from "./testing/member-world.ts";
 

@@ -10,7 +10,7 @@ import type { Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
 import { type AlarmSet, AlarmType } from "./apply/alarm-set.ts";
 import { Quota } from "./apply/quota.ts";
-import type { Housekeeping } from "./housekeeping.ts";
+import type { Housekeeping } from "./maintenance/housekeeping.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import { CommandField } from "./replica-types.ts";
 

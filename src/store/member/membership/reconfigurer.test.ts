@@ -9,7 +9,7 @@ import type { RaftStatus, Role } from "../../raft/ready.ts";
 import { MemberMetrics } from "../member-metrics.ts";
 import { memberIdOf } from "./identity.ts";
 import { Membership } from "./membership.ts";
-import { type ConfChangeRequest, Reconfigurer } from "./reconfigure.ts";
+import { type ConfChangeRequest, Reconfigurer } from "./reconfigurer.ts";
 
 const emptyState = {
   voters: [],

@@ -2,17 +2,17 @@
 // leader; the leader itself first makes sure that it still is one. It puts renewals in the log, many in one entry, so
 // that the next leader knows of them.
 
-import { StatusError } from "../../base/status.ts";
-import type { Clock } from "../../io/time/clock.ts";
-import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
-import { LeaseCheckpointRequest } from "../../wire/generated/rpc.ts";
-import { type LeaseTimes, type Lessor, RenewResult } from "../lease/lessor.ts";
-import type { Store } from "../mvcc/store.ts";
-import type { KnownLeader } from "./leadership/known-leader.ts";
-import type { MemberMetrics } from "./member-metrics.ts";
-import type { Membership } from "./membership/membership.ts";
-import type { PeerCalls } from "./membership/peer-calls.ts";
-import { CommandField, type Replica } from "./replica-types.ts";
+import { StatusError } from "../../../base/status.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
+import { type LeaseTimes, type Lessor, RenewResult } from "../../lease/lessor.ts";
+import type { Store } from "../../mvcc/store.ts";
+import type { KnownLeader } from "../leadership/leader-tracker.ts";
+import type { MemberMetrics } from "../member-metrics.ts";
+import type { Membership } from "../membership/membership.ts";
+import type { PeerCalls } from "../membership/peer-calls.ts";
+import { CommandField, type Replica } from "../replica-types.ts";
 
 export interface LeaseCallsDependencies {
   readonly clock: Clock;

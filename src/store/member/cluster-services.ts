@@ -2,11 +2,11 @@
 // members, the version that all agree on.
 
 import type { LoggedCommand } from "./apply/state-machine.ts";
-import type { KnownLeader } from "./leadership/known-leader.ts";
-import { LeaseCalls } from "./lease-calls.ts";
+import type { KnownLeader } from "./leadership/leader-tracker.ts";
+import { LeaseCalls } from "./leases/lease-calls.ts";
 import { versionOfServer } from "./member-status.ts";
 import { VersionMonitor } from "./membership/cluster-version.ts";
-import { type ConfChangeRequest, Reconfigurer } from "./membership/reconfigure.ts";
+import { type ConfChangeRequest, Reconfigurer } from "./membership/reconfigurer.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import type { Replica } from "./replica-types.ts";
 
