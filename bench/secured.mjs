@@ -12,7 +12,7 @@ import { freePorts } from "../test/support/free-ports.mjs";
  * through Go's HTTP server, which is about three times slower and which etcd warns against.
  */
 export async function startWithTls(start) {
-  const { makeSelfSigned } = await import("../dist/src/store/config/self-signed.js");
+  const { makeSelfSigned } = await import("../dist/src/store/config/tls/self-signed.js");
   const folder = mkdtempSync(join(tmpdir(), "bench-tls-"));
   const pair = await makeSelfSigned(["127.0.0.1"], 1, new Date());
   const files = { cert: join(folder, "cert.pem"), key: join(folder, "key.pem") };

@@ -9,7 +9,7 @@ export { Portal, type PortalOptions } from "./portal.ts";
 export { NativeClient, type NativeClientOptions } from "./rpc/native/native-client.ts";
 export type { NativeWatch } from "./rpc/native/native-watch.ts";
 export { ConfigError } from "./store/config/config-error.ts";
-export type { FlagName } from "./store/config/flag-table.ts";
+export type { FlagName } from "./store/config/flags/flag-table.ts";
 export type * as Native from "./wire/generated/portal.ts";
 
 // For those who build on it: loggers, clocks and sources of keys of their own, and the parts of the types above

@@ -4,9 +4,9 @@ import { type Logger, silentLogger } from "./base/log/logger.ts";
 import { hint, LenientRules } from "./base/options/lenient-rules.ts";
 import { Kind } from "./base/options/option-rules.ts";
 import { Client } from "./client/client.ts";
-import type { FlagTexts } from "./store/config/arguments.ts";
 import { ConfigError } from "./store/config/config-error.ts";
-import type { FlagName } from "./store/config/flag-table.ts";
+import type { FlagName } from "./store/config/flags/flag-table.ts";
+import type { FlagTexts } from "./store/config/sources/arguments.ts";
 import type { RunningServer } from "./store/server/start-server.ts";
 
 export interface PortalOptions {
@@ -87,8 +87,8 @@ export class Portal implements AsyncDisposable {
       await Promise.all([
         import("./store/config/server-config.ts"),
         import("./store/server/start-server.ts"),
-        import("./store/config/arguments.ts"),
-        import("./store/config/flag-table.ts"),
+        import("./store/config/sources/arguments.ts"),
+        import("./store/config/flags/flag-table.ts"),
       ]);
     for (const [flag, text] of Object.entries(options.flags ?? {})) {
       if (!isFlagName(flag)) process.emitWarning(unknownFlag(flag).message);

@@ -169,7 +169,9 @@ async function tlsHint(
     return `the server's certificate is for other names: use one of them in ${flags.endpoints}, or issue it anew with this one in subjectAltName`;
   }
   const contents = async (pem: unknown) =>
-    (await import("../store/config/pem-contents.ts")).describeContents(Buffer.from(String(pem)));
+    (await import("../store/config/tls/pem-contents.ts")).describeContents(
+      Buffer.from(String(pem)),
+    );
   if (/self.signed|issuer|unable to verify|signature failure/i.test(error.message)) {
     const advice = `give the CA that signed the server's certificate with ${caFlag}`;
     if (!caFile) return advice;

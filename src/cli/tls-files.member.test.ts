@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { silentLogger } from "../base/log/logger.ts";
-import type { FlagName } from "../store/config/flag-table.ts";
+import type { FlagName } from "../store/config/flags/flag-table.ts";
 import { buildServerConfig } from "../store/config/server-config.ts";
 import { TestAuthority } from "../store/config/testing/authority.ts";
 import { fetchMetrics } from "../store/proxy/fetch-page.ts";

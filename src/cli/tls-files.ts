@@ -3,7 +3,7 @@
 import type { TlsOptions } from "../client/grpc-transport.ts";
 import { nodeTls } from "../io/node-modules.ts";
 import { ConfigError } from "../store/config/config-error.ts";
-import type { TlsFiles, TlsFlags } from "../store/config/pem-files.ts";
+import type { TlsFiles, TlsFlags } from "../store/config/tls/pem-files.ts";
 import type { GlobalOptions } from "./commands/global-options.ts";
 import { badArguments } from "./exit-code.ts";
 
@@ -24,13 +24,13 @@ async function machineAuthorities(): Promise<Pick<TlsOptions, "ca">> {
   // Whoever has told Node what to trust keeps that.
   const { NODE_EXTRA_CA_CERTS, NODE_OPTIONS = "" } = process.env;
   if (NODE_EXTRA_CA_CERTS || /--use-\w+-ca/.test(NODE_OPTIONS)) return {};
-  const own = (await import("../store/config/pem-files.ts")).readSystemAuthorities();
+  const own = (await import("../store/config/tls/pem-files.ts")).readSystemAuthorities();
   return own ? { ca: [...nodeTls().rootCertificates, own].join("\n") } : {};
 }
 
 /** `readTlsFiles`, with a command's errors. */
 export async function loadTlsFiles(files: TlsFiles, flags?: TlsFlags) {
-  const { readTlsFiles } = await import("../store/config/pem-files.ts");
+  const { readTlsFiles } = await import("../store/config/tls/pem-files.ts");
   try {
     return readTlsFiles(files, flags);
   } catch (error) {

@@ -10,7 +10,7 @@ import { Client } from "../../src/client/client.ts";
 import { systemDisk } from "../../src/io/disk/disk.ts";
 import { systemError } from "../../src/io/testing/memory-disk.ts";
 import { NativeClient } from "../../src/rpc/native/native-client.ts";
-import type { FlagName } from "../../src/store/config/flag-table.ts";
+import type { FlagName } from "../../src/store/config/flags/flag-table.ts";
 import { buildServerConfig } from "../../src/store/config/server-config.ts";
 import { startServer } from "../../src/store/server/start-server.ts";
 import { freePorts } from "../support/free-ports.mjs";

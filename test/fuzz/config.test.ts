@@ -6,7 +6,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, expect, test } from "vitest";
 import { ConfigError } from "../../src/store/config/config-error.ts";
-import { flagNames } from "../../src/store/config/flag-table.ts";
+import { flagNames } from "../../src/store/config/flags/flag-table.ts";
 import { parseServerConfig } from "../../src/store/config/server-config.ts";
 import { fuzzing, fuzzTimeoutMs } from "./runs.ts";
 

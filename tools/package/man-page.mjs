@@ -2,7 +2,7 @@
 import { Cli } from "../../dist/src/cli/commands/command-run.js";
 import { mainCommand } from "../../dist/src/cli/main-command.js";
 import { PORTAL_VERSION } from "../../dist/src/cli/versions.js";
-import { flagGroups } from "../../dist/src/store/config/flag-table.js";
+import { flagGroups } from "../../dist/src/store/config/flags/flag-table.js";
 
 export async function manPage() {
   const program = await mainCommand(new Cli({ env: {}, stdout: {}, stderr: {} }, []));

@@ -2,7 +2,7 @@
 
 import { Client, type ClientOptions } from "../../client/client.ts";
 import type { DiscoverySettings } from "../../store/config/discovery-settings.ts";
-import { readTlsFiles } from "../../store/config/pem-files.ts";
+import { readTlsFiles } from "../../store/config/tls/pem-files.ts";
 import type { Registry } from "../../store/member/membership/discovery.ts";
 
 export async function openRegistry(settings: DiscoverySettings): Promise<Registry> {

@@ -5,7 +5,7 @@ import { systemNetwork } from "../../io/net/network.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { atMost } from "../../io/time/delay.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
-import { boolean, duration, list, text } from "../../store/config/flag.ts";
+import { boolean, duration, list, text } from "../../store/config/flags/flag.ts";
 import type { GatewayEndpoint } from "../../store/proxy/endpoint-picker.ts";
 import { addressOf, TcpGateway } from "../../store/proxy/tcp-gateway.ts";
 import { addressOfFlag, discover, parseListenAddress, runProxyCommand } from "./proxy-command.ts";

@@ -1,6 +1,6 @@
 // The flags of `grpc-proxy start`, by etcd's names.
 
-import { boolean, choice, duration, list, number, text } from "../../store/config/flag.ts";
+import { boolean, choice, duration, list, number, text } from "../../store/config/flags/flag.ts";
 
 const tlsVersions = ["TLS1.2", "TLS1.3"] as const;
 

@@ -2,7 +2,7 @@
 // --name=value, --name value or, for what is on or off, --name.
 
 import { ConfigError, nearest } from "../../store/config/config-error.ts";
-import { type Flag, FlagValueError } from "../../store/config/flag.ts";
+import { type Flag, FlagValueError } from "../../store/config/flags/flag.ts";
 
 export type FlagTable = Readonly<Record<string, Flag<unknown>>>;
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Program } from "../../store/config/server-config.ts";
-import { MemberRemovedError } from "../../store/server/member-removed.ts";
+import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
 import { writeError } from "../../store/storage/errors.ts";
 import { runServer, type ServerIo, type StartServer } from "./server-command.ts";
 import { explainServerFailure } from "./server-failure.ts";

@@ -6,14 +6,14 @@ import type { Logger } from "../../base/log/logger.ts";
 import { serverVersion } from "../../base/versions.ts";
 import { ServiceNotices } from "../../io/runtime/systemd-notifier.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
+import { loggableArguments } from "../../store/config/flags/loggable-settings.ts";
 import {
   type ParsedConfig,
   type Program,
   parseServerConfig,
   type ServerConfig,
 } from "../../store/config/server-config.ts";
-import { loggableArguments } from "../../store/config/setting-facts.ts";
-import { MemberRemovedError } from "../../store/server/member-removed.ts";
+import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
 import type { RunningServer, StartOptions } from "../../store/server/start-server.ts";
 import { spellCommands } from "../tool-name.ts";
 import { openServerLog } from "./server-log.ts";

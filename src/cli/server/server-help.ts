@@ -1,6 +1,6 @@
 // What `portal server --help` and `etcd --help` print, made from the table of flags.
 
-import { type FlagName, flagGroups, flags } from "../../store/config/flag-table.ts";
+import { type FlagName, flagGroups, flags } from "../../store/config/flags/flag-table.ts";
 import type { Program } from "../../store/config/server-config.ts";
 
 /** The release whose flags, files and calls this server stands in for. */

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { makeSelfSigned } from "../../store/config/self-signed.ts";
+import { makeSelfSigned } from "../../store/config/tls/self-signed.ts";
 import type { ClientSession } from "./client-session.ts";
 import { connect } from "./connect.ts";
 import { type Listener, type ListenOptions, listen } from "./listener.ts";

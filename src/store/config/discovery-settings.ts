@@ -1,7 +1,7 @@
 // What the flags say about the cluster where the members of a new one find each other.
 
 import { ConfigError } from "./config-error.ts";
-import type { FlagValues } from "./flag-table.ts";
+import type { FlagValues } from "./flags/flag-table.ts";
 
 export interface DiscoverySettings {
   readonly token: string;

@@ -1,6 +1,6 @@
 // Portal's limits against overload: what clients may have under way at a time. 0 is no limit.
 
-import type { FlagValues } from "./flag-table.ts";
+import type { FlagValues } from "./flags/flag-table.ts";
 
 export interface LimitSettings {
   readonly calls: number;

@@ -2,10 +2,10 @@
 // hold would be worse than none.
 
 import type { LimitRules, QuotaRule, RateRule } from "../../base/limits/limit-rules.ts";
-import { fingerprintOf, type LoadedFiles } from "./certificate-watch.ts";
 import { ConfigError, nearest } from "./config-error.ts";
-import type { readYamlFile } from "./yaml-file.ts";
-import { isMapping, yamlNumber } from "./yaml-values.ts";
+import { fingerprintOf, type LoadedFiles } from "./file-reloader.ts";
+import type { readYamlFile } from "./sources/yaml-file.ts";
+import { isMapping, yamlNumber } from "./sources/yaml-values.ts";
 
 /** As the file was at one moment. */
 export class LimitsFile implements LoadedFiles {
@@ -33,7 +33,7 @@ export class LimitsFile implements LoadedFiles {
 
   /** Throws ConfigError. */
   static async load(path: string): Promise<LimitsFile> {
-    return new LimitsFile(path, (await import("./yaml-file.ts")).readYamlFile);
+    return new LimitsFile(path, (await import("./sources/yaml-file.ts")).readYamlFile);
   }
 
   /** The same from the file as it is now. Throws ConfigError. */

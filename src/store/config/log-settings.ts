@@ -2,7 +2,7 @@
 
 import type { LogLevel } from "../../base/log/logger.ts";
 import { ConfigError } from "./config-error.ts";
-import type { FlagValues } from "./flag-table.ts";
+import type { FlagValues } from "./flags/flag-table.ts";
 
 /** When a log file is put aside, and what becomes of it then. */
 export interface LogRotation {

@@ -1,25 +1,18 @@
 // Makes the settings of one member of its command line, its environment or its configuration file, with the defaults and
 // the precedence that etcd has.
 
-import {
-  environmentName,
-  type FlagTexts,
-  type GivenTexts,
-  parseArguments,
-  parseEnvironment,
-} from "./arguments.ts";
 import { defaultBcryptCost, isBcryptCost, parseAuthToken } from "./auth-token.ts";
 import { ConfigError } from "./config-error.ts";
 import { discoveryFrom } from "./discovery-settings.ts";
-import { featuresFrom, idleGates } from "./feature-gates.ts";
-import { defaultFlagValues, type FlagName, type FlagValues, flags } from "./flag-table.ts";
+import { featuresFrom, idleGates } from "./flags/feature-gates.ts";
+import { defaultFlagValues, type FlagName, type FlagValues, flags } from "./flags/flag-table.ts";
+import { underTodaysNames } from "./flags/legacy-flags.ts";
+import { type SettingFacts, settingFacts } from "./flags/loggable-settings.ts";
 import { parseInitialCluster } from "./initial-cluster.ts";
 import { limitsFrom } from "./limit-settings.ts";
 import { isWildcard, type ListenUrl, nativeUrlsBeside } from "./listen-url.ts";
 import { localAddressFrom } from "./local-address.ts";
 import { logSettingsFrom } from "./log-settings.ts";
-import { meantValue } from "./meant-value.ts";
-import { underTodaysNames } from "./older-flags.ts";
 import type {
   AuthSettings,
   PeerTlsSettings,
@@ -27,7 +20,14 @@ import type {
   ServerConfig,
   TlsSettings,
 } from "./server-settings.ts";
-import { type SettingFacts, settingFacts } from "./setting-facts.ts";
+import {
+  environmentName,
+  type FlagTexts,
+  type GivenTexts,
+  parseArguments,
+  parseEnvironment,
+} from "./sources/arguments.ts";
+import { meantValue } from "./sources/normalize-flag-value.ts";
 import { tracingFrom } from "./tracing-settings.ts";
 import { upkeepFrom } from "./upkeep-settings.ts";
 import { validate } from "./validate.ts";
@@ -75,7 +75,7 @@ export async function parseServerConfig(
   const warnings = [...given.warnings];
   let texts: GivenTexts;
   if (path !== "") {
-    const { readConfigFile } = await import("./config-file.ts");
+    const { readConfigFile } = await import("./sources/config-file.ts");
     const file = readConfigFile(path);
     texts = file.texts;
     warnings.push(...file.warnings);

@@ -3,7 +3,7 @@
 
 import type { AuthTokenSettings } from "./auth-token.ts";
 import type { DiscoverySettings } from "./discovery-settings.ts";
-import type { FlagValues } from "./flag-table.ts";
+import type { FlagValues } from "./flags/flag-table.ts";
 import type { ClusterMember } from "./initial-cluster.ts";
 import type { LimitSettings } from "./limit-settings.ts";
 import type { ListenUrl } from "./listen-url.ts";

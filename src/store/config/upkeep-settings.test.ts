@@ -1,10 +1,10 @@
 // The flags of upkeep and of the log: what they mean, and what is refused.
 
 import { expect, test } from "vitest";
-import type { FlagTexts } from "./arguments.ts";
-import { featuresFrom, idleGates } from "./feature-gates.ts";
+import { featuresFrom, idleGates } from "./flags/feature-gates.ts";
+import { loggableArguments } from "./flags/loggable-settings.ts";
 import { buildServerConfig } from "./server-config.ts";
-import { loggableArguments } from "./setting-facts.ts";
+import type { FlagTexts } from "./sources/arguments.ts";
 
 const build = (texts: Record<string, string>) =>
   buildServerConfig("etcd", new Map(Object.entries(texts)) as FlagTexts);

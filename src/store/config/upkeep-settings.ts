@@ -2,8 +2,8 @@
 
 import { parseDuration } from "../../base/text/durations.ts";
 import { ConfigError } from "./config-error.ts";
-import { featuresFrom } from "./feature-gates.ts";
-import type { FlagValues } from "./flag-table.ts";
+import { featuresFrom } from "./flags/feature-gates.ts";
+import type { FlagValues } from "./flags/flag-table.ts";
 
 export interface UpkeepSettings {
   /** History is compacted by itself; undefined: only when asked to. */

@@ -1,11 +1,15 @@
 // The rules that settings must keep among each other, with etcd's words for breaking them.
 
 import { authWarnings } from "./auth-token.ts";
-import { cipherSuiteNames, unavailableCipherSuites, unknownCipherSuite } from "./cipher-suites.ts";
 import { ConfigError } from "./config-error.ts";
-import type { FlagValues } from "./flag-table.ts";
+import type { FlagValues } from "./flags/flag-table.ts";
 import { isIpAddress, type ListenUrl } from "./listen-url.ts";
 import type { ServerConfig, TlsSettings } from "./server-settings.ts";
+import {
+  cipherSuiteNames,
+  unavailableCipherSuites,
+  unknownCipherSuite,
+} from "./tls/cipher-suites.ts";
 
 const maxElectionTimeoutMs = 50_000;
 

@@ -8,7 +8,7 @@ import { freePorts } from "../../../test/support/free-ports.mjs";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { Permission_Type } from "../../wire/generated/auth.ts";
-import type { FlagName } from "../config/flag-table.ts";
+import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { type RunningServer, startServer } from "./start-server.ts";
 import { addRole, addUser, Caller } from "./testing/auth-world.ts";

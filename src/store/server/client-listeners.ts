@@ -11,10 +11,10 @@ import { type Listener, type ListenOptions, listen } from "../../rpc/http2/liste
 import { etcdHeaderLimits } from "../../rpc/http2/options.ts";
 import type { Http2Session } from "../../rpc/http2/types.ts";
 import { NativeListener } from "../../rpc/native/native-listener.ts";
-import { CertificateWatch } from "../config/certificate-watch.ts";
+import { CertificateWatch } from "../config/file-reloader.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
-import type { ServerTls } from "../config/tls.ts";
+import type { ServerTls } from "../config/tls/server-tls.ts";
 import { bindTarget } from "./bind-target.ts";
 import { groupByAddress, type ListenGroup } from "./listen-groups.ts";
 import type { MemberServices } from "./member-services.ts";

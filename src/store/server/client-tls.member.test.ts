@@ -10,7 +10,7 @@ import { join } from "node:path";
 import tls from "node:tls";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { createLogger } from "../../base/log/logger.ts";
-import type { FlagName } from "../config/flag-table.ts";
+import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { TestAuthority, type TestPair } from "../config/testing/authority.ts";
 import { type RunningServer, startServer } from "./start-server.ts";

@@ -8,7 +8,7 @@ import { createClient } from "../../rpc/grpc/client/client.ts";
 import { ElectionDefinition } from "../../wire/generated/election.ts";
 import { LockDefinition } from "../../wire/generated/lock.ts";
 import { KVDefinition } from "../../wire/generated/rpc.ts";
-import type { FlagName } from "../config/flag-table.ts";
+import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { type RunningServer, startServer } from "./start-server.ts";
 

@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import { json, text } from "node:stream/consumers";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
-import type { FlagName } from "../config/flag-table.ts";
+import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { startServer } from "./start-server.ts";
 

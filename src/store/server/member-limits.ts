@@ -6,7 +6,7 @@ import type { CallerSource } from "../api/auth/caller.ts";
 import { InFlight } from "../api/limits/in-flight.ts";
 import { LimitsGuard } from "../api/limits/limits-guard.ts";
 import { LongRanges } from "../api/limits/long-ranges.ts";
-import { CertificateWatch } from "../config/certificate-watch.ts";
+import { CertificateWatch } from "../config/file-reloader.ts";
 import type { LimitSettings } from "../config/limit-settings.ts";
 import type { LimitsFile } from "../config/limits-file.ts";
 import type { MemberReplica } from "../member/replica.ts";

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { machineNow, wakefulClock } from "../../io/time/suspend-aware-clock.ts";
-import type { FlagName } from "../config/flag-table.ts";
+import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { startServer } from "./start-server.ts";
 

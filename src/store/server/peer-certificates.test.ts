@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { createLogger } from "../../base/log/logger.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
-import type { FlagName } from "../config/flag-table.ts";
+import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { TestAuthority, type TestPair } from "../config/testing/authority.ts";
 import { PeerNetwork } from "./peer-network.ts";

@@ -9,10 +9,10 @@ import { freePorts } from "../../../test/support/free-ports.mjs";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { Client } from "../../client/client.ts";
-import type { FlagName } from "../config/flag-table.ts";
+import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { makeCertificate } from "../peer/testing/certificates.ts";
-import { MemberRemovedError } from "./member-removed.ts";
+import { MemberRemovedError } from "./member-removed-error.ts";
 import { type RunningServer, startServer } from "./start-server.ts";
 
 ignoreStalls();

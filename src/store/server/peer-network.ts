@@ -8,11 +8,11 @@ import type { Disk } from "../../io/disk/disk.ts";
 import { systemHostNames } from "../../io/dns/host-names.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { PeerPages, type PeerPagesSource } from "../api/peer-pages.ts";
-import { CertificateWatch } from "../config/certificate-watch.ts";
+import { CertificateWatch } from "../config/file-reloader.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
-import { PeerTls } from "../config/peer-tls.ts";
-import { lapseOf } from "../config/pem-files.ts";
 import type { ServerConfig } from "../config/server-config.ts";
+import { PeerTls } from "../config/tls/peer-tls.ts";
+import { lapseOf } from "../config/tls/pem-files.ts";
 import type { MemberDependencies, TransportFacts } from "../member/open-member.ts";
 import {
   PeerDialer,

@@ -13,9 +13,9 @@ import { registerNetworkMetrics } from "../api/network-metrics.ts";
 import type { DiscoverySettings } from "../config/discovery-settings.ts";
 import { LimitsFile } from "../config/limits-file.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
-import { lapseOf } from "../config/pem-files.ts";
 import type { ServerConfig } from "../config/server-config.ts";
-import { ServerTls } from "../config/tls.ts";
+import { lapseOf } from "../config/tls/pem-files.ts";
+import { ServerTls } from "../config/tls/server-tls.ts";
 import { Upkeep } from "../member/maintenance/periodic-maintenance.ts";
 import { hasOlderData, refuseOlderMember, watchLogFolder } from "../member/member-folders.ts";
 import type { Discover } from "../member/membership/bootstrap.ts";
@@ -25,10 +25,10 @@ import type { MemberReplica } from "../member/replica.ts";
 import { CommandField } from "../member/replica-types.ts";
 import { ClientListeners } from "./client-listeners.ts";
 import { readTokenKeys } from "./member-auth.ts";
-import { MemberRemovedError } from "./member-removed.ts";
+import { MemberRemovedError } from "./member-removed-error.ts";
 import { memberServices } from "./member-services.ts";
 import { PeerNetwork } from "./peer-network.ts";
-import { tryClientAddresses } from "./try-addresses.ts";
+import { tryClientAddresses } from "./probe-client-addresses.ts";
 
 export interface RunningServer {
   /** Where it listens for clients, with the real ports. */

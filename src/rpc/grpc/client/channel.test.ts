@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from "vitest";
 import { ignoreStalls } from "../../../../test/support/ignore-stalls.ts";
 import { Status } from "../../../base/status.ts";
 import { patienceMs } from "../../../base/testing/patience.ts";
-import { makeSelfSigned } from "../../../store/config/self-signed.ts";
+import { makeSelfSigned } from "../../../store/config/tls/self-signed.ts";
 import { Metadata } from "../metadata.ts";
 import { RpcError } from "../rpc-error.ts";
 import { GrpcServer } from "../server/server.ts";

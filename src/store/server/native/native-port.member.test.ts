@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createLogger, silentLogger } from "../../../base/log/logger.ts";
 import { ErrorResponse, GetResponse, MessageType } from "../../../wire/generated/portal.ts";
-import type { FlagName } from "../../config/flag-table.ts";
+import type { FlagName } from "../../config/flags/flag-table.ts";
 import { buildServerConfig } from "../../config/server-config.ts";
 import { type RunningServer, startServer } from "../start-server.ts";
 import { type Frame, field, frame, plainGet, plainSet, RawPeer } from "./testing/raw-peer.ts";

@@ -7,7 +7,7 @@ import { Metadata, type MetadataInit } from "../../../rpc/grpc/metadata.ts";
 import type { ServiceDefinition } from "../../../rpc/grpc/types.ts";
 import type { Permission_Type } from "../../../wire/generated/auth.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
-import type { FlagName } from "../../config/flag-table.ts";
+import type { FlagName } from "../../config/flags/flag-table.ts";
 import { buildServerConfig } from "../../config/server-config.ts";
 import { type RunningServer, startServer } from "../start-server.ts";
 

@@ -1,11 +1,11 @@
 // Reads command lines and the environment: which flags are set, and to what text. Follows the rules
 // of Go's flag package (--f=v, --f v, -f v; a boolean takes no separate value; the last one wins).
 
-import { ConfigError, nearest } from "./config-error.ts";
-import { type Flag, FlagValueError } from "./flag.ts";
-import { type FlagName, flagNames, forgottenFlags } from "./flag-table.ts";
-import { meantValue } from "./meant-value.ts";
-import { anyFlag, olderFlag } from "./older-flags.ts";
+import { ConfigError, nearest } from "../config-error.ts";
+import { type Flag, FlagValueError } from "../flags/flag.ts";
+import { type FlagName, flagNames, forgottenFlags } from "../flags/flag-table.ts";
+import { anyFlag, olderFlag } from "../flags/legacy-flags.ts";
+import { meantValue } from "./normalize-flag-value.ts";
 
 export type FlagTexts = ReadonlyMap<FlagName, string>;
 

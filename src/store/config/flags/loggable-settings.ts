@@ -1,7 +1,7 @@
 // The settings in effect, for the line of the log that a server begins with, and command lines as they may be
 // logged. Secrets are left out of both.
 
-import type { FlagTexts } from "./arguments.ts";
+import type { FlagTexts } from "../sources/arguments.ts";
 import { type FlagName, flagNames, flags } from "./flag-table.ts";
 
 export type SettingFacts = Readonly<Record<string, unknown>>;

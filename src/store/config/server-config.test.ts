@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { formatDuration, parseDuration } from "../../base/text/durations.ts";
 import { ConfigError, nearest } from "./config-error.ts";
-import { flagNames, flags } from "./flag-table.ts";
+import { flagNames, flags } from "./flags/flag-table.ts";
 import { parseListenUrl, parseListenUrls } from "./listen-url.ts";
 import { type Program, parseServerConfig, type ServerConfig } from "./server-config.ts";
 

@@ -3,7 +3,7 @@
 
 import { featureGates } from "./feature-gates.ts";
 import { boolean, choice, duration, list, nativeUrls, number, text, urls } from "./flag.ts";
-import { tlsVersion } from "./tls-version.ts";
+import { tlsVersion } from "./tls-flags.ts";
 
 export const securityFlags = {
   "cert-file": text("", "Certificate of this server, PEM."),

@@ -10,7 +10,7 @@ import {
   ownFlags,
   securityFlags,
   tuningFlags,
-} from "./service-flags.ts";
+} from "./server-flags.ts";
 
 /** The flags as the help shows them. */
 export const flagGroups = [

@@ -1,8 +1,8 @@
 // What a setting is: its kind, its default, its words in the help, and how its text is read. The
 // makers below give each flag its type, so that the table of flags is also the type of the settings.
 
-import { formatDuration, parseDuration } from "../../base/text/durations.ts";
-import { type ListenUrl, parseListenUrls, parseNativeUrls } from "./listen-url.ts";
+import { formatDuration, parseDuration } from "../../../base/text/durations.ts";
+import { type ListenUrl, parseListenUrls, parseNativeUrls } from "../listen-url.ts";
 
 export type FlagKind = "text" | "boolean" | "number" | "duration" | "urls" | "list" | "choice";
 

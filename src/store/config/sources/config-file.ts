@@ -2,12 +2,12 @@
 // and socket settings in sections of their own. Durations may be nanoseconds, as etcd wants them, or
 // text as on the command line. Keys that are unknown are told and left alone, as etcd leaves them.
 
+import { ConfigError, nearest } from "../config-error.ts";
+import type { Flag } from "../flags/flag.ts";
+import { type FlagName, flagNames } from "../flags/flag-table.ts";
+import { anyFlag } from "../flags/legacy-flags.ts";
 import { checked, type GivenTexts } from "./arguments.ts";
-import { ConfigError, nearest } from "./config-error.ts";
-import type { Flag } from "./flag.ts";
-import { type FlagName, flagNames } from "./flag-table.ts";
-import { namesData } from "./meant-value.ts";
-import { anyFlag } from "./older-flags.ts";
+import { namesData } from "./normalize-flag-value.ts";
 import { readYamlFile } from "./yaml-file.ts";
 import { isMapping, yamlBoolean, yamlNumber } from "./yaml-values.ts";
 

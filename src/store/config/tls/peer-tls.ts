@@ -10,20 +10,20 @@ import type {
   PeerCertificate,
   TlsOptions,
 } from "node:tls";
-import { firstMatch } from "../../base/async/first-match.ts";
-import { verifyServerName } from "../../io/net/tls-accept.ts";
+import { firstMatch } from "../../../base/async/first-match.ts";
+import { verifyServerName } from "../../../io/net/tls-accept.ts";
+import { fingerprintOf } from "../file-reloader.ts";
+import { isWildcard } from "../listen-url.ts";
+import type { PeerTlsSettings, ServerConfig } from "../server-settings.ts";
 import { type CertificateRules, matchesName, refusal } from "./certificate-names.ts";
-import { fingerprintOf } from "./certificate-watch.ts";
-import { isWildcard } from "./listen-url.ts";
 import { passesForSelfSigned, readPair } from "./pem-files.ts";
-import type { PeerTlsSettings, ServerConfig } from "./server-settings.ts";
 import {
   authorities,
   checkContext,
   readRules,
   readServerOptions,
   versionsAndCiphers,
-} from "./tls.ts";
+} from "./server-tls.ts";
 
 /** Names behind an address, and addresses behind a name. */
 export interface NameLookup {

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
+import { TestAuthority } from "../testing/authority.ts";
 import { lapseOf, readTlsFiles } from "./pem-files.ts";
-import { TestAuthority } from "./testing/authority.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-pem-"));
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -4,10 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import tls from "node:tls";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { parseServerConfig, type ServerConfig } from "../server-config.ts";
+import { TestAuthority } from "../testing/authority.ts";
 import { ensureSelfSigned, makeSelfSigned } from "./self-signed.ts";
-import { parseServerConfig, type ServerConfig } from "./server-config.ts";
-import { TestAuthority } from "./testing/authority.ts";
-import { ServerTls } from "./tls.ts";
+import { ServerTls } from "./server-tls.ts";
 
 let folder: string;
 

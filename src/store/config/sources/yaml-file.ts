@@ -3,8 +3,8 @@
 
 import { readFileSync } from "node:fs";
 import { isNode, isScalar, parseAllDocuments, visit } from "yaml";
-import { EncodingError, parseSavedText } from "../../base/text/decode-text-file.ts";
-import { ConfigError, whyUnreadable } from "./config-error.ts";
+import { EncodingError, parseSavedText } from "../../../base/text/decode-text-file.ts";
+import { ConfigError, whyUnreadable } from "../config-error.ts";
 
 export interface YamlFile {
   /** Those that are not empty: objects with keys in lower case, arrays, strings and null. Merge keys are resolved. */

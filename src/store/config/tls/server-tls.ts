@@ -10,15 +10,15 @@ import type {
   SecureVersion,
   TlsOptions,
 } from "node:tls";
-import { errorText } from "../../base/error-text.ts";
-import { checkTlsOptions } from "../../io/net/tls-accept.ts";
+import { errorText } from "../../../base/error-text.ts";
+import { checkTlsOptions } from "../../../io/net/tls-accept.ts";
+import { ConfigError } from "../config-error.ts";
+import { fingerprintOf } from "../file-reloader.ts";
+import { isWildcard } from "../listen-url.ts";
+import type { ServerConfig, TlsSettings } from "../server-settings.ts";
 import { type CertificateRules, refusal } from "./certificate-names.ts";
-import { fingerprintOf } from "./certificate-watch.ts";
 import { cipherList } from "./cipher-suites.ts";
-import { ConfigError } from "./config-error.ts";
-import { isWildcard } from "./listen-url.ts";
 import { readAuthorities, readPair, readRevocations, readSystemAuthorities } from "./pem-files.ts";
-import type { ServerConfig, TlsSettings } from "./server-settings.ts";
 
 /** Settings with the certificate's files as they are, given or self-made. */
 export interface TlsSource {

@@ -1,8 +1,8 @@
 import type { DetailedPeerCertificate } from "node:tls";
 import fc from "fast-check";
 import { beforeAll, expect, test } from "vitest";
+import { TestAuthority } from "../testing/authority.ts";
 import { parseRevocationList, revokedSerial } from "./revocation-list.ts";
-import { TestAuthority } from "./testing/authority.ts";
 
 let authority: TestAuthority;
 

@@ -3,8 +3,8 @@
 
 import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate, PeerCertificate } from "node:tls";
-import { hostOf } from "../../base/text/address.ts";
-import { isIpAddress } from "./listen-url.ts";
+import { hostOf } from "../../../base/text/address.ts";
+import { isIpAddress } from "../listen-url.ts";
 import { type RevokedSerials, revokedSerial } from "./revocation-list.ts";
 
 /** Which certificates may come in, besides being signed by the right CA. */

@@ -3,9 +3,9 @@
 
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { errorText } from "../../base/error-text.ts";
-import { pemBlocks, tidyPem } from "../../io/net/pem.ts";
-import { ConfigError, whyUnreadable } from "./config-error.ts";
+import { errorText } from "../../../base/error-text.ts";
+import { pemBlocks, tidyPem } from "../../../io/net/pem.ts";
+import { ConfigError, whyUnreadable } from "../config-error.ts";
 import { describeContents, describeLapse, isCertificate, isPrivateKey } from "./pem-contents.ts";
 import { parseRevocationList, type RevokedSerials } from "./revocation-list.ts";
 

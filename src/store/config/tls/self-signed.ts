@@ -15,7 +15,7 @@ import {
   SubjectAlternativeNameExtension,
   X509CertificateGenerator,
 } from "@peculiar/x509";
-import { isIpAddress } from "./listen-url.ts";
+import { isIpAddress } from "../listen-url.ts";
 
 export interface CertificateFiles {
   readonly certFile: string;

@@ -1,9 +1,9 @@
 import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate } from "node:tls";
 import { expect, test } from "vitest";
+import { parseServerConfig } from "../server-config.ts";
 import { type NameLookup, PeerTls } from "./peer-tls.ts";
 import { makeSelfSigned } from "./self-signed.ts";
-import { parseServerConfig } from "./server-config.ts";
 
 test("a peer is admitted by its own name although other look-ups get no answer", async () => {
   const parsed = await parseServerConfig("portal", [], {});

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { createLogger } from "../../base/log/logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { CertificateWatch, fingerprintOf } from "./certificate-watch.ts";
+import { CertificateWatch, fingerprintOf } from "./file-reloader.ts";
 
 let folder: string;
 const lines: string[] = [];

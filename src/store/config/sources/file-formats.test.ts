@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { LimitsFile } from "./limits-file.ts";
-import { type ParsedConfig, parseServerConfig } from "./server-config.ts";
+import { LimitsFile } from "../limits-file.ts";
+import { type ParsedConfig, parseServerConfig } from "../server-config.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-settings-"));
 afterAll(() => rmSync(folder, { recursive: true }));

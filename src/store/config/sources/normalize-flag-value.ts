@@ -2,7 +2,7 @@
 // --env-file keeps, letters lost with a code page. On the path of the data each of these names another, empty folder.
 
 import { existsSync } from "node:fs";
-import { ConfigError } from "./config-error.ts";
+import { ConfigError } from "../config-error.ts";
 
 /** `source` names the flag or the variable. Throws ConfigError. */
 export function meantValue(name: string, given: string, source: string): string {

@@ -1,7 +1,7 @@
 // Says what is in a file that should have held a certificate or a key: kinds and public names, never a key's bytes.
 
 import { X509Certificate } from "node:crypto";
-import { type PemBlock, pemBlocks } from "../../io/net/pem.ts";
+import { type PemBlock, pemBlocks } from "../../../io/net/pem.ts";
 
 const maxNamed = 3;
 
