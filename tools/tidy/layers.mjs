@@ -29,7 +29,7 @@ export const layers = {
     "store/peer",
     "io",
   ],
-  "store/api": ["store/member", "client/recipes", "rpc"],
+  "store/api": ["store/member", "store/lease", "client/recipes", "rpc", "io"],
   "store/server": [
     "store/api",
     "store/config",
@@ -69,8 +69,6 @@ export const fileExceptions = {
   "store/mvcc": ["src/store/storage/backend.ts"],
   // The messages' shape and numbers: plain data.
   "store/peer": ["src/store/raft/message.ts"],
-  // Where the threads for passwords find bcrypt.
-  "store/api": ["src/io/installation.ts"],
 };
 
 /** No clock, chance, I/O or timers: the same input gives the same output, on every member and in the simulator. */

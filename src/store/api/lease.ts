@@ -3,6 +3,7 @@
 
 import { FieldReader, varintSizeBig, writeVarintBig } from "../../base/encoding/varint.ts";
 import type { Clock } from "../../io/time/clock.ts";
+import { Pace } from "../../io/time/time-slicer.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawStreamCall, RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../wire/decode-request.ts";
@@ -14,8 +15,8 @@ import {
 } from "../../wire/generated/rpc.ts";
 import { HeaderEncoder, ReplyWriter } from "../../wire/reply-writer.ts";
 import type { AuthInfo } from "../auth/auth-info.ts";
+import { LeaseIdGenerator } from "../lease/lease-id.ts";
 import type { LeaseTimes } from "../lease/lessor.ts";
-import { LeaseIds, Pace } from "../member/lease-words.ts";
 import { CommandField, type Replica } from "../member/replica-types.ts";
 import type { CallerSource } from "./auth/caller.ts";
 import { checkLeasesReadable } from "./auth/lease-keys.ts";
@@ -49,7 +50,7 @@ export type LeaseReplica = Pick<
 export class LeaseService {
   readonly #replica: LeaseReplica;
   readonly #clock: Clock;
-  readonly #ids: LeaseIds;
+  readonly #ids: LeaseIdGenerator;
   readonly #reader = new FieldReader(new Uint8Array(0));
   readonly #shared: KeepAliveShared;
   readonly #streams = new Set<KeepAliveStream>();
@@ -59,7 +60,7 @@ export class LeaseService {
     this.#replica = replica;
     this.#callers = callers;
     this.#clock = clock;
-    this.#ids = new LeaseIds(replica.memberId, clock.wallNow());
+    this.#ids = new LeaseIdGenerator(replica.memberId, clock.wallNow());
     this.#shared = {
       callers,
       header: new HeaderEncoder(replica.clusterId, replica.memberId),
