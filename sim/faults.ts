@@ -216,7 +216,7 @@ export class Faults {
         path.includes("/tables/") && this.#random.chance(0.5) ? systemError(code, path) : undefined;
     } else if (kind === "fullDisk") {
       disk.capacityBytes = 2 ** 40;
-      disk.capacityBytes = 2 ** 40 - disk.room(2 ** 40) + this.#random.below(4000);
+      disk.capacityBytes = 2 ** 40 - disk.availableBytes(2 ** 40) + this.#random.below(4000);
     } else {
       disk.fault = (operation) =>
         operation === "write" || operation === "datasync" ? systemError("EIO", name) : undefined;

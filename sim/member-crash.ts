@@ -212,7 +212,7 @@ class Simulation {
       return;
     }
     disk.capacityBytes = 2 ** 40;
-    const usedBytes = disk.capacityBytes - disk.room(disk.capacityBytes);
+    const usedBytes = disk.capacityBytes - disk.availableBytes(disk.capacityBytes);
     disk.capacityBytes = usedBytes + this.#random.below(3000);
   }
 

@@ -81,7 +81,7 @@ export class StorageWorld {
 
   usedBytes(): number {
     this.disk.capacityBytes = 2 ** 40;
-    return 2 ** 40 - this.disk.room(2 ** 40);
+    return 2 ** 40 - this.disk.availableBytes(2 ** 40);
   }
 
   async work(steps: number): Promise<void> {

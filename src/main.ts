@@ -4,8 +4,8 @@
 import type { ServerEnd, ServerIo, StartServer } from "./cli/server/server-command.ts";
 import { toolName } from "./cli/tool-name.ts";
 import { installation } from "./io/installation.ts";
-import { ignoresHangups, letGoOfClosedTerminals } from "./io/runtime/hangup.ts";
-import { nameProcess } from "./io/runtime/process-name.ts";
+import { closeDeadTerminalsOnExit, ignoresHangups } from "./io/runtime/hangup.ts";
+import { setProcessName } from "./io/runtime/process-name.ts";
 import type { ServerInterceptor } from "./rpc/grpc/types.ts";
 import type { Program } from "./store/config/server-config.ts";
 
@@ -14,14 +14,14 @@ const [command, ...rest] = process.argv.slice(2);
 // Whoever started this process with a channel to it, as `npm start` does, takes it along when he ends.
 if (process.send) process.once("disconnect", () => process.kill(process.pid, "SIGTERM"));
 
-letGoOfClosedTerminals();
+closeDeadTerminalsOnExit();
 const outlivesTerminal = ignoresHangups(process.env);
 if (outlivesTerminal) process.on("SIGHUP", () => {});
 
 void main();
 
 async function main(): Promise<void> {
-  if (command === "etcd") nameProcess("etcd", rest);
+  if (command === "etcd") setProcessName("etcd", rest);
   const proxies = ["gateway", "grpc-proxy"];
   if (command === "etcd" && proxies.includes(rest[0] ?? ""))
     await serveProxy(rest[0], rest.slice(1));

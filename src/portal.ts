@@ -25,7 +25,7 @@ export interface PortalOptions {
 }
 
 class StartRules extends LenientRules<PortalOptions> {
-  protected override refusal(fault: string): Error {
+  protected override createError(fault: string): Error {
     return new ConfigError(fault);
   }
 }

@@ -154,16 +154,16 @@ export function copyRange(
   return at + length;
 }
 
-/** How many bytes are the same from these two places on, up to `most`. */
+/** How many bytes are the same from these two places on, up to `maxLength`. */
 export function sharedBytes(
   a: Uint8Array,
   aStart: number,
   b: Uint8Array,
   bStart: number,
-  most: number,
+  maxLength: number,
 ): number {
   let shared = 0;
-  while (shared < most && a[aStart + shared] === b[bStart + shared]) shared++;
+  while (shared < maxLength && a[aStart + shared] === b[bStart + shared]) shared++;
   return shared;
 }
 

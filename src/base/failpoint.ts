@@ -55,7 +55,7 @@ export interface ArmedFailpoint {
   /** Resolves when the code may go on; never, when the process ends here. The text of a `return`, else undefined. */
   reach(): Promise<string | undefined>;
   /** For code that can not wait: a sleep stands the whole process still. */
-  reachNow(): string | undefined;
+  reachSync(): string | undefined;
 }
 
 export type Failpoints = { [Name in FailpointName]: ArmedFailpoint | undefined };

@@ -64,13 +64,13 @@ export class Jwt {
     const claims = decodeJson(parts[1] as string);
     const signature = decodePart(parts[2] as string);
     if (claims === undefined || signature === undefined) return undefined;
-    const expiresWallMs = readEnd(claims, nowWallMs);
+    const expiresWallMs = readExpiry(claims, nowWallMs);
     if (expiresWallMs === undefined) return undefined;
     return { claims, expiresWallMs, signed: `${parts[0]}.${parts[1]}`, signature };
   }
 
   /** Verifies off the main loop. */
-  isSigned({ signed, signature }: SignedPart): Promise<boolean> {
+  hasValidSignature({ signed, signature }: SignedPart): Promise<boolean> {
     const { method, verifyKey } = this.#keys;
     if (method.startsWith("HS")) return Promise.resolve(this.#isHmac(signed, signature));
     return new Promise((resolve) => {
@@ -84,8 +84,8 @@ export class Jwt {
     });
   }
 
-  /** As `isSigned`, at once. */
-  isSignedNow({ signed, signature }: SignedPart): boolean {
+  /** As `hasValidSignature`, at once. */
+  hasValidSignatureSync({ signed, signature }: SignedPart): boolean {
     const { method, verifyKey } = this.#keys;
     if (method.startsWith("HS")) return this.#isHmac(signed, signature);
     return verify(this.#digest, Buffer.from(signed), this.#verifying(verifyKey), signature);
@@ -120,14 +120,14 @@ export class Jwt {
   }
 
   #signing(key: KeyObject): VerifyKeyObjectInput {
-    return this.#padded(key, constants.RSA_PSS_SALTLEN_DIGEST);
+    return this.#keyOptions(key, constants.RSA_PSS_SALTLEN_DIGEST);
   }
 
   #verifying(key: KeyObject): VerifyKeyObjectInput {
-    return this.#padded(key, constants.RSA_PSS_SALTLEN_AUTO);
+    return this.#keyOptions(key, constants.RSA_PSS_SALTLEN_AUTO);
   }
 
-  #padded(key: KeyObject, saltLength: number): VerifyKeyObjectInput {
+  #keyOptions(key: KeyObject, saltLength: number): VerifyKeyObjectInput {
     switch (this.#keys.method.slice(0, 2)) {
       case "PS":
         return { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength };
@@ -140,7 +140,7 @@ export class Jwt {
 }
 
 /** When it ends; undefined when it does not hold now. */
-function readEnd(claims: Record<string, unknown>, nowWallMs: number): number | undefined {
+function readExpiry(claims: Record<string, unknown>, nowWallMs: number): number | undefined {
   const expires = readTime(claims, "exp");
   const begins = readTime(claims, "nbf");
   if (expires === undefined || begins === undefined) return undefined;

@@ -1,6 +1,6 @@
 // Keys and values as callers give them: text or bytes. Text is UTF-8.
 
-import { type Bytes, bytesIn, typeName } from "../base/encoding/to-bytes.ts";
+import { type Bytes, typeName, viewAsBytes } from "../base/encoding/to-bytes.ts";
 import { invalidArgument } from "./errors.ts";
 
 export type { Bytes };
@@ -14,7 +14,7 @@ const decoder = new TextDecoder();
  */
 export function toBytes(input: Bytes): Uint8Array {
   if (typeof input === "string") return encoder.encode(input);
-  const bytes = bytesIn(input);
+  const bytes = viewAsBytes(input);
   if (bytes !== undefined) return new Uint8Array(bytes);
   const text = `Cannot use ${typeName(input)} as a key or a value: give text, or bytes such as a Uint8Array`;
   throw invalidArgument(text);

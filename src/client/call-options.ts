@@ -24,7 +24,7 @@ export interface CallOptions {
 
 /** Rules whose refusals are PortalErrors. */
 export class ClientRules<Options extends object> extends LenientRules<Options> {
-  protected override refusal(fault: string): Error {
+  protected override createError(fault: string): Error {
     return invalidArgument(fault);
   }
 }

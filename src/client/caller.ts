@@ -4,7 +4,7 @@
 import { orAborted } from "../base/async/or-aborted.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/time/clock.ts";
-import { atMost } from "../io/time/delay.ts";
+import { waitAtMost } from "../io/time/delay.ts";
 import { Metadata } from "../rpc/grpc/metadata.ts";
 import type { CallOptions as RpcCallOptions } from "../rpc/grpc/types.ts";
 import { Retries } from "../rpc/retry/retries.ts";
@@ -186,7 +186,11 @@ export class Caller {
     const login = signal ? orAborted(tokens.get(), signal) : tokens.get();
     try {
       // The login's own limit may be the same, and its failure tells more: it gets the moment to come first.
-      const token = await atMost(this.clock, deadlineMs + loginGraceMs - this.clock.now(), login);
+      const token = await waitAtMost(
+        this.clock,
+        deadlineMs + loginGraceMs - this.clock.now(),
+        login,
+      );
       if (token !== undefined) return token;
     } catch (error) {
       throw signal?.aborted ? cancelled(signal) : error;

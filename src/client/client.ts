@@ -5,7 +5,7 @@ import { hint } from "../base/options/lenient-rules.ts";
 import { Kind } from "../base/options/option-rules.ts";
 import { StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/time/clock.ts";
-import { wakefulClock } from "../io/time/suspend-aware-clock.ts";
+import { suspendAwareClock } from "../io/time/suspend-aware-clock.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import { Auth } from "./auth.ts";
 import type { Bytes } from "./bytes.ts";
@@ -197,7 +197,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
       tokens: auth ? tokenSource(transport, auth, timeoutMs) : undefined,
     },
   );
-  const keepAlive = new KeepAlive(caller, dependencies.clock ?? wakefulClock());
+  const keepAlive = new KeepAlive(caller, dependencies.clock ?? suspendAwareClock());
   return {
     endpoints,
     transport,

@@ -2,7 +2,7 @@
 // again when the server calls it stale; callers that wait at the same time share one request. A server
 // without authentication gives none; then calls go without until one is refused for that.
 
-import { outsideOfCalls } from "../base/async/call-context.ts";
+import { inRootContext } from "../base/async/call-context.ts";
 
 export type Credentials =
   | { readonly name: string; readonly password: string }
@@ -27,7 +27,7 @@ export class TokenSource {
   /** Not cancelled with one caller's signal: others may wait for the same token. */
   async get(): Promise<string> {
     if (this.#token !== undefined) return this.#token;
-    this.#pending ??= outsideOfCalls(this.#authenticate).finally(() => {
+    this.#pending ??= inRootContext(this.#authenticate).finally(() => {
       this.#pending = undefined;
     });
     this.#token = await this.#pending;

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Status, StatusError } from "../base/status.ts";
 import { ManualClock } from "../io/testing/manual-clock.ts";
-import { wakefulClock } from "../io/time/suspend-aware-clock.ts";
+import { suspendAwareClock } from "../io/time/suspend-aware-clock.ts";
 import type { CallOptions } from "../rpc/grpc/types.ts";
 import {
   type DeepPartial,
@@ -22,7 +22,7 @@ async function settle(): Promise<void> {
 
 function leaseServer(ttl = 9, { isSleepTold = true } = {}) {
   const clock = new ManualClock();
-  const leaseClock = wakefulClock(
+  const leaseClock = suspendAwareClock(
     clock,
     () => (isSleepTold ? clock.wallNow() : clock.now()),
     () => clock.now(),

@@ -2,7 +2,7 @@
 // when the renewal was sent, so that the client gives a lease up no later than the server does. The time in
 // which the machine slept counts: the server's clock went on.
 
-import { outsideOfCalls } from "../base/async/call-context.ts";
+import { inRootContext } from "../base/async/call-context.ts";
 import type { Clock, Timer } from "../io/time/clock.ts";
 import type {
   DeepPartial,
@@ -148,7 +148,7 @@ export class KeepAlive {
     const dueAtMs = this.#stream.isOpen ? Math.min(renewAtMs, expiresAtMs) : expiresAtMs;
     if (dueAtMs >= this.#dueAtMs) return;
     this.#dueAtMs = dueAtMs;
-    outsideOfCalls(() => this.#setTimer());
+    inRootContext(() => this.#setTimer());
   }
 
   #setTimer(): void {

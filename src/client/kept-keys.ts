@@ -3,8 +3,8 @@
 // again. What registers a service, a cache's peer or an address keeps it here.
 
 import { Backoff } from "../base/async/backoff.ts";
-import { mayBeIgnored } from "../base/async/mark-handled.ts";
-import { OneAtATime } from "../base/async/serial-queue.ts";
+import { markHandled } from "../base/async/mark-handled.ts";
+import { SerialQueue } from "../base/async/serial-queue.ts";
 import { typeName } from "../base/encoding/to-bytes.ts";
 import { type Logger, silentLogger } from "../base/log/logger.ts";
 import { Kind } from "../base/options/option-rules.ts";
@@ -68,7 +68,7 @@ export class KeptKeys implements AsyncDisposable {
   /** What the current lease may still hold although nobody wants it any more. */
   readonly #unwanted = new Set<string>();
   #lease: Lease | undefined;
-  readonly #turns = new OneAtATime();
+  readonly #turns = new SerialQueue();
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -94,7 +94,7 @@ export class KeptKeys implements AsyncDisposable {
    */
   put(key: string, value: Bytes): Promise<void> {
     if (this.#isClosed) {
-      return mayBeIgnored(Promise.reject(new ClosedError("The owner of the keys")));
+      return markHandled(Promise.reject(new ClosedError("The owner of the keys")));
     }
     try {
       // One that can not be written would keep the others from being written.
@@ -104,7 +104,7 @@ export class KeptKeys implements AsyncDisposable {
     }
     this.#unwritten.add(key);
     this.#unwanted.delete(key);
-    return mayBeIgnored(this.#write());
+    return markHandled(this.#write());
   }
 
   /**
@@ -117,7 +117,7 @@ export class KeptKeys implements AsyncDisposable {
     }
     this.#unwritten.delete(key);
     this.#unwanted.add(key);
-    return mayBeIgnored(this.#write());
+    return markHandled(this.#write());
   }
 
   /** All keys go, at once if the store can be reached, else with their lease. */

@@ -2,7 +2,7 @@
 // `range_end` bytes that say so on the wire.
 
 import { prefixEnd as endOfPrefix } from "../base/bytes.ts";
-import { bytesIn, typeName } from "../base/encoding/to-bytes.ts";
+import { typeName, viewAsBytes } from "../base/encoding/to-bytes.ts";
 import type { Advice } from "../base/options/lenient-rules.ts";
 import { Kind, OptionRules } from "../base/options/option-rules.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
@@ -29,9 +29,9 @@ export const rangeAdvice: Readonly<Record<string, Advice>> = {
   // A text is there when one object is both the range and the options.
   prefix: {
     text: "give { prefix } in the place of the key",
-    isTrap: ({ prefix }) => !Kind.bytes.accepts(prefix),
+    isFatal: ({ prefix }) => !Kind.bytes.accepts(prefix),
   },
-  rangeEnd: { text: "give { from, to } in the place of the key", isTrap: () => true },
+  rangeEnd: { text: "give { from, to } in the place of the key", isFatal: () => true },
 };
 
 const selectorKinds = { prefix: Kind.any, from: Kind.any, to: Kind.any, all: Kind.any };
@@ -58,7 +58,7 @@ export function range(from: Bytes, to?: Bytes): KeyRange {
 export const allKeys: KeyRange = Object.freeze({ all: true });
 
 export function isKeyRange(selector: KeySelector): selector is KeyRange {
-  return typeof selector === "object" && selector !== null && bytesIn(selector) === undefined;
+  return typeof selector === "object" && selector !== null && viewAsBytes(selector) === undefined;
 }
 
 export function toWireRange(selector: KeySelector): WireRange {
@@ -72,7 +72,7 @@ export function toWireRange(selector: KeySelector): WireRange {
 function refuseOtherEnd(selector: KeyRange): void {
   for (const [name, value] of Object.entries(selector)) {
     if (!Kind.bytes.accepts(value) || textOptions.has(name)) continue;
-    const fault = endlessRules.faultIn({ [name]: value });
+    const fault = endlessRules.findError({ [name]: value });
     if (fault !== undefined) throw invalidArgument(fault);
   }
 }

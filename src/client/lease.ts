@@ -1,8 +1,8 @@
 // A lease that this client holds: it is renewed in the background until it is released, revoked or lost.
 
 import { callAbortController } from "../base/async/call-signal.ts";
-import { tell } from "../base/async/invoke-callback.ts";
-import { mayBeIgnored } from "../base/async/mark-handled.ts";
+import { invokeCallback } from "../base/async/invoke-callback.ts";
+import { markHandled } from "../base/async/mark-handled.ts";
 import type { LeaseKeepAliveResponse } from "../wire/generated/rpc.ts";
 import type { CallOptions } from "./call-options.ts";
 import { hasReason, LeaseLostError } from "./errors.ts";
@@ -120,7 +120,7 @@ export class Lease implements AsyncDisposable {
   }
 
   onLost(callback: (error: LeaseLostError) => void): void {
-    this.lost.then((error) => tell(callback, error));
+    this.lost.then((error) => invokeCallback(callback, error));
   }
 
   timeToLive(options?: CallOptions & { readonly keys?: boolean }): Promise<LeaseTimeToLive> {
@@ -129,13 +129,13 @@ export class Lease implements AsyncDisposable {
 
   /** Renews at once, besides what happens in the background. */
   renew(options?: CallOptions): Promise<LeaseRenewal> {
-    return mayBeIgnored(this.#leases.keepAliveOnce(this.id, options));
+    return markHandled(this.#leases.keepAliveOnce(this.id, options));
   }
 
   /** Ends the lease: the keys attached to it are deleted. */
   revoke(options?: CallOptions): Promise<void> {
     this.release();
-    return mayBeIgnored(this.#revoke(options));
+    return markHandled(this.#revoke(options));
   }
 
   async #revoke(options: CallOptions | undefined): Promise<void> {

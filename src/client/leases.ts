@@ -1,8 +1,8 @@
 // The lease calls.
 
 import { AsyncResource } from "node:async_hooks";
-import { tell } from "../base/async/invoke-callback.ts";
-import { mayBeIgnored } from "../base/async/mark-handled.ts";
+import { invokeCallback } from "../base/async/invoke-callback.ts";
+import { markHandled } from "../base/async/mark-handled.ts";
 import { typeName } from "../base/encoding/to-bytes.ts";
 import { Kind } from "../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../base/options/ttl.ts";
@@ -100,7 +100,7 @@ export class Leases {
   ): Promise<Lease> {
     const startedMs = this.#keepAlive.clock.now();
     const first = await this.#keepAliveOnce(id, options, grantRules);
-    tell(options.onRenewed, first);
+    invokeCallback(options.onRenewed, first);
     const grant = { id, grantedTtlSeconds: first.ttlSeconds, header: first.header };
     // Two objects for one lease use the same lock keys, so their tasks must wait at the same gates.
     return this.#hold(grant, startedMs, options, this.#keepAlive.handleOf(id)?.gates);
@@ -108,7 +108,7 @@ export class Leases {
 
   /** Renews once. Rejects with "leaseNotFound" when there is no such lease. */
   keepAliveOnce(id: bigint, options: CallOptions = {}): Promise<LeaseRenewal> {
-    return mayBeIgnored(this.#keepAliveOnce(id, options));
+    return markHandled(this.#keepAliveOnce(id, options));
   }
 
   async #keepAliveOnce(id: bigint, options: CallOptions, rules = callRules): Promise<LeaseRenewal> {
@@ -131,7 +131,7 @@ export class Leases {
   }
 
   revoke(id: bigint, options: CallOptions = {}): Promise<ResponseHeader> {
-    return mayBeIgnored(this.#revoke(id, options));
+    return markHandled(this.#revoke(id, options));
   }
 
   async #revoke(id: bigint, options: CallOptions): Promise<ResponseHeader> {
@@ -200,7 +200,9 @@ export class Leases {
       },
     );
     if (isKept && !this.#caller.closed) {
-      const tellRenewed = AsyncResource.bind((one: LeaseRenewal) => tell(options.onRenewed, one));
+      const tellRenewed = AsyncResource.bind((one: LeaseRenewal) =>
+        invokeCallback(options.onRenewed, one),
+      );
       this.#keepAlive.add(
         {
           id: grant.id,

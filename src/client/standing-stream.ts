@@ -2,7 +2,7 @@
 // after a pause when it breaks. It belongs to no caller, and runs in nobody's asynchronous context.
 
 import { Backoff } from "../base/async/backoff.ts";
-import { outsideOfCalls } from "../base/async/call-context.ts";
+import { inRootContext } from "../base/async/call-context.ts";
 import { Status } from "../base/status.ts";
 import { delay } from "../io/time/delay.ts";
 import type { BidiStream, CallOptions } from "../rpc/grpc/types.ts";
@@ -44,7 +44,7 @@ export class StandingStream<Request, Response> {
   /** To be called when `isWanted` may have changed. */
   update(): void {
     if (!this.#isWanted) return this.#abort?.abort();
-    this.#running ??= outsideOfCalls(() => this.#run()).finally(() => {
+    this.#running ??= inRootContext(() => this.#run()).finally(() => {
       this.#running = undefined;
       // Somebody may have come while the loop was on its way out.
       this.update();

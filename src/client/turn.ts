@@ -1,7 +1,7 @@
 // What the holder of a lock and the leader of an election both have: the first seat of a queue. It hangs on a lease, so who
 // dies or is cut off loses it when the lease ends. Who must not act after that puts `isOurs` into its transactions.
 
-import { mayBeIgnored } from "../base/async/mark-handled.ts";
+import { markHandled } from "../base/async/mark-handled.ts";
 import type { CallOptions } from "./call-options.ts";
 import { type Comparison, compare } from "./compare.ts";
 import type { Lease } from "./lease.ts";
@@ -56,6 +56,6 @@ export abstract class Turn implements AsyncDisposable {
       this.#givingBack = undefined;
       throw error;
     });
-    return mayBeIgnored(this.#givingBack);
+    return markHandled(this.#givingBack);
   }
 }

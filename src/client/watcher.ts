@@ -3,9 +3,9 @@
 // again at the same place once the reader has caught up.
 
 import { AsyncResource } from "node:async_hooks";
-import { tell } from "../base/async/invoke-callback.ts";
+import { invokeCallback } from "../base/async/invoke-callback.ts";
 import { listenForAbort } from "../base/async/listen-for-abort.ts";
-import { mayBeIgnored } from "../base/async/mark-handled.ts";
+import { markHandled } from "../base/async/mark-handled.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { hint, insteadOf } from "../base/options/lenient-rules.ts";
 import { Kind } from "../base/options/option-rules.ts";
@@ -88,13 +88,15 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   ) {
     const options = watchRules.read(given);
     this.#options = options;
-    this.#tellInterrupted = AsyncResource.bind((error) => tell(options.onInterrupted, error));
+    this.#tellInterrupted = AsyncResource.bind((error) =>
+      invokeCallback(options.onInterrupted, error),
+    );
     this.#multiplexer = dependencies.multiplexer;
     this.#keyspace = dependencies.keyspace;
     this.#cursor = new WatchCursor(Number(options.startRevision ?? 0));
     this.#request = createRequest(dependencies.keyspace.range(toWireRange(selector)), options);
     const { promise, resolve, reject } = withResolvers();
-    this.ready = mayBeIgnored(promise);
+    this.ready = markHandled(promise);
     this.#settleReady = { resolve, reject };
     this.#subscription = {
       createRequest: () => ({ ...this.#request, startRevision: this.#cursor.nextRevision }),

@@ -3,7 +3,7 @@
 
 import type { Logger } from "../base/log/logger.ts";
 import { LenientRules } from "../base/options/lenient-rules.ts";
-import { givenOptions, Kind } from "../base/options/option-rules.ts";
+import { Kind, withoutNullish } from "../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../base/options/ttl.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { ClientKeySource, KeptKeys, type KeyspaceClient, LiveView } from "../client/index.ts";
@@ -45,7 +45,7 @@ const rules = new LenientRules<DiscoverOptions>("discover", {
 
 /** The client stays yours: close it after the cache. */
 export function discover(client: KeyspaceClient, given: DiscoverOptions): PeerDirectory {
-  const options = givenOptions(rules.read(given));
+  const options = withoutNullish(rules.read(given));
   const { service } = options;
   if (typeof service !== "string" || !/^(?!\/).*[^/]$/s.test(service)) {
     const text = `Cannot discover peers of ${JSON.stringify(service)}: name a service, without "/" at its ends`;

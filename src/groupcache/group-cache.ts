@@ -7,7 +7,7 @@ import { typeName } from "../base/encoding/to-bytes.ts";
 import type { Logger } from "../base/log/logger.ts";
 import { asLogger, warningLog } from "../base/log/text-log.ts";
 import { hint, insteadOf, LenientRules } from "../base/options/lenient-rules.ts";
-import { givenOptions, Kind } from "../base/options/option-rules.ts";
+import { Kind, withoutNullish } from "../base/options/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { formatAddress, isWildcardHost } from "../base/text/address.ts";
 import { type Network, systemNetwork } from "../io/net/network.ts";
@@ -119,7 +119,7 @@ export class GroupCache implements AsyncDisposable {
     given: GroupCacheOptions = {},
     dependencies: GroupCacheDependencies = {},
   ): Promise<GroupCache> {
-    const options = givenOptions(cacheRules.read(given));
+    const options = withoutNullish(cacheRules.read(given));
     const { host, port } = parseListen(options);
     const { network = systemNetwork } = dependencies;
     const limits = {
@@ -206,7 +206,7 @@ export class GroupCache implements AsyncDisposable {
    */
   group(name: string, given: GroupOptions): Group {
     checkName(name);
-    const options = givenOptions(groupRules.read(given));
+    const options = withoutNullish(groupRules.read(given));
     const cannot = `Cannot make the group ${JSON.stringify(name)}`;
     const { bytesMax = defaultMaxGroupBytes, eviction = "lru" } = options;
     if (this.#closing !== undefined) {

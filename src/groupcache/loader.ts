@@ -1,7 +1,7 @@
 // Runs a group's own function that loads values: in time, not too many at once, and with an outcome that can be kept.
 
 import { orAborted } from "../base/async/or-aborted.ts";
-import { bytesIn, bytesOf, type GivenBytes, typeName } from "../base/encoding/to-bytes.ts";
+import { type GivenBytes, toBytes, typeName, viewAsBytes } from "../base/encoding/to-bytes.ts";
 import { LenientRules } from "../base/options/lenient-rules.ts";
 import { Kind } from "../base/options/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
@@ -83,7 +83,7 @@ export class Loader {
     const { groupName } = this.#options;
     const cannot = `Cannot cache ${nameOf(groupName, key)} as load gave it`;
     const isWrapped =
-      typeof loaded === "object" && "value" in loaded && bytesIn(loaded) === undefined;
+      typeof loaded === "object" && "value" in loaded && viewAsBytes(loaded) === undefined;
     const { value, ttlMs } = isWrapped
       ? loadedRules.read(loaded)
       : { value: loaded, ttlMs: undefined };
@@ -104,7 +104,7 @@ export function ownValue(value: unknown, cannot: string): Uint8Array {
     const text = `${cannot}: half a character is in its value; use toWellFormed()`;
     throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
   }
-  return new Uint8Array(bytesOf(value, cannot));
+  return new Uint8Array(toBytes(value, cannot));
 }
 
 /** Throws INVALID_ARGUMENT for what is no time. */

@@ -2,7 +2,7 @@
 // change detaches the loads that are under way. docs/groupcache.md has the rules that this adds up to.
 
 import { isUtf8 } from "node:buffer";
-import { outsideOfCalls } from "../base/async/call-context.ts";
+import { inRootContext } from "../base/async/call-context.ts";
 import { asBuffer } from "../base/bytes.ts";
 import { toJson } from "../base/encoding/strict-json.ts";
 import { type GivenBytes, typeName } from "../base/encoding/to-bytes.ts";
@@ -254,7 +254,7 @@ export class LocalGroup implements Group {
     this.#checkRoom(key);
     this.#counters.loadsDeduped++;
     // Others wait for it as well: it is no part of the call that happens to begin it.
-    return this.#loads.begin(key, (flight) => outsideOfCalls(() => this.#loadOnce(key, flight)));
+    return this.#loads.begin(key, (flight) => inRootContext(() => this.#loadOnce(key, flight)));
   }
 
   async #loadOnce(key: string, flight: Flight): Promise<CacheEntry> {
@@ -301,7 +301,7 @@ export class LocalGroup implements Group {
     if (running !== undefined) return running;
     this.#checkRoom(key);
     return this.#fetches.begin(key, (flight) =>
-      outsideOfCalls(() => this.#fetchOnce(owner, key, flight)),
+      inRootContext(() => this.#fetchOnce(owner, key, flight)),
     );
   }
 

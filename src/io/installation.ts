@@ -24,7 +24,7 @@ export interface Installation {
   commandOf(program: OwnProgram, nodeFlags?: readonly string[]): readonly string[];
   threadEntry(thread: OwnThread): URL;
   /** A file from which a thread can `require` a package with native code, until `release`. */
-  lendAddon(name: string): { readonly path: string; release(): void };
+  acquireAddon(name: string): { readonly path: string; release(): void };
 }
 
 export const installation: Installation = {
@@ -37,7 +37,7 @@ export const installation: Installation = {
     pathOf(`dist/src/scheduler/${program}.js`),
   ],
   threadEntry: (thread) => pathToFileURL(pathOf(`dist/src/${thread}.js`)),
-  lendAddon: (name) => ({ path: resolve(name), release: () => undefined }),
+  acquireAddon: (name) => ({ path: resolve(name), release: () => undefined }),
 };
 
 /** A package finds itself by its name, from any of its files. */

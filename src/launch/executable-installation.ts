@@ -21,7 +21,7 @@ export const installation: Installation = {
   commandOf: (program) => [process.execPath, OWN_PROGRAM_FLAG, basename(program)],
   threadEntry: (thread) =>
     new URL(`data:text/javascript;base64,${read(`src/${thread}.js`).toString("base64")}`),
-  lendAddon,
+  acquireAddon: lendAddon,
 };
 
 export function loadAddon(name: string): unknown {
@@ -38,7 +38,7 @@ function read(path: string): Buffer {
 }
 
 /** Hardened machines have a /tmp from which nothing may run, containers one that can not be written. */
-function lendAddon(name: string): ReturnType<Installation["lendAddon"]> {
+function lendAddon(name: string): ReturnType<Installation["acquireAddon"]> {
   const code = read(`addons/${name}`);
   const { XDG_RUNTIME_DIR, STATE_DIRECTORY, HOME } = process.env;
   const failures: string[] = [];
@@ -55,7 +55,7 @@ function lendAddon(name: string): ReturnType<Installation["lendAddon"]> {
   );
 }
 
-function unpack(code: Buffer, place: string): ReturnType<Installation["lendAddon"]> {
+function unpack(code: Buffer, place: string): ReturnType<Installation["acquireAddon"]> {
   const folder = mkdtempSync(resolve(place, "portal-"));
   const path = join(folder, "addon.node");
   const release = () => rmSync(folder, { recursive: true, force: true });

@@ -4,10 +4,10 @@ import type { Logger } from "../base/log/logger.ts";
 import { asLogger } from "../base/log/text-log.ts";
 import { type Advice, LenientRules } from "../base/options/lenient-rules.ts";
 import {
-  givenOptions,
   Kind,
   type OptionKind,
   type OptionKinds,
+  withoutNullish,
 } from "../base/options/option-rules.ts";
 import type { Clock } from "../io/time/clock.ts";
 
@@ -49,9 +49,9 @@ export class PartRules<Options extends object> extends LenientRules<Options> {
     // Lenient rules would take it for "not given".
     for (const name of this.#limits) {
       if (Reflect.get(Object(options), name) === 0)
-        throw this.refusal(`The option ${name} must be ${aboveZero.wanted}, not 0`);
+        throw this.createError(`The option ${name} must be ${aboveZero.wanted}, not 0`);
     }
-    const read = givenOptions(super.read(options));
+    const read = withoutNullish(super.read(options));
     const { log } = read as Surroundings;
     return !log || "named" in log ? read : { ...read, log: asLogger(log) };
   }

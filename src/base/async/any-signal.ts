@@ -9,17 +9,17 @@ export function anySignal(signals: readonly (AbortSignal | undefined)[]): {
   dispose(): void;
 } {
   const controller = new AbortController();
-  const given = signals.filter((signal): signal is AbortSignal => Boolean(signal));
-  const look = () => {
-    const first = given.find(({ aborted }) => aborted);
+  const sources = signals.filter((signal): signal is AbortSignal => Boolean(signal));
+  const forwardAbort = () => {
+    const first = sources.find(({ aborted }) => aborted);
     if (first) controller.abort(first.reason);
   };
-  for (const signal of given) listenForAbort(signal, look);
-  look();
+  for (const signal of sources) listenForAbort(signal, forwardAbort);
+  forwardAbort();
   return {
     signal: controller.signal,
     dispose: () => {
-      for (const signal of given) signal.removeEventListener("abort", look);
+      for (const signal of sources) signal.removeEventListener("abort", forwardAbort);
     },
   };
 }

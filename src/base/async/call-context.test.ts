@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
-import { inOwnContext, outsideOfCalls } from "./call-context.ts";
+import { inOwnContext, inRootContext } from "./call-context.ts";
 
 const storage = new AsyncLocalStorage<string>();
 
@@ -21,8 +21,8 @@ test("a function's own context begins as the one around it", () => {
 });
 
 test("what is begun outside of calls knows nothing of the one that began it", () => {
-  const seen = storage.run("a call", () => outsideOfCalls(() => storage.getStore()));
+  const seen = storage.run("a call", () => inRootContext(() => storage.getStore()));
   expect(seen).toBeUndefined();
-  outsideOfCalls(() => storage.enterWith("left behind"));
-  expect(outsideOfCalls(() => storage.getStore())).toBeUndefined();
+  inRootContext(() => storage.enterWith("left behind"));
+  expect(inRootContext(() => storage.getStore())).toBeUndefined();
 });

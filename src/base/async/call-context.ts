@@ -17,12 +17,12 @@ export function inOwnContext<Self, Args extends unknown[], Result>(
   return new AsyncResource("PortalCall", options).runInAsyncScope(run, self, ...args);
 }
 
-const outside = new AsyncResource("Portal", options);
+const rootContext = new AsyncResource("Portal", options);
 
 /**
  * Calls `run` in a context of its own that begins as the one in which this module was loaded: for what outlives the call
  * that happens to begin it, such as a connection that many share.
  */
-export function outsideOfCalls<Result>(run: () => Result): Result {
-  return outside.runInAsyncScope(() => inOwnContext(run, undefined));
+export function inRootContext<Result>(run: () => Result): Result {
+  return rootContext.runInAsyncScope(() => inOwnContext(run, undefined));
 }

@@ -3,7 +3,7 @@ import { Status } from "../status.ts";
 import { ConcurrencyLimit } from "./concurrency-limit.ts";
 
 test("tasks wait in order, within a bound, and can leave the queue", async () => {
-  const limit = new ConcurrencyLimit({ runningMax: 1, waitingMax: 3 });
+  const limit = new ConcurrencyLimit({ maxRunning: 1, maxWaiting: 3 });
   const started: string[] = [];
   const run = (name: string, signal?: AbortSignal) =>
     limit.run(async () => void started.push(name), signal);

@@ -9,9 +9,9 @@ export class ConcurrencyLimit {
   readonly #waiting = new Set<() => void>();
   #running = 0;
 
-  constructor(options: { readonly runningMax: number; readonly waitingMax: number }) {
-    this.#maxRunning = options.runningMax;
-    this.#maxWaiting = options.waitingMax;
+  constructor(options: { readonly maxRunning: number; readonly maxWaiting: number }) {
+    this.#maxRunning = options.maxRunning;
+    this.#maxWaiting = options.maxWaiting;
   }
 
   /**

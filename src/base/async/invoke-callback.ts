@@ -1,20 +1,20 @@
 // Calls what a user has given to be told of something. It is called from the middle of work that others share: when it
 // fails, now or later, that is a warning of the process and nobody else's harm.
 
-export function tell<Args extends unknown[]>(
+export function invokeCallback<Args extends unknown[]>(
   callback: ((...args: Args) => unknown) | undefined,
   ...args: Args
 ): void {
   if (callback === undefined) return;
   try {
-    const told = callback(...args);
-    if (told instanceof Promise) told.catch(warn);
+    const result = callback(...args);
+    if (result instanceof Promise) result.catch(emitAsWarning);
   } catch (error) {
-    warn(error);
+    emitAsWarning(error);
   }
 }
 
 /** For who has to do more about it. */
-export function warn(error: unknown): void {
+export function emitAsWarning(error: unknown): void {
   process.emitWarning(error instanceof Error ? error : String(error));
 }

@@ -1,9 +1,9 @@
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { OneAtATime } from "./serial-queue.ts";
+import { SerialQueue } from "./serial-queue.ts";
 
 test("work waits for the one before, and does not share its failure", async () => {
-  const turns = new OneAtATime();
+  const turns = new SerialQueue();
   let hasEnded = false;
   const first = turns.run(async () => {
     await setImmediate();

@@ -1,6 +1,6 @@
 // Work that must not overlap, done in the order of asking. It is for an owner to bound how much may wait.
 
-export class OneAtATime {
+export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
 
   /** Begins `work` when all that was asked for before has ended, well or not. */
@@ -12,7 +12,7 @@ export class OneAtATime {
   }
 
   /** Resolves when all that was asked for so far has ended, well or not. */
-  async whenDone(): Promise<void> {
+  async whenIdle(): Promise<void> {
     await this.#last;
   }
 }

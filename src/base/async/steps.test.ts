@@ -1,14 +1,14 @@
 import { expect, test } from "vitest";
 import { Random } from "../random.ts";
-import { finish, sortInSteps } from "./steps.ts";
+import { runSteps, sortInSteps } from "./steps.ts";
 
 test.each([0, 1, 1024, 1025, 5000])("sorts %i items, and equal ones keep their order", (length) => {
   const random = new Random(1n);
   const items = Array.from({ length }, (_, place) => ({ place, rank: random.below(50) }));
   const byRank = (a: { rank: number }, b: { rank: number }) => a.rank - b.rank;
   const sorted = items.toSorted(byRank);
-  expect(finish(sortInSteps(items, byRank))).toEqual(sorted);
-  expect(finish(sortInSteps([...sorted], byRank))).toEqual(sorted);
+  expect(runSteps(sortInSteps(items, byRank))).toEqual(sorted);
+  expect(runSteps(sortInSteps([...sorted], byRank))).toEqual(sorted);
 });
 
 test("a step of sorting does not grow with the items", () => {

@@ -4,7 +4,7 @@
 export type Steps<Result = void> = Generator<undefined, Result, undefined>;
 
 /** Runs all steps now. */
-export function finish<Result>(steps: Steps<Result>): Result {
+export function runSteps<Result>(steps: Steps<Result>): Result {
   for (;;) {
     const step = steps.next();
     if (step.done) return step.value;

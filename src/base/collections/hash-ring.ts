@@ -10,9 +10,9 @@ export interface RingOwner {
 }
 
 /** Places of an owner with average weight, as long as the whole ring may be that large. */
-const placesEach = 160;
+const pointsPerOwner = 160;
 
-const maxPlaces = 65_536;
+const maxPoints = 65_536;
 
 export class HashRing {
   /** Sorted. `#owners` has whose place it is, at the same index. */
@@ -21,15 +21,15 @@ export class HashRing {
 
   constructor(owners: readonly RingOwner[]) {
     const total = owners.reduce((sum, owner) => sum + owner.weight, 0);
-    const each = Math.min(placesEach, maxPlaces / Math.max(1, owners.length));
-    const places: { hash: number; owner: number }[] = [];
+    const each = Math.min(pointsPerOwner, maxPoints / Math.max(1, owners.length));
+    const points: { hash: number; owner: number }[] = [];
     owners.forEach(({ name, weight }, owner) => {
       const count = Math.max(1, Math.round((each * owners.length * weight) / total));
-      for (let i = 0; i < count; i++) places.push({ hash: hashText(`${name}_${i}`), owner });
+      for (let i = 0; i < count; i++) points.push({ hash: hashText(`${name}_${i}`), owner });
     });
-    places.sort((a, b) => a.hash - b.hash || a.owner - b.owner);
-    this.#hashes = Uint32Array.from(places, (place) => place.hash);
-    this.#owners = Uint32Array.from(places, (place) => place.owner);
+    points.sort((a, b) => a.hash - b.hash || a.owner - b.owner);
+    this.#hashes = Uint32Array.from(points, (point) => point.hash);
+    this.#owners = Uint32Array.from(points, (point) => point.owner);
   }
 
   get size(): number {
@@ -50,7 +50,7 @@ export class HashRing {
   }
 
   /** The index of the owner, in the list that was given. */
-  ownerAt(place: number): number {
-    return this.#owners[place] as number;
+  ownerAt(point: number): number {
+    return this.#owners[point] as number;
   }
 }

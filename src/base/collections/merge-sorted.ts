@@ -16,18 +16,22 @@ export function* mergeSorted<Item>(
     const first = rest.next();
     if (!first.done) heap.push({ rest, head: first.value });
   }
-  for (let at = heap.length >> 1; at >= 0; at--) sink(heap, at, compare);
+  for (let at = heap.length >> 1; at >= 0; at--) siftDown(heap, at, compare);
   for (let least = heap[0]; least; least = heap[0]) {
     yield least.head;
     const next = least.rest.next();
     if (!next.done) least.head = next.value;
     else if (heap.length === 1) return;
     else heap[0] = heap.pop() as Source<Item>;
-    sink(heap, 0, compare);
+    siftDown(heap, 0, compare);
   }
 }
 
-function sink<Item>(heap: Source<Item>[], at: number, compare: (a: Item, b: Item) => number): void {
+function siftDown<Item>(
+  heap: Source<Item>[],
+  at: number,
+  compare: (a: Item, b: Item) => number,
+): void {
   for (let child = 2 * at + 1; child < heap.length; at = child, child = 2 * at + 1) {
     const right = heap[child + 1];
     if (right && compare(right.head, (heap[child] as Source<Item>).head) < 0) child++;

@@ -7,7 +7,7 @@ const maxBlockKeys = 256;
 export class SortedKeys {
   /** Sorted, none empty; every key of a block is below those of the next. */
   #blocks: string[][] = [];
-  #fresh: string[] = [];
+  #pending: string[] = [];
   #size = 0;
 
   /** Keys added and not deleted; a key must be added once only. */
@@ -17,12 +17,12 @@ export class SortedKeys {
 
   /** The caller vouches that `key` is not in the set. */
   add(key: string): void {
-    this.#fresh.push(key);
+    this.#pending.push(key);
     this.#size++;
   }
 
   delete(key: string): void {
-    this.place();
+    this.sortPending();
     const b = this.#blockOf(key);
     const block = this.#blocks[b];
     if (!block) return;
@@ -35,13 +35,13 @@ export class SortedKeys {
 
   clear(): void {
     this.#blocks = [];
-    this.#fresh = [];
+    this.#pending = [];
     this.#size = 0;
   }
 
   /** Up to `limit` keys from `start` (inclusive) to below `end` (undefined: to the last), ascending. */
   slice(start: string, end: string | undefined, limit: number): string[] {
-    this.place();
+    this.sortPending();
     const found: string[] = [];
     let b = this.#blockOf(start);
     let at = b < this.#blocks.length ? lowerBound(this.#blocks[b] as string[], start) : 0;
@@ -58,7 +58,7 @@ export class SortedKeys {
 
   /** Up to `limit` keys below `end` (undefined: from the last) down to `start` (inclusive), descending. */
   sliceDescending(start: string, end: string | undefined, limit: number): string[] {
-    this.place();
+    this.sortPending();
     const found: string[] = [];
     let b = end === undefined ? this.#blocks.length - 1 : this.#blockOf(end);
     if (b >= this.#blocks.length) b = this.#blocks.length - 1;
@@ -88,18 +88,18 @@ export class SortedKeys {
   }
 
   /** Places what is new now: who adds very many keys spares the next reader a long wait. */
-  place(): void {
-    const fresh = this.#fresh;
-    if (fresh.length === 0) return;
-    this.#fresh = [];
-    if (fresh.length >= maxBlockKeys / 2 && this.#placeAsRun(fresh)) return;
+  sortPending(): void {
+    const pending = this.#pending;
+    if (pending.length === 0) return;
+    this.#pending = [];
+    if (pending.length >= maxBlockKeys / 2 && this.#insertRun(pending)) return;
     // Many at once are cheaper to merge as a whole than to insert one by one.
-    if (fresh.length > 64 && fresh.length * 4 > this.#size) this.#rebuild(fresh);
-    else for (const key of fresh) this.#insert(key);
+    if (pending.length > 64 && pending.length * 4 > this.#size) this.#rebuild(pending);
+    else for (const key of pending) this.#insert(key);
   }
 
   /** Keys that came in order, with no other key between them, become blocks as they are. False for any others. */
-  #placeAsRun(run: string[]): boolean {
+  #insertRun(run: string[]): boolean {
     for (let i = 1; i < run.length; i++) {
       if ((run[i - 1] as string) > (run[i] as string)) return false;
     }
@@ -116,9 +116,9 @@ export class SortedKeys {
     return true;
   }
 
-  #rebuild(fresh: string[]): void {
+  #rebuild(pending: string[]): void {
     const all = this.#blocks.flat();
-    for (const key of fresh) all.push(key);
+    for (const key of pending) all.push(key);
     all.sort(ascending);
     const blocks: string[][] = [];
     for (let i = 0; i < all.length; i += maxBlockKeys / 2) {

@@ -3,7 +3,7 @@
 
 const slabBytes = 64 * 1024;
 
-export class Slabs {
+export class SlabAllocator {
   #slab = new ArrayBuffer(0);
   #at = 0;
 

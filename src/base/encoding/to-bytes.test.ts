@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { bytesOf } from "./to-bytes.ts";
+import { toBytes } from "./to-bytes.ts";
 
 it("has the bytes of text, and of every form of bytes", () => {
   const memory = Uint8Array.of(9, 1, 2, 9);
@@ -11,9 +11,9 @@ it("has the bytes of text, and of every form of bytes", () => {
     memory.slice(1, 3).buffer,
     new Int8Array(memory.buffer, 1, 2),
   ];
-  for (const form of forms) expect([...bytesOf(form, "")]).toEqual([1, 2]);
-  expect(bytesOf("", "")).toHaveLength(0);
-  expect([...bytesOf("50000000", "")]).toEqual([...Buffer.from("50000000")]);
+  for (const form of forms) expect([...toBytes(form, "")]).toEqual([1, 2]);
+  expect(toBytes("", "")).toHaveLength(0);
+  expect([...toBytes("50000000", "")]).toEqual([...Buffer.from("50000000")]);
 });
 
 it("refuses all else, and says what came", () => {
@@ -24,7 +24,7 @@ it("refuses all else, and says what came", () => {
     "a boolean": true,
   };
   for (const [name, value] of Object.entries({ ...others, ...more })) {
-    expect(() => bytesOf(value, "Cannot write ann")).toThrow(
+    expect(() => toBytes(value, "Cannot write ann")).toThrow(
       `Cannot write ann: its value is ${name}; give text, or bytes`,
     );
   }

@@ -11,7 +11,7 @@ export type Bytes = string | Uint8Array;
 export type GivenBytes = string | ArrayBufferView | ArrayBuffer;
 
 /** The memory of an ArrayBuffer, or of any view of one, as bytes; undefined for all else. Copies nothing. */
-export function bytesIn(value: unknown): Uint8Array | undefined {
+export function viewAsBytes(value: unknown): Uint8Array | undefined {
   if (value instanceof Uint8Array) return value;
   if (ArrayBuffer.isView(value)) {
     return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
@@ -26,12 +26,12 @@ export function isBytes(value: unknown): boolean {
 
 /**
  * The bytes of what was given, which may still be the giver's own. Throws INVALID_ARGUMENT for what is neither text nor
- * bytes; `cannot` says what for, as in "Cannot write ann".
+ * bytes; `errorPrefix` says what for, as in "Cannot write ann".
  */
-export function bytesOf(value: unknown, cannot: string): Uint8Array {
-  const bytes = typeof value === "string" ? Buffer.from(value) : bytesIn(value);
+export function toBytes(value: unknown, errorPrefix: string): Uint8Array {
+  const bytes = typeof value === "string" ? Buffer.from(value) : viewAsBytes(value);
   if (bytes !== undefined) return bytes;
-  const text = `${cannot}: its value is ${typeName(value)}; give text, or bytes such as a Uint8Array`;
+  const text = `${errorPrefix}: its value is ${typeName(value)}; give text, or bytes such as a Uint8Array`;
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 

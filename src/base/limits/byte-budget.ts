@@ -15,13 +15,13 @@ export class ByteBudget {
   }
 
   /** Takes all of `bytes` or nothing. */
-  take(bytes: number): boolean {
+  tryAcquire(bytes: number): boolean {
     if (this.#usedBytes + bytes > this.limitBytes) return false;
     this.#usedBytes += bytes;
     return true;
   }
 
-  give(bytes: number): void {
+  release(bytes: number): void {
     this.#usedBytes -= bytes;
     assert(this.#usedBytes >= 0, "byte budget given back more than was taken");
   }

@@ -8,11 +8,11 @@ export type LogLevel = (typeof logLevels)[number];
 /** What is logged, and can be changed while a member runs: all loggers of one log share it. */
 export class LogThreshold {
   #level: LogLevel;
-  #least: number;
+  #minRank: number;
 
   constructor(level: LogLevel) {
     this.#level = level;
-    this.#least = logLevels.indexOf(level);
+    this.#minRank = logLevels.indexOf(level);
   }
 
   get level(): LogLevel {
@@ -21,11 +21,11 @@ export class LogThreshold {
 
   set level(level: LogLevel) {
     this.#level = level;
-    this.#least = logLevels.indexOf(level);
+    this.#minRank = logLevels.indexOf(level);
   }
 
   lets(level: LogLevel): boolean {
-    return logLevels.indexOf(level) >= this.#least;
+    return logLevels.indexOf(level) >= this.#minRank;
   }
 }
 
@@ -137,7 +137,7 @@ function toShort(nowMs: number, level: LogLevel, message: string, error: unknown
 }
 
 function toJson(value: unknown): string {
-  return JSON.stringify(value, plain);
+  return JSON.stringify(value, jsonReplacer);
 }
 
 function toConsole(columns: readonly string[], fields: LogFields): string {
@@ -146,7 +146,7 @@ function toConsole(columns: readonly string[], fields: LogFields): string {
 }
 
 /** Values that JSON has no form for. */
-function plain(_key: string, value: unknown): unknown {
+function jsonReplacer(_key: string, value: unknown): unknown {
   if (typeof value === "bigint") return value.toString();
   if (value instanceof Error) return value.message;
   return value;

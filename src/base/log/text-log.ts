@@ -22,21 +22,21 @@ export function logTo(target: PlainLogger): Logger {
 }
 
 /** Programs without types give `console` as it is. */
-export function asLogger(given: Logger): Logger {
-  return typeof given.named === "function" ? given : logTo(given);
+export function asLogger(logger: Logger): Logger {
+  return typeof logger.named === "function" ? logger : logTo(logger);
 }
 
-const quietMs = 60_000;
+const repeatIntervalMs = 60_000;
 /** With more, some are told again early. */
 const maxKinds = 1_000;
 
-/** For what must not pass without a word where there is no log: lines from `least` on, each kind once a minute at most. */
-export function warningLog(clock: { now(): number }, least: "warn" | "error" = "error"): Logger {
+/** For what must not pass without a word where there is no log: lines from `minLevel` on, each kind once a minute at most. */
+export function warningLog(clock: { now(): number }, minLevel: "warn" | "error" = "error"): Logger {
   const toldAtMs = new Map<string, number>();
   return textLog((level, message, fields) => {
-    if (level !== "error" && level !== least) return;
+    if (level !== "error" && level !== minLevel) return;
     const kind = `${message} ${fields.topic} ${fields.group}`;
-    if (clock.now() - (toldAtMs.get(kind) ?? Number.NEGATIVE_INFINITY) < quietMs) return;
+    if (clock.now() - (toldAtMs.get(kind) ?? Number.NEGATIVE_INFINITY) < repeatIntervalMs) return;
     if (toldAtMs.size >= maxKinds) toldAtMs.clear();
     toldAtMs.set(kind, clock.now());
     process.emitWarning(lineOf(message, fields));

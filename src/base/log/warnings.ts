@@ -3,14 +3,14 @@
 const maxSubjects = 20;
 
 export class Warnings {
-  readonly #told = new Set<string>();
+  readonly #warned = new Set<string>();
 
   /** `describe` is called only when there is to be a warning; without a text there is none. */
   once(subject: string, describe: () => string | undefined): void {
-    if (this.#told.has(subject) || this.#told.size >= maxSubjects) return;
+    if (this.#warned.has(subject) || this.#warned.size >= maxSubjects) return;
     const text = describe();
     if (text === undefined) return;
-    this.#told.add(subject);
+    this.#warned.add(subject);
     process.emitWarning(text);
   }
 }

@@ -21,12 +21,12 @@ export interface MetricSample {
 }
 
 /** Of a member's /metrics/history: the minute that ended at `at`. */
-export interface KeptSample extends MetricSample {
+export interface HistorySample extends MetricSample {
   readonly at: number;
 }
 
 export const historyStepMs = 60_000;
-export const HISTORY_STEPS = 24 * 60;
+export const historySteps = 24 * 60;
 
 /** Upper bound in seconds -> how many were at most that long. */
 export type Buckets = ReadonlyMap<number, number>;
@@ -40,7 +40,7 @@ export interface Reading {
   readonly fsyncs: Buckets;
 }
 
-const WANTED = new Set([
+const scalarMetrics = new Set([
   "etcd_debugging_mvcc_events_total",
   "etcd_debugging_mvcc_keys_total",
   "etcd_debugging_mvcc_watcher_total",
@@ -50,14 +50,14 @@ const WANTED = new Set([
   "process_cpu_seconds_total",
   "process_resident_memory_bytes",
 ]);
-const REQUESTS = "etcd_server_request_duration_seconds_bucket";
-const FSYNCS = "etcd_disk_wal_fsync_duration_seconds_bucket";
-const READ_TYPES = new Set(["Range", "ReadonlyTxn"]);
-const WRITE_TYPES = new Set(["Put", "DeleteRange", "Txn"]);
-const LINE = /^([a-z_]+)(?:\{([^}]*)\})? (\S+)/;
+const requestBuckets = "etcd_server_request_duration_seconds_bucket";
+const fsyncBuckets = "etcd_disk_wal_fsync_duration_seconds_bucket";
+const readTypes = new Set(["Range", "ReadonlyTxn"]);
+const writeTypes = new Set(["Put", "DeleteRange", "Txn"]);
+const sampleLine = /^([a-z_]+)(?:\{([^}]*)\})? (\S+)/;
 
 /** All that `readMetrics` looks at. */
-export const sampledFamilies = [...WANTED, REQUESTS, FSYNCS].map((name) =>
+export const sampledFamilies = [...scalarMetrics, requestBuckets, fsyncBuckets].map((name) =>
   name.replace(/_bucket$/, ""),
 );
 
@@ -70,15 +70,15 @@ export function readMetrics(text: string, atMs: number): Reading {
   ];
   for (const line of text.split("\n")) {
     if (!line.startsWith("etcd_") && !line.startsWith("process_")) continue;
-    const [, name = "", labels = "", value = ""] = LINE.exec(line) ?? [];
-    if (WANTED.has(name)) {
+    const [, name = "", labels = "", value = ""] = sampleLine.exec(line) ?? [];
+    if (scalarMetrics.has(name)) {
       add(values, name, Number(value));
-    } else if (name === FSYNCS) {
+    } else if (name === fsyncBuckets) {
       add(fsyncs, boundOf(labels), Number(value));
-    } else if (name === REQUESTS) {
+    } else if (name === requestBuckets) {
       const type = /type="(\w+)"/.exec(labels)?.[1] ?? "";
-      if (READ_TYPES.has(type)) add(reads, boundOf(labels), Number(value));
-      if (WRITE_TYPES.has(type)) add(writes, boundOf(labels), Number(value));
+      if (readTypes.has(type)) add(reads, boundOf(labels), Number(value));
+      if (writeTypes.has(type)) add(writes, boundOf(labels), Number(value));
     }
   }
   return { atMs, values, reads, writes, fsyncs };

@@ -5,22 +5,22 @@ import { Warnings } from "../log/warnings.ts";
 import { Status, StatusError } from "../status.ts";
 import { Kind, type OptionKind, type OptionKinds, OptionRules } from "./option-rules.ts";
 
-type Given = Readonly<Record<string, unknown>>;
+type RawOptions = Readonly<Record<string, unknown>>;
 
 /** For a name that people know from elsewhere. A trap is refused: the program relies on something that would not happen. */
 export interface Advice {
   readonly text: string;
-  isTrap(options: Given): boolean;
+  isFatal(options: RawOptions): boolean;
 }
 
 /** Goes with the warning: the name may well be meant for another taker. */
 export function hint(text: string): Advice {
-  return { text, isTrap: () => false };
+  return { text, isFatal: () => false };
 }
 
 /** A trap unless the option that does the job is there, too. */
 export function insteadOf(name: string, text = `give ${name}`): Advice {
-  return { text, isTrap: (options) => options[name] === undefined };
+  return { text, isFatal: (options) => options[name] === undefined };
 }
 
 /** As a kind, they stand for options within options. */
@@ -42,7 +42,7 @@ export class LenientRules<Options extends object> implements OptionKind {
     this.#rules = new OptionRules(owner, kinds, Object.fromEntries(texts));
   }
 
-  /** The options to go by: the same object where nothing is amiss. Throws what `refusal` makes. */
+  /** The options to go by: the same object where nothing is amiss. Throws what `createError` makes. */
   read<Read extends object = Options>(options: Read): Read {
     if (this.#rules.accepts(options)) return options;
     // `ids.map(client.get)` gives the index, `isUrgent && { timeoutMs }` gives false.
@@ -50,18 +50,18 @@ export class LenientRules<Options extends object> implements OptionKind {
     const isList = Symbol.iterator in Object(options);
     if (isList || !Kind.object.accepts(options) || Object.keys(options).length === 0)
       this.#check(options);
-    const given = options as Given;
+    const raw = options as RawOptions;
     const read: Record<string, unknown> = {};
     for (const [name, kind] of this.#kinds) {
-      const value = meant(given[name], kind);
+      const value = coerce(raw[name], kind);
       if (value !== undefined) read[name] = value;
     }
     this.#check(read);
-    for (const [name, value] of Object.entries(given)) {
+    for (const [name, value] of Object.entries(raw)) {
       if (this.#kinds.has(name)) continue;
       const advice = this.#advice.get(name) ?? this.adviceFor?.(name, this.#kinds.keys());
-      if (value && advice?.isTrap(given)) this.#check({ [name]: value });
-      this.#warnings.once(name, () => this.#rules.faultIn({ [name]: value }));
+      if (value && advice?.isFatal(raw)) this.#check({ [name]: value });
+      this.#warnings.once(name, () => this.#rules.findError({ [name]: value }));
     }
     return read as Read;
   }
@@ -74,23 +74,23 @@ export class LenientRules<Options extends object> implements OptionKind {
   /** For an unknown name that has no advice of its own. */
   protected adviceFor?(name: string, known: Iterable<string>): Advice | undefined;
 
-  protected refusal(fault: string): Error {
-    return new StatusError(Status.INVALID_ARGUMENT, fault, { notExecuted: true });
+  protected createError(message: string): Error {
+    return new StatusError(Status.INVALID_ARGUMENT, message, { notExecuted: true });
   }
 
   #check(options: unknown): void {
-    const fault = this.#rules.faultIn(options);
-    if (fault !== undefined) throw this.refusal(fault);
+    const message = this.#rules.findError(options);
+    if (message !== undefined) throw this.createError(message);
   }
 }
 
-const truths: ReadonlySet<unknown> = new Set([1, "1", "true", "yes", "on"]);
+const truthyValues: ReadonlySet<unknown> = new Set([1, "1", "true", "yes", "on"]);
 
 /** What JavaScript makes of `value` where `kind` is wanted, if its giver can have meant nothing else. */
-function meant(value: unknown, kind: OptionKind): unknown {
+function coerce(value: unknown, kind: OptionKind): unknown {
   if (value === undefined || value === null || kind.isExact || kind.accepts(value)) return value;
   if (kind instanceof LenientRules && typeof value === "object") return kind.read(value);
-  if (kind === Kind.boolean) return truths.has(value) || value || false;
+  if (kind === Kind.boolean) return truthyValues.has(value) || value || false;
   const isNumeric = typeof value === "string" || typeof value === "bigint";
   const number = isNumeric ? Number(value) : Number.NaN;
   if (!Number.isNaN(number) && kind.accepts(number)) return number;

@@ -21,7 +21,7 @@ test.each([
   { signal: null, other: undefined },
   new HandedOn(),
 ])("%o is taken", (options) => {
-  expect(rules.faultIn(options)).toBeUndefined();
+  expect(rules.findError(options)).toBeUndefined();
 });
 
 test.each([

@@ -1,7 +1,7 @@
 // Options as programs hand them over: each is known and of its kind, or it is refused by name. An option that is passed
 // over in silence is a time limit that never ends, or a delete of other keys than were meant.
 
-import { bytesIn, typeName } from "../encoding/to-bytes.ts";
+import { typeName, viewAsBytes } from "../encoding/to-bytes.ts";
 import { Status, StatusError } from "../status.ts";
 
 export interface OptionKind {
@@ -36,16 +36,16 @@ export class OptionRules<Options> implements OptionKind {
 
   /** Throws a StatusError INVALID_ARGUMENT. */
   check(options: Options | undefined): void {
-    const fault = this.faultIn(options);
-    if (fault !== undefined)
-      throw new StatusError(Status.INVALID_ARGUMENT, fault, { notExecuted: true });
+    const error = this.findError(options);
+    if (error !== undefined)
+      throw new StatusError(Status.INVALID_ARGUMENT, error, { notExecuted: true });
   }
 
   /** What is wrong, if anything: for who throws errors of another class. */
-  faultIn(options: unknown): string | undefined {
+  findError(options: unknown): string | undefined {
     if (options === undefined || options === null) return undefined;
-    if (!isObject(options) || (!isPlain(options) && !this.#isKnownIn(options))) {
-      return `The options of ${this.#owner} must be an object with any of ${this.#names()}, not ${shown(options)}`;
+    if (!isObject(options) || (!isPlain(options) && !this.#hasKnownOption(options))) {
+      return `The options of ${this.#owner} must be an object with any of ${this.#names()}, not ${describeValue(options)}`;
     }
     for (const name in options) {
       const value = options[name];
@@ -59,23 +59,24 @@ export class OptionRules<Options> implements OptionKind {
   }
 
   accepts(value: unknown): boolean {
-    return this.faultIn(value) === undefined;
+    return this.findError(value) === undefined;
   }
 
-  #isKnownIn(options: object): boolean {
+  #hasKnownOption(options: object): boolean {
     for (const name of this.#kinds.keys()) if (name in options) return true;
     return false;
   }
 
   #describe(name: string, value: unknown): string | undefined {
     const kind = this.#kinds.get(name);
-    if (kind instanceof OptionRules) return kind.faultIn(value);
+    if (kind instanceof OptionRules) return kind.findError(value);
     if (kind !== undefined) {
-      return `The option ${name} of ${this.#owner} must be ${kind.wanted}, not ${shown(value)}`;
+      return `The option ${name} of ${this.#owner} must be ${kind.wanted}, not ${describeValue(value)}`;
     }
-    const meant = nameMeantBy(name, this.#kinds.keys());
+    const suggestion = suggestName(name, this.#kinds.keys());
     const advice =
-      this.#advice.get(name) ?? (meant ? `did you mean ${meant}?` : `there are ${this.#names()}`);
+      this.#advice.get(name) ??
+      (suggestion ? `did you mean ${suggestion}?` : `there are ${this.#names()}`);
     return `${JSON.stringify(name)} is not an option of ${this.#owner}; ${advice}`;
   }
 
@@ -85,7 +86,9 @@ export class OptionRules<Options> implements OptionKind {
 }
 
 /** Without those that are null or undefined, so that defaults take their place. The same object where there are none. */
-export function givenOptions<Options extends object>(options: Options | null | undefined): Options {
+export function withoutNullish<Options extends object>(
+  options: Options | null | undefined,
+): Options {
   for (const name in options) {
     if ((options[name as keyof Options] ?? undefined) !== undefined) continue;
     // An instance would lose what its class gives it.
@@ -116,7 +119,7 @@ export const Kind = {
   timeout: kind("a number of milliseconds", isNumber),
   bytes: kind(
     "a string or bytes",
-    (value) => typeof value === "string" || bytesIn(value) !== undefined,
+    (value) => typeof value === "string" || viewAsBytes(value) !== undefined,
   ),
   function: kind("a function", (value) => typeof value === "function"),
   object: kind("an object", isObject),
@@ -170,7 +173,7 @@ function isPlain(value: object): boolean {
 }
 
 /** The one of `known` that differs from `name` only in letter case, dashes, unit or plural. */
-export function nameMeantBy(name: string, known: Iterable<string>): string | undefined {
+export function suggestName(name: string, known: Iterable<string>): string | undefined {
   const stem = stemOf(name);
   return [...known].find((one) => stemOf(one) === stem);
 }
@@ -180,7 +183,7 @@ function stemOf(name: string): string {
 }
 
 /** Never the text itself, which may be a password. */
-function shown(value: unknown): string {
+function describeValue(value: unknown): string {
   if (value instanceof Promise) return "a Promise: is an await missing?";
   return typeof value === "number" ? String(value) : typeName(value);
 }

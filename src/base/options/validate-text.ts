@@ -4,7 +4,7 @@ import { typeName } from "../encoding/to-bytes.ts";
 import { Status, StatusError } from "../status.ts";
 
 /** Throws INVALID_ARGUMENT unless `text` is Unicode text of 1 to `maxCharacters`; `what` says what it is, as in "A key". */
-export function checkText(what: string, text: unknown, maxCharacters: number): void {
+export function validateText(what: string, text: unknown, maxCharacters: number): void {
   const isText = typeof text === "string";
   const length = isText ? text.length : 0;
   if (length >= 1 && length <= maxCharacters && !/\p{Surrogate}/u.test(text as string)) return;

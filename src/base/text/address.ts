@@ -7,11 +7,11 @@ export interface HostPort {
   readonly port: number;
 }
 
-const form = /^(?:\[([^[\]/\s]+)\]|([^:/?#@[\]\s]*))(?::(\d+))?$/;
+const addressPattern = /^(?:\[([^[\]/\s]+)\]|([^:/?#@[\]\s]*))(?::(\d+))?$/;
 
 /** A text as the result says why it is no address. Without `defaultPort` the port must be there. Port 0 is one. */
 export function parseAddress(text: string, defaultPort?: number): HostPort | string {
-  const match = form.exec(text);
+  const match = addressPattern.exec(text);
   const port = Number(match?.[3] ?? defaultPort);
   if (match === null || Number.isNaN(port)) return "it is not host:port";
   if (port > 65_535) return "the port is over 65535";
@@ -32,7 +32,7 @@ export function formatAddress(host: string, port: number): string {
 
 /** The host of "host", "host:port", "[host]" or "[host]:port". Any other text, such as a bare IPv6 address, as it is. */
 export function hostOf(text: string): string {
-  const match = form.exec(text);
+  const match = addressPattern.exec(text);
   return match?.[1] ?? match?.[2] ?? text;
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { decodeSavedText, parseSavedText } from "./decode-text-file.ts";
+import { decodeTextFile, parseTextFile } from "./decode-text-file.ts";
 
 const text = "dir: données\nname: 北京 😀\n";
 const utf32 = (of: string) =>
@@ -13,27 +13,27 @@ test.each<[string, (of: string) => Buffer]>([
   ["UTF-32BE", (of) => utf32(of).swap32()],
 ])("%s gives the same text with any mark and line end", (_, encode) => {
   for (const mark of ["", "\uFEFF"]) {
-    expect(decodeSavedText(encode(mark), "f")).toBe("");
+    expect(decodeTextFile(encode(mark), "f")).toBe("");
     for (const end of ["\n", "\r\n", "\r", "\r\r\n"]) {
       const bytes = encode(mark + text.replaceAll("\n", end));
-      expect(decodeSavedText(bytes, "f")).toBe(text);
-      expect(decodeSavedText(Buffer.concat([bytes, bytes]), "f")).toBe(text + text);
+      expect(decodeTextFile(bytes, "f")).toBe(text);
+      expect(decodeTextFile(Buffer.concat([bytes, bytes]), "f")).toBe(text + text);
     }
   }
 });
 
 test("an old code page passes in comments, and is refused with the line where it counts", () => {
   const parse = (of: string) => ({ lines: of.split("\n").filter((one) => !one.startsWith("#")) });
-  const read = (of: string) => parseSavedText(Buffer.from(of, "latin1"), "a.yml", parse);
+  const read = (of: string) => parseTextFile(Buffer.from(of, "latin1"), "a.yml", parse);
   expect(read("# für\na")).toEqual({ lines: ["a"] });
   expect(() => read("# für\r\na\r\ndonnées")).toThrow(/a\.yml: line 3 is not UTF-8/);
-  expect(() => decodeSavedText(Buffer.from("# für", "latin1"), "f")).toThrow(/line 1/);
-  expect(decodeSavedText(Buffer.from("\uFFFD1"), "f")).toBe("\uFFFD1");
+  expect(() => decodeTextFile(Buffer.from("# für", "latin1"), "f")).toThrow(/line 1/);
+  expect(decodeTextFile(Buffer.from("\uFFFD1"), "f")).toBe("\uFFFD1");
 });
 
 test("UTF-16 that is cut off, or appended to UTF-8, is refused", () => {
   const wide = Buffer.from(text, "utf16le");
-  expect(() => decodeSavedText(wide.subarray(0, 9), "f")).toThrow(/UTF-16, but is cut off/);
+  expect(() => decodeTextFile(wide.subarray(0, 9), "f")).toThrow(/UTF-16, but is cut off/);
   const mixed = Buffer.concat([Buffer.from(text), wide]);
-  expect(() => decodeSavedText(mixed, "f")).toThrow(/line 3 has zero bytes/);
+  expect(() => decodeTextFile(mixed, "f")).toThrow(/line 3 has zero bytes/);
 });

@@ -15,15 +15,15 @@ export class EncodingError extends StatusError {
 }
 
 /** The text without byte-order marks, its lines ended by "\n". `file` is for messages. Throws EncodingError. */
-export function decodeSavedText(bytes: Uint8Array, file: string): string {
-  return parseSavedText(bytes, file, (text) => text);
+export function decodeTextFile(bytes: Uint8Array, file: string): string {
+  return parseTextFile(bytes, file, (text) => text);
 }
 
 /**
  * What `parse` makes of the text. Bytes of an old code page are let pass where `parse` drops them, as in comments; if one
  * is in a string of the result (arrays, objects, Maps), this throws EncodingError. `parse` is synchronous.
  */
-export function parseSavedText<T>(bytes: Uint8Array, file: string, parse: (text: string) => T): T {
+export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: string) => T): T {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   const wide = decodeWide(buffer, file);
   const text = (wide ?? buffer.toString()).replace(/\r{1,2}\n|\r/g, "\n").replace(/^\uFEFF+/gm, "");
@@ -39,16 +39,16 @@ export function parseSavedText<T>(bytes: Uint8Array, file: string, parse: (text:
     .split("\n")
     .map((line, index) => line.replace(/\uFFFD+/g, `\uFFFD${index + 1}\uFFFD`))
     .join("\n");
-  const refusal = (line: string | undefined) =>
+  const notUtf8 = (line: string | undefined) =>
     new EncodingError(file, `line ${line} is not UTF-8, but perhaps an old code page ("ANSI")`);
   let result: T;
   try {
     result = parse(marked);
   } catch {
-    throw refusal(markedLine(marked));
+    throw notUtf8(markedLine(marked));
   }
   const line = markedLine(result);
-  if (line !== undefined) throw refusal(line);
+  if (line !== undefined) throw notUtf8(line);
   return result;
 }
 

@@ -8,11 +8,11 @@ export interface TraceParent {
   readonly sampled: boolean;
 }
 
-const form = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
+const headerPattern = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
 
 /** Undefined when the header is missing or can not be read. */
 export function parseTraceParent(text: string | undefined): TraceParent | undefined {
-  const parts = text === undefined ? null : form.exec(text);
+  const parts = text === undefined ? null : headerPattern.exec(text);
   if (parts === null) return undefined;
   const [, version = "", traceId = "", spanId = "", flags = "", more] = parts;
   const isValid =

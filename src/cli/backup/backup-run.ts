@@ -4,7 +4,7 @@ import { basename, join } from "node:path";
 import { StatusError } from "../../base/status.ts";
 import type { Client } from "../../client/client.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
-import { lockFolder } from "../../io/lock/directory-lock.ts";
+import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -109,7 +109,7 @@ async function bringUpToDate(
   folder: string,
   options: RoundOptions = {},
 ): Promise<From | undefined> {
-  const lock = await lockFolder(folder).catch((error) => {
+  const lock = await lockDirectory(folder).catch((error) => {
     if (!(error instanceof StatusError)) throw error;
     throw new CommandError(ExitCode.error, `another backup to ${folder} is under way`);
   });

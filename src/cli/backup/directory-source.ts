@@ -6,7 +6,7 @@ import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { StatusError } from "../../base/status.ts";
-import { isFolder } from "../../io/disk/directory-access.ts";
+import { isDirectory } from "../../io/disk/directory-access.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { isNoSpace } from "../../io/disk/no-space.ts";
 import { etcdDatabasePath, isPlaceholder } from "../../store/member/snapshot/db-placeholder.ts";
@@ -33,8 +33,9 @@ export async function stoppedMemberAt(
 }
 
 async function dataDirAt(path: string): Promise<string | undefined> {
-  if (await isFolder(path)) {
-    const isMemberFolder = basename(path) === "member" && !(await isFolder(join(path, "member")));
+  if (await isDirectory(path)) {
+    const isMemberFolder =
+      basename(path) === "member" && !(await isDirectory(join(path, "member")));
     return isMemberFolder ? dirname(path) : path;
   }
   const dataDir = join(path, "../../..");

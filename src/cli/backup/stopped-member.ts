@@ -12,12 +12,12 @@
 import { constants } from "node:fs";
 import { copyFile, symlink } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { finish } from "../../base/async/steps.ts";
+import { runSteps } from "../../base/async/steps.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { isFolder } from "../../io/disk/directory-access.ts";
+import { isDirectory } from "../../io/disk/directory-access.ts";
 import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { diskWithoutSync } from "../../io/disk/disk-without-sync.ts";
-import type { FolderLock } from "../../io/lock/directory-lock.ts";
+import type { DirectoryLock } from "../../io/lock/directory-lock.ts";
 import { oldHeapBytes } from "../../io/runtime/heap-size.ts";
 import { systemClock as clock } from "../../io/time/clock.ts";
 import { AuthStore } from "../../store/auth/auth-store.ts";
@@ -113,7 +113,7 @@ export async function snapshotStoppedMember(
 
 /** Resolves to the log's directory, or to undefined if the log is to be skipped. */
 async function findLog(member: StoppedMember, source: string): Promise<string | undefined> {
-  if (!(await isFolder(source))) {
+  if (!(await isDirectory(source))) {
     throw new StatusError(
       Status.NOT_FOUND,
       `${member.dataDir} is a folder, not a snapshot, and not a data directory either: it has no "member" directory. For a directory of backups, use \`portal restore\` or \`portal backup verify\`.`,
@@ -137,7 +137,7 @@ async function lockStopped(
   { dataDir, walDir }: StoppedMember,
   source: string,
   logFolder: string | undefined,
-): Promise<FolderLock> {
+): Promise<DirectoryLock> {
   const running = (cause?: unknown) =>
     new StatusError(
       Status.FAILED_PRECONDITION,
@@ -167,7 +167,7 @@ async function copyDatabase(source: string, copy: string): Promise<void> {
 
 /** Unlike `fs.cp`, this creates writable directories even if the source is read-only. */
 async function copyTree(from: string, to: string): Promise<void> {
-  if (await isFolder(from)) {
+  if (await isDirectory(from)) {
     for (const name of await disk.list(from)) await copyTree(join(from, name), join(to, name));
   } else if (await disk.exists(from)) {
     await disk.makeFolder(dirname(to));
@@ -237,7 +237,7 @@ async function replay(store: Store, log: WalRecovered, source: string): Promise<
   for (const entry of log.entries) {
     if (entry.index > commit && membership.voters().length > 1) uncommitted++;
     const applying = stateMachine.apply(entry, entry.term);
-    if (isUnfinished(applying)) finish(applying);
+    if (isUnfinished(applying)) runSteps(applying);
     index = entry.index;
     if (store.isBacklogged || store.overlayBytes > replayFlushBytes) await store.flush(index);
   }

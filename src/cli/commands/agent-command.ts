@@ -5,9 +5,9 @@ import { type Command, Option } from "commander";
 import { createLogger, type Logger } from "../../base/log/logger.ts";
 import { StatusError } from "../../base/status.ts";
 import type { Client } from "../../client/client.ts";
-import { ServiceNotices } from "../../io/runtime/systemd-notifier.ts";
-import { fineWallClock } from "../../io/time/clock.ts";
-import { wakefulClock } from "../../io/time/suspend-aware-clock.ts";
+import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
+import { preciseWallClock } from "../../io/time/clock.ts";
+import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import type { Agent } from "../../scheduler/agent/agent.ts";
 import { parseDurationMs } from "../duration.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
@@ -95,7 +95,7 @@ async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Pr
       level: run.globals.debug ? "debug" : "info",
       format: flags.logFormat,
       write: (line) => run.cli.io.stdout.write(line),
-      now: fineWallClock(),
+      now: preciseWallClock(),
     },
     "scheduler/agent",
   );
@@ -107,8 +107,8 @@ async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Pr
     throw badArguments(`"${name}" can not be an agent's name`, `--name: ${rule}`);
   }
   using interruption = onInterrupt();
-  const notices = new ServiceNotices(run.cli.io.env, log);
-  const clock = wakefulClock();
+  const notices = new SystemdNotifier(run.cli.io.env, log);
+  const clock = suspendAwareClock();
   const serve = async (client: Client): Promise<void> => {
     const [{ ClientStore }, { openAgent }, { accessOf }] = await Promise.all([
       import("../../scheduler/store/client-store.ts"),

@@ -33,7 +33,7 @@ test("lists every point, with the terms of those that are on", async () => {
 test("switches a point on and off", async () => {
   expect((await ask("raftBeforeSave", "PUT", "panic")).status).toBe(204);
   expect((await ask("raftBeforeSave")).text).toBe("panic\n");
-  failpoints.raftBeforeSave?.reachNow();
+  failpoints.raftBeforeSave?.reachSync();
   expect(deaths).toBe(1);
   expect((await ask("raftBeforeSave/count")).text).toBe("1");
   expect((await ask("raftBeforeSave", "DELETE")).status).toBe(204);
@@ -48,7 +48,7 @@ test("sleeps, as long as it was told and as often", async () => {
   const nextTurn = new Promise((resolve) => setImmediate(resolve, "sleeps again"));
   expect(await Promise.race([failpoints.walBeforeSync?.reach(), nextTurn])).toBeUndefined();
   await ask("walBeforeSync", "PUT", "sleep(20)");
-  failpoints.walBeforeSync?.reachNow();
+  failpoints.walBeforeSync?.reachSync();
   expect(performance.now() - startedMs).toBeGreaterThan(75);
 });
 

@@ -98,7 +98,7 @@ class Switchboard {
         if (act.kind === "sleep") await delay(systemClock, act.sleepMs);
         return text;
       },
-      reachNow() {
+      reachSync() {
         if (!begin()) return undefined;
         const cell = new Int32Array(new SharedArrayBuffer(4));
         if (act.kind === "sleep") Atomics.wait(cell, 0, 0, act.sleepMs);

@@ -3,7 +3,7 @@
 import { systemHostNames } from "../../io/dns/host-names.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { atMost } from "../../io/time/delay.ts";
+import { waitAtMost } from "../../io/time/delay.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import { boolean, duration, list, text } from "../../store/config/flags/flag.ts";
 import type { GatewayEndpoint } from "../../store/proxy/endpoint-picker.ts";
@@ -73,7 +73,7 @@ async function refuseItself(
 /** A member whose name gets no answer must not keep the gateway from serving the others. An unknown name is an error. */
 async function addressesIfAnswered(host: string): Promise<readonly string[]> {
   try {
-    return (await atMost(systemClock, 2_000, systemHostNames.addressesOf(host))) ?? [];
+    return (await waitAtMost(systemClock, 2_000, systemHostNames.addressesOf(host))) ?? [];
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "EAI_AGAIN") return [];
     throw error;

@@ -5,7 +5,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { StatusError } from "../../base/status.ts";
 import { parseAddress } from "../../base/text/address.ts";
 import { lookUpClients, type SrvRecord } from "../../io/dns/srv-lookup.ts";
-import { ServiceNotices } from "../../io/runtime/systemd-notifier.ts";
+import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import { describeFlags, type FlagTable, type FlagValues, parseProxyFlags } from "./proxy-flags.ts";
 import type { ServerEnd, ServerIo } from "./server-command.ts";
@@ -34,7 +34,7 @@ export async function runProxyCommand<const Table extends FlagTable>(
     for (const signal of ["SIGINT", "SIGTERM"] as const) io.onSignal(signal, () => resolve(signal));
   });
   let proxy: RunningProxy;
-  let notices: ServiceNotices;
+  let notices: SystemdNotifier;
   try {
     const values = parseProxyFlags(command.flags, argv);
     if (values === "help") {
@@ -45,7 +45,7 @@ export async function runProxyCommand<const Table extends FlagTable>(
     const settings = { level, format: "json", outputs: ["default"], isExplicit: true } as const;
     const log = openServerLog(settings, io);
     log.named(`cli/${command.name}`).info("Running: ", { args: [command.name, ...argv] });
-    notices = new ServiceNotices(io.environment, log);
+    notices = new SystemdNotifier(io.environment, log);
     proxy = await command.start(values, log.named(`proxy/${command.name}`));
   } catch (error) {
     const isExpected =

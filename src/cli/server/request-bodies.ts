@@ -20,13 +20,13 @@ export function limitBodies(server: FastifyInstance, { bodyLimit, bytesMax }: Bo
     const length = isCounted ? Number(headers["content-length"] ?? 0) : bodyLimit;
     // What is too long is refused before it is read.
     if (length <= shortBytes || length > bodyLimit) return;
-    if (!budget.take(length)) {
+    if (!budget.tryAcquire(length)) {
       return reply.code(503).header("retry-after", "1").send({
         code: "unavailable",
         message: "Too many long requests are under way.",
         hint: "Try again in a moment.",
       });
     }
-    reply.raw.once("close", () => budget.give(length));
+    reply.raw.once("close", () => budget.release(length));
   });
 }

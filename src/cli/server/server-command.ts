@@ -4,7 +4,7 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import { serverVersion } from "../../base/versions.ts";
-import { ServiceNotices } from "../../io/runtime/systemd-notifier.ts";
+import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import { loggableArguments } from "../../store/config/flags/loggable-settings.ts";
 import {
@@ -95,7 +95,7 @@ export async function runServer(
     stopWaiting();
   }
   announce(server, config, log, io);
-  const notices = new ServiceNotices(io.environment, log.named("cli/server"));
+  const notices = new SystemdNotifier(io.environment, log.named("cli/server"));
   notices.ready();
   io.tellReady?.({ clientUrls: server.clientUrls, dataDir: config.dataDir });
   const ended = await Promise.race([

@@ -3,7 +3,7 @@
 import { openSync, writeSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
 import { createLogger, type Logger } from "../../base/log/logger.ts";
-import { fineWallClock } from "../../io/time/clock.ts";
+import { preciseWallClock } from "../../io/time/clock.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import type { LogSettings } from "../../store/config/log-settings.ts";
 import { RotatingFile } from "./rotating-file.ts";
@@ -24,7 +24,7 @@ export function openServerLog(settings: LogSettings, streams: LogStreams): Logge
   const write = (line: string) => {
     for (const writer of writers) writer(line);
   };
-  const now = fineWallClock();
+  const now = preciseWallClock();
   if (!settings.isExplicit) {
     return createLogger({ level: "warn", format: "console", write, now }, "portal");
   }

@@ -6,9 +6,9 @@ import { errorText } from "../../base/error-text.ts";
 import { createLogger, type Logger } from "../../base/log/logger.ts";
 import { parseAddress } from "../../base/text/address.ts";
 import type { Client } from "../../client/client.ts";
-import { ServiceNotices } from "../../io/runtime/systemd-notifier.ts";
-import { type Clock, fineWallClock } from "../../io/time/clock.ts";
-import { wakefulClock } from "../../io/time/suspend-aware-clock.ts";
+import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
+import { type Clock, preciseWallClock } from "../../io/time/clock.ts";
+import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import { openAgent } from "../../scheduler/agent/open-agent.ts";
 import { PlannerDuty } from "../../scheduler/planner/planner-duty.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
@@ -53,13 +53,13 @@ export async function runTransfer(
       level: run.globals.debug ? "debug" : flags.quiet ? "warn" : "info",
       format: "short",
       write: (line) => run.cli.io.stdout.write(line),
-      now: fineWallClock(),
+      now: preciseWallClock(),
     },
     "scheduler/transfer",
   );
   using interruption = onInterrupt();
-  const notices = new ServiceNotices(run.cli.io.env, log);
-  const clock = wakefulClock();
+  const notices = new SystemdNotifier(run.cli.io.env, log);
+  const clock = suspendAwareClock();
   const serve = async (client: Client): Promise<void> => {
     const parts: Part[] = [];
     if (flags.http) {

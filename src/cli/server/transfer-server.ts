@@ -9,7 +9,7 @@ import { addressToBind } from "../../io/dns/host-names.ts";
 import { followClusterWorker } from "../../io/net/cluster-worker.ts";
 import { keepDescriptorReserve } from "../../io/net/descriptor-reserve.ts";
 import { tcpKeepAliveMs } from "../../io/net/dial.ts";
-import { guardHeads, maxHeadBytes } from "../../io/net/http-header-limits.ts";
+import { limitHeaders, maxHeaderBytes } from "../../io/net/http-header-limits.ts";
 import { RejectionLog } from "../../io/net/rejection-log.ts";
 import { trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
@@ -53,13 +53,13 @@ export async function openTransferServer(
   { client, log }: { readonly client: Client; readonly log: Logger },
 ): Promise<RunningTransfer> {
   const { host, port, tls, hosts, hasDashboard, tool } = options;
-  const http = { maxHeaderSize: maxHeadBytes };
+  const http = { maxHeaderSize: maxHeaderBytes };
   const common = {
     ...limits,
     http,
     // Whoever watches or follows a log would hold up the end.
     forceCloseConnections: true,
-    // Left to guardHeads.
+    // Left to limitHeaders.
     clientErrorHandler() {},
   };
   const https = tls && { ...http, ...tls, requestCert: tls.ca !== undefined };
@@ -67,7 +67,7 @@ export async function openTransferServer(
   if (tls) trustIntermediates(server.server as unknown as TlsServer, tls);
   server.server.on("connection", (socket) => socket.setKeepAlive(true, tcpKeepAliveMs));
   server.server.maxConnections = maxConnections;
-  guardHeads(server.server, (status, message) => ({
+  limitHeaders(server.server, (status, message) => ({
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ code: status === 503 ? "unavailable" : "invalid", message }),
   }));
@@ -86,7 +86,7 @@ export async function openTransferServer(
   if (hasDashboard) await server.register(dashboardPlugin, { client, hosts, fetchText, log, tool });
   else server.get("/", async () => ({ message: "Portal Transfer", calls: "/openapi.json" }));
   const rejections = new RejectionLog(log, "rejected connection", systemClock);
-  keepDescriptorReserve(server.server, "clients", (rejected) => rejections.tell(rejected));
+  keepDescriptorReserve(server.server, "clients", (rejected) => rejections.report(rejected));
   // Fastify listens on every address of "localhost", provided that it is given the name.
   const address = host === "localhost" ? host : await addressToBind(host);
   const url = await server.listen({ host: address, port, exclusive: port === 0 });

@@ -2,7 +2,7 @@
 
 import { createHash, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { tidyPem } from "../../io/net/pem.ts";
+import { normalizePem } from "../../io/net/pem.ts";
 import type { AgentOptions } from "../../scheduler/agent/agent.ts";
 import type { GlobalOptions } from "../commands/global-options.ts";
 
@@ -16,6 +16,6 @@ export async function accessOf(
   }
   if (user !== undefined) return { user: `user ${user}` };
   if (certFile === undefined) return { user: "" };
-  const { subject } = new X509Certificate(tidyPem(await readFile(certFile)));
+  const { subject } = new X509Certificate(normalizePem(await readFile(certFile)));
   return { user: "", certificate: /^CN=(.*)$/m.exec(subject)?.[1] ?? subject };
 }

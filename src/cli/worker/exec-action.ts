@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { constants } from "node:os";
 import { StatusError } from "../../base/status.ts";
 import { commandAs, findUser } from "../../io/process/run-as.ts";
-import { findProgram, requireFolder } from "../../io/process/spawn-checks.ts";
+import { requireDirectory, requireProgram } from "../../io/process/spawn-checks.ts";
 import { EnvironmentError, resolveVariables } from "../../scheduler/agent/environment.ts";
 import { findLogs } from "../../scheduler/control/log-sources.ts";
 import {
@@ -75,8 +75,8 @@ async function runHere(
   try {
     const runsAs = user === undefined ? {} : await findUser(user);
     const environment = { ...inherit(run.cli.io.env, runsAs.uid !== undefined), ...variables };
-    if (directory !== undefined) requireFolder(directory);
-    findProgram({ command, environment, directory });
+    if (directory !== undefined) requireDirectory(directory);
+    requireProgram({ command, environment, directory });
     const { command: whole, ...asUser } = commandAs(runsAs, command, environment);
     const [file = "", ...args] = whole;
     const child = spawn(file, args, { stdio: "inherit", cwd: directory, ...asUser });

@@ -3,7 +3,7 @@
 
 import { resolve } from "node:path";
 import { type Document, isPair, parseAllDocuments, visit } from "yaml";
-import { EncodingError, parseSavedText } from "../../base/text/decode-text-file.ts";
+import { EncodingError, parseTextFile } from "../../base/text/decode-text-file.ts";
 import { type CliIo, readAll } from "../cli-io.ts";
 import { badArguments } from "../exit-code.ts";
 import { ImportError, type Imported, type Source, type Variables } from "./import/draft.ts";
@@ -60,7 +60,7 @@ async function read<Content>(file: string, io: CliIo, parse: (text: string) => C
       file === "-" ? await readAll(io.stdin) : (readBytes(file) ?? readBytes(templateOf(file)));
     if (!bytes) throw badArguments(`cannot read ${file}: there is no such file`);
     if (bytes.length > maxFileBytes) throw badArguments(`${file} is longer than 4 MiB`);
-    return parseSavedText(bytes, file, parse);
+    return parseTextFile(bytes, file, parse);
   } catch (error) {
     if (error instanceof EncodingError) throw badArguments(error.message);
     if (!(error instanceof ImportError)) throw error;

@@ -1,7 +1,7 @@
 // Looks at all members every two seconds while somebody has the dashboard open, and for some minutes after, so that
 // plots are full when the page opens. Asks the members as the last person who looked: it keeps no name of its own.
 
-import { outsideOfCalls } from "../../base/async/call-context.ts";
+import { inRootContext } from "../../base/async/call-context.ts";
 import { type Reading, readMetrics, sampleBetween } from "../../base/metrics/metric-samples.ts";
 import type { Client, Member, MemberStatus } from "../../client/index.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
@@ -137,7 +137,7 @@ export class ClusterMonitor {
 
   #look(): Promise<void> {
     // Whoever looks at the page begins it for all.
-    this.#round ??= outsideOfCalls(() => this.#lookAtAll()).finally(() => {
+    this.#round ??= inRootContext(() => this.#lookAtAll()).finally(() => {
       this.#round = undefined;
       const isWanted = this.#clock.now() - this.#lastAskedMs < goesOnMs && !this.#isClosed;
       if (!isWanted) {

@@ -1,6 +1,6 @@
 // What the members have kept of their last day, put side by side minute by minute.
 
-import { HISTORY_STEPS, type KeptSample } from "../../base/metrics/metric-samples.ts";
+import { type HistorySample, historySteps } from "../../base/metrics/metric-samples.ts";
 import type { ClusterTick, MemberSample } from "../api.ts";
 
 /** `pages`: each member's id and its /metrics/history. What is no such page counts as empty: etcd has none. */
@@ -17,9 +17,9 @@ export function keptTicks(
   return [...minutes].map(([at, members]) => ({ at, members })).sort((a, b) => a.at - b.at);
 }
 
-function samplesIn(text: string): readonly KeptSample[] {
+function samplesIn(text: string): readonly HistorySample[] {
   try {
-    const samples: KeptSample[] = JSON.parse(text).samples.slice(-HISTORY_STEPS);
+    const samples: HistorySample[] = JSON.parse(text).samples.slice(-historySteps);
     return samples.filter((sample) =>
       Object.values(sample).every((value) => value === null || typeof value === "number"),
     );

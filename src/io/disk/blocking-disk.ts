@@ -6,10 +6,10 @@ import { assert } from "../../base/assert.ts";
 import { copyRange } from "../../base/bytes.ts";
 import { type Disk, type DiskFile, readNow } from "./disk.ts";
 
-const aheadBytes = 64 * 1024;
+const readAheadBytes = 64 * 1024;
 /** The log's writes wait behind each piece. On a disk where even that takes long, more syncs would only add to it. */
-const pieceBytes = 256 * 1024;
-const maxPieceMs = 2;
+const chunkBytes = 256 * 1024;
+const maxChunkMs = 2;
 
 export const blockingDisk: Pick<Disk, "open"> = {
   async open(path, mode) {
@@ -20,19 +20,19 @@ export const blockingDisk: Pick<Disk, "open"> = {
     const descriptor = fs.openSync(path, mode === "read" ? "r" : "wx+", 0o600);
     return {
       read: async (buffer, position) => readNow(descriptor, buffer, buffer.length, position),
-      readNow: readingAhead(descriptor),
+      readNow: createReadAhead(descriptor),
       async write(source, start, end, position) {
-        for (let at = start, most = pieceBytes; at < end; ) {
+        for (let at = start, maxLength = chunkBytes; at < end; ) {
           const startedMs = performance.now();
           at += fs.writeSync(
             descriptor,
             source,
             at,
-            Math.min(most, end - at),
+            Math.min(maxLength, end - at),
             position + at - start,
           );
           fs.fdatasyncSync(descriptor);
-          if (performance.now() - startedMs > maxPieceMs) most = end - at;
+          if (performance.now() - startedMs > maxChunkMs) maxLength = end - at;
         }
       },
       datasync: async () => fs.fdatasyncSync(descriptor),
@@ -49,15 +49,15 @@ export function readFileNow(path: string): Buffer {
 }
 
 /** For files that do not change, and are read front to back in small pieces. */
-function readingAhead(descriptor: number): DiskFile["readNow"] {
+function createReadAhead(descriptor: number): DiskFile["readNow"] {
   let ahead: Buffer | undefined;
   let [start, end] = [0, 0];
   return (buffer, length, position) => {
-    if (length > aheadBytes / 4) return readNow(descriptor, buffer, length, position);
-    ahead ??= Buffer.allocUnsafeSlow(aheadBytes);
+    if (length > readAheadBytes / 4) return readNow(descriptor, buffer, length, position);
+    ahead ??= Buffer.allocUnsafeSlow(readAheadBytes);
     if (position < start || position + length > end) {
       [start, end] = [position, position];
-      end += readNow(descriptor, ahead, aheadBytes, position);
+      end += readNow(descriptor, ahead, readAheadBytes, position);
     }
     return copyRange(ahead, position - start, Math.min(position + length, end) - start, buffer, 0);
   };

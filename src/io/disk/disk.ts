@@ -5,7 +5,7 @@
 import * as fs from "node:fs";
 import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
-import { GentleRemoval } from "./gradual-remover.ts";
+import { GradualRemover } from "./gradual-remover.ts";
 
 /**
  * `durable`: every write has reached the disk, as after a datasync, when it resolves. On Linux that is O_DSYNC:
@@ -59,7 +59,7 @@ export interface Disk {
 
 const durableFlag = process.platform === "linux" ? fs.constants.O_DSYNC : 0;
 
-const removal = new GentleRemoval();
+const removal = new GradualRemover();
 
 /** The machine's file system. */
 export const systemDisk: Disk = {

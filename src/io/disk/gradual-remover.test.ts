@@ -2,7 +2,7 @@ import { link, mkdtemp, open, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { GentleRemoval } from "./gradual-remover.ts";
+import { GradualRemover } from "./gradual-remover.ts";
 
 const bytes = 9 * 1024 * 1024;
 
@@ -18,7 +18,7 @@ test.each([
   if (isLinked) await link(path, join(folder, "copy"));
   const witness = await open(path);
   onTestFinished(() => witness.close());
-  const removal = new GentleRemoval();
+  const removal = new GradualRemover();
   const sync = () => (syncFails ? Promise.reject(new Error("EIO")) : Promise.resolve());
   await removal.remove(path, () => rm(path), sync);
   expect(await readdir(folder)).not.toContain("file");

@@ -3,16 +3,16 @@
 
 import { type FileHandle, open } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { OneAtATime } from "../../base/async/serial-queue.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
 
-const pieceBytes = 1024 * 1024;
+const chunkBytes = 1024 * 1024;
 const pauseMs = 3;
 /** Each holds a descriptor and its space. */
 const maxWaiting = 64;
 
-export class GentleRemoval {
+export class GradualRemover {
   #waiting = 0;
-  readonly #removals = new OneAtATime();
+  readonly #removals = new SerialQueue();
 
   /** `unlink` takes the name away; `sync` makes that durable, so that no crash brings back half a file. */
   async remove(
@@ -31,7 +31,7 @@ export class GentleRemoval {
   }
 
   whenIdle(): Promise<void> {
-    return this.#removals.whenDone();
+    return this.#removals.whenIdle();
   }
 
   #queue(file: FileHandle, sync: () => Promise<void>): void {
@@ -47,9 +47,9 @@ export class GentleRemoval {
 async function shrink(file: FileHandle, sync: () => Promise<void>): Promise<void> {
   const { size, nlink } = await file.stat();
   // Under another name it is somebody's copy.
-  if (nlink > 0 || size <= pieceBytes) return;
+  if (nlink > 0 || size <= chunkBytes) return;
   await sync();
-  for (let left = size - pieceBytes; left > 0; left -= pieceBytes) {
+  for (let left = size - chunkBytes; left > 0; left -= chunkBytes) {
     await file.truncate(left);
     await sleep(pauseMs, undefined, { ref: false });
   }

@@ -7,7 +7,7 @@ import { anySignal } from "../../base/async/any-signal.ts";
 import { listenForAbort } from "../../base/async/listen-for-abort.ts";
 import { nodeDns } from "../node-modules.ts";
 import type { Clock, Timer } from "../time/clock.ts";
-import { atMost } from "../time/delay.ts";
+import { waitAtMost } from "../time/delay.ts";
 
 /**
  * Addresses (at least one), or why there are none, as a code of getaddrinfo: ENOTFOUND if the name does not exist, and
@@ -58,7 +58,7 @@ export function createNameServers(clock: Clock, servers?: readonly string[]): Na
       for (const [index, candidate] of candidates.entries()) {
         if (index < candidates.length - 1 && clock.now() > searchEndMs) continue;
         const query = queryServers(createResolver, candidate, clock, signal);
-        const answer = (await atMost(clock, candidateMs, query)) ?? "EAI_AGAIN";
+        const answer = (await waitAtMost(clock, candidateMs, query)) ?? "EAI_AGAIN";
         if (typeof answer !== "string") return answer;
         if (answer === "EAI_AGAIN") failure = answer;
       }
@@ -81,10 +81,10 @@ function queryServers(
   createResolver: (attempt: number) => Resolver,
   name: string,
   clock: Clock,
-  givenUp: AbortSignal,
+  callerSignal: AbortSignal,
 ): Promise<Answer> {
   const answered = new AbortController();
-  const { signal, dispose } = anySignal([givenUp, answered.signal]);
+  const { signal, dispose } = anySignal([callerSignal, answered.signal]);
   let timer: Timer | undefined;
   let [started, failed] = [0, 0];
   return new Promise<Answer>((resolve) => {
@@ -122,7 +122,7 @@ async function queryBothFamilies(
     const ipv4 = await toAnswer(resolver.resolve4(name));
     const ipv6 = await (typeof ipv4 === "string"
       ? ipv6Query
-      : atMost(clock, ipv6GraceMs, ipv6Query));
+      : waitAtMost(clock, ipv6GraceMs, ipv6Query));
     const answers = [ipv4, ipv6 ?? "EAI_AGAIN"] as const;
     const addresses = answers.flatMap((answer) => (typeof answer === "string" ? [] : answer));
     if (addresses.length > 0) return addresses;

@@ -22,7 +22,7 @@ interface Machine {
 /** A machine whose thread pool queues getaddrinfo as libuv does. A silent name blocks a call for 30 s. */
 function imitate({ sources, hasGetent, threads = 4, hosts = "", dns = {}, system = {} }: Machine) {
   const clock = new ManualClock();
-  const pool = new ConcurrencyLimit({ runningMax: Math.ceil(threads / 2), waitingMax: 1_000 });
+  const pool = new ConcurrencyLimit({ maxRunning: Math.ceil(threads / 2), maxWaiting: 1_000 });
   const asked = { dns: [] as string[], pool: [] as string[] };
   const getaddrinfo = async (name: string, signal?: AbortSignal) => {
     const found = system[name] ?? dns[name];

@@ -20,7 +20,7 @@
 import { isIP } from "node:net";
 import { ConcurrencyLimit } from "../../base/async/concurrency-limit.ts";
 import type { Clock } from "../time/clock.ts";
-import { atMost, delay } from "../time/delay.ts";
+import { delay, waitAtMost } from "../time/delay.ts";
 import type { Answer, NameServers } from "./dns-query.ts";
 import {
   listedAddresses,
@@ -53,7 +53,7 @@ export class NameResolver {
   readonly #forward = new Map<string, Promise<readonly string[]>>();
   readonly #reverse = new Map<string, Promise<readonly string[]>>();
   /** Each running look-up has a UDP socket, or up to four while it gets no answer. */
-  readonly #limit = new ConcurrencyLimit({ runningMax: 1_024, waitingMax: 65_536 });
+  readonly #limit = new ConcurrencyLimit({ maxRunning: 1_024, maxWaiting: 65_536 });
 
   constructor(dependencies: NameResolverDependencies) {
     this.#dependencies = dependencies;
@@ -94,7 +94,7 @@ export class NameResolver {
     const finished = new AbortController();
     try {
       const steps = this.#runSteps(name, finished.signal);
-      return (await atMost(clock, deadlineMs, steps)) ?? "EAI_AGAIN";
+      return (await waitAtMost(clock, deadlineMs, steps)) ?? "EAI_AGAIN";
     } finally {
       finished.abort();
     }
@@ -109,7 +109,7 @@ export class NameResolver {
       listed.length > 0
         ? Promise.resolve(listed)
         : nameServers.addressesOf(searchCandidates(files, name), finished);
-    const prompt = await atMost(clock, promptMs, direct);
+    const prompt = await waitAtMost(clock, promptMs, direct);
     // A system without other sources is still asked after a prompt answer that it may improve on: it orders two address
     // families, and it may resolve a name that c-ares cannot.
     if (usesOnlyHostsAndDns(files) && (prompt === undefined || isOneFamily(prompt))) return direct;

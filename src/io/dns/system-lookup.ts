@@ -29,9 +29,9 @@ const maxWaiting = 1_024;
 export class SystemLookup {
   readonly #clock: Clock;
   readonly #calls: SystemCalls;
-  readonly #fastLane = new ConcurrencyLimit({ runningMax: 1, waitingMax: maxWaiting });
-  readonly #slowLane = new ConcurrencyLimit({ runningMax: 1, waitingMax: maxWaiting });
-  readonly #children = new ConcurrencyLimit({ runningMax: 32, waitingMax: maxWaiting });
+  readonly #fastLane = new ConcurrencyLimit({ maxRunning: 1, maxWaiting });
+  readonly #slowLane = new ConcurrencyLimit({ maxRunning: 1, maxWaiting });
+  readonly #children = new ConcurrencyLimit({ maxRunning: 32, maxWaiting });
   /**
    * Names for which DNS predicts the wrong lane, by their last call. The system may answer at once although DNS is silent
    * (a VPN), or block although DNS answers (a dead host of mDNS). The oldest entry is dropped at the limit.

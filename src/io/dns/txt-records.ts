@@ -17,19 +17,19 @@ export function createTextRecords(servers?: readonly string[]): TextRecords {
       const dns = nodeDns();
       const resolver = new dns.promises.Resolver();
       resolver.setServers(servers ?? dns.getServers());
-      const giveUp = () => resolver.cancel();
-      signal.addEventListener("abort", giveUp, { once: true });
+      const cancel = () => resolver.cancel();
+      signal.addEventListener("abort", cancel, { once: true });
       try {
         const answer = resolver.resolveTxt(name);
-        if (signal.aborted) giveUp();
+        if (signal.aborted) cancel();
         // A record is cut into pieces of 255 bytes.
-        return (await answer).map((pieces) => pieces.join(""));
+        return (await answer).map((strings) => strings.join(""));
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
         if (code === "ENODATA" || code === "ENOTFOUND") return [];
         throw error;
       } finally {
-        signal.removeEventListener("abort", giveUp);
+        signal.removeEventListener("abort", cancel);
       }
     },
   };

@@ -6,9 +6,9 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { lockFileName, lockFolder } from "./directory-lock.ts";
+import { lockDirectory, lockFileName } from "./directory-lock.ts";
 import { takeFlock } from "./flock.ts";
-import { holdFolder, isHeldBySocket } from "./socket-lock.ts";
+import { isHeldBySocket, lockBySocket } from "./socket-lock.ts";
 
 let folder: string;
 beforeEach(async () => {
@@ -20,10 +20,10 @@ afterEach(async () => {
 });
 
 test("a locked folder can not be locked, and afterwards it can", async () => {
-  const lock = await lockFolder(folder);
-  await expect(lockFolder(folder)).rejects.toThrow(`${folder}: another process is using it`);
+  const lock = await lockDirectory(folder);
+  await expect(lockDirectory(folder)).rejects.toThrow(`${folder}: another process is using it`);
   await lock.release();
-  await (await lockFolder(folder)).release();
+  await (await lockDirectory(folder)).release();
 });
 
 // What a process in another network namespace meets: of the lock it sees only what is in the folder.
@@ -33,15 +33,15 @@ test.runIf(process.platform === "linux")("the lock is in the folder", async () =
   for (const place of [undefined, inner]) {
     const take = () =>
       place ? takeFlock(place, "folder") : takeFlock(join(folder, lockFileName), "file");
-    const lock = await lockFolder(folder, place);
+    const lock = await lockDirectory(folder, place);
     expect((await take()).isHeld).toBe(false);
     expect(await readdir(inner)).toEqual([]); // Programs that copy folders fail at sockets.
     await lock.release();
     const other = await take();
     expect(other.isHeld).toBe(true);
-    await expect(lockFolder(folder, place)).rejects.toThrow("perhaps in another container");
+    await expect(lockDirectory(folder, place)).rejects.toThrow("perhaps in another container");
     other.release();
-    await (await lockFolder(folder, place)).release();
+    await (await lockDirectory(folder, place)).release();
   }
   expect(await readdir(folder)).toEqual([lockFileName, "inner"]);
 });
@@ -50,15 +50,15 @@ test.runIf(process.platform === "linux")(
   "without flock there is a socket in the folder",
   async () => {
     vi.stubEnv("PATH", folder);
-    const lock = await lockFolder(folder);
+    const lock = await lockDirectory(folder);
     expect(await readdir(folder)).toHaveLength(2);
-    expect(await holdFolder(folder)).toBeUndefined();
+    expect(await lockBySocket(folder)).toBeUndefined();
     await lock.release();
-    const other = await holdFolder(folder);
+    const other = await lockBySocket(folder);
     expect(other).toBeDefined();
-    await expect(lockFolder(folder)).rejects.toThrow("perhaps in another container");
+    await expect(lockDirectory(folder)).rejects.toThrow("perhaps in another container");
     await other?.release();
-    await (await lockFolder(folder)).release();
+    await (await lockDirectory(folder)).release();
     expect(await readdir(folder)).toEqual([lockFileName]);
   },
 );
@@ -66,11 +66,11 @@ test.runIf(process.platform === "linux")(
 test.runIf(process.platform === "linux")(
   "a process with flock sees the socket of one without",
   async () => {
-    const other = await holdFolder(folder);
-    await expect(lockFolder(folder)).rejects.toThrow("perhaps in another container");
+    const other = await lockBySocket(folder);
+    await expect(lockDirectory(folder)).rejects.toThrow("perhaps in another container");
     await other?.release();
     await leaveSocket("lock-0123456789ab");
-    await (await lockFolder(folder)).release();
+    await (await lockDirectory(folder)).release();
     expect(await readdir(folder)).toEqual([lockFileName]);
   },
 );
@@ -80,18 +80,18 @@ test.runIf(process.platform === "linux")(
   async () => {
     await writeFile(join(folder, "flock"), "#!/bin/sh\nexit 0\n", { mode: 0o755 });
     vi.stubEnv("PATH", folder);
-    const lock = await lockFolder(folder);
+    const lock = await lockDirectory(folder);
     expect(await isHeldBySocket(folder)).toBe(true);
     await lock.release();
   },
 );
 
 test("a second release leaves the next holder's lock alone", async () => {
-  const first = await lockFolder(folder);
+  const first = await lockDirectory(folder);
   await first.release();
-  const second = await lockFolder(folder);
+  const second = await lockDirectory(folder);
   await first.release();
-  await expect(lockFolder(folder)).rejects.toThrow("another process");
+  await expect(lockDirectory(folder)).rejects.toThrow("another process");
   await second.release();
 });
 
@@ -100,7 +100,7 @@ test.runIf(process.platform === "linux")("who starts it may lock the folder itse
   const descriptor = openSync(folder, "r");
   const stdio: StdioOptions = ["ignore", "ignore", "ignore", descriptor];
   expect(spawnSync("flock", ["-x", "-n", "3"], { stdio }).status).toBe(0);
-  await (await lockFolder(folder)).release();
+  await (await lockDirectory(folder)).release();
   closeSync(descriptor);
 });
 
@@ -116,14 +116,14 @@ test.runIf(process.platform === "linux")("what dead processes left is removed", 
   await leaveSocket("lock-0123456789ab");
   await leaveSocket("lock-ba9876543210.new");
   expect(await readdir(folder)).toHaveLength(2);
-  const held = await holdFolder(folder);
+  const held = await lockBySocket(folder);
   expect(await readdir(folder)).toHaveLength(1);
   await held?.release();
   expect(await readdir(folder)).toEqual([]);
 });
 
 test.runIf(process.platform === "linux")("a folder that takes no sockets can be held", async () => {
-  await (await lockFolder("/proc/self")).release();
+  await (await lockDirectory("/proc/self")).release();
 });
 
 test.runIf(process.platform === "linux")("of many at once never two have it", async () => {
@@ -131,7 +131,7 @@ test.runIf(process.platform === "linux")("of many at once never two have it", as
   let wins = 0;
   const contend = async () => {
     for (let round = 0; round < 5; round++) {
-      const held = await holdFolder(folder);
+      const held = await lockBySocket(folder);
       if (!held) continue;
       holders++;
       wins++;
@@ -150,8 +150,8 @@ test.runIf(process.platform === "linux")("of many at once never two have it", as
 test("a path may be long, or relative", async () => {
   const long = join(folder, "long".repeat(40));
   await mkdir(long);
-  const lock = await lockFolder(long);
-  await expect(lockFolder(relative(process.cwd(), long))).rejects.toThrow("another process");
+  const lock = await lockDirectory(long);
+  await expect(lockDirectory(relative(process.cwd(), long))).rejects.toThrow("another process");
   await lock.release();
-  await (await lockFolder(relative(process.cwd(), long))).release();
+  await (await lockDirectory(relative(process.cwd(), long))).release();
 });

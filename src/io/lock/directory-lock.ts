@@ -13,9 +13,9 @@ import { Status, StatusError } from "../../base/status.ts";
 import { isLocked } from "./file-locks.ts";
 import { takeFlock } from "./flock.ts";
 import { lockByOpening } from "./open-lock.ts";
-import { holdFolder, holdSocketName, isHeldBySocket } from "./socket-lock.ts";
+import { holdSocketName, isHeldBySocket, lockBySocket } from "./socket-lock.ts";
 
-export interface FolderLock {
+export interface DirectoryLock {
   release(): Promise<void>;
 }
 
@@ -27,7 +27,7 @@ export const lockFileName = "LOCK";
  * users leave alone, if there is one; Linux locks that and writes nothing. Otherwise a file is locked, never `folder` itself,
  * because users start programs with `flock FOLDER COMMAND`.
  */
-export async function lockFolder(folder: string, inner?: string): Promise<FolderLock> {
+export async function lockDirectory(folder: string, inner?: string): Promise<DirectoryLock> {
   const file = join(folder, lockFileName);
   const lock = await (process.platform === "linux"
     ? lockOnLinux(folder, file, inner)
@@ -47,11 +47,11 @@ async function lockOnLinux(
   folder: string,
   file: string,
   inner: string | undefined,
-): Promise<FolderLock | undefined> {
+): Promise<DirectoryLock | undefined> {
   const { dev, ino } = await stat(folder);
   const name = await holdSocketName(`\0portal-data-${dev}-${ino}`);
   if (name === undefined) return undefined;
-  let held: FolderLock | undefined;
+  let held: DirectoryLock | undefined;
   try {
     held = await lockForContainers(folder, file, inner);
   } finally {
@@ -68,15 +68,17 @@ async function lockForContainers(
   folder: string,
   file: string,
   inner: string | undefined,
-): Promise<FolderLock | undefined> {
+): Promise<DirectoryLock | undefined> {
   const flock = await takeFlock(inner ?? file, inner === undefined ? "file" : "folder");
   if (flock.isHeld === false) return undefined;
   const held = flock.isHeld
     ? { release: async () => flock.release() }
-    : await holdFolder(inner ?? folder);
+    : await lockBySocket(inner ?? folder);
   if (held === undefined) return undefined;
-  const hasRival = await (flock.isHeld ? isHeldBySocket(inner ?? folder) : isLocked(inner ?? file));
-  if (!hasRival) return held;
+  const hasOtherHolder = await (flock.isHeld
+    ? isHeldBySocket(inner ?? folder)
+    : isLocked(inner ?? file));
+  if (!hasOtherHolder) return held;
   await held.release();
   return undefined;
 }

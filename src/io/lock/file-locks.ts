@@ -20,7 +20,7 @@ export async function isLocked(path: string): Promise<boolean> {
 }
 
 /** F_GETLK (5) for a write lock (1) on the whole file, with the struct flock of 64-bit Linux; 2 is F_UNLCK. */
-const askForRecordLock = `
+const recordLockScript = `
   open(F, "<", $ARGV[0]) or exit; $lock = pack("s x30", 1);
   fcntl(F, 5, $lock) and unpack("s", $lock) != 2 and print "locked"`;
 
@@ -32,8 +32,8 @@ export async function hasRecordLock(path: string): Promise<boolean> {
   if (process.platform !== "linux" || !(await stat(path).catch(() => undefined))) return false;
   if (await isLocked(path)) return true;
   return new Promise((resolve) => {
-    const words = ["-e", askForRecordLock, "--", path];
-    execFile("perl", words, { timeout: 5000 }, (_, stdout) => resolve(stdout === "locked"));
+    const args = ["-e", recordLockScript, "--", path];
+    execFile("perl", args, { timeout: 5000 }, (_, stdout) => resolve(stdout === "locked"));
   });
 }
 

@@ -46,19 +46,19 @@ async function lock(descriptor: number): Promise<boolean | undefined> {
     cwd: "/",
     stdio: ["ignore", "ignore", "pipe", descriptor],
   });
-  const { code, complaint } = await endOf(child);
+  const { code, stderr } = await waitForExit(child);
   if (code === 0) return true;
   // It says nothing when the lock is taken; BusyBox has the same code for everything.
-  return code === 1 && complaint === "" ? false : undefined;
+  return code === 1 && stderr === "" ? false : undefined;
 }
 
-function endOf(child: ChildProcess): Promise<{ code: number | null; complaint: string }> {
+function waitForExit(child: ChildProcess): Promise<{ code: number | null; stderr: string }> {
   return new Promise((resolve, reject) => {
-    let complaint = "";
+    let stderr = "";
     child.stderr?.on("data", (chunk) => {
-      complaint += chunk;
+      stderr += chunk;
     });
     child.once("error", reject);
-    child.once("close", (code) => resolve({ code, complaint }));
+    child.once("close", (code) => resolve({ code, stderr }));
   });
 }

@@ -14,7 +14,7 @@ import fs from "node:fs";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../time/clock.ts";
 import { delay } from "../time/delay.ts";
-import { type HeldFolder, type HeldSocket, holdFolder, holdSocketName } from "./socket-lock.ts";
+import { type HeldLock, type HeldSocket, holdSocketName, lockBySocket } from "./socket-lock.ts";
 
 export interface LockPaths {
   readonly folder: string;
@@ -55,7 +55,7 @@ type Opened = number | "busy" | "unavailable";
 export async function lockByOpening(
   paths: LockPaths,
   system = thisSystem,
-): Promise<HeldFolder | undefined> {
+): Promise<HeldLock | undefined> {
   // A missing directory is an error, not a system without locks.
   fs.statSync(paths.folder);
   const undo: (() => void | Promise<void>)[] = [];
@@ -149,7 +149,7 @@ function openLocked(path: string, access: number, system: OpenLockSystem): Opene
 
 /** Windows has no sockets in directories, but its pipes have names that only one process can take. */
 async function holdSocket(folder: string, isWindows: boolean): Promise<HeldSocket | undefined> {
-  const held = await holdFolder(folder);
+  const held = await lockBySocket(folder);
   if (!isWindows || held?.isListening !== false) return held;
   const { dev, ino } = fs.statSync(folder, { bigint: true });
   const name = `\\\\.\\pipe\\portal-data-${dev}-${ino}`;

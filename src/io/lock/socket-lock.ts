@@ -15,11 +15,11 @@ import { resolve as absolute, join } from "node:path";
 import { systemClock } from "../time/clock.ts";
 import { delay } from "../time/delay.ts";
 
-export interface HeldFolder {
+export interface HeldLock {
   release(): Promise<void>;
 }
 
-export interface HeldSocket extends HeldFolder {
+export interface HeldSocket extends HeldLock {
   /** False if no socket could be created. No holder was found then, but nothing keeps a later one out. */
   readonly isListening: boolean;
 }
@@ -34,10 +34,10 @@ const socketName = /^lock-[0-9a-f]{12}(\.new)?$/;
 /** Any other failure to connect, such as a full backlog or another user's socket, does not prove that the owner is dead. */
 const deadCodes: ReadonlySet<string | undefined> = new Set(["ECONNREFUSED", "ENOENT", "ENOTSOCK"]);
 /** An address (sockaddr_un) holds 103 bytes on macOS and the BSDs, and libuv may cut a longer one without an error. */
-const maxFolderBytes = 103 - "/lock-0123456789ab.new".length;
+const maxDirectoryBytes = 103 - "/lock-0123456789ab.new".length;
 
 /** Resolves to undefined if another process of this machine holds the directory. */
-export function holdFolder(path: string): Promise<HeldSocket | undefined> {
+export function lockBySocket(path: string): Promise<HeldSocket | undefined> {
   const folder = absolute(path);
   return withShortPath(folder, async (short) => {
     if (short === undefined) return { isListening: false, release: async () => {} };
@@ -49,14 +49,14 @@ export function holdFolder(path: string): Promise<HeldSocket | undefined> {
   });
 }
 
-/** Whether some process holds the directory through `holdFolder`. Creates no socket, and never rejects. */
+/** Whether some process holds the directory through `lockBySocket`. Creates no socket, and never rejects. */
 export async function isHeldBySocket(path: string): Promise<boolean> {
   const folder = absolute(path);
   try {
     if (!(await readdir(folder)).some((name) => socketName.test(name))) return false;
     return await withShortPath(
       folder,
-      async (short) => short !== undefined && hasRival(folder, short),
+      async (short) => short !== undefined && hasOtherHolder(folder, short),
     );
   } catch {
     return false;
@@ -95,7 +95,7 @@ async function tryToHold(folder: string, short: string): Promise<HeldSocket | un
   try {
     const failure = socket && (await publish(folder, own));
     // The unready socket is missing if a holder has removed it.
-    if (failure === "ENOENT" || (await hasRival(folder, short, own))) return undefined;
+    if (failure === "ENOENT" || (await hasOtherHolder(folder, short, own))) return undefined;
     held = { isListening: socket !== undefined && failure === undefined, release };
     return held;
   } finally {
@@ -112,10 +112,10 @@ function publish(folder: string, name: string): Promise<string | undefined> {
 }
 
 /** Whether a socket other than `own` answers. If none does, removes them. */
-async function hasRival(folder: string, short: string, own?: string): Promise<boolean> {
+async function hasOtherHolder(folder: string, short: string, own?: string): Promise<boolean> {
   const others = (await readdir(folder)).filter((name) => socketName.test(name) && name !== own);
   for (const name of others.filter((other) => !other.endsWith(unready))) {
-    if (await isAnswered(join(short, name))) return true;
+    if (await acceptsConnections(join(short, name))) return true;
   }
   // A contender that is about to publish one of these finds it gone, and gives way. One that cannot be removed is harmless.
   for (const name of others) await rm(join(folder, name), { force: true }).catch(() => {});
@@ -127,7 +127,7 @@ async function withShortPath<Result>(
   folder: string,
   use: (short: string | undefined) => Promise<Result>,
 ): Promise<Result> {
-  const fits = (path: string) => Buffer.byteLength(path) <= maxFolderBytes;
+  const fits = (path: string) => Buffer.byteLength(path) <= maxDirectoryBytes;
   if (fits(folder)) return use(folder);
   if (process.platform === "win32") return use(undefined);
   if (process.platform === "linux" && existsSync("/proc/self/fd")) {
@@ -150,7 +150,7 @@ async function withShortPath<Result>(
   }
 }
 
-function isAnswered(path: string): Promise<boolean> {
+function acceptsConnections(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path);
     socket.once("connect", () => {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { DescriptorReserve, type Visitors } from "./descriptor-reserve.ts";
+import { DescriptorReserve, type ListenerRole } from "./descriptor-reserve.ts";
 
 class Process {
   open = 30;
@@ -7,7 +7,7 @@ class Process {
   counts = 0;
   readonly max = 10_000;
 
-  listener(visitors: Visitors): DescriptorReserve {
+  listener(visitors: ListenerRole): DescriptorReserve {
     const read = () => {
       this.counts++;
       return this.open < this.max ? { open: this.open, max: this.max } : undefined;

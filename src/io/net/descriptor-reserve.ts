@@ -8,15 +8,15 @@ import { type Clock, systemClock } from "../time/clock.ts";
 import { type RejectedConnection, socketAddress } from "./tls-accept.ts";
 
 /** Peers may take half of what is kept from clients: a crowd of those must not cut a member off from its cluster. */
-export type Visitors = "clients" | "peers";
+export type ListenerRole = "clients" | "peers";
 
 /** etcd's number. Of a low limit a third is kept. */
 const maxReserve = 150;
 /** Of what is to spare, a listener gives away this part before it counts again: others do so at the same time. */
-const partPerCount = 1 / 8;
-const maxCountHoldsMs = 5000;
+const sharePerCount = 1 / 8;
+const maxCountAgeMs = 5000;
 /** Before Linux 6.2 counting lists them all, so the more there are, the longer a count has to do. */
-const countHoldsMsPerDescriptor = 0.1;
+const countAgeMsPerDescriptor = 0.1;
 
 export class DescriptorReserve {
   readonly #share: number;
@@ -26,16 +26,16 @@ export class DescriptorReserve {
   #max: number | undefined;
   #allowance = 0;
   #isReached = false;
-  #countHoldsUntilMs = 0;
+  #countExpiresAtMs = 0;
 
   constructor(
-    visitors: Visitors,
+    role: ListenerRole,
     dependencies: {
       readonly clock: Pick<Clock, "now">;
       readonly read: () => Descriptors | undefined;
     },
   ) {
-    this.#share = visitors === "peers" ? 0.5 : 1;
+    this.#share = role === "peers" ? 0.5 : 1;
     this.#clock = dependencies.clock;
     this.#read = dependencies.read;
     this.#max = this.#read()?.max;
@@ -46,7 +46,7 @@ export class DescriptorReserve {
     if (this.#max === undefined) return true;
     const nowMs = this.#clock.now();
     const isSpent = this.#allowance <= 0 && !this.#isReached;
-    if (isSpent || nowMs >= this.#countHoldsUntilMs) this.#count(nowMs, this.#max);
+    if (isSpent || nowMs >= this.#countExpiresAtMs) this.#count(nowMs, this.#max);
     this.#allowance--;
     return !this.#isReached;
   }
@@ -57,8 +57,8 @@ export class DescriptorReserve {
     this.#max = max;
     const spare = max - open - Math.min(maxReserve, max / 3) * this.#share;
     this.#isReached = spare < 0;
-    this.#allowance = spare * partPerCount;
-    this.#countHoldsUntilMs = nowMs + Math.min(maxCountHoldsMs, open * countHoldsMsPerDescriptor);
+    this.#allowance = spare * sharePerCount;
+    this.#countExpiresAtMs = nowMs + Math.min(maxCountAgeMs, open * countAgeMsPerDescriptor);
   }
 }
 
@@ -68,10 +68,10 @@ export class DescriptorReserve {
  */
 export function keepDescriptorReserve(
   server: Server,
-  visitors: Visitors,
+  role: ListenerRole,
   onRejected?: (rejected: RejectedConnection) => void,
 ): void {
-  const reserve = new DescriptorReserve(visitors, { clock: systemClock, read: readDescriptors });
+  const reserve = new DescriptorReserve(role, { clock: systemClock, read: readDescriptors });
   const listeners = server.listeners("connection");
   server.removeAllListeners("connection");
   server.on("connection", (socket: Socket) => {

@@ -7,7 +7,7 @@ import { systemHostNames } from "../dns/host-names.ts";
 
 /** After so long a silence the system asks whether the other end is still there. etcd's number. */
 export const tcpKeepAliveMs = 30_000;
-const headStartMs = 250;
+const attemptDelayMs = 250;
 
 export type DialTarget = net.TcpNetConnectOpts | net.IpcNetConnectOpts;
 
@@ -40,12 +40,13 @@ export function dial(
       if (outcome instanceof net.Socket) resolve(outcome);
       else reject(outcome);
     };
-    const abort = (): void => end(reasonOfAbort(signal));
+    const abort = (): void => end(abortReason(signal));
     const tryNext = (waiting: DialTarget[]): void => {
       if (isOver) return;
       clearTimeout(timer);
       const next = waiting.shift();
-      if (next === undefined) return attempts.size === 0 ? end(mostTelling(failures)) : undefined;
+      if (next === undefined)
+        return attempts.size === 0 ? end(mostInformative(failures)) : undefined;
       const socket = connect(next);
       attempts.add(socket);
       socket.once("connect", () => {
@@ -56,19 +57,19 @@ export function dial(
         failures.push(error);
         tryNext(waiting);
       });
-      if (waiting.length > 0) timer = setTimeout(tryNext, headStartMs, waiting);
+      if (waiting.length > 0) timer = setTimeout(tryNext, attemptDelayMs, waiting);
     };
     if (signal?.aborted) return abort();
     if (isName(target)) {
       addressesOf(target.host)
-        .then((all) => tryNext(byTurns(all).map((host) => ({ ...target, host }))))
+        .then((all) => tryNext(interleaveFamilies(all).map((host) => ({ ...target, host }))))
         .catch(end);
     } else tryNext([target]);
     signal?.addEventListener("abort", abort, { once: true });
   });
 }
 
-export function reasonOfAbort(signal: AbortSignal | undefined): Error {
+export function abortReason(signal: AbortSignal | undefined): Error {
   return signal?.reason instanceof Error ? signal.reason : new Error("connecting was given up");
 }
 
@@ -81,8 +82,8 @@ export function withDial<Kind extends Agent>(agent: Kind, timeoutMs: number): Ki
       if (!isName(options)) return createConnection.call(agent, options);
       const { host, port, localAddress } = options;
       const attempt = new AbortController();
-      const giveUp = () => attempt.abort(new Error(`no connection within ${timeoutMs} ms`));
-      const timer = setTimeout(giveUp, timeoutMs).unref();
+      const onTimeout = () => attempt.abort(new Error(`no connection within ${timeoutMs} ms`));
+      const timer = setTimeout(onTimeout, timeoutMs).unref();
       dialling.add(attempt);
       const secure = (socket: net.Socket) => createConnection.call(agent, { ...options, socket });
       void dial({ host, port, localAddress }, attempt.signal)
@@ -127,7 +128,7 @@ function isName(target: DialTarget): target is net.TcpNetConnectOpts & { host: s
 }
 
 /** IPv6 and IPv4 alternate, so that a family without a route costs one head start only. */
-function byTurns(addresses: readonly string[]): string[] {
+function interleaveFamilies(addresses: readonly string[]): string[] {
   const seen = { 4: 0, 6: 0 };
   return [...new Set(addresses)]
     .map((address) => ({ address, turn: seen[address.includes(":") ? 6 : 4]++ }))
@@ -136,8 +137,8 @@ function byTurns(addresses: readonly string[]): string[] {
 }
 
 /** "Refused" at one address says more than that this machine has no way to the other. */
-function mostTelling(failures: readonly NodeJS.ErrnoException[]): Error {
-  const noWay = /^(ENETUNREACH|EADDRNOTAVAIL|EAFNOSUPPORT|EINVAL)$/;
-  const telling = failures.find(({ code }) => !noWay.test(code ?? ""));
-  return telling ?? failures[0] ?? new Error("the name has no address");
+function mostInformative(failures: readonly NodeJS.ErrnoException[]): Error {
+  const noRoute = /^(ENETUNREACH|EADDRNOTAVAIL|EAFNOSUPPORT|EINVAL)$/;
+  const informative = failures.find(({ code }) => !noRoute.test(code ?? ""));
+  return informative ?? failures[0] ?? new Error("the name has no address");
 }

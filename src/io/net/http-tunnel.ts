@@ -21,7 +21,7 @@ export interface HttpProxy extends HostPort {
   readonly source: string;
 }
 
-const maxAnswerBytes = 16_384;
+const maxResponseBytes = 16_384;
 
 export function tunnelledNetwork(proxy: HttpProxy, direct: Network): Network {
   return {
@@ -48,7 +48,7 @@ async function openTunnel(
   let connection: Connection | undefined;
   try {
     connection = await direct.connect({ ...options, host, port, tls });
-    const opened = readAnswer(connection);
+    const opened = readResponse(connection);
     connection.write(Buffer.from(`${lines.join("\r\n")}\r\n\r\n`));
     return await (options.signal ? orAborted(opened, options.signal) : opened);
   } catch (cause) {
@@ -60,16 +60,16 @@ async function openTunnel(
   }
 }
 
-function readAnswer(connection: Connection): Promise<Duplex> {
+function readResponse(connection: Connection): Promise<Duplex> {
   return new Promise((resolve, reject) => {
     let seen = Buffer.alloc(0);
     const onClose = (error?: Error) => reject(error ?? new Error("it closed without an answer"));
     const onData = (chunk: Buffer): void => {
       seen = Buffer.concat([seen, chunk]);
-      const text = seen.toString("latin1", 0, maxAnswerBytes);
+      const text = seen.toString("latin1", 0, maxResponseBytes);
       const end = /\r?\n\r?\n/.exec(text);
-      const isBegun = "HTTP/".startsWith(text.slice(0, 5)) && text.length < maxAnswerBytes;
-      if (end === null && isBegun) return;
+      const isIncomplete = "HTTP/".startsWith(text.slice(0, 5)) && text.length < maxResponseBytes;
+      if (end === null && isIncomplete) return;
       const status = /^HTTP\/1\.[01] (\d{3}[\x20-\x7e]{0,80})/.exec(text)?.[1];
       if (end === null || status === undefined) reject(new Error("its answer is not HTTP"));
       else if (!status.startsWith("2")) reject(new Error(`it answered ${status}`));

@@ -2,21 +2,21 @@
 
 import { BlockList, isIP } from "node:net";
 
-const onlyHere = new BlockList();
-onlyHere.addSubnet("127.0.0.0", 8, "ipv4");
-onlyHere.addAddress("0.0.0.0", "ipv4");
-onlyHere.addAddress("::1", "ipv6");
-onlyHere.addAddress("::", "ipv6");
+const localAddresses = new BlockList();
+localAddresses.addSubnet("127.0.0.0", 8, "ipv4");
+localAddresses.addAddress("0.0.0.0", "ipv4");
+localAddresses.addAddress("::1", "ipv6");
+localAddresses.addAddress("::", "ipv6");
 
 /** An IP address, and neither a loopback nor the one that stands for all. */
-export function isAddressForOthers(text: string): boolean {
+export function isExternalAddress(text: string): boolean {
   const family = isIP(text);
-  return family !== 0 && !onlyHere.check(text, family === 4 ? "ipv4" : "ipv6");
+  return family !== 0 && !localAddresses.check(text, family === 4 ? "ipv4" : "ipv6");
 }
 
 /** A name or an address that leads nowhere else. */
-export function isOwnMachine(host: string): boolean {
-  return isIP(host) === 0 ? /(^|\.)localhost\.?$/i.test(host) : !isAddressForOthers(host);
+export function isLocalHost(host: string): boolean {
+  return isIP(host) === 0 ? /(^|\.)localhost\.?$/i.test(host) : !isExternalAddress(host);
 }
 
 /** `network` is "10.0.0.0/8" or one address. False where either is something else. */

@@ -15,14 +15,14 @@ export interface Lingering {
   destroy(): void;
 }
 
-/** `isPatient` is asked where something is still to be read: false cuts the connection off all the same. */
-export function linger(connection: Lingering, clock: Clock, isPatient = () => true): void {
-  const look = (): void => {
+/** `mayWait` is asked where something is still to be read: false cuts the connection off all the same. */
+export function linger(connection: Lingering, clock: Clock, mayWait = () => true): void {
+  const check = (): void => {
     if (connection.isClosed) return;
     const { output } = connection;
-    const isRead = clock.now() - output.stalledSinceMs < stallMs;
-    if (output.pendingBytes > 0 && isRead && isPatient()) linger(connection, clock, isPatient);
+    const isProgressing = clock.now() - output.stalledSinceMs < stallMs;
+    if (output.pendingBytes > 0 && isProgressing && mayWait()) linger(connection, clock, mayWait);
     else connection.destroy();
   };
-  clock.setTimer(lingerMs, look, { unref: true });
+  clock.setTimer(lingerMs, check, { unref: true });
 }

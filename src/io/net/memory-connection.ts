@@ -4,7 +4,7 @@
 import { Duplex } from "node:stream";
 import type { Connection, ConnectionHandler } from "./network.ts";
 
-const deafHandler: ConnectionHandler = {
+const noopHandler: ConnectionHandler = {
   onData() {},
   onWritable() {},
   onEnd() {},
@@ -13,7 +13,7 @@ const deafHandler: ConnectionHandler = {
 
 /** One end of a pipe. `capacityBytes`: what may be on its way before `write` returns false. */
 export class MemoryConnection implements Connection {
-  handler: ConnectionHandler = deafHandler;
+  handler: ConnectionHandler = noopHandler;
   readonly remoteAddress = "memory:1";
   readonly localAddress = "memory:2";
   readonly protocol: string = "";

@@ -9,16 +9,16 @@ import { addressToBind } from "../dns/host-names.ts";
 import { nodeTls } from "../node-modules.ts";
 import { followClusterWorker } from "./cluster-worker.ts";
 import { keepDescriptorReserve } from "./descriptor-reserve.ts";
-import { dial, reasonOfAbort, tcpKeepAliveMs, wrapOrClose } from "./dial.ts";
+import { abortReason, dial, tcpKeepAliveMs, wrapOrClose } from "./dial.ts";
 import {
   describeRejected,
-  followHandshakes,
-  shownCertificate,
+  detectTls,
+  observeHandshakes,
+  peerCertificateOf,
   socketAddress,
-  sortOut,
   type TlsRules,
 } from "./tls-accept.ts";
-import { setServerContext, trustIntermediates, usableTls } from "./tls-trust.ts";
+import { normalizeTlsOptions, setServerContext, trustIntermediates } from "./tls-trust.ts";
 
 /** What a connection tells its owner. Calls never come from inside a call to the connection. */
 export interface ConnectionHandler {
@@ -113,27 +113,27 @@ export interface Network {
   connect(options: NetworkConnectOptions): Promise<Connection>;
 }
 
-const BACKLOG = 4_096;
+const defaultBacklog = 4_096;
 const tlsHandshakeTimeoutMs = 10_000;
 
 /** The machine's network. */
 export const systemNetwork: Network = {
   async listen(options, onConnection) {
     const target = await listenTarget(options);
-    const door =
+    const acceptor =
       options.tls === undefined
-        ? plainDoor(options, onConnection)
-        : secureDoor(options, onConnection);
-    const { front } = door;
-    keepDescriptorReserve(front, "clients", options.tlsRules?.onRejected);
+        ? plainAcceptor(options, onConnection)
+        : tlsAcceptor(options, onConnection);
+    const { server } = acceptor;
+    keepDescriptorReserve(server, "clients", options.tlsRules?.onRejected);
     return new Promise((resolve, reject) => {
-      front.once("error", reject);
-      front.listen(target, () => {
-        front.off("error", reject);
+      server.once("error", reject);
+      server.listen(target, () => {
+        server.off("error", reject);
         // Errors of accept (out of file descriptors) must not end the process.
-        front.on("error", () => {});
-        if (target.exclusive) followClusterWorker(front);
-        resolve(new SocketListener(door, options.path));
+        server.on("error", () => {});
+        if (target.exclusive) followClusterWorker(server);
+        resolve(new SocketListener(acceptor, options.path));
       });
     });
   },
@@ -145,13 +145,13 @@ export const systemNetwork: Network = {
       tunnel ?? (await dial({ ...target, allowHalfOpen: secure === undefined }, signal));
     if (unref) socket.unref?.();
     if (secure === undefined) return new SocketConnection(socket);
-    const begin = () => nodeTls().connect({ ...target, ...usableTls(secure), socket });
+    const begin = () => nodeTls().connect({ ...target, ...normalizeTlsOptions(secure), socket });
     return afterHandshake(wrapOrClose(socket, begin), signal);
   },
 };
 
 async function listenTarget(options: NetworkListenOptions): Promise<net.ListenOptions> {
-  const { path, backlog = BACKLOG, exclusive } = options;
+  const { path, backlog = defaultBacklog, exclusive } = options;
   if (path !== undefined) {
     return { path, backlog, exclusive, writableAll: options.isOpenToAll === true };
   }
@@ -172,7 +172,7 @@ function afterHandshake(
       socket.destroy();
       reject(error);
     };
-    const abort = (): void => fail(reasonOfAbort(signal));
+    const abort = (): void => fail(abortReason(signal));
     const closed = (): void => fail(new Error("connection closed while connecting"));
     if (signal?.aborted) return abort();
     signal?.addEventListener("abort", abort, { once: true });
@@ -210,87 +210,87 @@ function serverOptions({ keepAliveMs = tcpKeepAliveMs }: NetworkListenOptions): 
 }
 
 /** What listens, and what speaks TLS with those who come. */
-interface FrontDoor {
-  readonly front: net.Server;
+interface Acceptor {
+  readonly server: net.Server;
   readonly secure: tls.Server | undefined;
   /** Sockets of which nobody knows yet whether they speak TLS. */
   readonly undecided: ReadonlySet<net.Socket>;
 }
 
-function plainDoor(
+function plainAcceptor(
   options: NetworkListenOptions,
   onConnection: (connection: Connection) => void,
-): FrontDoor {
+): Acceptor {
   const accept = (socket: net.Socket): void => onConnection(new SocketConnection(socket));
   return {
-    front: net.createServer(serverOptions(options), accept),
+    server: net.createServer(serverOptions(options), accept),
     secure: undefined,
     undecided: new Set(),
   };
 }
 
-function secureDoor(
+function tlsAcceptor(
   options: NetworkListenOptions,
   onConnection: (connection: Connection) => void,
-): FrontDoor {
+): Acceptor {
   const rules = options.tlsRules ?? {};
   const timeout = { handshakeTimeout: tlsHandshakeTimeoutMs };
   // A socket that is half open would stay for ever when the client goes in the middle of the handshake.
   const closing = { ...serverOptions(options), allowHalfOpen: false };
-  const context = usableTls(options.tls ?? {});
+  const context = normalizeTlsOptions(options.tls ?? {});
   const secure = nodeTls().createServer({ ...timeout, ...closing, ...context });
   trustIntermediates(secure, context);
-  followHandshakes(secure, rules);
+  observeHandshakes(secure, rules);
   secure.on("secureConnection", (socket) => {
-    const refused = rules.refuses?.(shownCertificate(socket, true));
+    const refused = rules.refuses?.(peerCertificateOf(socket, true));
     if (refused === undefined) return onConnection(new SocketConnection(socket));
     rules.onRejected?.(describeRejected(socket, refused));
     socket.on("error", () => {});
     socket.destroy();
   });
   const undecided = new Set<net.Socket>();
-  if (!options.alsoPlain) return { front: secure, secure, undecided };
-  const front = net.createServer(serverOptions(options), (socket) => {
+  if (!options.alsoPlain) return { server: secure, secure, undecided };
+  const server = net.createServer(serverOptions(options), (socket) => {
     undecided.add(socket);
-    sortOut(socket, tlsHandshakeTimeoutMs, (speaks) => {
+    detectTls(socket, tlsHandshakeTimeoutMs, (protocol) => {
       undecided.delete(socket);
-      if (speaks === "tls") {
+      if (protocol === "tls") {
         socket.allowHalfOpen = false;
         secure.emit("connection", socket);
-      } else if (speaks === "plain") onConnection(new SocketConnection(socket));
+      } else if (protocol === "plain") onConnection(new SocketConnection(socket));
     });
   });
-  return { front, secure, undecided };
+  return { server, secure, undecided };
 }
 
 class SocketListener implements NetworkListener {
   readonly address: string;
   readonly port: number;
-  readonly #door: FrontDoor;
+  readonly #acceptor: Acceptor;
 
-  constructor(door: FrontDoor, path: string | undefined) {
-    this.#door = door;
-    const bound = door.front.address();
+  constructor(acceptor: Acceptor, path: string | undefined) {
+    this.#acceptor = acceptor;
+    const bound = acceptor.server.address();
     const isTcp = bound !== null && typeof bound === "object";
     this.port = isTcp ? bound.port : 0;
     this.address = isTcp ? socketAddress(bound.address, bound.port) : `unix:${path ?? ""}`;
   }
 
   setSecureContext(options: tls.SecureContextOptions): void {
-    if (this.#door.secure) setServerContext(this.#door.secure, options);
+    if (this.#acceptor.secure) setServerContext(this.#acceptor.secure, options);
   }
 
   close(): Promise<void> {
     return new Promise((resolve) => {
       // Resolves at once: node calls back only when the connections are gone, which are not ours.
-      this.#door.front.close();
-      for (const socket of this.#door.undecided) socket.destroy();
+      this.#acceptor.server.close();
+      for (const socket of this.#acceptor.undecided) socket.destroy();
       resolve();
     });
   }
 }
 
-const deafHandler: ConnectionHandler = {
+const noopHandler: ConnectionHandler = {
   onData() {},
   onWritable() {},
   onEnd() {},
@@ -298,7 +298,7 @@ const deafHandler: ConnectionHandler = {
 };
 
 class SocketConnection implements Connection {
-  handler: ConnectionHandler = deafHandler;
+  handler: ConnectionHandler = noopHandler;
   readonly remoteAddress: string;
   readonly localAddress: string;
   readonly protocol: string;
@@ -336,7 +336,7 @@ class SocketConnection implements Connection {
 
   peerCertificate(): tls.PeerCertificate | undefined {
     if (!isSecure(this.#socket)) return undefined;
-    return shownCertificate(this.#socket, false);
+    return peerCertificateOf(this.#socket, false);
   }
 
   write(bytes: Uint8Array): boolean {

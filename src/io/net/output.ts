@@ -8,7 +8,7 @@ import type { Connection } from "./network.ts";
 
 const outputBufferBytes = 64 << 10;
 const maxSpareBuffers = 64;
-const EMPTY = Buffer.alloc(0);
+const emptyBuffer = Buffer.alloc(0);
 
 /** What the outputs of many connections share: the clock, and buffers that are not in use. */
 export class OutputHost {
@@ -19,12 +19,12 @@ export class OutputHost {
     this.clock = clock;
   }
 
-  takeBuffer(): Buffer {
+  acquireBuffer(): Buffer {
     return this.#spare.pop() ?? Buffer.allocUnsafeSlow(outputBufferBytes);
   }
 
   /** Buffers of another size, and more than a few, are left to the collector. */
-  giveBuffer(buffer: Buffer): void {
+  releaseBuffer(buffer: Buffer): void {
     if (buffer.length === outputBufferBytes && this.#spare.length < maxSpareBuffers) {
       this.#spare.push(buffer);
     }
@@ -33,7 +33,7 @@ export class OutputHost {
 
 export class Output {
   /** Pending bytes are bytes[0, length). Writers `reserve`, write behind `length`, and move it. */
-  bytes: Buffer = EMPTY;
+  bytes: Buffer = emptyBuffer;
   length = 0;
   /** When the write under way began. */
   stalledSinceMs = 0;
@@ -75,23 +75,23 @@ export class Output {
 
   /** The same for bytes that leave with the next ones, or when the caller flushes. */
   reserveForLater(bytes: number): number {
-    if (this.bytes.length - this.length < bytes) this.#makeRoom(bytes);
+    if (this.bytes.length - this.length < bytes) this.#ensureCapacity(bytes);
     return this.length;
   }
 
-  #makeRoom(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     if (this.length > 0 && this.#inFlight === undefined) this.flush();
     if (this.bytes.length - this.length >= bytes) return;
     if (this.length === 0 && bytes <= outputBufferBytes) {
-      this.#host.giveBuffer(this.bytes);
-      this.bytes = this.#host.takeBuffer();
+      this.#host.releaseBuffer(this.bytes);
+      this.bytes = this.#host.acquireBuffer();
       return;
     }
     const grown = Buffer.allocUnsafeSlow(
       Math.max(this.bytes.length * 2, this.length + bytes, outputBufferBytes),
     );
     this.bytes.copy(grown, 0, 0, this.length);
-    this.#host.giveBuffer(this.bytes);
+    this.#host.releaseBuffer(this.bytes);
     this.bytes = grown;
   }
 
@@ -111,7 +111,7 @@ export class Output {
     if (!taken) {
       this.#inFlight = buffer;
       this.#inFlightBytes = length;
-      this.bytes = EMPTY;
+      this.bytes = emptyBuffer;
       this.stalledSinceMs = this.#host.clock.now();
     } else if (this.#ending) this.#finish();
   }
@@ -119,9 +119,9 @@ export class Output {
   flushScheduled(): void {
     this.#scheduled = false;
     this.flush();
-    if (this.length === 0 && this.bytes !== EMPTY) {
-      this.#host.giveBuffer(this.bytes);
-      this.bytes = EMPTY;
+    if (this.length === 0 && this.bytes !== emptyBuffer) {
+      this.#host.releaseBuffer(this.bytes);
+      this.bytes = emptyBuffer;
     }
   }
 
@@ -131,7 +131,7 @@ export class Output {
     if (buffer === undefined) return;
     this.#inFlight = undefined;
     this.#inFlightBytes = 0;
-    this.#host.giveBuffer(buffer);
+    this.#host.releaseBuffer(buffer);
     this.flush();
   }
 
@@ -150,7 +150,7 @@ export class Output {
   discard(): void {
     this.#closed = true;
     this.length = 0;
-    this.bytes = EMPTY;
+    this.bytes = emptyBuffer;
     this.#inFlight = undefined;
     this.#inFlightBytes = 0;
   }

@@ -1,7 +1,7 @@
 // Finds the blocks in a PEM file as it arrives from editors, mail and secret stores: in any encoding, indented, with
 // doubled line ends, with "\n" spelled out, with text around. OpenSSL takes only the form that it writes itself.
 
-import { decodeSavedText } from "../../base/text/decode-text-file.ts";
+import { decodeTextFile } from "../../base/text/decode-text-file.ts";
 
 export interface PemBlock {
   /** "CERTIFICATE", "EC PRIVATE KEY". */
@@ -28,7 +28,7 @@ export function pemBlocks(pem: string | Uint8Array): PemBlock[] {
 }
 
 /** The same in OpenSSL's form; what is not whole PEM comes back as it is, for OpenSSL to judge. */
-export function tidyPem<Given extends string | Uint8Array>(pem: Given): Given | string {
+export function normalizePem<Input extends string | Uint8Array>(pem: Input): Input | string {
   const texts = pemBlocks(pem).map(({ text }) => text);
   return texts.length === 0 || texts.includes(undefined) ? pem : texts.join("");
 }
@@ -36,7 +36,7 @@ export function tidyPem<Given extends string | Uint8Array>(pem: Given): Given | 
 function textOf(pem: string | Uint8Array): string {
   if (typeof pem === "string") return pem;
   try {
-    return decodeSavedText(pem, "PEM");
+    return decodeTextFile(pem, "PEM");
   } catch {
     // Blocks are ASCII, whatever code page the words around them have.
     return Buffer.from(pem).toString("latin1");

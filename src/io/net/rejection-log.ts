@@ -21,7 +21,7 @@ export class RejectionLog {
     this.#clock = clock;
   }
 
-  tell(rejected: RejectedConnection): void {
+  report(rejected: RejectedConnection): void {
     const level = rejected.isSilent ? "debug" : "warn";
     if (!this.#log.isEnabled(level)) return;
     const second = Math.floor(this.#clock.now() / 1000);

@@ -27,7 +27,7 @@ export interface RejectedConnection {
 }
 
 /** Tells the rules of every handshake: before it, and when nothing came of it. */
-export function followHandshakes(server: tls.Server, rules: TlsRules): void {
+export function observeHandshakes(server: tls.Server, rules: TlsRules): void {
   // A failed handshake is the client's affair; the socket is closed by node:tls.
   server.on("tlsClientError", (error, socket) => {
     rules.onRejected?.(describeRejected(socket, error));
@@ -44,20 +44,20 @@ export function followHandshakes(server: tls.Server, rules: TlsRules): void {
 const TLS_HANDSHAKE_RECORD = 0x16;
 
 /** Calls `decided` once, with what was read put back. "gone": it ended, or said nothing in time. */
-export function sortOut(
+export function detectTls(
   socket: net.Socket,
   timeoutMs: number,
-  decided: (speaks: "tls" | "plain" | "gone") => void,
+  decided: (protocol: "tls" | "plain" | "gone") => void,
 ): void {
   const close = (): void => void socket.destroy();
   const timer = setTimeout(close, timeoutMs).unref();
-  const finish = (speaks: "tls" | "plain" | "gone"): void => {
+  const finish = (protocol: "tls" | "plain" | "gone"): void => {
     clearTimeout(timer);
     socket.off("data", read);
     socket.off("end", close);
     socket.off("error", close);
     socket.off("close", gone);
-    decided(speaks);
+    decided(protocol);
   };
   const gone = (): void => finish("gone");
   const read = (chunk: Buffer): void => {
@@ -82,29 +82,29 @@ export function describeRejected(
   return {
     remoteAddress: remoteAddressOf(socket),
     serverName: typeof socket.servername === "string" ? socket.servername : "",
-    certificate: shownCertificate(socket, false),
+    certificate: peerCertificateOf(socket, false),
     reason: text,
-    isSilent: text === hungUp,
+    isSilent: text === eofReason,
   };
 }
 
-const hungUp = "EOF";
+const eofReason = "EOF";
 
 /** Node's clients go without an alert when they do not like what they see; Go's send this one. */
-export const turnedAway =
+export const certificateRejectedReason =
   "EOF: the other end may not accept this member's certificate (remote error: tls: bad certificate)";
 
-function saidSomething(socket: tls.TLSSocket): boolean {
-  return (socketBelow(socket)?.bytesRead ?? 0) > 0;
+function hasReceivedData(socket: tls.TLSSocket): boolean {
+  return (underlyingSocket(socket)?.bytesRead ?? 0) > 0;
 }
 
 function remoteAddressOf(socket: tls.TLSSocket): string {
-  const known = socket.remoteAddress === undefined ? socketBelow(socket) : socket;
+  const known = socket.remoteAddress === undefined ? underlyingSocket(socket) : socket;
   return socketAddress(known?.remoteAddress, known?.remotePort);
 }
 
 /** That which TLS goes over. */
-function socketBelow(socket: tls.TLSSocket): net.Socket | undefined {
+function underlyingSocket(socket: tls.TLSSocket): net.Socket | undefined {
   return (socket as unknown as { _parent?: net.Socket })._parent;
 }
 
@@ -113,13 +113,13 @@ function reasonOf(error: Error, socket: tls.TLSSocket): string {
   const unverified = socket.authorizationError as unknown;
   if (unverified) return `tls: failed to verify certificate: ${String(unverified)}`;
   const { code, reason } = error as { code?: unknown; reason?: unknown };
-  if (code === "ECONNRESET") return saidSomething(socket) ? turnedAway : hungUp;
+  if (code === "ECONNRESET") return hasReceivedData(socket) ? certificateRejectedReason : eofReason;
   // OpenSSL also says in which of its files it was; this is the part for people.
   return typeof reason === "string" ? `tls: ${reason}` : error.message;
 }
 
 /** With its issuers when `detailed`. Undefined when none was shown. */
-export function shownCertificate(
+export function peerCertificateOf(
   socket: tls.TLSSocket,
   detailed: boolean,
 ): tls.DetailedPeerCertificate | undefined {

@@ -2,22 +2,24 @@
 // an intermediate one. OpenSSL alone wants each chain to end in one that has signed itself.
 
 import type tls from "node:tls";
-import { tidyPem } from "./pem.ts";
+import { normalizePem } from "./pem.ts";
 
 /** For both ends; a server needs `setServerContext` as well. */
-export function usableTls<Options extends tls.SecureContextOptions>(options: Options): Options {
+export function normalizeTlsOptions<Options extends tls.SecureContextOptions>(
+  options: Options,
+): Options {
   const { ca, cert, key } = options;
   return {
     ...options,
-    ...(ca && { ca: tidy(ca), allowPartialTrustChain: trustsIntermediates(options) }),
-    ...(cert && { cert: tidy(cert) }),
-    ...(key && { key: tidy(key) }),
+    ...(ca && { ca: normalize(ca), allowPartialTrustChain: trustsIntermediates(options) }),
+    ...(cert && { cert: normalize(cert) }),
+    ...(key && { key: normalize(key) }),
   };
 }
 
 /** New certificates for connections to come. */
 export function setServerContext(server: tls.Server, options: tls.SecureContextOptions): void {
-  server.setSecureContext(usableTls(options));
+  server.setSecureContext(normalizeTlsOptions(options));
   trustIntermediates(server, options);
 }
 
@@ -33,7 +35,7 @@ function trustsIntermediates(options: tls.SecureContextOptions): boolean {
   return options.allowPartialTrustChain ?? (Boolean(options.ca) && !options.crl);
 }
 
-function tidy(pem: unknown): unknown {
-  if (Array.isArray(pem)) return pem.map(tidy);
-  return typeof pem === "string" || pem instanceof Uint8Array ? tidyPem(pem) : pem;
+function normalize(pem: unknown): unknown {
+  if (Array.isArray(pem)) return pem.map(normalize);
+  return typeof pem === "string" || pem instanceof Uint8Array ? normalizePem(pem) : pem;
 }

@@ -33,11 +33,14 @@ export interface ControlGroups {
   open(path: string): ControlGroup;
 }
 
-const ROOT = "/sys/fs/cgroup";
-const CPU_PERIOD_US = 100_000;
+const cgroupRoot = "/sys/fs/cgroup";
+const cpuPeriodUs = 100_000;
 
 /** The machine's. `root` and `ownProcess` are for tests. */
-export function systemControlGroups(root = ROOT, ownProcess = "/proc/self/cgroup"): ControlGroups {
+export function systemControlGroups(
+  root = cgroupRoot,
+  ownProcess = "/proc/self/cgroup",
+): ControlGroups {
   let parent: Promise<string | undefined> | undefined;
   return {
     async create(name, limits) {
@@ -49,7 +52,7 @@ export function systemControlGroups(root = ROOT, ownProcess = "/proc/self/cgroup
       const path = join(folder, name.replaceAll(/[^\w.-]/g, "_"));
       try {
         await mkdir(path, { recursive: true });
-        if (!isLimited) return new FolderControlGroup(path);
+        if (!isLimited) return new SystemControlGroup(path);
         const { memoryBytesMax, cpuMax } = limits;
         // All of them end when one has to: an instance without one of its processes is none.
         await write(path, "memory.oom.group", "1");
@@ -58,19 +61,19 @@ export function systemControlGroups(root = ROOT, ownProcess = "/proc/self/cgroup
         await write(path, "memory.swap.max", memoryBytesMax === undefined ? "max" : "0").catch(
           () => undefined,
         );
-        const share = cpuMax === undefined ? "max" : String(Math.round(cpuMax * CPU_PERIOD_US));
-        await write(path, "cpu.max", `${share} ${CPU_PERIOD_US}`);
-        return new FolderControlGroup(path);
+        const share = cpuMax === undefined ? "max" : String(Math.round(cpuMax * cpuPeriodUs));
+        await write(path, "cpu.max", `${share} ${cpuPeriodUs}`);
+        return new SystemControlGroup(path);
       } catch {
         await rmdir(path).catch(() => undefined);
         return undefined;
       }
     },
-    open: (path) => new FolderControlGroup(path),
+    open: (path) => new SystemControlGroup(path),
   };
 }
 
-class FolderControlGroup implements ControlGroup {
+class SystemControlGroup implements ControlGroup {
   readonly path: string;
 
   constructor(path: string) {

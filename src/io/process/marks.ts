@@ -5,18 +5,18 @@
 
 import { randomInt } from "node:crypto";
 
-export const MARK_VARIABLE = "PORTAL_RUN";
+export const markVariable = "PORTAL_RUN";
 /** Stands in for the mark of what an earlier version has started: the folder of the instance. */
-export const FOLDER_VARIABLE = "PORTAL_FOLDER";
+export const directoryVariable = "PORTAL_FOLDER";
 
 /** In KiB, far beyond any memory: some programs size their buffers by the limit. */
 const minMark = 2 ** 47;
 
 /** For the shell that becomes the program. Other systems may take the limit for one. */
-export const SET_MARK =
-  process.platform === "linux" ? `ulimit -S -m "$${MARK_VARIABLE}" 2>/dev/null; ` : "";
+export const setMarkScript =
+  process.platform === "linux" ? `ulimit -S -m "$${markVariable}" 2>/dev/null; ` : "";
 
-export function drawMark(): string {
+export function randomMark(): string {
   return String(randomInt(minMark, 2 * minMark));
 }
 
@@ -27,7 +27,7 @@ export function marksIn(environment = "", limits = ""): string[] {
     variables.find((one) => one.startsWith(`${name}=`))?.slice(name.length + 1);
   const bytes = /^Max resident set +(\d+)/m.exec(limits)?.[1];
   const marks = [
-    read(MARK_VARIABLE) ?? read(FOLDER_VARIABLE),
+    read(markVariable) ?? read(directoryVariable),
     bytes && String(BigInt(bytes) / 1024n),
   ];
   return [...new Set(marks)].filter((mark) => mark !== undefined);

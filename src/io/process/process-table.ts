@@ -29,7 +29,7 @@ const isLinux = process.platform === "linux";
 /** /proc counts in these, whatever the kernel's own tick is. */
 const msPerTick = 10;
 /** So many files are read before others get a turn. */
-const FILES_PER_TURN = 100;
+const filesPerYield = 100;
 const maxListings = 4;
 
 /** All processes that live, by what ties them to others. Ended ones that nobody has waited for (zombies) are left out. */
@@ -59,7 +59,10 @@ export async function readProcessTable(before?: ProcessTable): Promise<ProcessTa
     if (row === undefined) continue;
     const known = before?.byPid.get(pid);
     const marks = known?.startTime === row.startTime ? known.marks : undefined;
-    rows.push({ ...row, marks: marks ?? marksIn(readOf(pid, "environ"), readOf(pid, "limits")) });
+    rows.push({
+      ...row,
+      marks: marks ?? marksIn(readProcFile(pid, "environ"), readProcFile(pid, "limits")),
+    });
   }
   return tableOf(rows);
 }
@@ -74,7 +77,7 @@ async function* eachPid(): AsyncGenerator<number, void> {
     if (pids.length === 0) return;
     for (const pid of pids) {
       yield pid;
-      if (seen.add(pid).size % FILES_PER_TURN === 0)
+      if (seen.add(pid).size % filesPerYield === 0)
         await new Promise((resolve) => setImmediate(resolve));
     }
   }
@@ -93,7 +96,7 @@ function index<Key>(rows: readonly ProcessRow[], keysOf: (row: ProcessRow) => re
 }
 
 /** Whether the pid has gone to nobody else, as far as that can be told without waiting. */
-export function isStillThere(pid: number, startTime: string): boolean {
+export function isSameProcess(pid: number, startTime: string): boolean {
   return !isLinux || readStat(pid)?.startTime === startTime;
 }
 
@@ -103,7 +106,7 @@ export async function readProcessRow(pid: number): Promise<ProcessRow | undefine
 }
 
 /** Undefined for a process that has ended, and what others' processes keep to themselves. */
-function readOf(pid: number, file: "stat" | "environ" | "limits"): string | undefined {
+function readProcFile(pid: number, file: "stat" | "environ" | "limits"): string | undefined {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");
   } catch (error) {
@@ -121,7 +124,7 @@ export async function readBootId(): Promise<string> {
 }
 
 function readStat(pid: number): ProcessRow | undefined {
-  const text = readOf(pid, "stat");
+  const text = readProcFile(pid, "stat");
   return text === undefined ? undefined : parseStat(pid, text, pageBytes());
 }
 
@@ -183,8 +186,8 @@ export function parsePs(text: string): ProcessRow[] {
     const [, pid, parent, group, , time = "", kb, startTime = ""] = match;
     const cpuMs = parseCpuTime(time);
     const memoryBytes = Number(kb) * 1_024;
-    const ties = { parent: Number(parent), group: Number(group), session: Number(group) };
-    rows.push({ pid: Number(pid), name: "", ...ties, startTime, cpuMs, memoryBytes });
+    const relations = { parent: Number(parent), group: Number(group), session: Number(group) };
+    rows.push({ pid: Number(pid), name: "", ...relations, startTime, cpuMs, memoryBytes });
   }
   return rows;
 }

@@ -6,7 +6,7 @@
 
 import { Status, StatusError } from "../../base/status.ts";
 import {
-  isStillThere,
+  isSameProcess,
   type ProcessTable,
   readBootId,
   readProcessRow,
@@ -16,17 +16,17 @@ import { findUser, type RunsAs } from "./run-as.ts";
 import {
   type CommandOptions,
   type CommandResult,
-  endOfStatus,
-  type ProcessEnd,
+  type ExitStatus,
+  fromShellStatus,
   runCommand,
   type SpawnOptions,
   spawnHeld,
 } from "./spawn.ts";
-import { findProgram, requireFolder } from "./spawn-checks.ts";
+import { requireDirectory, requireProgram } from "./spawn-checks.ts";
 
 /** Of whatever went wrong on the way to a process: as `spawn` rejects. */
 export { toStartError } from "./spawn.ts";
-export type { CommandOptions, ProcessEnd, SpawnOptions };
+export type { CommandOptions, ExitStatus as ProcessEnd, SpawnOptions };
 
 /** Names one process for as long as the machine runs. */
 export interface ProcessIdentity {
@@ -43,7 +43,7 @@ export interface HeldProcess extends ProcessIdentity {
   readonly isWrapper: boolean;
   /** Lets the program begin. */
   release(): void;
-  readonly ended: Promise<ProcessEnd>;
+  readonly ended: Promise<ExitStatus>;
 }
 
 export interface Processes {
@@ -70,8 +70,8 @@ export interface Processes {
 }
 
 /** Of what a file at `statusPath` contains; undefined while the program runs, and when its shell was killed as well. */
-export function parseStatus(text: string): ProcessEnd | undefined {
-  return /^\d+\n$/.test(text) ? endOfStatus(Number(text)) : undefined;
+export function parseStatus(text: string): ExitStatus | undefined {
+  return /^\d+\n$/.test(text) ? fromShellStatus(Number(text)) : undefined;
 }
 
 /** The machine's. */
@@ -82,7 +82,7 @@ export function systemProcesses(): Processes {
 class SystemProcesses implements Processes {
   #bootId: Promise<string> | undefined;
   #lastTable: ProcessTable | undefined;
-  readonly #table = new SharedLook(async () => {
+  readonly #table = new CoalescedScan(async () => {
     this.#lastTable = await readProcessTable(this.#lastTable);
     return this.#lastTable;
   });
@@ -119,46 +119,46 @@ class SystemProcesses implements Processes {
   }
 
   signal({ pid, startTime }: ProcessIdentity, signal: NodeJS.Signals): boolean {
-    return pid > 1 && (!isStillThere(pid, startTime) || send(pid, signal) !== "refused");
+    return pid > 1 && (!isSameProcess(pid, startTime) || send(pid, signal) !== "refused");
   }
 
   table(): Promise<ProcessTable> {
-    return this.#table.take();
+    return this.#table.run();
   }
 
   async #check(options: CommandOptions): Promise<RunsAs> {
-    if (options.directory !== undefined) requireFolder(options.directory);
-    findProgram(options);
+    if (options.directory !== undefined) requireDirectory(options.directory);
+    requireProgram(options);
     return options.user === undefined ? {} : findUser(options.user);
   }
 }
 
 /** A costly look at the machine that all who ask for it at the same time share. */
-class SharedLook<Result> {
-  readonly #look: () => Promise<Result>;
+class CoalescedScan<Result> {
+  readonly #scan: () => Promise<Result>;
   #current: Promise<Result> | undefined;
   #next: Promise<Result> | undefined;
 
-  constructor(look: () => Promise<Result>) {
-    this.#look = look;
+  constructor(scan: () => Promise<Result>) {
+    this.#scan = scan;
   }
 
   /** Begins after it was asked for: the look that is under way may have passed what the caller wants to see. */
-  take(): Promise<Result> {
+  run(): Promise<Result> {
     if (this.#current === undefined) {
-      const look = this.#look();
-      this.#current = look;
+      const scan = this.#scan();
+      this.#current = scan;
       const over = (): void => {
         this.#current = undefined;
       };
-      look.then(over, over);
-      return look;
+      scan.then(over, over);
+      return scan;
     }
     this.#next ??= this.#current
       .catch(() => undefined)
       .then(() => {
         this.#next = undefined;
-        return this.take();
+        return this.run();
       });
     return this.#next;
   }

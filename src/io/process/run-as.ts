@@ -3,7 +3,7 @@
 
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { missing } from "./spawn-checks.ts";
+import { preconditionError } from "./spawn-checks.ts";
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -20,22 +20,25 @@ export interface RunsAs {
 }
 
 /** `id` knows all sources of users that the system has; the shell's ~user as well. BusyBox's setpriv changes no user. */
-const ASK = `id -u "$1" && id -g "$1" && id -G "$1" && eval "echo ~$(id -un "$1")" || exit
+const lookupScript = `id -u "$1" && id -g "$1" && id -G "$1" && eval "echo ~$(id -un "$1")" || exit
 case $(setpriv --help 2>&1) in *--reuid*) command -v setpriv;; esac`;
 
 /** Throws FAILED_PRECONDITION when there is no such user, or when this process may not become it. */
 export async function findUser(user: string): Promise<RunsAs> {
-  if (!/^[A-Za-z0-9_][A-Za-z0-9_.-]*\$?$/.test(user)) throw missing(`"${user}" is no user name`);
-  const { stdout } = await promisify(execFile)("/bin/sh", ["-c", ASK, "sh", user]).catch(
+  if (!/^[A-Za-z0-9_][A-Za-z0-9_.-]*\$?$/.test(user))
+    throw preconditionError(`"${user}" is no user name`);
+  const { stdout } = await promisify(execFile)("/bin/sh", ["-c", lookupScript, "sh", user]).catch(
     (error) => {
-      throw missing(`there is no user ${user}`, error);
+      throw preconditionError(`there is no user ${user}`, error);
     },
   );
   const [uid, gid, groups = "", home = "", setpriv = ""] = stdout.trim().split("\n");
   const own = process.getuid?.();
   if (own === Number(uid)) return {};
   if (own !== 0) {
-    throw missing(`only root may start processes as ${user}: run the agent as root or as ${user}`);
+    throw preconditionError(
+      `only root may start processes as ${user}: run the agent as root or as ${user}`,
+    );
   }
   const environment = { HOME: home.startsWith("/") ? home : "/", USER: user, LOGNAME: user };
   const found = { uid: Number(uid), gid: Number(gid), environment };

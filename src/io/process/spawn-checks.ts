@@ -8,14 +8,14 @@ import { Status, StatusError } from "../../base/status.ts";
 const defaultPath = "/usr/local/bin:/usr/bin:/bin";
 
 /** Throws FAILED_PRECONDITION when it is no folder. */
-export function requireFolder(path: string): void {
+export function requireDirectory(path: string): void {
   if (!statSync(path, { throwIfNoEntry: false })?.isDirectory()) {
-    throw missing(`the directory ${path} is not there`);
+    throw preconditionError(`the directory ${path} is not there`);
   }
 }
 
 /** Throws FAILED_PRECONDITION when the program is not there or is no program. */
-export function findProgram(options: {
+export function requireProgram(options: {
   readonly command: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
   readonly directory?: string | undefined;
@@ -24,14 +24,15 @@ export function findProgram(options: {
   const directory = options.directory ?? ".";
   if (name.includes("/")) {
     const path = isAbsolute(name) ? name : resolve(directory, name);
-    if (!statSync(path, { throwIfNoEntry: false })) throw missing(`there is no program ${path}`);
-    if (!isProgram(path)) throw missing(`${path} is not executable (chmod +x)`);
+    if (!statSync(path, { throwIfNoEntry: false }))
+      throw preconditionError(`there is no program ${path}`);
+    if (!isProgram(path)) throw preconditionError(`${path} is not executable (chmod +x)`);
     return;
   }
   const path = options.environment.PATH ?? defaultPath;
-  const folders = path.split(":").map((folder) => resolve(directory, folder));
-  if (name !== "" && folders.some((folder) => isProgram(join(folder, name)))) return;
-  throw missing(`there is no program "${name}" in the PATH (${path})`);
+  const directories = path.split(":").map((folder) => resolve(directory, folder));
+  if (name !== "" && directories.some((folder) => isProgram(join(folder, name)))) return;
+  throw preconditionError(`there is no program "${name}" in the PATH (${path})`);
 }
 
 export function isProgram(path: string): boolean {
@@ -43,6 +44,6 @@ export function isProgram(path: string): boolean {
   }
 }
 
-export function missing(what: string, cause?: unknown): StatusError {
+export function preconditionError(what: string, cause?: unknown): StatusError {
   return new StatusError(Status.FAILED_PRECONDITION, `Cannot start: ${what}`, { cause });
 }

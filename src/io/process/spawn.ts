@@ -10,11 +10,11 @@ import { Status, StatusError } from "../../base/status.ts";
 import { isNoSpace } from "../disk/no-space.ts";
 import { systemClock } from "../time/clock.ts";
 import { delay } from "../time/delay.ts";
-import { drawMark, MARK_VARIABLE, SET_MARK } from "./marks.ts";
+import { markVariable, randomMark, setMarkScript } from "./marks.ts";
 import { commandAs, type RunsAs } from "./run-as.ts";
 
 /** One of both, or none when it is not known: the process was not this one's child. */
-export interface ProcessEnd {
+export interface ExitStatus {
   readonly exitCode?: number;
   readonly signal?: string;
 }
@@ -42,23 +42,23 @@ export interface SpawnOptions extends CommandOptions {
   readonly statusPath?: string | undefined;
 }
 
-export interface CommandResult extends ProcessEnd {
+export interface CommandResult extends ExitStatus {
   readonly timedOut: boolean;
   /** The first kilobyte of what it wrote. */
   readonly output: string;
 }
 
-const GATE = "read -r go <&3 || exit 125; exec 3<&-; ";
-const BECOME = 'exec "$@"';
+const gateScript = "read -r go <&3 || exit 125; exec 3<&-; ";
+const execScript = 'exec "$@"';
 /** The shell survives the signals that the group gets, to tell how the program ended. */
-const STAY =
+const wrapperScript =
   'trap : HUP INT QUIT TERM USR1 USR2; (exec "$@" 4>&-); code=$?; echo $code >&4; exit $code';
 const maxOutput = 1_024;
 const signalNumbers = systemConstants.signals;
 const lastOutputMs = 100;
 
 /** Errors of the machine's state: the same start may go well later. */
-const exhausted = new Set(["EMFILE", "ENFILE", "EAGAIN", "ENOMEM", "EROFS"]);
+const exhaustionCodes = new Set(["EMFILE", "ENFILE", "EAGAIN", "ENOMEM", "EROFS"]);
 
 export async function spawnHeld(
   options: SpawnOptions,
@@ -68,13 +68,13 @@ export async function spawnHeld(
   mark: string;
   isWrapper: boolean;
   release: () => void;
-  ended: Promise<ProcessEnd>;
+  ended: Promise<ExitStatus>;
 }> {
   const files: number[] = [];
   try {
     const { O_WRONLY, O_CREAT, O_APPEND, O_TRUNC } = constants;
     const append = (path: string) =>
-      handOver(open(path, O_WRONLY | O_CREAT | O_APPEND, files), runsAs);
+      chownToUser(open(path, O_WRONLY | O_CREAT | O_APPEND, files), runsAs);
     const output = append(options.outputPath);
     const errors = options.errorPath === undefined ? output : append(options.errorPath);
     if (runsAs.warning !== undefined) writeSync(errors, `portal: ${runsAs.warning}\n`);
@@ -83,13 +83,13 @@ export async function spawnHeld(
       stdio.push(open(options.statusPath, O_WRONLY | O_CREAT | O_TRUNC, files));
     }
     const isWrapper = options.statusPath !== undefined;
-    const mark = drawMark();
-    const script = SET_MARK + GATE + (isWrapper ? STAY : BECOME);
+    const mark = randomMark();
+    const script = setMarkScript + gateScript + (isWrapper ? wrapperScript : execScript);
     const command = ["/bin/sh", "-c", script, "sh", ...options.command];
-    const environment = { ...options.environment, [MARK_VARIABLE]: mark };
+    const environment = { ...options.environment, [markVariable]: mark };
     const child = start({ ...options, command, environment }, runsAs, stdio);
-    const ended = endOf(child).then((end) =>
-      !isWrapper || end.exitCode === undefined ? end : endOfStatus(end.exitCode),
+    const ended = waitForExit(child).then((end) =>
+      !isWrapper || end.exitCode === undefined ? end : fromShellStatus(end.exitCode),
     );
     const pid = await pidOf(child);
     child.unref();
@@ -115,7 +115,7 @@ export async function runCommand(
       if (output.length < maxOutput) output += chunk.toString("utf8", 0, maxOutput);
     });
   }
-  const ended = endOf(child);
+  const ended = waitForExit(child);
   let pid: number;
   try {
     pid = await pidOf(child);
@@ -146,7 +146,7 @@ function start(options: CommandOptions, runsAs: RunsAs, stdio: StdioOptions): Ch
 }
 
 /** Who writes to /dev/stdout by that name opens the file anew, and has to own it for that. */
-function handOver(file: number, { uid, gid }: RunsAs): number {
+function chownToUser(file: number, { uid, gid }: RunsAs): number {
   try {
     if (uid !== undefined && gid !== undefined) fchownSync(file, uid, gid);
   } catch {
@@ -169,12 +169,12 @@ function pidOf(child: ChildProcess): Promise<number> {
 }
 
 /** A shell gives 128 and the signal's number for what a signal has ended. */
-export function endOfStatus(status: number): ProcessEnd {
+export function fromShellStatus(status: number): ExitStatus {
   const found = Object.entries(signalNumbers).find(([, number]) => number === status - 128);
   return found === undefined ? { exitCode: status } : { signal: found[0] };
 }
 
-function endOf(child: ChildProcess): Promise<ProcessEnd> {
+function waitForExit(child: ChildProcess): Promise<ExitStatus> {
   return new Promise((resolve) => {
     child.once("exit", (exitCode, signal) => {
       resolve(signal === null ? { exitCode: exitCode ?? 0 } : { signal });
@@ -194,7 +194,7 @@ export function toStartError(error: unknown): StatusError {
   if (error instanceof StatusError) return error;
   const { code = "", message } = error as NodeJS.ErrnoException;
   const status =
-    isNoSpace(error) || exhausted.has(code)
+    isNoSpace(error) || exhaustionCodes.has(code)
       ? Status.RESOURCE_EXHAUSTED
       : Status.FAILED_PRECONDITION;
   return new StatusError(status, `Cannot start: ${message}`, { cause: error });

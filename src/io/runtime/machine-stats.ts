@@ -4,7 +4,7 @@
 import { statfsSync } from "node:fs";
 import { availableParallelism, cpus, freemem, hostname, loadavg, totalmem } from "node:os";
 
-export interface MachineFacts {
+export interface MachineStats {
   readonly host: string;
   readonly platform: string;
   readonly cpus: number;
@@ -19,7 +19,7 @@ export interface MachineFacts {
 }
 
 export interface Machine {
-  read(): MachineFacts;
+  read(): MachineStats;
 }
 
 export function systemMachine(folder: string): Machine {
@@ -34,7 +34,7 @@ class SystemMachine implements Machine {
     this.#folder = folder;
   }
 
-  read(): MachineFacts {
+  read(): MachineStats {
     const times = cpuTimes();
     const spent = times.all - this.#before.all;
     const cpuUsed = spent > 0 ? 1 - (times.idle - this.#before.idle) / spent : 0;

@@ -1,17 +1,17 @@
 // Keeps the process alive while somebody waits, for owners whose sockets and timers do not: so a program ends when its work
 // is done, without having to close what is idle.
 
-import { outsideOfCalls } from "../../base/async/call-context.ts";
+import { inRootContext } from "../../base/async/call-context.ts";
 
 /** The timer is kept this long for the next who waits: making one costs more than a call. */
-const keptMs = 10_000;
+const timerReuseMs = 10_000;
 
-export class ProcessHold {
+export class ProcessKeepAlive {
   #holders = 0;
   #timer: NodeJS.Timeout | undefined;
 
   /** Each is followed by one `release`. */
-  take(): void {
+  acquire(): void {
     if (this.#holders++ > 0) return;
     if (this.#timer === undefined) this.#arm();
     else this.#timer.ref();
@@ -22,7 +22,7 @@ export class ProcessHold {
   }
 
   async during<Result>(work: Promise<Result>): Promise<Result> {
-    this.take();
+    this.acquire();
     try {
       return await work;
     } finally {
@@ -35,6 +35,6 @@ export class ProcessHold {
       this.#timer = undefined;
       if (this.#holders > 0) this.#arm();
     };
-    this.#timer = outsideOfCalls(() => setTimeout(renew, keptMs));
+    this.#timer = inRootContext(() => setTimeout(renew, timerReuseMs));
   }
 }

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { basename } from "node:path";
 
 /** The arguments stay in sight: scripts tell members apart by them. */
-export function nameProcess(name: string, args: readonly string[]): void {
+export function setProcessName(name: string, args: readonly string[]): void {
   if (basename(process.argv0) !== name) process.title = [name, ...args].join(" ");
   try {
     // The short name, which Node makes of the title's first 15 bytes.

@@ -2,19 +2,19 @@
 
 import { readdirSync, readFileSync, statSync } from "node:fs";
 
-export interface ProcessFacts {
+export interface ProcessStats {
   readonly cpuSeconds: number;
   readonly residentBytes: number;
   readonly heapUsedBytes: number;
   readonly externalBytes: number;
   readonly virtualBytes: number | undefined;
   readonly openDescriptors: number | undefined;
-  readonly descriptorsMax: number | undefined;
+  readonly maxDescriptors: number | undefined;
   readonly threads: number | undefined;
 }
 
 /** Reads all of it now; takes well under a millisecond. */
-export function readProcessFacts(): ProcessFacts {
+export function readProcessStats(): ProcessStats {
   const { user, system } = process.cpuUsage();
   const memory = process.memoryUsage();
   const status = readProc("status");
@@ -28,7 +28,7 @@ export function readProcessFacts(): ProcessFacts {
     externalBytes: memory.external,
     virtualBytes: virtualKb === undefined ? undefined : Number(virtualKb) * 1_024,
     openDescriptors: descriptors?.open,
-    descriptorsMax: descriptors?.max,
+    maxDescriptors: descriptors?.max,
     threads: threads === undefined ? undefined : Number(threads),
   };
 }

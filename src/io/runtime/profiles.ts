@@ -3,7 +3,7 @@
 import { Session } from "node:inspector/promises";
 
 /** What the processor did in the next so many milliseconds: the text of a .cpuprofile. */
-export async function takeProcessorProfile(ms: number): Promise<string> {
+export async function takeCpuProfile(ms: number): Promise<string> {
   return inSession(async (session) => {
     await session.post("Profiler.enable");
     await session.post("Profiler.start");

@@ -9,7 +9,7 @@ import { type Clock, systemClock } from "../time/clock.ts";
 const maxHelperMs = 10_000;
 
 /** Does nothing where nobody asks to be told. */
-export class ServiceNotices {
+export class SystemdNotifier {
   readonly #address: string | undefined;
   readonly #descriptor: string | undefined;
   readonly #watchdogMs: number;
@@ -35,19 +35,19 @@ export class ServiceNotices {
   /** From now on the watchdog is fed, for as long as the main thread turns. */
   ready(): void {
     void this.#send("READY=1");
-    if (this.#watchdogMs > 0) this.#feedLater();
+    if (this.#watchdogMs > 0) this.#scheduleWatchdog();
   }
 
   stopping(): Promise<void> {
     return this.#send("STOPPING=1");
   }
 
-  #feedLater(): void {
-    const feed = (): void => {
+  #scheduleWatchdog(): void {
+    const ping = (): void => {
       void this.#send("WATCHDOG=1");
-      this.#feedLater();
+      this.#scheduleWatchdog();
     };
-    this.#clock.setTimer(this.#watchdogMs / 3, feed, { unref: true });
+    this.#clock.setTimer(this.#watchdogMs / 3, ping, { unref: true });
   }
 
   async #send(notice: string): Promise<void> {

@@ -3,7 +3,7 @@
 import { type ProcessRow, readProcessTable } from "../process/process-table.ts";
 
 /** Who lives of the process groups that these have founded. */
-export async function groupMembers(...founders: readonly number[]): Promise<ProcessRow[]> {
+export async function groupMembers(...leaderPids: readonly number[]): Promise<ProcessRow[]> {
   const { byPid } = await readProcessTable();
-  return [...byPid.values()].filter(({ group }) => founders.includes(group));
+  return [...byPid.values()].filter(({ group }) => leaderPids.includes(group));
 }

@@ -2,7 +2,7 @@
 
 import type { Clock, Timer } from "../time/clock.ts";
 
-interface Alarm {
+interface PendingTimer {
   readonly atMs: number;
   readonly callback: () => void;
 }
@@ -10,7 +10,7 @@ interface Alarm {
 export class ManualClock implements Clock {
   #nowMs: number;
   #wallAheadMs = 1_700_000_000_000;
-  readonly #alarms = new Set<Alarm>();
+  readonly #timers = new Set<PendingTimer>();
 
   constructor(nowMs = 0) {
     this.#nowMs = nowMs;
@@ -18,7 +18,7 @@ export class ManualClock implements Clock {
 
   /** How many are set. */
   get timers(): number {
-    return this.#alarms.size;
+    return this.#timers.size;
   }
 
   now(): number {
@@ -30,15 +30,15 @@ export class ManualClock implements Clock {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    const alarm = { atMs: this.#nowMs + delayMs, callback };
-    this.#alarms.add(alarm);
-    return { cancel: () => this.#alarms.delete(alarm) };
+    const timer = { atMs: this.#nowMs + delayMs, callback };
+    this.#timers.add(timer);
+    return { cancel: () => this.#timers.delete(timer) };
   }
 
   /** Moves on and calls what is due, in order of time; timers set meanwhile are called when they are due too. */
   advance(byMs: number): void {
     const endMs = this.#nowMs + byMs;
-    while (this.#ringNext(endMs));
+    while (this.#fireNext(endMs));
     this.#nowMs = endMs;
   }
 
@@ -46,7 +46,7 @@ export class ManualClock implements Clock {
   async pass(byMs: number): Promise<void> {
     const endMs = this.#nowMs + byMs;
     do await settle();
-    while (this.#ringNext(endMs));
+    while (this.#fireNext(endMs));
     this.#nowMs = endMs;
   }
 
@@ -60,13 +60,13 @@ export class ManualClock implements Clock {
     this.#wallAheadMs += byMs;
   }
 
-  #ringNext(endMs: number): boolean {
-    let next: Alarm | undefined;
-    for (const alarm of this.#alarms) {
-      if (alarm.atMs <= endMs && (!next || alarm.atMs < next.atMs)) next = alarm;
+  #fireNext(endMs: number): boolean {
+    let next: PendingTimer | undefined;
+    for (const timer of this.#timers) {
+      if (timer.atMs <= endMs && (!next || timer.atMs < next.atMs)) next = timer;
     }
     if (!next) return false;
-    this.#alarms.delete(next);
+    this.#timers.delete(next);
     this.#nowMs = Math.max(this.#nowMs, next.atMs);
     next.callback();
     return true;

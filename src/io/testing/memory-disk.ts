@@ -15,9 +15,9 @@ export type FaultRule = (operation: Operation, path: string) => Error | undefine
 
 /** A file's bytes as programs see them, and as a crash would leave them. */
 interface Content {
-  seen: Buffer;
+  visible: Buffer;
   durable: Buffer;
-  /** Written since the last sync, as ranges of `seen`. */
+  /** Written since the last sync, as ranges of `visible`. */
   dirty: { start: number; end: number }[];
 }
 
@@ -37,7 +37,7 @@ export class MemoryDisk implements Disk {
   #unsyncedNames: NameChange[] = [];
   #folders = new Set<string>(["/", "."]);
   /** Counts power losses: files opened before one are dead. */
-  #life = 0;
+  #epoch = 0;
   #dead = false;
 
   constructor(seed: number) {
@@ -54,12 +54,12 @@ export class MemoryDisk implements Disk {
     if (mode.startsWith("create")) {
       if (content !== undefined) throw systemError("EEXIST", path);
       if (!this.#folders.has(dirname(path))) throw systemError("ENOENT", path);
-      content = { seen: Buffer.alloc(0), durable: Buffer.alloc(0), dirty: [] };
+      content = { visible: Buffer.alloc(0), durable: Buffer.alloc(0), dirty: [] };
       this.#names.set(path, content);
-      this.#noteNames();
+      this.#recordNameChange();
     }
     if (content === undefined) throw systemError("ENOENT", path);
-    return new MemoryFile(this, path, content, mode, this.#life);
+    return new MemoryFile(this, path, content, mode, this.#epoch);
   }
 
   async list(folder: string): Promise<string[]> {
@@ -91,7 +91,7 @@ export class MemoryDisk implements Disk {
     for (const [path, content] of this.#names) if (path !== to) renamed.set(moved(path), content);
     this.#names = renamed;
     this.#folders = new Set([...this.#folders].map(moved));
-    this.#noteNames();
+    this.#recordNameChange();
   }
 
   async remove(path: string): Promise<void> {
@@ -102,14 +102,14 @@ export class MemoryDisk implements Disk {
     for (const folder of [...this.#folders]) {
       if (folder === path || folder.startsWith(`${path}/`)) this.#folders.delete(folder);
     }
-    this.#noteNames();
+    this.#recordNameChange();
   }
 
   /** Makes all names durable, as a journal's commit does. */
   async syncFolder(folder: string): Promise<void> {
     this.#check("syncFolder", folder);
     if (!this.#folders.has(folder)) throw systemError("ENOENT", folder);
-    if (this.reordersNames) this.#keepNames((path) => dirname(path) === folder);
+    if (this.reordersNames) this.#persistNames((path) => dirname(path) === folder);
     else this.#durableNames = new Map(this.#names);
     this.#unsyncedNames = [];
   }
@@ -117,17 +117,17 @@ export class MemoryDisk implements Disk {
   /** Power loss: what was not durable may be lost, kept or torn. Usable again at once, by new opens. */
   crash(): void {
     const kept = this.#random.below(this.#unsyncedNames.length + 1);
-    if (this.reordersNames) this.#keepNames(() => this.#random.chance(0.5));
+    if (this.reordersNames) this.#persistNames(() => this.#random.chance(0.5));
     else if (kept > 0) {
       this.#durableNames = new Map((this.#unsyncedNames[kept - 1] as NameChange).names);
     }
     this.#names = new Map(this.#durableNames);
     this.#unsyncedNames = [];
-    for (const content of this.#names.values()) this.#settle(content);
+    for (const content of this.#names.values()) this.#applyCrash(content);
     for (const path of this.#names.keys()) {
       for (let at = dirname(path); !this.#folders.has(at); at = dirname(at)) this.#folders.add(at);
     }
-    this.#life++;
+    this.#epoch++;
     this.#dead = false;
     this.writesUntilCrash = Number.POSITIVE_INFINITY;
   }
@@ -136,26 +136,26 @@ export class MemoryDisk implements Disk {
   bytesOf(path: string): Buffer {
     const content = this.#names.get(path);
     if (content === undefined) throw systemError("ENOENT", path);
-    return content.seen;
+    return content.visible;
   }
 
   /** Replaces the bytes of a file, durably. */
   replace(path: string, bytes: Buffer): void {
-    this.#names.set(path, { seen: bytes, durable: Buffer.from(bytes), dirty: [] });
+    this.#names.set(path, { visible: bytes, durable: Buffer.from(bytes), dirty: [] });
     this.#durableNames.set(path, this.#names.get(path) as Content);
   }
 
   /** Called by files before they act. */
-  admit(operation: Operation | undefined, path: string, life: number): void {
-    if (life !== this.#life) throw systemError("EIO", path);
+  admit(operation: Operation | undefined, path: string, epoch: number): void {
+    if (epoch !== this.#epoch) throw systemError("EIO", path);
     this.#check(operation, path);
     if (operation === "write" && --this.writesUntilCrash < 0) this.#dead = true;
   }
 
   /** How many of `wanted` more bytes there is room for. */
-  room(wanted: number): number {
+  availableBytes(wanted: number): number {
     let used = 0;
-    for (const content of this.#names.values()) used += content.seen.length;
+    for (const content of this.#names.values()) used += content.visible.length;
     return Math.max(0, Math.min(wanted, this.capacityBytes - used));
   }
 
@@ -165,7 +165,7 @@ export class MemoryDisk implements Disk {
     if (error !== undefined) throw error;
   }
 
-  #keepNames(isKept: (path: string) => boolean): void {
+  #persistNames(isKept: (path: string) => boolean): void {
     for (const path of new Set([...this.#names.keys(), ...this.#durableNames.keys()])) {
       if (!isKept(path)) continue;
       const content = this.#names.get(path);
@@ -174,14 +174,14 @@ export class MemoryDisk implements Disk {
     }
   }
 
-  #noteNames(): void {
+  #recordNameChange(): void {
     this.#unsyncedNames.push({ names: new Map(this.#names) });
   }
 
   /** Decides, sector by sector, what of the unsynced bytes reached the disk. */
-  #settle(content: Content): void {
+  #applyCrash(content: Content): void {
     let size = content.durable.length;
-    if (content.seen.length > size && this.#random.chance(0.5)) size = content.seen.length;
+    if (content.visible.length > size && this.#random.chance(0.5)) size = content.visible.length;
     const after = Buffer.alloc(size);
     content.durable.copy(after);
     const share = this.#random.pick([0, 0.1, 0.5, 0.9, 1]);
@@ -191,10 +191,10 @@ export class MemoryDisk implements Disk {
         if (!this.#random.chance(share)) continue;
         const from = Math.max(start, at);
         const to = Math.min(end, at + sectorBytes, size);
-        if (from < to) content.seen.copy(after, from, from, to);
+        if (from < to) content.visible.copy(after, from, from, to);
       }
     }
-    content.seen = after;
+    content.visible = after;
     content.durable = Buffer.from(after);
     content.dirty = [];
   }
@@ -205,15 +205,15 @@ class MemoryFile implements DiskFile {
   readonly #path: string;
   readonly #content: Content;
   readonly #mode: OpenMode;
-  readonly #life: number;
+  readonly #epoch: number;
   #closed = false;
 
-  constructor(disk: MemoryDisk, path: string, content: Content, mode: OpenMode, life: number) {
+  constructor(disk: MemoryDisk, path: string, content: Content, mode: OpenMode, epoch: number) {
     this.#disk = disk;
     this.#path = path;
     this.#content = content;
     this.#mode = mode;
-    this.#life = life;
+    this.#epoch = epoch;
   }
 
   async read(buffer: Uint8Array, position: number): Promise<number> {
@@ -224,7 +224,7 @@ class MemoryFile implements DiskFile {
   /** Also in the turn in which the power goes: no real process lives to see such a read fail, and checkers still look. */
   readNow(buffer: Uint8Array, length: number, position: number): number {
     if (this.#closed || !this.#disk.crashed) this.#admit(undefined);
-    const found = this.#content.seen.subarray(position, position + length);
+    const found = this.#content.visible.subarray(position, position + length);
     buffer.set(found);
     return found.length;
   }
@@ -233,11 +233,11 @@ class MemoryFile implements DiskFile {
     this.#admit("write");
     if (this.#mode === "read") throw systemError("EBADF", this.#path);
     const content = this.#content;
-    const grows = Math.max(0, position + end - start - content.seen.length);
-    const length = end - start - (grows - this.#disk.room(grows));
+    const grows = Math.max(0, position + end - start - content.visible.length);
+    const length = end - start - (grows - this.#disk.availableBytes(grows));
     if (length > 0) {
-      if (position + length > content.seen.length) this.#resize(position + length);
-      content.seen.set(source.subarray(start, start + length), position);
+      if (position + length > content.visible.length) this.#resize(position + length);
+      content.visible.set(source.subarray(start, start + length), position);
       content.dirty.push({ start: position, end: position + length });
     }
     await undefined;
@@ -262,7 +262,7 @@ class MemoryFile implements DiskFile {
 
   async size(): Promise<number> {
     this.#admit(undefined);
-    return this.#content.seen.length;
+    return this.#content.visible.length;
   }
 
   async close(): Promise<void> {
@@ -271,22 +271,22 @@ class MemoryFile implements DiskFile {
 
   #admit(operation: Operation | undefined): void {
     if (this.#closed) throw systemError("EBADF", this.#path);
-    this.#disk.admit(operation, this.#path, this.#life);
+    this.#disk.admit(operation, this.#path, this.#epoch);
   }
 
   #resize(sizeBytes: number): void {
     const resized = Buffer.alloc(sizeBytes);
-    this.#content.seen.copy(resized);
-    this.#content.seen = resized;
+    this.#content.visible.copy(resized);
+    this.#content.visible = resized;
   }
 
   #sync(): void {
     const content = this.#content;
-    if (content.durable.length !== content.seen.length) {
-      content.durable = Buffer.from(content.seen);
+    if (content.durable.length !== content.visible.length) {
+      content.durable = Buffer.from(content.visible);
     } else {
       for (const { start, end } of content.dirty)
-        content.seen.copy(content.durable, start, start, end);
+        content.visible.copy(content.durable, start, start, end);
     }
     content.dirty = [];
   }

@@ -38,9 +38,9 @@ export interface MemoryProcess {
 }
 
 /** Above all real ones: none is that of the process which runs the test. */
-const FIRST_PID = 5_000_000;
+const firstPid = 5_000_000;
 /** A child has the pid of its founder, and a multiple of this. */
-const CHILD_PIDS = 10_000_000;
+const childPidStride = 10_000_000;
 
 export class MemoryProcesses implements Processes {
   /** What every program does when it begins. */
@@ -53,7 +53,7 @@ export class MemoryProcesses implements Processes {
   boot = 1;
   readonly #clock: Clock;
   readonly #disk: Disk;
-  #nextPid = FIRST_PID;
+  #nextPid = firstPid;
 
   constructor(dependencies: { readonly clock: Clock; readonly disk: Disk }) {
     this.#clock = dependencies.clock;
@@ -125,7 +125,7 @@ export class MemoryProcesses implements Processes {
 
   signal({ pid }: ProcessIdentity, signal: NodeJS.Signals): boolean {
     // The children end with whoever of the group hears it.
-    this.signalGroup(pid % CHILD_PIDS, signal);
+    this.signalGroup(pid % childPidStride, signal);
     return true;
   }
 
@@ -154,8 +154,8 @@ export class MemoryProcesses implements Processes {
         const left = isKnown
           ? writeTextFile(this.#disk, statusPath, `${end.exitCode}\n`)
           : Promise.resolve();
-        const tell = (): void => settle(end);
-        left.then(tell, tell);
+        const notify = (): void => settle(end);
+        left.then(notify, notify);
       },
     };
     return one;
@@ -171,7 +171,7 @@ function rowsOf(one: MemoryProcess): ProcessRow[] {
   const common = { name: "program", group: pid, session: pid, startTime, marks: [markOf(one)] };
   const children = Array.from({ length: one.children }, (_, at) => ({
     ...common,
-    pid: pid + (at + 1) * CHILD_PIDS,
+    pid: pid + (at + 1) * childPidStride,
     parent: isAlive ? pid : 1,
     cpuMs: 0,
     memoryBytes: 0,
@@ -180,6 +180,6 @@ function rowsOf(one: MemoryProcess): ProcessRow[] {
 }
 
 /** For `MemoryProcesses.fault`. */
-export function noRoom(why: string): StatusError {
+export function resourceExhausted(why: string): StatusError {
   return new StatusError(Status.RESOURCE_EXHAUSTED, `Cannot start: ${why}`);
 }

@@ -4,7 +4,7 @@
 import type { Clock, Timer } from "../time/clock.ts";
 import { settle } from "./manual-clock.ts";
 
-interface Alarm {
+interface PendingTimer {
   readonly atMs: number;
   readonly callback: () => void;
 }
@@ -14,7 +14,7 @@ const stepMs = 10;
 export class SteppedClock implements Clock {
   readonly #parent: SteppedClock | undefined;
   readonly #children = new Set<SteppedClock>();
-  #alarms = new Set<Alarm>();
+  #timers = new Set<PendingTimer>();
   #nowMs = 0;
   #isStopped = false;
 
@@ -31,13 +31,13 @@ export class SteppedClock implements Clock {
   }
 
   get timers(): number {
-    return this.#alarms.size;
+    return this.#timers.size;
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    const alarm = { atMs: this.now() + delayMs, callback };
-    this.#alarms.add(alarm);
-    return { cancel: () => this.#alarms.delete(alarm) };
+    const timer = { atMs: this.now() + delayMs, callback };
+    this.#timers.add(timer);
+    return { cancel: () => this.#timers.delete(timer) };
   }
 
   child(): SteppedClock {
@@ -46,12 +46,12 @@ export class SteppedClock implements Clock {
     return child;
   }
 
-  /** What is due meanwhile comes after `go`. */
+  /** What is due meanwhile comes after `resume`. */
   stop(): void {
     this.#isStopped = true;
   }
 
-  go(): void {
+  resume(): void {
     this.#isStopped = false;
   }
 
@@ -60,7 +60,7 @@ export class SteppedClock implements Clock {
     await settle();
     while (this.#nowMs < endMs) {
       this.#nowMs = Math.min(endMs, this.#nowMs + stepMs);
-      this.#ring();
+      this.#fireDue();
       await settle();
     }
   }
@@ -74,13 +74,13 @@ export class SteppedClock implements Clock {
     }
   }
 
-  #ring(): void {
+  #fireDue(): void {
     if (this.#isStopped) return;
     const now = this.now();
-    const due = [...this.#alarms].filter(({ atMs }) => atMs <= now);
-    for (const alarm of due.sort((a, b) => a.atMs - b.atMs)) {
-      if (this.#alarms.delete(alarm)) alarm.callback();
+    const due = [...this.#timers].filter(({ atMs }) => atMs <= now);
+    for (const timer of due.sort((a, b) => a.atMs - b.atMs)) {
+      if (this.#timers.delete(timer)) timer.callback();
     }
-    for (const child of this.#children) child.#ring();
+    for (const child of this.#children) child.#fireDue();
   }
 }

@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { fineWallClock, systemClock } from "./clock.ts";
+import { preciseWallClock, systemClock } from "./clock.ts";
 import { delay } from "./delay.ts";
 
 test("a timer for longer than Node can count does not fire at once", async () => {
@@ -12,7 +12,7 @@ test("a timer for longer than Node can count does not fire at once", async () =>
 
 test("the time of logs has fractions, and is right after the machine has slept", () => {
   let [steadyMs, wallMs] = [0, 1000];
-  const now = fineWallClock({ now: () => steadyMs, wallNow: () => wallMs });
+  const now = preciseWallClock({ now: () => steadyMs, wallNow: () => wallMs });
   steadyMs += 0.5;
   expect(now()).toBe(1000.5);
   wallMs += 60_000;

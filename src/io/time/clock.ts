@@ -32,7 +32,9 @@ export const systemClock: Clock = {
  * Milliseconds since 1970 with a fraction, for logs and traces. The fraction comes from the steady clock, which falls
  * behind when the machine sleeps or its time is set: then it is set anew.
  */
-export function fineWallClock(clock: Pick<Clock, "now" | "wallNow"> = systemClock): () => number {
+export function preciseWallClock(
+  clock: Pick<Clock, "now" | "wallNow"> = systemClock,
+): () => number {
   let originMs = clock.wallNow() - clock.now();
   return () => {
     const [steadyMs, wallMs] = [clock.now(), clock.wallNow()];

@@ -19,7 +19,7 @@ export function delay(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
 }
 
 /** As `work`, or undefined when that takes longer than `limitMs`: it goes on, and its failure is ignored then. */
-export async function atMost<Result>(
+export async function waitAtMost<Result>(
   clock: Clock,
   limitMs: number,
   work: Promise<Result>,

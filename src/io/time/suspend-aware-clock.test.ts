@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { systemClock } from "./clock.ts";
-import { machineNow, wakefulClock } from "./suspend-aware-clock.ts";
+import { suspendAwareClock, uptimeMs } from "./suspend-aware-clock.ts";
 
 test("time passes also while the machine sleeps, and never goes back", () => {
   let awakeMs = 1_000;
@@ -8,7 +8,7 @@ test("time passes also while the machine sleeps, and never goes back", () => {
   const now = () => awakeMs;
   // As /proc/uptime: in hundredths.
   const machineMs = () => Math.floor((awakeMs + sleptMs + 77_777) / 10) * 10;
-  const clock = wakefulClock({ ...systemClock, now }, machineMs, now);
+  const clock = suspendAwareClock({ ...systemClock, now }, machineMs, now);
   expect(clock.now()).toBe(1_000);
   awakeMs += 65;
   expect(clock.now()).toBe(1_065);
@@ -29,12 +29,12 @@ test("being held up while it looks is no sleep", () => {
     awakeMs += holdUpsMs.pop() ?? 0;
     return seenMs;
   };
-  const clock = wakefulClock({ ...systemClock, now }, machineMs, now);
+  const clock = suspendAwareClock({ ...systemClock, now }, machineMs, now);
   expect([clock.now(), clock.now()]).toEqual([0, 5_000]);
 });
 
 test("the machine's time is that of all its processes", () => {
-  const before = machineNow();
+  const before = uptimeMs();
   expect(before).toBeGreaterThan(0);
-  expect(machineNow()).toBeGreaterThanOrEqual(before);
+  expect(uptimeMs()).toBeGreaterThanOrEqual(before);
 });

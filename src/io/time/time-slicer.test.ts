@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { Pace } from "./time-slicer.ts";
+import { TimeSlicer } from "./time-slicer.ts";
 
 test.each([
   [0, 1],
@@ -22,6 +22,6 @@ test.each([
     return "done";
   }
   setImmediate(others);
-  expect(await new Pace({ now: () => nowMs }).run(work())).toBe("done");
+  expect(await new TimeSlicer({ now: () => nowMs }).run(work())).toBe("done");
   expect(slices).toEqual([1, steps, steps]);
 });

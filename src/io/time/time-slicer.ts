@@ -10,13 +10,13 @@ import type { Clock } from "./clock.ts";
 const minSliceMs = 0.15;
 const maxSliceMs = 8;
 /** A clock that stands still, as in tests, must not keep everyone else waiting. */
-const maxPieces = 64;
+const maxStepsPerSlice = 64;
 
-export class Pace {
+export class TimeSlicer {
   readonly #clock: Pick<Clock, "now">;
   readonly #signal: AbortSignal | undefined;
   #endMs: number;
-  #pieces = 0;
+  #steps = 0;
 
   /** Once `signal` is aborted, `rest` throws its reason. */
   constructor(clock: Pick<Clock, "now">, signal?: AbortSignal) {
@@ -40,11 +40,11 @@ export class Pace {
   async rest(): Promise<void> {
     if (this.#signal?.aborted) throw cancelled(this.#signal);
     const stoppedMs = this.#clock.now();
-    if (stoppedMs < this.#endMs && ++this.#pieces < maxPieces) return;
+    if (stoppedMs < this.#endMs && ++this.#steps < maxStepsPerSlice) return;
     await new Promise<void>((resolve) => setImmediate(resolve));
     const nowMs = this.#clock.now();
     this.#endMs = nowMs + sliceMsAfter(nowMs - stoppedMs);
-    this.#pieces = 0;
+    this.#steps = 0;
     if (this.#signal?.aborted) throw cancelled(this.#signal);
   }
 }

@@ -93,6 +93,6 @@ export class AccountTokens {
     const read = typeof token === "string" ? this.#jwt.read(token, nowMs) : undefined;
     // The key may sign other things as well.
     if (read === undefined || read.claims.use !== use) return undefined;
-    return (await this.#jwt.isSigned(read)) ? read : undefined;
+    return (await this.#jwt.hasValidSignature(read)) ? read : undefined;
   }
 }

@@ -1,6 +1,6 @@
 // Calls made as an account: each has its access token, which is renewed before it ends.
 
-import { outsideOfCalls } from "../../base/async/call-context.ts";
+import { inRootContext } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
@@ -60,7 +60,7 @@ class OwnTokens {
 
   #renew(): Promise<Token> {
     // Not part of the call that happens to need it: others wait for the same.
-    this.#pending ??= outsideOfCalls(() => this.#ask()).finally(() => {
+    this.#pending ??= inRootContext(() => this.#ask()).finally(() => {
       this.#pending = undefined;
     });
     return this.#pending;

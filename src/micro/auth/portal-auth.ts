@@ -9,7 +9,7 @@ import { compare, type KeyspaceClient, op } from "../../client/index.ts";
 import { ClientKeySource, type KeyChange } from "../../client/key-source.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { atMost } from "../../io/time/delay.ts";
+import { waitAtMost } from "../../io/time/delay.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import {
@@ -107,7 +107,7 @@ class PortalRecords implements AuthRecords {
   async rules(): Promise<RuleTable> {
     this.#view ??= this.#follow();
     if (this.#view.revision > 0) return this.#rules;
-    await atMost(this.#clock, firstReadMs, this.#view.ready);
+    await waitAtMost(this.#clock, firstReadMs, this.#view.ready);
     if (this.#view.revision > 0) return this.#rules;
     throw new StatusError(Status.UNAVAILABLE, "The rules of who may do what can not be read yet");
   }

@@ -3,14 +3,14 @@
 
 import { randomBytes } from "node:crypto";
 import { hash, verify } from "@node-rs/bcrypt";
-import { OneAtATime } from "../../base/async/serial-queue.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
 const cost = 10;
 const maxWaiting = 100;
 
 export class Secrets {
-  readonly #turns = new OneAtATime();
+  readonly #turns = new SerialQueue();
   #waiting = 0;
   /** What a secret is compared with where there is no account, so that the time does not tell. */
   #nobody: string | undefined;

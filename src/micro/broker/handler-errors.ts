@@ -1,7 +1,7 @@
 // Who is told when a handler fails: the subscriber's `onError`, else the log, else whoever looks at the process.
 
 import { inspect } from "node:util";
-import { tell } from "../../base/async/invoke-callback.ts";
+import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -14,7 +14,7 @@ export function tellOfFailure<Event extends Pick<BrokerEvent, "topic" | "id" | "
   log: Logger | undefined,
 ): void {
   const { topic, id, attempt } = event;
-  if (onError) tell(onError, error, event);
+  if (onError) invokeCallback(onError, error, event);
   else if (log) log.error("a handler failed", { error, topic, id, attempt });
   else
     process.emitWarning(

@@ -3,7 +3,7 @@
 // What is to survive that belongs into a broker over Portal.
 
 import { randomBytes } from "node:crypto";
-import { outsideOfCalls } from "../../base/async/call-context.ts";
+import { inRootContext } from "../../base/async/call-context.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
 import { hint } from "../../base/options/lenient-rules.ts";
@@ -132,7 +132,7 @@ export class HttpBroker implements Broker {
     const options = subscribeRules.read(given);
     checkName("topic", topic);
     if (options.queue !== undefined) checkName("group", options.queue);
-    this.#listening ??= outsideOfCalls(() => this.#listen());
+    this.#listening ??= inRootContext(() => this.#listen());
     const { address } = await this.#listening;
     const id = randomBytes(8).toString("hex");
     const received = await this.#inbox.add({ id, topic }, handler, options);

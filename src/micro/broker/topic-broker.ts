@@ -1,7 +1,7 @@
 // A broker over kept topics: a subscription is a consumer whose messages go to a handler, a queue is a group. What is
 // not acknowledged comes again, and what a slow subscriber has not read waits in the topic, not in memory of its own.
 
-import { mayBeIgnored } from "../../base/async/mark-handled.ts";
+import { markHandled } from "../../base/async/mark-handled.ts";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { Consumer, type ConsumerOptions, type Delivery } from "../events/consumer.ts";
@@ -128,7 +128,7 @@ class TopicSubscription implements Subscription {
 
   /** From within a handler it resolves at once: that handler could not finish otherwise. */
   close(): Promise<void> {
-    this.#closing ??= mayBeIgnored(this.#close());
+    this.#closing ??= markHandled(this.#close());
     if (handling.getStore() !== this) return this.#closing;
     this.#closing.catch((error: unknown) => this.#log.warn("cannot close", { error }));
     return Promise.resolve();

@@ -2,9 +2,9 @@
 // found nobody there. Such calls need no registry, so one that does not know or does not answer fails none of them.
 
 import { LRUCache } from "lru-cache";
-import { outsideOfCalls } from "../../base/async/call-context.ts";
+import { inRootContext } from "../../base/async/call-context.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { atMost } from "../../io/time/delay.ts";
+import { waitAtMost } from "../../io/time/delay.ts";
 import type { Registry, ServiceNode } from "../registry/registry.ts";
 
 const maxAddresses = 10_000;
@@ -44,10 +44,10 @@ export class DirectNodes {
     if (entry.isInDoubt) {
       this.#entries.set(address, entry);
       entry.isInDoubt = false;
-      entry.answer = outsideOfCalls(() => this.#ask(registry, service, entry));
+      entry.answer = inRootContext(() => this.#ask(registry, service, entry));
     }
     if (entry.answer !== undefined) {
-      await atMost(this.#clock, Math.min(answerMs, timeLeftMs / 2), entry.answer);
+      await waitAtMost(this.#clock, Math.min(answerMs, timeLeftMs / 2), entry.answer);
       entry.answer = undefined;
     }
     return entry.node;

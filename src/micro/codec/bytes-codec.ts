@@ -1,6 +1,6 @@
 // Bytes as they are.
 
-import { bytesIn } from "../../base/encoding/to-bytes.ts";
+import { viewAsBytes } from "../../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Codec } from "./codec.ts";
 
@@ -9,7 +9,7 @@ export const bytesCodec: Codec = {
 
   /** Copies: the value's owner may change it while the bytes are on their way. */
   encode(value) {
-    const bytes = bytesIn(value);
+    const bytes = viewAsBytes(value);
     if (bytes !== undefined) return Buffer.from(bytes);
     const text = `Cannot write a value of type ${typeof value} as application/octet-stream`;
     throw new StatusError(Status.INVALID_ARGUMENT, `${text}: it takes bytes, such as a Uint8Array`);

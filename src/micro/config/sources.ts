@@ -11,16 +11,12 @@ import { errorText } from "../../base/error-text.ts";
 import { logTo } from "../../base/log/text-log.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import {
-  decodeSavedText,
-  EncodingError,
-  parseSavedText,
-} from "../../base/text/decode-text-file.ts";
+import { decodeTextFile, EncodingError, parseTextFile } from "../../base/text/decode-text-file.ts";
 import { ClientKeySource, type KeyspaceClient, LiveView } from "../../client/index.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { readSmallFile } from "../../io/disk/text-file.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { atMost } from "../../io/time/delay.ts";
+import { waitAtMost } from "../../io/time/delay.ts";
 import { mistake } from "../mistakes.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
@@ -209,7 +205,7 @@ export function fromKeys(first: object, second: object): ConfigSource {
       { store, clock, log },
     );
     signal.addEventListener("abort", () => void view.close(), { once: true });
-    await atMost(clock, timeoutMs, view.ready);
+    await waitAtMost(clock, timeoutMs, view.ready);
     if (view.revision === 0) {
       await view.close();
       const why =
@@ -236,7 +232,7 @@ function wordsOf(key: string, prefix: string): readonly string[] {
 function textOf(key: string, value: Uint8Array): string {
   const text = Buffer.from(value).toString();
   const isPlain = isUtf8(value) && !text.startsWith("\uFEFF");
-  return isPlain ? text : decodeSavedText(value, `the key ${key}`);
+  return isPlain ? text : decodeTextFile(value, `the key ${key}`);
 }
 
 export function fromObject(tree: ConfigTree): ConfigSource {
@@ -256,7 +252,7 @@ function parseFile(path: string, bytes: Buffer, listener: SourceListener): Confi
   try {
     // JSON is YAML as well, but its errors are told better by its own parser.
     const isJson = path.endsWith(".json");
-    tree = parseSavedText(bytes, path, (text): unknown => {
+    tree = parseTextFile(bytes, path, (text): unknown => {
       const parsed: unknown =
         isJson && text.trim() !== "" ? JSON.parse(text) : parseYaml(text, { merge: true });
       const rounded = roundedIntegerIn(text);

@@ -3,7 +3,7 @@
 import { PerformanceObserver } from "node:perf_hooks";
 import { createLogger, type Logger } from "../../base/log/logger.ts";
 import { Kind } from "../../base/options/option-rules.ts";
-import { readProcessFacts } from "../../io/runtime/process-stats.ts";
+import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Call } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
@@ -70,7 +70,7 @@ export class Debug {
   }
 
   stats(): DebugStats {
-    const { residentBytes, heapUsedBytes, cpuSeconds, threads } = readProcessFacts();
+    const { residentBytes, heapUsedBytes, cpuSeconds, threads } = readProcessStats();
     const { requests, errors, running } = this.#calls;
     return {
       upSeconds: Math.round(process.uptime()),

@@ -3,13 +3,13 @@
 // messages are given out and not acknowledged; beyond that `next` waits.
 
 import { backoffDelayMs } from "../../base/async/backoff.ts";
-import { mayBeIgnored } from "../../base/async/mark-handled.ts";
-import { OneAtATime } from "../../base/async/serial-queue.ts";
+import { markHandled } from "../../base/async/mark-handled.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
 import { Kind } from "../../base/options/option-rules.ts";
-import { ProcessHold } from "../../io/runtime/process-keep-alive.ts";
+import { ProcessKeepAlive } from "../../io/runtime/process-keep-alive.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import { aboveZero, PartRules } from "../part-rules.ts";
 import { deadLetter } from "./dead-letters.ts";
@@ -68,9 +68,9 @@ export class Consumer implements AsyncDisposable {
   #options: Required<ConsumerOptions>;
   readonly #stop = new AbortController();
   readonly #pending = new Map<TakenMessage, Timer>();
-  readonly #processHold = new ProcessHold();
+  readonly #processHold = new ProcessKeepAlive();
   readonly #room = new Wakeup();
-  readonly #turns = new OneAtATime();
+  readonly #turns = new SerialQueue();
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -112,7 +112,7 @@ export class Consumer implements AsyncDisposable {
 
   /** What is not acknowledged comes again to others of the group at once. */
   close(): Promise<void> {
-    this.#closing ??= mayBeIgnored(this.#close());
+    this.#closing ??= markHandled(this.#close());
     return this.#closing;
   }
 
@@ -122,7 +122,7 @@ export class Consumer implements AsyncDisposable {
 
   async #close(): Promise<void> {
     this.stop();
-    await this.#turns.whenDone();
+    await this.#turns.whenIdle();
     for (const timer of this.#pending.values()) timer.cancel();
     this.#pending.clear();
     await this.#reader.close();
@@ -170,7 +170,7 @@ export class Consumer implements AsyncDisposable {
       publishedAtMs,
       attempt: taken.attempt,
       // What the store has not heard of comes again, whether somebody waits for it or not.
-      ack: () => (isRetried ? Promise.resolve(false) : mayBeIgnored(this.#ack(taken))),
+      ack: () => (isRetried ? Promise.resolve(false) : markHandled(this.#ack(taken))),
       retry: async (error) => {
         isRetried = true;
         if (this.#release(taken)) await this.#retry(taken, error);

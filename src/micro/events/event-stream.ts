@@ -2,11 +2,11 @@
 
 import { setMaxListeners } from "node:events";
 import { callAbortController } from "../../base/async/call-signal.ts";
-import { mayBeIgnored } from "../../base/async/mark-handled.ts";
+import { markHandled } from "../../base/async/mark-handled.ts";
 import type { Logger } from "../../base/log/logger.ts";
-import { givenOptions, Kind, OptionRules } from "../../base/options/option-rules.ts";
+import { Kind, OptionRules, withoutNullish } from "../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { atMost } from "../../io/time/delay.ts";
+import { waitAtMost } from "../../io/time/delay.ts";
 import { checkHandler, tellOfFailure } from "../broker/handler-errors.ts";
 import { readMessage, topicOf } from "../broker/typed-messages.ts";
 import type { Topic } from "../contract/topic.ts";
@@ -139,7 +139,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
   /** What is not acknowledged comes again to others of the group at once. After `run` it waits for the handlers. */
   close(): Promise<void> {
     this.#signal?.removeEventListener("abort", this.#onAbort);
-    return mayBeIgnored(this.#stopRun?.() ?? this.#closeConsumer());
+    return markHandled(this.#stopRun?.() ?? this.#closeConsumer());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -157,12 +157,12 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     handler: ConsumeHandler<Value>,
     options: RunOptions,
   ): Promise<void> {
-    const { handlersMax = 1, drainMs = 5_000 } = givenOptions(options);
+    const { handlersMax = 1, drainMs = 5_000 } = withoutNullish(options);
     const { clock = systemClock, log } = this.#dependencies;
     await using consumer = await Promise.race([this.#opening, ending.then(() => undefined)]);
     if (consumer === undefined) {
       // A store that does not answer holds up no stop.
-      await atMost(clock, openingMs, this.#closeConsumer());
+      await waitAtMost(clock, openingMs, this.#closeConsumer());
       return;
     }
     // A handler that runs is at work, however long it takes.
@@ -179,7 +179,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
       tellOfFailure(error, delivery, options, log);
     const loop = new DeliveryLoop(consumer, { handlersMax, handle, onError }, this.#dependencies);
     const failure = await Promise.race([ending.then(() => undefined), loop.ended]);
-    await atMost(clock, drainMs, loop.stop());
+    await waitAtMost(clock, drainMs, loop.stop());
     late.abort();
     this.#signal?.removeEventListener("abort", this.#onAbort);
     if (failure !== undefined) throw failure;

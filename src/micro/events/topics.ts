@@ -2,8 +2,8 @@
 // and are the same for every store. A reader takes messages one at a time; those of a group share what there is.
 
 import { inspect } from "node:util";
-import { bytesOf, typeName } from "../../base/encoding/to-bytes.ts";
-import { checkText } from "../../base/options/validate-text.ts";
+import { toBytes, typeName } from "../../base/encoding/to-bytes.ts";
+import { validateText } from "../../base/options/validate-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { mistake } from "../mistakes.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
@@ -84,13 +84,13 @@ const deadInfix = "/dead/";
 
 /** Throws INVALID_ARGUMENT for a topic or group that no store takes. */
 export function checkName(what: "topic" | "group", name: string): void {
-  checkText(`The name of a ${what}`, name, maxNameCharacters);
+  validateText(`The name of a ${what}`, name, maxNameCharacters);
 }
 
 /** As `checkName`. The dead letters of a group are named after both their topic and the group. */
 export function checkTopic(name: string): void {
   const isDead = typeof name === "string" && isDeadLetterTopic(name);
-  checkText("The name of a topic", name, (isDead ? 3 : 1) * maxNameCharacters);
+  validateText("The name of a topic", name, (isDead ? 3 : 1) * maxNameCharacters);
 }
 
 /** The message with its body as bytes. Throws RESOURCE_EXHAUSTED for what is larger than every store takes. */
@@ -100,7 +100,7 @@ export function checkMessage(topic: string, message: TopicMessage): TopicMessage
     const text = `Cannot publish to ${topic}: give { headers, body }, or publish values with Events or a client`;
     throw mistake(text);
   }
-  const body = bytesOf(message.body, `Cannot publish to ${topic}`);
+  const body = toBytes(message.body, `Cannot publish to ${topic}`);
   let headerBytes = 0;
   for (const [name, value] of headerEntries(headers)) {
     if (typeof value !== "string") {

@@ -1,7 +1,7 @@
 // A registry that can be asked for every call: it follows the services that are in use, one watch each, and answers from
 // memory. When the registry behind it is away, what was known stays in use for a while: nodes do not die with it.
 
-import { outsideOfCalls } from "../../base/async/call-context.ts";
+import { inRootContext } from "../../base/async/call-context.ts";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { StatusError } from "../../base/status.ts";
@@ -123,7 +123,7 @@ export class CachedRegistry implements Registry {
   listServices(): Promise<readonly string[]> {
     const now = this.#clock.now();
     if (this.#names === undefined || now - this.#names.atMs >= namesMs) {
-      const list = outsideOfCalls(() => this.#registry.listServices());
+      const list = inRootContext(() => this.#registry.listServices());
       this.#names = { list, atMs: now };
       list.catch(() => {
         this.#names = undefined;

@@ -2,7 +2,7 @@
 // watch, it is read again now and then; what was known stays in use meanwhile.
 
 import { Backoff } from "../../base/async/backoff.ts";
-import { outsideOfCalls } from "../../base/async/call-context.ts";
+import { inRootContext } from "../../base/async/call-context.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { ClosedError } from "../../client/errors.ts";
@@ -46,7 +46,7 @@ export class CachedService {
     this.#clock = dependencies.clock;
     this.#log = dependencies.log;
     this.#onAnswer = dependencies.onAnswer;
-    void outsideOfCalls(() => this.#follow());
+    void inRootContext(() => this.#follow());
   }
 
   /** The same object until something changes. */
@@ -71,7 +71,7 @@ export class CachedService {
 
   /** Reads the registry; all who ask meanwhile share it. */
   read(): Promise<void> {
-    this.#reading ??= outsideOfCalls(() => this.#readOnce()).finally(() => {
+    this.#reading ??= inRootContext(() => this.#readOnce()).finally(() => {
       this.#reading = undefined;
     });
     return this.#reading;

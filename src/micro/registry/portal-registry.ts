@@ -11,7 +11,7 @@ import { ClientKeySource, type KeyChange } from "../../client/key-source.ts";
 import type { KeyspaceClient } from "../../client/keyspace-client.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { atMost } from "../../io/time/delay.ts";
+import { waitAtMost } from "../../io/time/delay.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";
 import { EventFeed, type WatchOptions } from "./event-hub.ts";
@@ -173,7 +173,7 @@ export class PortalRegistry implements Registry {
     const views = [...this.#feeds.values()];
     for (const feed of [...this.#feeds.keys()]) feed.end();
     const parts = [...this.#leases.values(), ...views];
-    await atMost(this.#clock, closeMs, Promise.all(parts.map((part) => part.close())));
+    await waitAtMost(this.#clock, closeMs, Promise.all(parts.map((part) => part.close())));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -217,14 +217,14 @@ export class PortalRegistry implements Registry {
    */
   async #afterWatches(): Promise<void> {
     if (this.#starting.size > 0)
-      await atMost(this.#clock, watchStartMs, Promise.all(this.#starting));
+      await waitAtMost(this.#clock, watchStartMs, Promise.all(this.#starting));
   }
 
   async #attempt<Result>(action: string, work: () => Promise<Result>): Promise<Result> {
     const failed = `Cannot ${action} in ${nameOf(this)}`;
     try {
       const done = this.#afterWatches().then(async () => ({ result: await work() }));
-      const outcome = await atMost(this.#clock, answerMs, done);
+      const outcome = await waitAtMost(this.#clock, answerMs, done);
       if (outcome !== undefined) return outcome.result;
     } catch (error) {
       if (!(error instanceof StatusError) || error instanceof ClosedError) throw error;

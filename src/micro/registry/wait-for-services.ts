@@ -3,7 +3,7 @@
 import { Backoff } from "../../base/async/backoff.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { Kind, OptionRules } from "../../base/options/option-rules.ts";
-import { checkText } from "../../base/options/validate-text.ts";
+import { validateText } from "../../base/options/validate-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
@@ -41,7 +41,7 @@ export async function waitForServices(
   rules.check(options);
   const { timeoutMs = 60_000, signal, log, clock = systemClock } = options;
   const names = [services].flat().map((one) => (typeof one === "string" ? one : one?.name));
-  for (const name of names) checkText("The name of a service", name, 255);
+  for (const name of names) validateText("The name of a service", name, 255);
   using time = new CallTime({ what: "waitForServices", timeoutMs, signals: [signal] }, clock);
   const backoff = new Backoff({ initialMs: 20, maxMs: 1_000, jitter: "half" });
   let missing = names;

@@ -6,7 +6,7 @@ import { toJson } from "../../base/encoding/strict-json.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { atMost, delay } from "../../io/time/delay.ts";
+import { delay, waitAtMost } from "../../io/time/delay.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
 import type { Broker } from "../broker/broker.ts";
 import { topicOf } from "../broker/typed-messages.ts";
@@ -167,15 +167,15 @@ export class NetworkServer implements Server {
     const left = this.#registration.stop().catch((error: unknown) => {
       this.#log.warn("cannot leave the registry, its entry runs out by itself", { error });
     });
-    await atMost(this.#clock, leaveMs, left);
+    await waitAtMost(this.#clock, leaveMs, left);
   }
 
   async #close(drainMs: number): Promise<void> {
     const listener = this.#listener;
     const heard = this.#subscribers.stop();
-    const hearing = atMost(this.#clock, drainMs, heard).then(() => {
+    const hearing = waitAtMost(this.#clock, drainMs, heard).then(() => {
       this.#subscribers.abort();
-      return atMost(this.#clock, lastWordMs, heard);
+      return waitAtMost(this.#clock, lastWordMs, heard);
     });
     await Promise.all([listener?.close(drainMs), hearing]);
     this.#listener = undefined;

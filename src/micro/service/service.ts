@@ -6,7 +6,7 @@ import { insteadOf } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { atMost } from "../../io/time/delay.ts";
+import { waitAtMost } from "../../io/time/delay.ts";
 import type { Call } from "../call/call.ts";
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
@@ -221,7 +221,7 @@ export class Service<Types extends TypesByEndpoint> {
     this.#state = "stopped";
     if (this.#opening !== undefined && !this.#hasStarted) {
       // What is being opened can be closed only afterwards. A failure goes to who called `start`.
-      await atMost(clock, drainMs, Promise.allSettled([this.#opening]));
+      await waitAtMost(clock, drainMs, Promise.allSettled([this.#opening]));
       this.#hasGivenUpStart = true;
     }
     const steps: (ServiceStep | undefined)[] = [

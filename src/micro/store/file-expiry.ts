@@ -3,7 +3,7 @@
 
 import { readBootId } from "../../io/process/process-table.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { machineNow } from "../../io/time/suspend-aware-clock.ts";
+import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 
 /** As the file has it; empty for what never expires. */
 export interface Expiry {
@@ -29,12 +29,12 @@ export class FileExpiry {
     const bootId = await this.#readBootId();
     const expiresAtMs = this.#clock.wallNow() + ttlMs;
     if (bootId === undefined) return { expiresAtMs };
-    return { expiresAtMs, machine: { bootId, expiresAtMs: machineNow() + ttlMs } };
+    return { expiresAtMs, machine: { bootId, expiresAtMs: uptimeMs() + ttlMs } };
   }
 
   async isOver({ expiresAtMs = Number.POSITIVE_INFINITY, machine }: Expiry): Promise<boolean> {
     if (machine !== undefined && machine.bootId === (await this.#readBootId())) {
-      return machine.expiresAtMs <= machineNow();
+      return machine.expiresAtMs <= uptimeMs();
     }
     return expiresAtMs <= this.#clock.wallNow();
   }

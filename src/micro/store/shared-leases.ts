@@ -3,7 +3,7 @@
 
 import { hasReason, type KeyspaceClient } from "../../client/index.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { wakefulClock } from "../../io/time/suspend-aware-clock.ts";
+import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 
 export interface SharedLeasesDependencies {
   readonly client: KeyspaceClient;
@@ -25,7 +25,7 @@ export class SharedLeases {
 
   constructor({ client, clock }: SharedLeasesDependencies) {
     this.#client = client;
-    this.#clock = wakefulClock(clock);
+    this.#clock = suspendAwareClock(clock);
   }
 
   /** Calls `write` with a lease that lasts for `ttlMs` from now at least, and a tenth longer at most. */

@@ -1,11 +1,11 @@
 // State for services: records under keys, in tables of their own, that may expire. For what must change together, or
 // only if nobody else has changed it, use the client's transactions.
 
-import { bytesOf } from "../../base/encoding/to-bytes.ts";
+import { toBytes } from "../../base/encoding/to-bytes.ts";
 import { insteadOf } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { ttlOptions } from "../../base/options/ttl.ts";
-import { checkText } from "../../base/options/validate-text.ts";
+import { validateText } from "../../base/options/validate-text.ts";
 import { type Bytes, toText } from "../../client/bytes.ts";
 import { mistake } from "../mistakes.ts";
 import { PartRules } from "../part-rules.ts";
@@ -114,7 +114,7 @@ export function checkRecord(
   checkKey(key);
   if (typeof value === "string" && /\p{Surrogate}/u.test(value))
     throw mistake(`Cannot write ${key}: half a character is in its value; use toWellFormed()`);
-  const bytes = bytesOf(value, `Cannot write ${key}`);
+  const bytes = toBytes(value, `Cannot write ${key}`);
   if (bytes.length > maxValueBytes) {
     const text = `Cannot write ${key}: it has ${bytes.length} bytes, ${maxValueBytes} are allowed. Divide it`;
     throw mistake(text);
@@ -128,7 +128,7 @@ export function checkRecord(
 }
 
 export function checkKey(key: string): void {
-  checkText("A key", key, maxKeyCharacters);
+  validateText("A key", key, maxKeyCharacters);
 }
 
 /** Of sorted keys those that `options` asks for. */

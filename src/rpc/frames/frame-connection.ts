@@ -2,9 +2,9 @@
 // somebody asks for them, and the other end is slowed down meanwhile; sending waits while the other end does not read. So
 // neither direction holds more than a bounded number of bytes.
 
-import { mayBeIgnored } from "../../base/async/mark-handled.ts";
+import { markHandled } from "../../base/async/mark-handled.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
-import { bytesOf } from "../../base/encoding/to-bytes.ts";
+import { toBytes } from "../../base/encoding/to-bytes.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import type { Connection } from "../../io/net/network.ts";
 import { FrameLink, type FrameLinkDependencies, type FrameLinkOwner } from "./frame-link.ts";
@@ -40,7 +40,7 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
    */
   send(type: number, payload: Uint8Array | string): Promise<void> {
     try {
-      return this.#wire.send(type, bytesOf(payload, "Cannot send a frame"));
+      return this.#wire.send(type, toBytes(payload, "Cannot send a frame"));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -48,7 +48,7 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
 
   /** The next frame; undefined when the other end has sent its last. Rejects when the connection is lost. One call at a time. */
   receive(): Promise<Frame | undefined> {
-    return mayBeIgnored(this.#wire.receive());
+    return markHandled(this.#wire.receive());
   }
 
   /** All frames that come, until the other end has sent its last. Leaving the loop leaves the connection open. */
@@ -108,12 +108,12 @@ class Wire implements FrameLinkOwner {
   send(type: number, payload: Uint8Array): Promise<void> {
     if (this.#failure !== undefined || this.#isEnding || this.#link.isClosing) {
       const ended = this.#unsent(Status.UNAVAILABLE, "the connection has ended");
-      return mayBeIgnored(Promise.reject(this.#failure ?? ended));
+      return markHandled(Promise.reject(this.#failure ?? ended));
     }
     const refusal = this.#refusalOf(type, payload);
     if (refusal !== undefined) return Promise.reject(refusal);
     this.#link.send(type, payload);
-    return hasRoom(this.#link.output) ? Promise.resolve() : mayBeIgnored(this.#room());
+    return hasRoom(this.#link.output) ? Promise.resolve() : markHandled(this.#room());
   }
 
   #refusalOf(type: number, payload: Uint8Array): StatusError | undefined {

@@ -1,7 +1,7 @@
 // A server and a client that speak in frames of their own, with any bytes in them.
 
 import { inOwnContext } from "../../base/async/call-context.ts";
-import { tell } from "../../base/async/invoke-callback.ts";
+import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { LenientRules } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -90,7 +90,7 @@ export async function listenFrames(
       await connection.close();
     } catch (error) {
       connection.destroy();
-      if (!isClosing) tell(onError, error as Error, connection);
+      if (!isClosing) invokeCallback(onError, error as Error, connection);
     } finally {
       open.delete(connection);
     }

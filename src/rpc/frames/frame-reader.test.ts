@@ -65,7 +65,7 @@ test("takes no memory for what was only promised", () => {
 
 test("short requests are read also while others hold all the memory for long ones", () => {
   const budget = new ByteBudget(100_000);
-  budget.take(100_000);
+  budget.tryAcquire(100_000);
   const reader = new FrameReader(2_000_000, budget);
   const short = frame(0, Buffer.alloc(10_000, 1));
   expect(readAll(reader, short, [3, 6000])).toEqual([`0:${"01".repeat(10_000)}`]);

@@ -119,7 +119,8 @@ export class FrameReader {
   #grow(needed: number): boolean {
     const maxFrameBytes = frameHeaderBytes + this.#maxPayloadBytes;
     const size = Math.min(Math.max(2 * needed, leastHeldBytes), Math.max(maxFrameBytes, needed));
-    if (!this.#budget.take(countedBytes(size) - countedBytes(this.#held.length))) return false;
+    if (!this.#budget.tryAcquire(countedBytes(size) - countedBytes(this.#held.length)))
+      return false;
     const grown = Buffer.allocUnsafeSlow(size);
     this.#held.copy(grown, 0, 0, this.#heldBytes);
     this.#held = grown;
@@ -147,7 +148,7 @@ export class FrameReader {
   }
 
   #drop(): void {
-    this.#budget.give(countedBytes(this.#held.length));
+    this.#budget.release(countedBytes(this.#held.length));
     this.#held = noBytes;
     this.#heldBytes = 0;
   }

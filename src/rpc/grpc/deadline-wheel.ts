@@ -2,7 +2,7 @@
 // removing cost the same however many calls there are. A deadline fires up to one slot late and never
 // early; the timer stands still while no call has a deadline.
 
-import { outsideOfCalls } from "../../base/async/call-context.ts";
+import { inRootContext } from "../../base/async/call-context.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 
 const slotMs = 4;
@@ -65,7 +65,7 @@ export class DeadlineWheel {
     this.#timerTick = tick;
     const delayMs = Math.max(0, tick * slotMs - this.#clock.now());
     const onTimer = () => this.#onTimer();
-    this.#timer = outsideOfCalls(() => this.#clock.setTimer(delayMs, onTimer, { unref: true }));
+    this.#timer = inRootContext(() => this.#clock.setTimer(delayMs, onTimer, { unref: true }));
   }
 
   #onTimer(): void {

@@ -2,7 +2,7 @@
 // without an answer in time the connection is destroyed. And its enforcement on the server: a client
 // that pings too often is told to calm down.
 
-import { givenOptions, Kind } from "../../base/options/option-rules.ts";
+import { Kind, withoutNullish } from "../../base/options/option-rules.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { ErrorCode, type Http2Session } from "../http2/types.ts";
 import { GrpcRules } from "./option-kinds.ts";
@@ -30,7 +30,7 @@ const defaults: KeepaliveOptions = {
 };
 
 export function completeKeepalive(options: Partial<KeepaliveOptions>): KeepaliveOptions {
-  return { ...defaults, ...givenOptions(options) };
+  return { ...defaults, ...withoutNullish(options) };
 }
 
 /** Watches one session until it is closed. */

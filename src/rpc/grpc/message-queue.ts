@@ -1,7 +1,7 @@
 // Messages between a call and the one async iteration that takes them. Bounded: over its limits the
 // queue asks its source to pause, and to resume once the reader has caught up.
 
-import { mayBeIgnored } from "../../base/async/mark-handled.ts";
+import { markHandled } from "../../base/async/mark-handled.ts";
 
 export interface QueueSource {
   pause(): void;
@@ -124,7 +124,7 @@ export class MessageQueue<Message> implements AsyncIterableIterator<Message, und
       return;
     }
     // Who takes messages one by one may have turned to something else meanwhile.
-    if (waiter.promise !== undefined) mayBeIgnored(waiter.promise);
+    if (waiter.promise !== undefined) markHandled(waiter.promise);
     waiter.reject(error);
   }
 }

@@ -101,7 +101,7 @@ export class MessageReader {
 
   /** Drops everything. Call it when the stream ends early. */
   release(): void {
-    if (this.#assembly !== undefined) this.#budget.give(this.#assembly.length);
+    if (this.#assembly !== undefined) this.#budget.release(this.#assembly.length);
     this.#assembly = undefined;
     this.#chunk = undefined;
     this.#first = this.#last = undefined;
@@ -178,14 +178,14 @@ export class MessageReader {
     this.message = assembly;
     this.start = 0;
     this.end = needed;
-    this.#budget.give(assembly.length);
+    this.#budget.release(assembly.length);
     this.#assembly = undefined;
     return true;
   }
 
   #growAssembly(capacity: number): boolean {
     const before = this.#assembly?.length ?? 0;
-    if (!this.#budget.take(capacity - before)) {
+    if (!this.#budget.tryAcquire(capacity - before)) {
       return this.#fail(
         Status.RESOURCE_EXHAUSTED,
         `grpc: partly received messages hold more than max (${this.#budget.limitBytes})`,

@@ -2,13 +2,13 @@
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { type Advice, insteadOf, LenientRules } from "../../base/options/lenient-rules.ts";
-import { Kind, nameMeantBy, type OptionKind } from "../../base/options/option-rules.ts";
+import { Kind, type OptionKind, suggestName } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
 /** Also refuse another spelling of an option that is missing: with `timeout` or `interceptor`, a limit or a check would not hold. */
 export class GrpcRules<Options extends object> extends LenientRules<Options> {
   protected override adviceFor(name: string, known: Iterable<string>): Advice | undefined {
-    const meant = nameMeantBy(name, known);
+    const meant = suggestName(name, known);
     return meant === undefined ? undefined : insteadOf(meant);
   }
 }

@@ -6,7 +6,7 @@ import { inOwnContext } from "../../base/async/call-context.ts";
 import { callAbortController } from "../../base/async/call-signal.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
-import { plainRefusal } from "../../io/net/http-header-limits.ts";
+import { plainRejection } from "../../io/net/http-header-limits.ts";
 import { joinedValue } from "./header-rules.ts";
 import { type BodyRefusal, RequestBody } from "./request-body.ts";
 import type { HeaderList, Http2Stream, StreamReceiver } from "./types.ts";
@@ -95,7 +95,7 @@ export class HttpEntrance {
   }
 
   refusal(status: number, reason: string, headers: HttpRequest["headers"]): HttpRefusal {
-    return this.handler.refusal?.(status, reason, headers) ?? plainRefusal(status, reason);
+    return this.handler.refusal?.(status, reason, headers) ?? plainRejection(status, reason);
   }
 }
 

@@ -4,7 +4,11 @@
 import http from "node:http";
 import type { TLSSocket } from "node:tls";
 import { callAbortController } from "../../base/async/call-signal.ts";
-import { farewellMs, guardHeads, maxHeadBytes } from "../../io/net/http-header-limits.ts";
+import {
+  limitHeaders,
+  maxHeaderBytes,
+  rejectionLingerMs,
+} from "../../io/net/http-header-limits.ts";
 import { plainAddress } from "../../io/net/tls-accept.ts";
 import type { HttpEntrance, HttpRefusal, HttpReply, HttpRequest } from "./http-handler.ts";
 import type { BodyRefusal } from "./request-body.ts";
@@ -12,13 +16,13 @@ import type { BodyRefusal } from "./request-body.ts";
 /** A node:http server without a socket of its own: connections are emitted into it. */
 export function makeHttp1Server(entrance: HttpEntrance): http.Server {
   const server = http.createServer({
-    maxHeaderSize: maxHeadBytes,
+    maxHeaderSize: maxHeaderBytes,
     keepAliveTimeout: 0,
     connectionsCheckingInterval: 5_000,
     // Node would refuse without a word.
     requireHostHeader: false,
   });
-  guardHeads(server, (status, reason) => entrance.refusal(status, reason, {}));
+  limitHeaders(server, (status, reason) => entrance.refusal(status, reason, {}));
   let isClosed = false;
   server.on("close", () => {
     isClosed = true;
@@ -64,7 +68,7 @@ function serve(
     const length = Buffer.byteLength(text);
     response.writeHead(status, { ...headers, connection: "close", "content-length": length });
     response.write(text);
-    const timer = setTimeout(() => response.end(), farewellMs).unref();
+    const timer = setTimeout(() => response.end(), rejectionLingerMs).unref();
     incoming.once("end", () => response.end());
     response.once("close", () => clearTimeout(timer));
   };

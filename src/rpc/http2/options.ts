@@ -3,9 +3,9 @@
 import { assert } from "../../base/assert.ts";
 import { LenientRules } from "../../base/options/lenient-rules.ts";
 import {
-  givenOptions,
   type OptionKind,
   type OptionKinds,
+  withoutNullish,
 } from "../../base/options/option-rules.ts";
 import { defaultFrameBytes, maxFrameBytes, maxWindowBytes } from "./frames.ts";
 import type { Http2Options } from "./types.ts";
@@ -69,7 +69,7 @@ export const http2OptionRules = new LenientRules<Http2Options>("http2Options", {
 export function completeOptions(options: Http2Options | undefined): Required<Http2Options> {
   const complete = {
     ...defaultHttp2Options,
-    ...givenOptions(options && http2OptionRules.read(options)),
+    ...withoutNullish(options && http2OptionRules.read(options)),
   };
   assert(
     complete.streamLowWaterBytes <= complete.streamHighWaterBytes,
@@ -82,7 +82,7 @@ export function completeOptions(options: Http2Options | undefined): Required<Htt
 export function withHighWater(options: Http2Options | undefined, bytes: number): Http2Options {
   const lowBytes = options?.streamLowWaterBytes ?? defaultHttp2Options.streamLowWaterBytes;
   return {
-    ...givenOptions(options),
+    ...withoutNullish(options),
     streamHighWaterBytes: bytes,
     streamLowWaterBytes: Math.min(lowBytes, bytes / 4),
   };

@@ -38,17 +38,17 @@ export class RequestBody {
 
   /** Lets go of it; may be called again. */
   release(): void {
-    this.#budget.give(this.#held.length);
+    this.#budget.release(this.#held.length);
     this.#held = nothing;
     this.#length = 0;
   }
 
   #grow(length: number): boolean {
     const wanted = Math.min(Math.max(length, 2 * this.#held.length, minBytes), this.#maxBytes);
-    if (!this.#budget.take(wanted)) return false;
+    if (!this.#budget.tryAcquire(wanted)) return false;
     const grown = Buffer.allocUnsafeSlow(wanted);
     grown.set(this.bytes);
-    this.#budget.give(this.#held.length);
+    this.#budget.release(this.#held.length);
     this.#held = grown;
     return true;
   }

@@ -1,9 +1,9 @@
 // The fields of a request as a program hands them over. The generated codecs drop the names that they do not know, and make
 // zeros of a text where bytes belong: a transaction would then do something else than was written.
 
-import { bytesOf, typeName } from "../../base/encoding/to-bytes.ts";
+import { toBytes, typeName } from "../../base/encoding/to-bytes.ts";
 import { Warnings } from "../../base/log/warnings.ts";
-import { nameMeantBy } from "../../base/options/option-rules.ts";
+import { suggestName } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { DeepPartial } from "../../wire/generated/portal.ts";
 import type { Exchange } from "./exchanges.ts";
@@ -55,7 +55,7 @@ function takeOver(given: unknown, taken: Fields, path: string): void {
     }
     if (taken[name] === undefined)
       throw refusal(here, "give { $case, value }, with a $case that portal.proto has");
-    if (isBytesField(taken, name)) taken[name] = bytesOf(value, `Cannot send ${here}`);
+    if (isBytesField(taken, name)) taken[name] = toBytes(value, `Cannot send ${here}`);
     else if (typeof taken[name] !== "object") checkSingle(name, value, here);
     // Messages and lists are copied by the codec, single values are not.
     else if (taken[name] === value)
@@ -72,7 +72,7 @@ function isReliedOn(name: string, given: Fields, taken: Fields): boolean {
   // A Get can not read the past, and a Delete takes its whole range.
   if (name === "revision" && "serializable" in taken) return Boolean(given[name]);
   if (name === "limit" && "rangeEnd" in taken) return Boolean(given[name]);
-  const meant = nameMeantBy(name, Object.keys(taken)) ?? fieldsMeant.get(name);
+  const meant = suggestName(name, Object.keys(taken)) ?? fieldsMeant.get(name);
   return (
     Boolean(given[name]) && meant !== undefined && meant in taken && given[meant] === undefined
   );

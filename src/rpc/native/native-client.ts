@@ -3,10 +3,10 @@
 // again; the next request connects and logs in anew.
 
 import type { ConnectionOptions } from "node:tls";
-import { outsideOfCalls } from "../../base/async/call-context.ts";
-import { mayBeIgnored } from "../../base/async/mark-handled.ts";
+import { inRootContext } from "../../base/async/call-context.ts";
+import { markHandled } from "../../base/async/mark-handled.ts";
 import { orAborted } from "../../base/async/or-aborted.ts";
-import { type Bytes, bytesOf } from "../../base/encoding/to-bytes.ts";
+import { type Bytes, toBytes } from "../../base/encoding/to-bytes.ts";
 import { LenientRules } from "../../base/options/lenient-rules.ts";
 import { Kind, OptionRules } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
@@ -95,7 +95,7 @@ export class NativeClient implements AsyncDisposable {
     value: Bytes,
     more?: DeepPartial<Native.SetRequest>,
   ): Promise<Native.SetResponse> {
-    const pair = { key: keyOf(key), value: bytesOf(value, "Cannot set a key") };
+    const pair = { key: keyOf(key), value: toBytes(value, "Cannot set a key") };
     return this.#askWith(exchanges.set, pair, more);
   }
 
@@ -138,11 +138,11 @@ export class NativeClient implements AsyncDisposable {
 
   /** Once; to be repeated well within the lease's time. */
   keepLeaseAlive(lease: bigint): Promise<Native.LeaseKeepAliveResponse> {
-    return mayBeIgnored(this.#ask(exchanges.keepLeaseAlive, { lease }));
+    return markHandled(this.#ask(exchanges.keepLeaseAlive, { lease }));
   }
 
   revokeLease(lease: bigint): Promise<Native.LeaseRevokeResponse> {
-    return mayBeIgnored(this.#ask(exchanges.revokeLease, { lease }));
+    return markHandled(this.#ask(exchanges.revokeLease, { lease }));
   }
 
   leaseTimeToLive(lease: bigint, keys = false): Promise<Native.LeaseTimeToLiveResponse> {
@@ -254,7 +254,7 @@ export class NativeClient implements AsyncDisposable {
 
   async #open(signal?: AbortSignal): Promise<ClientConnection> {
     const timeoutMs = this.#options.timeoutMs ?? Number.POSITIVE_INFINITY;
-    const socket = await outsideOfCalls(() =>
+    const socket = await inRootContext(() =>
       dial({ ...this.#place, signal }, this.#options.connectTimeoutMs ?? timeoutMs),
     );
     const connection = new ClientConnection(socket, timeoutMs);
@@ -293,5 +293,5 @@ function loginOf(user: DeepPartial<Native.AuthRequest>): Native.AuthRequest {
 }
 
 function keyOf(key: Bytes): Uint8Array {
-  return bytesOf(key, "Cannot use a key");
+  return toBytes(key, "Cannot use a key");
 }

@@ -9,7 +9,7 @@
 //   channels/        the unix sockets on which workers talk to it
 
 import { basename, dirname, join } from "node:path";
-import { OneAtATime } from "../../base/async/serial-queue.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { forgetEnvironment } from "../instance/run-files.ts";
@@ -62,7 +62,7 @@ export class AgentFolder {
   /** Instances' folders that are not in use, oldest first. */
   readonly #ended = new Set<string>();
   /** Nobody gets a folder while it, or the one above, is being removed. */
-  readonly #turns = new OneAtATime();
+  readonly #turns = new SerialQueue();
 
   private constructor(options: AgentFolderOptions, disk: Disk, drawn: Drawn) {
     this.path = options.path;

@@ -253,7 +253,7 @@ test("an agent that stands still is guarded: its workers are dead before the lea
   await world.clock.until(() => world.processes.living.length === 0);
   expect(world.json(keys.agent("one"))).toBeDefined();
   await world.clock.until(() => world.json(keys.agent("one")) === undefined);
-  clock.go();
+  clock.resume();
   await world.clock.until(() => world.processes.living.length === 1);
 });
 

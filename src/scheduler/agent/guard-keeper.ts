@@ -2,13 +2,13 @@
 // guard, whoever has ended it.
 
 import { join } from "node:path";
-import { OneAtATime } from "../../base/async/serial-queue.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { installation } from "../../io/installation.ts";
 import type { Processes, ProcessIdentity } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { machineNow } from "../../io/time/suspend-aware-clock.ts";
+import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 import type { Guard, WorkDeadline } from "./cut-off.ts";
 import { DEADLINE_FILE, type Deadline } from "./deadline.ts";
 import { GUARD_FILE, parseGuard } from "./guard-file.ts";
@@ -30,7 +30,7 @@ export class GuardKeeper implements Guard {
   readonly #options: GuardKeeperOptions;
   readonly #dependencies: GuardKeeperDependencies;
   /** One at a time, in their order: the last deadline is the one that stands. */
-  readonly #turns = new OneAtATime();
+  readonly #turns = new SerialQueue();
 
   constructor(options: GuardKeeperOptions, dependencies: GuardKeeperDependencies) {
     this.#options = options;
@@ -50,7 +50,7 @@ export class GuardKeeper implements Guard {
 
   async #write({ stopAtMs, killAtMs }: WorkDeadline): Promise<void> {
     const { processes, disk, clock } = this.#dependencies;
-    const toMachineMs = machineNow() - clock.now();
+    const toMachineMs = uptimeMs() - clock.now();
     const deadline: Deadline = {
       bootId: await processes.bootId(),
       stopAtMs: stopAtMs + toMachineMs,

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmdirSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { FOLDER_VARIABLE } from "../../io/process/marks.ts";
+import { directoryVariable } from "../../io/process/marks.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { RUN_FILE } from "../instance/run-record.ts";
 import { DEADLINE_FILE } from "./deadline.ts";
@@ -22,7 +22,7 @@ test.runIf(process.platform === "linux")(
     mkdirSync(folder, { recursive: true });
     const stray = spawn("sleep", ["600"], {
       detached: true,
-      env: { [FOLDER_VARIABLE]: folder, PATH: "/bin:/usr/bin" },
+      env: { [directoryVariable]: folder, PATH: "/bin:/usr/bin" },
     });
     try {
       await once(stray, "spawn");

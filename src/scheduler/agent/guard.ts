@@ -8,7 +8,7 @@ import { readTextFile } from "../../io/disk/text-file.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { machineNow } from "../../io/time/suspend-aware-clock.ts";
+import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 import type { ProcessTree } from "../instance/process-tree.ts";
 import { DEADLINE_FILE, type Deadline, parseDeadline } from "./deadline.ts";
 import { GUARD_FILE, parseGuard } from "./guard-file.ts";
@@ -47,7 +47,7 @@ async function look(dataFolder: string, trees: Trees): Promise<number | undefine
   if (deadline === undefined || (await isReplaced(dataFolder))) return undefined;
   const { agent, stopAtMs, killAtMs } = deadline;
   const isAgentAlive = (await processes.startTimeOf(agent.pid)) === agent.startTime;
-  const now = machineNow();
+  const now = uptimeMs();
   if (isAgentAlive && now < killAtMs) {
     trees.clear();
     return Math.min(lookMs, killAtMs - now);

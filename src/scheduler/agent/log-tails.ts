@@ -7,7 +7,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
-import { atMost } from "../../io/time/delay.ts";
+import { waitAtMost } from "../../io/time/delay.ts";
 import type { Instance, LogTail } from "../instance/types.ts";
 import { keys } from "../model/keys.ts";
 import type { TailRecord } from "../model/records.ts";
@@ -81,7 +81,7 @@ export class LogTails {
   /** Never rejects, and does not wait long. */
   async flush(): Promise<void> {
     if (this.#isFailing || this.#unwritten.size === 0) return;
-    await atMost(this.#dependencies.clock, patienceMs, this.#writeInTurn());
+    await waitAtMost(this.#dependencies.clock, patienceMs, this.#writeInTurn());
   }
 
   close(): Promise<void> {

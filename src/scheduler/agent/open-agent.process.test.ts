@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { patience } from "../../base/testing/patience.ts";
-import { readProcessFacts } from "../../io/runtime/process-stats.ts";
+import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../model/worker-spec.ts";
@@ -176,5 +176,5 @@ function order(input: WorkerSpecInput, slot: string): void {
 }
 
 async function openDescriptors(): Promise<number> {
-  return readProcessFacts().openDescriptors ?? 0;
+  return readProcessStats().openDescriptors ?? 0;
 }

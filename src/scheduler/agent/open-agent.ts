@@ -3,9 +3,9 @@
 import { randomBytes } from "node:crypto";
 import { join, resolve } from "node:path";
 import type { Logger } from "../../base/log/logger.ts";
-import { keepToOwner, letOthersThrough } from "../../io/disk/directory-access.ts";
+import { allowTraversal, restrictToOwner } from "../../io/disk/directory-access.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
-import { lockFolder } from "../../io/lock/directory-lock.ts";
+import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
@@ -46,7 +46,7 @@ export async function openAgent(
   const processes = systemProcesses();
   const channels = join(dataFolder, "channels");
   await disk.makeFolder(channels);
-  const lock = await lockFolder(dataFolder);
+  const lock = await lockDirectory(dataFolder);
   try {
     const drawWord = () => randomBytes(12).toString("hex");
     const bootId = await processes.bootId();
@@ -70,9 +70,9 @@ export async function openAgent(
       leftovers: new Leftovers(dataFolder, { ...common, log }),
       openChannel: async (channel) => {
         // Workers of other users have to come through to their sockets.
-        if (channel.isForOthers) await Promise.all([dataFolder, channels].map(letOthersThrough));
+        if (channel.isForOthers) await Promise.all([dataFolder, channels].map(allowTraversal));
         const opened = await openChannel(channel);
-        if (!channel.isForOthers) await keepToOwner(opened.path);
+        if (!channel.isForOthers) await restrictToOwner(opened.path);
         return opened;
       },
       createInstance: createInstances(

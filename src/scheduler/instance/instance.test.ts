@@ -1,6 +1,6 @@
 // The life of an instance on a machine whose time and processes are made up.
 import { describe, expect, test } from "vitest";
-import { noRoom } from "../../io/testing/memory-processes.ts";
+import { resourceExhausted } from "../../io/testing/memory-processes.ts";
 import { InstanceWorld } from "./testing/instance-world.ts";
 
 const job = { kind: "job" as const };
@@ -185,7 +185,7 @@ describe("an instance", () => {
   test("waits for a machine that has no room for the moment", async () => {
     const world = new InstanceWorld();
     const { instance } = await world.create({ restart: { attempts: 1 } });
-    world.processes.fault = () => noRoom("ENOSPC: no space left on device");
+    world.processes.fault = () => resourceExhausted("ENOSPC: no space left on device");
     instance.start();
     await world.advance(100_000);
     expect(instance.facts).toMatchObject({ phase: "backoff", restarts: 0 });
@@ -202,7 +202,7 @@ describe("an instance", () => {
 
   test("gives a service up on a machine that stays full, and no job", async () => {
     const world = new InstanceWorld();
-    world.processes.fault = () => noRoom("ENOSPC: no space left on device");
+    world.processes.fault = () => resourceExhausted("ENOSPC: no space left on device");
     const [service, batch] = [await world.create(), await world.create(job, { folder: "/j" })];
     service.instance.start();
     batch.instance.start();

@@ -3,7 +3,7 @@
 // whatever is asked in whatever order.
 
 import { Status } from "../../base/status.ts";
-import { FOLDER_VARIABLE } from "../../io/process/marks.ts";
+import { directoryVariable } from "../../io/process/marks.ts";
 import { type CommandOptions, type HeldProcess, toStartError } from "../../io/process/processes.ts";
 import { Bell } from "../bell.ts";
 import { restartPolicy } from "../model/worker-spec.ts";
@@ -222,7 +222,7 @@ export class ProcessInstance implements Instance {
         ...this.#dependencies.inherited,
         ...environment,
         ...this.#configured,
-        [FOLDER_VARIABLE]: folder,
+        [directoryVariable]: folder,
       },
       directory: spec.directory,
       user: spec.user,

@@ -2,7 +2,7 @@
 // founder ended (status, written by the shell beside it), and that nothing is to run any more (outcome.json).
 
 import { join } from "node:path";
-import { OneAtATime } from "../../base/async/serial-queue.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { type ProcessEnd, parseStatus } from "../../io/process/processes.ts";
@@ -30,7 +30,7 @@ export class RunFiles {
   readonly #disk: Disk;
   readonly #runPath: string;
   readonly #outcomePath: string;
-  readonly #turns = new OneAtATime();
+  readonly #turns = new SerialQueue();
 
   constructor(folder: string, disk: Disk) {
     this.#disk = disk;

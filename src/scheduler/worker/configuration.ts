@@ -2,7 +2,7 @@
 // later ones come from the agent.
 
 import { AsyncResource } from "node:async_hooks";
-import { tell } from "../../base/async/invoke-callback.ts";
+import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 
 /** New values by their variables' names. */
@@ -31,7 +31,9 @@ export class Configuration implements AsyncIterable<ConfigurationChange> {
   /** Called with what has changed; `get` gives the new values then. Returns what ends it. */
   onChange(listener: (change: ConfigurationChange) => void): () => void {
     this.#begin();
-    const own = AsyncResource.bind((change: ConfigurationChange) => tell(listener, change));
+    const own = AsyncResource.bind((change: ConfigurationChange) =>
+      invokeCallback(listener, change),
+    );
     this.#listeners.add(own);
     return () => void this.#listeners.delete(own);
   }

@@ -2,14 +2,14 @@
 // shown when their values may be secret.
 
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
-import type { ProcessFacts } from "../../io/runtime/process-stats.ts";
+import type { ProcessStats } from "../../io/runtime/process-stats.ts";
 import { getOnly, type Page, reply } from "./http-page.ts";
 
 export const debugVarsPath = "/debug/vars";
 
 export interface DebugVarsDependencies {
   readonly commandLine: readonly string[];
-  readonly facts: () => ProcessFacts;
+  readonly facts: () => ProcessStats;
   /** In the form of etcd's raft.status. */
   readonly raft: () => {
     readonly id: bigint;
@@ -26,7 +26,7 @@ export function debugVarsPage({ commandLine, facts, raft }: DebugVarsDependencie
     const memory = getHeapStatistics();
     const values = {
       cmdline: commandLine.map(withoutSecret),
-      file_descriptor_limit: facts().descriptorsMax ?? 0,
+      file_descriptor_limit: facts().maxDescriptors ?? 0,
       memstats: {
         Alloc: memory.used_heap_size + memory.external_memory,
         HeapAlloc: memory.used_heap_size,

@@ -1,7 +1,7 @@
 // The KV service on bytes: checks a request and proposes it; the replica answers the call.
 // Reads are served here, straight from the store.
 
-import { finish, type Steps } from "../../base/async/steps.ts";
+import { runSteps, type Steps } from "../../base/async/steps.ts";
 import { StatusError } from "../../base/status.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
@@ -174,7 +174,7 @@ export class KvService {
     if (auth.enabled) {
       const asker = this.#callers.of(call);
       const refusal =
-        finish(checkTxnAuth(auth, lessor, asker, request)) ?? refuseStale(auth, asker);
+        runSteps(checkTxnAuth(auth, lessor, asker, request)) ?? refuseStale(auth, asker);
       if (refusal) {
         refuse(call, refusal);
         return;

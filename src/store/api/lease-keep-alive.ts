@@ -1,7 +1,7 @@
 // One LeaseKeepAlive stream. A renewal that this member can decide at once costs no promise and no object;
 // others are under way together, up to a bound at which the stream pauses. Answers keep the order of the requests.
 
-import { finish } from "../../base/async/steps.ts";
+import { runSteps } from "../../base/async/steps.ts";
 import { type FieldReader, varintSizeBig } from "../../base/encoding/varint.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -127,7 +127,7 @@ export class KeepAliveStream implements RawStreamHandler {
     const { auth, lessor } = this.#replica;
     this.#caller ??= this.#callers.stream(this.#call);
     const check = checkLease(auth, lessor, this.#caller.known(), id);
-    const refusal = isUnfinished(check) ? finish(check) : check;
+    const refusal = isUnfinished(check) ? runSteps(check) : check;
     if (refusal) throw toStatusError(refusal);
   }
 

@@ -3,7 +3,7 @@
 
 import { FieldReader, varintSizeBig, writeVarintBig } from "../../base/encoding/varint.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { Pace } from "../../io/time/time-slicer.ts";
+import { TimeSlicer } from "../../io/time/time-slicer.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawStreamCall, RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../wire/decode-request.ts";
@@ -177,7 +177,7 @@ export class LeaseService {
       header: this.#replica.header(),
       leases: [],
     }).finish();
-    const ids = await new Pace(this.#clock).run(lessor.leasesInOrder());
+    const ids = await new TimeSlicer(this.#clock).run(lessor.leasesInOrder());
     if (auth.enabled) await checkLeasesReadable(auth, lessor, asker, ids);
     this.#replyList(call, head, ids, (some) =>
       LeaseLeasesResponse.encode({

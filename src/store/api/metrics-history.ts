@@ -2,9 +2,9 @@
 // trouble. Kept in memory: a restart begins it anew.
 
 import {
-  HISTORY_STEPS,
+  type HistorySample,
   historyStepMs,
-  type KeptSample,
+  historySteps,
   type Reading,
   readMetrics,
   sampleBetween,
@@ -17,7 +17,7 @@ import type { MetricRegistry } from "./metrics.ts";
 export class MetricsHistory {
   readonly #registry: MetricRegistry;
   readonly #clock: Clock;
-  readonly #samples: KeptSample[] = [];
+  readonly #samples: HistorySample[] = [];
   #reading: Reading | undefined;
   #timer: Timer;
 
@@ -28,7 +28,7 @@ export class MetricsHistory {
   }
 
   /** Oldest first. */
-  get samples(): readonly KeptSample[] {
+  get samples(): readonly HistorySample[] {
     return this.#samples;
   }
 
@@ -60,6 +60,6 @@ export class MetricsHistory {
     // The clock may have been set back.
     while ((this.#samples.at(-1)?.at ?? -1) >= at) this.#samples.pop();
     this.#samples.push({ at, ...sampleBetween(before, this.#reading) });
-    if (this.#samples.length > HISTORY_STEPS) this.#samples.shift();
+    if (this.#samples.length > historySteps) this.#samples.shift();
   }
 }

@@ -2,7 +2,7 @@
 // and no key that is put twice or put and deleted. The rules, their order and their errors are etcd's. It overlooks
 // a delete without an end, and a nested one behind a nested put; those are refused here, since they can end an etcd.
 
-import { finish, StepCounter, type Steps } from "../../base/async/steps.ts";
+import { runSteps, StepCounter, type Steps } from "../../base/async/steps.ts";
 import { asBuffer, latin1Key } from "../../base/bytes.ts";
 import { FieldReader, WireType } from "../../base/encoding/varint.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
@@ -20,7 +20,7 @@ export function checkTxn(request: TxnRequest, maxOperations: number): EtcdError 
   // Most have one operation in each branch, which can clash with nothing.
   if (isSingle(request.success) && isSingle(request.failure))
     return checkOperations(request, maxOperations);
-  return finish(checkTxnInSteps(request, maxOperations));
+  return runSteps(checkTxnInSteps(request, maxOperations));
 }
 
 export function* checkTxnInSteps(

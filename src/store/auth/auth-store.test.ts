@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from "vitest";
-import { finish } from "../../base/async/steps.ts";
+import { runSteps } from "../../base/async/steps.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import { type Permission, Permission_Type, Role, User } from "../../wire/generated/auth.ts";
 import { WriteBatch } from "../storage/backend.ts";
@@ -168,8 +168,8 @@ describe("changes", () => {
     expect(revokeRole(store, { name: "eve", role: "z" })).toBe(EtcdErrors.userNotFound);
     expect(revokeRole(store, { name: "ada", role: "no" })).toBe(EtcdErrors.roleNotGranted);
     expect(revokeRole(store, { name: "ada", role: "z" })).toBeUndefined();
-    expect(finish(deleteRole(store, { role: "no" }))).toBe(EtcdErrors.roleNotFound);
-    expect(finish(deleteRole(store, { role: "a" }))).toBeUndefined();
+    expect(runSteps(deleteRole(store, { role: "no" }))).toBe(EtcdErrors.roleNotFound);
+    expect(runSteps(deleteRole(store, { role: "a" }))).toBeUndefined();
     expect(store.user("ada")?.roles).toEqual(["\uffee", "\u{1f511}"]);
     expect(store.revision).toBe(revision + 2);
   });
@@ -177,12 +177,12 @@ describe("changes", () => {
   test("what root needs stays while authentication is on", () => {
     world.enable();
     expect(deleteUser(store, { name: "root" })).toBe(EtcdErrors.invalidAuthMgmt);
-    expect(finish(deleteRole(store, { role: "root" }))).toBe(EtcdErrors.invalidAuthMgmt);
+    expect(runSteps(deleteRole(store, { role: "root" }))).toBe(EtcdErrors.invalidAuthMgmt);
     expect(revokeRole(store, { name: "root", role: "root" })).toBe(EtcdErrors.invalidAuthMgmt);
     expect(revokeRole(store, { name: "root", role: "other" })).toBe(EtcdErrors.roleNotGranted);
     disableAuth(store);
     expect(revokeRole(store, { name: "root", role: "root" })).toBeUndefined();
-    expect(finish(deleteRole(store, { role: "root" }))).toBeUndefined();
+    expect(runSteps(deleteRole(store, { role: "root" }))).toBeUndefined();
     expect(deleteUser(store, { name: "root" })).toBeUndefined();
   });
 

@@ -4,7 +4,7 @@
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { parseDuration } from "../../base/text/durations.ts";
-import { tidyPem } from "../../io/net/pem.ts";
+import { normalizePem } from "../../io/net/pem.ts";
 import { ConfigError } from "./config-error.ts";
 
 /** What --auth-token says, before any file is read. */
@@ -85,9 +85,9 @@ export function readJwtKeys(options: ReadonlyMap<string, string>): JwtKeys {
     return { method, signKey: key, verifyKey: key, ttlMs };
   }
   const signKey =
-    privatePem && readKey(method, "priv-key", () => createPrivateKey(tidyPem(privatePem)));
+    privatePem && readKey(method, "priv-key", () => createPrivateKey(normalizePem(privatePem)));
   const publicKey =
-    publicPem && readKey(method, "pub-key", () => createPublicKey(tidyPem(publicPem)));
+    publicPem && readKey(method, "pub-key", () => createPublicKey(normalizePem(publicPem)));
   const verifyKey = signKey ? createPublicKey(signKey) : publicKey;
   if (verifyKey === undefined) throw missingKey();
   if (publicKey !== undefined && !publicKey.equals(verifyKey)) {

@@ -2,11 +2,11 @@
 // so that a certificate made out for that address fits on machines with several.
 
 import { hostOf } from "../../base/text/address.ts";
-import { isAddressForOthers } from "../../io/net/ip-address.ts";
+import { isExternalAddress } from "../../io/net/ip-address.ts";
 
 /** The first advertised peer URL that names an address other machines can reach; undefined when none does. */
 export function localAddressFrom(advertisePeerUrls: readonly string[]): string | undefined {
-  return advertisePeerUrls.map(hostOfUrl).find(isAddressForOthers);
+  return advertisePeerUrls.map(hostOfUrl).find(isExternalAddress);
 }
 
 function hostOfUrl(url: string): string {

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { finish } from "../../base/async/steps.ts";
+import { runSteps } from "../../base/async/steps.ts";
 import { LeaseGrantRequest } from "../../wire/generated/rpc.ts";
 import { Store } from "../mvcc/store.ts";
 import { type Backend, maxBackendKeyBytes } from "../storage/backend.ts";
@@ -63,7 +63,7 @@ const readClocks = () => ({ memberId: 1n, nowMs: 0, wallMs: 1e12, uptimeMs: 1e6 
 
 /** What a member goes through when it is elected. */
 function lead(lessor: Lessor, nowMs: number): void {
-  finish(lessor.beginTerm(nowMs));
+  runSteps(lessor.beginTerm(nowMs));
   lessor.promote(nowMs);
   lessor.pledge();
 }
@@ -140,10 +140,10 @@ describe("grant, renew, revoke", () => {
     lessor.grant(1n, 30, 0);
     lessor.grant(2n, 10, 0);
     lessor.grant(3n, 20, 0);
-    expect(finish(lessor.leasesInOrder())).toEqual([2n, 3n, 1n]);
+    expect(runSteps(lessor.leasesInOrder())).toEqual([2n, 3n, 1n]);
     lessor.renew(2n, 9000);
     lessor.renew(2n, 18_000);
-    expect(finish(lessor.leasesInOrder())).toEqual([3n, 2n, 1n]);
+    expect(runSteps(lessor.leasesInOrder())).toEqual([3n, 2n, 1n]);
   });
 });
 
@@ -187,7 +187,7 @@ describe("over terms and restarts", () => {
 
   test("after a leader without a pledge, which may have renewed anything, all start anew", () => {
     const { lessor } = granted();
-    finish(lessor.beginTerm(1000));
+    runSteps(lessor.beginTerm(1000));
     lead(lessor, 50_000);
     expectEnd(lessor, 61_000);
   });

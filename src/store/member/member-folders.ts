@@ -5,7 +5,7 @@ import { repeat } from "../../base/async/repeat.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { withFile } from "../../io/disk/with-file.ts";
-import { type FolderLock, lockFolder } from "../../io/lock/directory-lock.ts";
+import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.ts";
 import { hasRecordLock } from "../../io/lock/file-locks.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import { isLmdbFile } from "../storage/compat/lmdb-file.ts";
@@ -18,8 +18,8 @@ const lookMs = 2_000;
 export async function lockMemberFolders(
   dataDir: string,
   walDir: string | undefined,
-  { disk, lockFolder: lock = lockFolder }: MemberDependencies,
-): Promise<FolderLock> {
+  { disk, lockFolder: lock = lockDirectory }: MemberDependencies,
+): Promise<DirectoryLock> {
   const memberFolder = join(dataDir, "member");
   await disk.makeFolder(memberFolder);
   // What a crash leaves of the lock goes with the member: a data directory without one is as good as new.

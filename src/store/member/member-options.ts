@@ -4,7 +4,7 @@
 import type { Logger } from "../../base/log/logger.ts";
 import type { Random } from "../../base/random.ts";
 import type { Disk } from "../../io/disk/disk.ts";
-import type { FolderLock } from "../../io/lock/directory-lock.ts";
+import type { DirectoryLock } from "../../io/lock/directory-lock.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { PeerClient } from "../peer/peer-client.ts";
 import type { Transport } from "../peer/types.ts";
@@ -54,7 +54,7 @@ export interface MemberDependencies {
   /** Databases, by path; sorted files on the system's disk when absent. */
   readonly databases?: DatabaseFiles;
   /** Keeps other members out of a data directory; a lock among the machine's processes when absent. */
-  readonly lockFolder?: (dataDir: string, memberFolder: string) => Promise<FolderLock>;
+  readonly lockFolder?: (dataDir: string, memberFolder: string) => Promise<DirectoryLock>;
   /** Called when the folders are locked and nothing in them is read yet; the member does not open when it rejects. */
   readonly beforeOpening?: () => Promise<void>;
   /** How it reaches other members; absent for a member that has none. */

@@ -5,7 +5,7 @@
 import { join } from "node:path";
 import { silentLogger } from "../../base/log/logger.ts";
 import { Random } from "../../base/random.ts";
-import type { FolderLock } from "../../io/lock/directory-lock.ts";
+import type { DirectoryLock } from "../../io/lock/directory-lock.ts";
 import { AuthStore } from "../auth/auth-store.ts";
 import { Lessor } from "../lease/lessor.ts";
 import { WatchHub } from "../mvcc/watch/watch-hub.ts";
@@ -69,7 +69,7 @@ export async function openMember(
 async function openLocked(
   options: MemberOptions,
   dependencies: MemberDependencies,
-  lock: FolderLock | undefined,
+  lock: DirectoryLock | undefined,
 ): Promise<OpenedMember> {
   const state = await openState(options, dependencies);
   let replica: MemberReplica | undefined;

@@ -243,7 +243,7 @@ describe("a full disk", () => {
 
   function usedBytes(world: MemberWorld): number {
     world.disk.capacityBytes = 2 ** 40;
-    return 2 ** 40 - world.disk.room(2 ** 40);
+    return 2 ** 40 - world.disk.availableBytes(2 ** 40);
   }
 });
 

@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import { byLength } from "../../../test/support/length.ts";
-import { finish, type Steps } from "../../base/async/steps.ts";
+import { runSteps, type Steps } from "../../base/async/steps.ts";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { Random } from "../../base/random.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
@@ -70,7 +70,7 @@ class World {
       }
       for (let i = 0; i < 3; i++) await this.#others();
     }
-    for (const read of this.#reads) finish(read);
+    for (const read of this.#reads) runSteps(read);
     while (this.#hub.catchUp());
     this.#hub.flush();
     await store.close();
@@ -125,7 +125,7 @@ class World {
     const key = random.pick(keys);
     const current = store.getCurrentText(key);
     expect(this.#model.range({ key })).toMatchObject({ kvs: current ? [decode(current)] : [] });
-    if (random.chance(0.7)) finish(this.#read());
+    if (random.chance(0.7)) runSteps(this.#read());
     else this.#reads.add(this.#read());
     for (const read of this.#reads) {
       for (let steps = random.below(12); steps > 0; steps--)

@@ -4,8 +4,8 @@
 // the index that the last flush recorded.
 
 import { assert } from "../../base/assert.ts";
-import { OneAtATime } from "../../base/async/serial-queue.ts";
-import { finish, type Steps } from "../../base/async/steps.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
+import { runSteps, type Steps } from "../../base/async/steps.ts";
 import { asBuffer, latin1Bytes } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoint.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
@@ -69,7 +69,7 @@ export class Store {
   #cache: ReadCache;
   #consistentIndex: number;
   readonly #hashWalks = new Map<number, HashWalk>();
-  readonly #flushes = new OneAtATime();
+  readonly #flushes = new SerialQueue();
   #flushesUnderWay = 0;
   #isAnnounced = false;
   readonly #writeWaiters: (() => void)[] = [];
@@ -86,7 +86,7 @@ export class Store {
   /** Called when the store has gone over to another database, for whoever mirrors something of it. */
   onAdopted: ((backend: Backend) => void) | undefined;
   /** How the steps of a flush are run. A member lets others have their turn between them. */
-  runSteps: <Result>(steps: Steps<Result>) => Result | Promise<Result> = finish;
+  runSteps: <Result>(steps: Steps<Result>) => Result | Promise<Result> = runSteps;
 
   /** Costs the same whatever the number of keys. */
   static open(options: StoreOptions, { backend }: StoreDependencies): Store {
@@ -215,7 +215,7 @@ export class Store {
 
   /** Who lets many keys wait for a flush calls this now and then: else the next range sorts them all at once. */
   sortPending(): void {
-    this.#state.active.keys.place();
+    this.#state.active.keys.sortPending();
   }
 
   /** Whether a flush would write anything but an index. */
@@ -324,7 +324,7 @@ export class Store {
   visitRange(options: RangeOptions, visit: BytesVisitor): RangeSummary | RangeFailure {
     const scan = this.scan(options);
     if ("error" in scan) return scan;
-    const failure = finish(scan.read(visit));
+    const failure = runSteps(scan.read(visit));
     return failure ?? { count: scan.count, more: scan.more, revision: this.point.revision };
   }
 
@@ -340,11 +340,11 @@ export class Store {
     if (revision <= previous) return { error: "compacted" };
     if (revision > state.currentRevision) return { error: "future" };
     assert(!this.#txn.isOpen, "a compaction came within a write transaction");
-    failpoints.compactBeforeCommitScheduledCompact?.reachNow();
+    failpoints.compactBeforeCommitScheduledCompact?.reachSync();
     state.compactRevision = revision;
     state.active.stage("meta", metaKeys.scheduledCompaction, uint64(revision));
     this.#compactor.schedule(revision, previous, true);
-    failpoints.compactAfterCommitScheduledCompact?.reachNow();
+    failpoints.compactAfterCommitScheduledCompact?.reachSync();
     return {};
   }
 
@@ -457,7 +457,7 @@ export class Store {
 
   /** Resolves when the flushes asked for so far have ended, however they did. */
   whenFlushed(): Promise<void> {
-    return this.#flushes.whenDone();
+    return this.#flushes.whenIdle();
   }
 
   /** The state as of the last flush: what it did not cover is not in it. */
@@ -475,9 +475,9 @@ export class Store {
         this.#consistentIndex = index;
         this.#cache.drop(generation);
       };
-      failpoints.commitBeforePreCommitHook?.reachNow();
+      failpoints.commitBeforePreCommitHook?.reachSync();
       const batch = await this.runSteps(flushBatch(state, oldest));
-      failpoints.commitAfterPreCommitHook?.reachNow();
+      failpoints.commitAfterPreCommitHook?.reachSync();
       await state.backend.commit(batch, onVisible);
     }
     return this.#consistentIndex;

@@ -7,7 +7,7 @@
 // always objects, because the size of a request bounds their number. Packing changes no result.
 
 import { assert } from "../../base/assert.ts";
-import { finish, type Steps } from "../../base/async/steps.ts";
+import { runSteps, type Steps } from "../../base/async/steps.ts";
 import { type KeySpan, spanOf } from "./key-span.ts";
 import type { Change } from "./memtable/change.ts";
 import { stepBytes } from "./range/range-scan.ts";
@@ -151,7 +151,7 @@ export class WriteTxn {
   ): { readonly deleted: number; readonly previous: Uint8Array[] } {
     const previous: Uint8Array[] = [];
     const keep = needsPrevious ? copyInto(previous) : undefined;
-    return { deleted: finish(this.deleteInSteps(key, rangeEnd, keep)), previous };
+    return { deleted: runSteps(this.deleteInSteps(key, rangeEnd, keep)), previous };
   }
 
   has(key: Buffer): boolean {
@@ -174,7 +174,7 @@ export class WriteTxn {
     const state = this.#state;
     this.#swapCounts();
     const { active } = state;
-    active.keys.place();
+    active.keys.sortPending();
     active.longCommandBytes = Math.max(active.longCommandBytes, active.bytes - this.#bytesBefore);
     state.reader.horizon = state.currentRevision;
     state.visibleRevision = state.currentRevision;

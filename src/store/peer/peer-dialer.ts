@@ -6,7 +6,7 @@ import https from "node:https";
 import type { Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { withDial } from "../../io/net/dial.ts";
-import { usableTls } from "../../io/net/tls-trust.ts";
+import { normalizeTlsOptions } from "../../io/net/tls-trust.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { PeerAddress } from "./peer-url.ts";
 
@@ -90,7 +90,10 @@ function hostOf(url: string): string {
 }
 
 function secureAgent(tls: PeerDialTls | undefined, timeoutMs: number): https.Agent {
-  return withDial(new https.Agent({ ...usableTls(tls ?? {}), ...idleConnections }), timeoutMs);
+  return withDial(
+    new https.Agent({ ...normalizeTlsOptions(tls ?? {}), ...idleConnections }),
+    timeoutMs,
+  );
 }
 
 function dropIdle(agent: http.Agent): void {

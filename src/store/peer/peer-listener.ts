@@ -11,14 +11,14 @@ import { addressToBind } from "../../io/dns/host-names.ts";
 import { followClusterWorker } from "../../io/net/cluster-worker.ts";
 import { keepDescriptorReserve } from "../../io/net/descriptor-reserve.ts";
 import { tcpKeepAliveMs } from "../../io/net/dial.ts";
-import { guardHeads, maxHeadBytes } from "../../io/net/http-header-limits.ts";
+import { limitHeaders, maxHeaderBytes } from "../../io/net/http-header-limits.ts";
 import { RejectionLog } from "../../io/net/rejection-log.ts";
 import {
+  certificateRejectedReason,
   describeRejected,
-  followHandshakes,
+  observeHandshakes,
+  peerCertificateOf,
   plainAddress,
-  shownCertificate,
-  turnedAway,
 } from "../../io/net/tls-accept.ts";
 import { setServerContext, trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
@@ -102,7 +102,7 @@ export class PeerListener {
     this.#tls = options.tls;
     const limits: http.ServerOptions = {
       requestTimeout: 0, // a snapshot may take long; silence is what ends it
-      maxHeaderSize: maxHeadBytes,
+      maxHeaderSize: maxHeaderBytes,
       headersTimeout: handshakeMs,
       connectionsCheckingInterval: handshakeMs / 2,
       keepAlive: true,
@@ -119,7 +119,7 @@ export class PeerListener {
             onRequest,
           );
     this.#http.maxConnections = maxConnections;
-    guardHeads(this.#http);
+    limitHeaders(this.#http);
     this.#http.on("connection", (socket: Socket) => {
       this.#sockets.add(socket);
       socket.once("close", () => this.#sockets.delete(socket));
@@ -127,9 +127,9 @@ export class PeerListener {
     this.#http.on("secureConnection", (socket: TLSSocket) => this.#admit(socket));
     if (!(this.#http instanceof https.Server)) return;
     trustIntermediates(this.#http, options.tls?.options ?? {});
-    followHandshakes(this.#http, {
+    observeHandshakes(this.#http, {
       onHandshake: () => this.#tls?.onHandshake?.(),
-      onRejected: (rejected) => this.#rejections.tell(rejected),
+      onRejected: (rejected) => this.#rejections.report(rejected),
     });
   }
 
@@ -139,7 +139,7 @@ export class PeerListener {
     const host = await addressToBind(options.host ?? "");
     const listener = new PeerListener(options);
     keepDescriptorReserve(listener.#http, "peers", (rejected) =>
-      listener.#rejections.tell(rejected),
+      listener.#rejections.report(rejected),
     );
     await new Promise<void>((resolve, reject) => {
       const place = path === undefined ? { port, ...(host ? { host } : {}) } : { path };
@@ -179,11 +179,12 @@ export class PeerListener {
   #admit(socket: TLSSocket): void {
     this.#unheard.add(socket);
     socket.once("close", () => {
-      if (this.#unheard.has(socket)) this.#rejections.tell(describeRejected(socket, turnedAway));
+      if (this.#unheard.has(socket))
+        this.#rejections.report(describeRejected(socket, certificateRejectedReason));
     });
     const refuses = this.#tls?.refuses;
     if (refuses === undefined) return;
-    const shown = shownCertificate(socket, true);
+    const shown = peerCertificateOf(socket, true);
     // No certificate names the interface of a link-local address.
     const decision = refuses(shown, plainAddress(socket.remoteAddress ?? "").replace(/%.*/, ""))
       .catch((error: unknown) => String(error))
@@ -197,7 +198,7 @@ export class PeerListener {
 
   #reject(socket: TLSSocket, reason: string): void {
     this.#unheard.delete(socket);
-    this.#rejections.tell(describeRejected(socket, reason));
+    this.#rejections.report(describeRejected(socket, reason));
     const cut = (): void => void socket.destroy();
     const timer = systemClock.setTimer(farewellMs, cut, { unref: true });
     socket.once("close", () => timer.cancel());

@@ -5,7 +5,7 @@ import https from "node:https";
 import type { ConnectionOptions } from "node:tls";
 import { formatEndpoint, parseEndpoint } from "../../client/endpoint.ts";
 import { withDial } from "../../io/net/dial.ts";
-import { usableTls } from "../../io/net/tls-trust.ts";
+import { normalizeTlsOptions } from "../../io/net/tls-trust.ts";
 
 export interface FetchedPage {
   readonly status: number;
@@ -42,7 +42,7 @@ export function fetchPage(
     const isSecure = url.startsWith("https:");
     const agent = withDial(isSecure ? new https.Agent() : new http.Agent(), timeoutMs);
     const options = { timeout: timeoutMs, agent, socketPath };
-    const secure = { ...options, ...usableTls({ ca, cert, key }), rejectUnauthorized };
+    const secure = { ...options, ...normalizeTlsOptions({ ca, cert, key }), rejectUnauthorized };
     const take = (response: http.IncomingMessage) => {
       const chunks: Buffer[] = [];
       let bytes = 0;

@@ -5,7 +5,7 @@
 import type { Logger } from "../../base/log/logger.ts";
 import { RejectionLog } from "../../io/net/rejection-log.ts";
 import type { TlsRules } from "../../io/net/tls-accept.ts";
-import { readProcessFacts } from "../../io/runtime/process-stats.ts";
+import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import type { KeepaliveOptions } from "../../rpc/grpc/keepalive.ts";
@@ -183,7 +183,7 @@ export class GrpcProxy {
     return {
       onHandshake: () => this.#certificates?.check(),
       refuses: (certificate) => this.#tls?.refuses(certificate),
-      onRejected: (rejected) => rejections.tell(rejected),
+      onRejected: (rejected) => rejections.report(rejected),
     };
   }
 
@@ -223,7 +223,7 @@ export class GrpcProxy {
   #registerMetrics(): void {
     const registry = this.#registry;
     const started = this.#clock.wallNow() / 1000;
-    registerProcessMetrics(registry, started, readProcessFacts);
+    registerProcessMetrics(registry, started, readProcessStats);
     registerGrpcMetrics(registry, this.#server);
     const name = (rest: string) => `etcd_grpc_proxy_${rest}`;
     registry.gauge(name("cache_keys_total"), "Ranges remembered.", () => this.#cache.size);

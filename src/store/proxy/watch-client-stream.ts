@@ -108,9 +108,9 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
   }
 
   budget(bytes: number): boolean {
-    if (!this.#proxy.joinBudget.take(bytes)) {
+    if (!this.#proxy.joinBudget.tryAcquire(bytes)) {
       this.#proxy.abortStalledStreams();
-      if (!this.#proxy.joinBudget.take(bytes)) return false;
+      if (!this.#proxy.joinBudget.tryAcquire(bytes)) return false;
     }
     this.#budgetedBytes += bytes;
     return true;
@@ -208,7 +208,7 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
   }
 
   #releaseBudget(): void {
-    this.#proxy.joinBudget.give(this.#budgetedBytes);
+    this.#proxy.joinBudget.release(this.#budgetedBytes);
     this.#budgetedBytes = 0;
     this.#unread = undefined;
   }

@@ -49,7 +49,7 @@ export class ClientListeners {
     this.#tlsRules = {
       onHandshake: () => this.#certificates?.check(),
       refuses: (certificate) => this.#tls?.refuses(certificate),
-      onRejected: (rejected) => rejections.tell(rejected),
+      onRejected: (rejected) => rejections.report(rejected),
     };
   }
 

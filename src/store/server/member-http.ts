@@ -1,8 +1,8 @@
 // The pages of a member beside gRPC: health, metrics, versions, the JSON gateway, and what is for administrators.
 
 import type { Logger } from "../../base/log/logger.ts";
-import { readProcessFacts } from "../../io/runtime/process-stats.ts";
-import { takeHeapSnapshot, takeProcessorProfile } from "../../io/runtime/profiles.ts";
+import { readProcessStats } from "../../io/runtime/process-stats.ts";
+import { takeCpuProfile, takeHeapSnapshot } from "../../io/runtime/profiles.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import { adminPages } from "../api/auth/admin-page.ts";
 import type { Callers } from "../api/auth/caller.ts";
@@ -32,7 +32,7 @@ export function memberPages(parts: PagesDependencies): HttpPages {
   const { replica, config, log, registry, grpc, callers, versions } = parts;
   const raft = () => raftFacts(replica);
   const profiles = config.enablePprof
-    ? adminPages(callers, profilePages({ processor: takeProcessorProfile, heap: takeHeapSnapshot }))
+    ? adminPages(callers, profilePages({ processor: takeCpuProfile, heap: takeHeapSnapshot }))
     : [];
   return new HttpPages({
     health: healthSourceOf(replica, config.electionTimeoutMs * 2 + 5000),
@@ -42,7 +42,7 @@ export function memberPages(parts: PagesDependencies): HttpPages {
     refusesCommonNames: () => config.tls.clientCertAuth && replica.auth.enabled,
     morePages: new Map([
       [logLevelPath, logLevelPage(log, callers)],
-      [debugVarsPath, debugVarsPage({ commandLine: process.argv, facts: readProcessFacts, raft })],
+      [debugVarsPath, debugVarsPage({ commandLine: process.argv, facts: readProcessStats, raft })],
       ["/metrics/history", parts.history.page],
       ...profiles,
     ]),

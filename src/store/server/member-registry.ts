@@ -1,6 +1,6 @@
 // The metrics of a member, all that /metrics shows but what its listeners and its network add.
 
-import { readProcessFacts } from "../../io/runtime/process-stats.ts";
+import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import { registerAbsentMetrics } from "../api/absent-metrics.ts";
 import { type CallTimes, registerClientMetrics } from "../api/call-times.ts";
@@ -34,6 +34,6 @@ export function memberRegistry(
   times.register(registry, grpc);
   registerAbsentMetrics(registry);
   registerRuntimeMetrics(registry);
-  registerProcessMetrics(registry, Date.now() / 1000 - process.uptime(), readProcessFacts);
+  registerProcessMetrics(registry, Date.now() / 1000 - process.uptime(), readProcessStats);
   return registry;
 }

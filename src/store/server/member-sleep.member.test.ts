@@ -1,14 +1,14 @@
 import { expect, onTestFinished, test } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { machineNow, wakefulClock } from "../../io/time/suspend-aware-clock.ts";
+import { suspendAwareClock, uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { startServer } from "./start-server.ts";
 
 test("the time that its machine sleeps counts for a member's leases", async () => {
   let sleptMs = 0;
-  const clock = wakefulClock(systemClock, () => machineNow() + sleptMs);
+  const clock = suspendAwareClock(systemClock, () => uptimeMs() + sleptMs);
   const flags = new Map<FlagName, string>([["listen-client-urls", "http://127.0.0.1:0"]]);
   const { config } = buildServerConfig("portal", flags);
   const server = await startServer(config, silentLogger, { memory: true, embedded: true, clock });

@@ -3,7 +3,7 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import { serverVersion } from "../../base/versions.ts";
-import { fineWallClock, systemClock } from "../../io/time/clock.ts";
+import { preciseWallClock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { Channel } from "../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../rpc/grpc/client/client.ts";
@@ -39,7 +39,7 @@ export function memberTracing(
       send: (request) => collector.export(request, { timeoutMs: sendTimeoutMs }),
     },
   );
-  const nowMs = fineWallClock();
+  const nowMs = preciseWallClock();
   const nowNanos = () => BigInt(Math.round(nowMs() * 1000)) * 1000n;
   const tracer = new Tracer({ perMillion, add: (span) => exporter.add(span), nowNanos });
   log.named("api/tracing").info("distributed tracing enabled", {

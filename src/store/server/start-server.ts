@@ -7,7 +7,7 @@ import { formatDuration } from "../../base/text/durations.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { diskWithoutSync } from "../../io/disk/disk-without-sync.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
-import { wakefulClock } from "../../io/time/suspend-aware-clock.ts";
+import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
 import { registerNetworkMetrics } from "../api/network-metrics.ts";
 import type { DiscoverySettings } from "../config/discovery-settings.ts";
@@ -96,7 +96,7 @@ export async function startServer(
   if (lapse !== undefined) log.named("api/server").warn(lapse, { file: tls?.files[0] });
   const disk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
   // Leases and tokens run out while the machine sleeps, too. One clock for all parts, which compare their times.
-  const clock = options.clock ?? wakefulClock();
+  const clock = options.clock ?? suspendAwareClock();
   const parts: Dependencies = {
     clock,
     network: await openPeerNetwork(config, disk, log, clock, options),

@@ -1,7 +1,7 @@
 // The Backend in memory: for tests and for members that keep nothing. Committed state is replaced only when
 // a batch becomes visible, one turn of the event loop after its commit, as on disk. Never durable.
 
-import { OneAtATime } from "../../base/async/serial-queue.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { SortedKeys } from "../../base/collections/sorted-keys.ts";
 import type {
@@ -83,7 +83,7 @@ class MemorySnapshot extends MemoryReader implements BackendSnapshot {
 
 export class MemoryBackend extends MemoryReader implements Backend {
   #bytes = 0;
-  readonly #commits = new OneAtATime();
+  readonly #commits = new SerialQueue();
 
   view(table: TableName, key: Uint8Array): Buffer | undefined {
     return this.tables.get(table)?.values.get(toKey(key));
@@ -113,7 +113,7 @@ export class MemoryBackend extends MemoryReader implements Backend {
   async defragment(): Promise<void> {}
 
   async close(): Promise<void> {
-    await this.#commits.whenDone();
+    await this.#commits.whenIdle();
   }
 
   #apply(batch: WriteBatch): void {

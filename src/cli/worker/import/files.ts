@@ -2,7 +2,7 @@
 
 import { closeSync, openSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
-import { parseSavedText } from "../../../base/text/decode-text-file.ts";
+import { parseTextFile } from "../../../base/text/decode-text-file.ts";
 import { ImportError } from "./draft.ts";
 
 export const maxFileBytes = 4 * 1024 * 1024;
@@ -40,7 +40,7 @@ function readUpTo(maxBytes: number, path: string): Buffer | undefined {
 export function readText(path: string): string | undefined {
   const bytes = readBytes(path);
   return (
-    bytes && parseSavedText(bytes, path, (text) => text.replace(/^[ \t]*[#;].*\uFFFD.*/gm, "#"))
+    bytes && parseTextFile(bytes, path, (text) => text.replace(/^[ \t]*[#;].*\uFFFD.*/gm, "#"))
   );
 }
 

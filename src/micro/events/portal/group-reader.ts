@@ -16,7 +16,7 @@ import {
   op,
 } from "../../../client/index.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
-import { atMost } from "../../../io/time/delay.ts";
+import { waitAtMost } from "../../../io/time/delay.ts";
 import type { StoredMessage, TakenMessage, TopicReader } from "../topics.ts";
 import { type Claim, GroupClaims } from "./group-claims.ts";
 import { type Candidate, decodeWork, GroupPicture } from "./group-picture.ts";
@@ -143,7 +143,7 @@ export class GroupReader implements TopicReader {
       (error: unknown) => this.#log.warn("cannot leave the group, the lease will do it", { error }),
     );
     await Promise.all([
-      atMost(this.#clock, leaveMs, left),
+      waitAtMost(this.#clock, leaveMs, left),
       ...this.#views.map((view) => view.close()),
     ]);
   }

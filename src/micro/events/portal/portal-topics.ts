@@ -7,7 +7,7 @@ import { Kind } from "../../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../../base/options/ttl.ts";
 import { KeptKeys, type KeyspaceClient } from "../../../client/index.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
-import { atMost } from "../../../io/time/delay.ts";
+import { waitAtMost } from "../../../io/time/delay.ts";
 import { aboveZero, PartRules, type Surroundings, surroundings } from "../../part-rules.ts";
 import { requiredFirst } from "../../required-first.ts";
 import { encodeMessage } from "../message-bytes.ts";
@@ -142,7 +142,7 @@ export class PortalTopics implements Topics {
 
   async close(): Promise<void> {
     this.#retention.close();
-    await atMost(this.#world.clock, leaveMs, unlessClosed(this.#kept.close()));
+    await waitAtMost(this.#world.clock, leaveMs, unlessClosed(this.#kept.close()));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

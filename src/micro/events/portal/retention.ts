@@ -3,7 +3,7 @@
 // tenth more for each process that publishes to it. The times in the keys are the publishers' and decide nothing here:
 // one wrong clock would delete what the others have published.
 
-import { outsideOfCalls } from "../../../base/async/call-context.ts";
+import { inRootContext } from "../../../base/async/call-context.ts";
 import { repeat } from "../../../base/async/repeat.ts";
 import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { compare, type KeyspaceClient, type KeyValue, op } from "../../../client/index.ts";
@@ -58,7 +58,7 @@ export class Retention {
 
   /** To be awaited before each message: whoever publishes a flood also cleans up. */
   async beforePublishing(topic: string): Promise<void> {
-    this.#timer ??= outsideOfCalls(() => repeat(this.#clock, lookMs, () => void this.#lookAtAll()));
+    this.#timer ??= inRootContext(() => repeat(this.#clock, lookMs, () => void this.#lookAtAll()));
     const published = this.#of(topic);
     published.count++;
     const { messagesMax } = this.#options;

@@ -1,7 +1,7 @@
 // One connection for all calls to an address: made when a call needs it, and again after it was lost. Calls that come
 // while it is being made wait for it together; when it can not be made, all of them fail as not executed.
 
-import { outsideOfCalls } from "../../../base/async/call-context.ts";
+import { inRootContext } from "../../../base/async/call-context.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Connection as ByteConnection } from "../../../io/net/network.ts";
@@ -113,7 +113,7 @@ export class SharedConnection implements Connection {
     }
     this.#waiting.add(call);
     call.onGivenUp = () => this.#waiting.delete(call);
-    if (this.#attempt === undefined) void outsideOfCalls(() => this.#connect());
+    if (this.#attempt === undefined) void inRootContext(() => this.#connect());
   }
 
   async #connect(): Promise<void> {

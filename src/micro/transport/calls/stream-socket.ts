@@ -1,7 +1,7 @@
 // One end of a streaming call as its user sees it, on whatever carries the messages. It exists before there is a
 // connection: what is sent until then waits, and so does its sender.
 
-import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
+import { markHandled } from "../../../base/async/mark-handled.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageQueue } from "../../../rpc/grpc/message-queue.ts";
 import type { Socket } from "../transport.ts";
@@ -72,7 +72,7 @@ export class StreamSocket implements Socket {
       this.#sendsInRow = 0;
       return new Promise((resolve) => setImmediate(resolve));
     }
-    return mayBeIgnored(
+    return markHandled(
       new Promise((resolve, reject) => {
         this.#waiters.push({ resolve, reject });
       }),
@@ -122,5 +122,5 @@ export class StreamSocket implements Socket {
 }
 
 function rejected(error: StatusError): Promise<void> {
-  return mayBeIgnored(Promise.reject(error));
+  return markHandled(Promise.reject(error));
 }

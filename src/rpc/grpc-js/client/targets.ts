@@ -1,7 +1,7 @@
 // What a channel's target means: addresses that the transport knows, or a name for a resolver that the program has
 // registered. Any other is no error until a call is made, which then fails with the reason.
 
-import { tell } from "../../../base/async/invoke-callback.ts";
+import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { formatAddress, hostOf } from "../../../base/text/address.ts";
 import type { ResolverFactory, Resolvers } from "../../grpc/resolver/resolver.ts";
 import { parseTargets, parseTargetUri } from "../../grpc/target.ts";
@@ -98,10 +98,10 @@ function adapted(Own: ResolverConstructor, uri: GrpcUri, options: ChannelOptions
     const resolver = new Own(uri, onResult, options);
     resolver.updateResolution();
     return {
-      resolveNow: () => tell(() => resolver.updateResolution()),
+      resolveNow: () => invokeCallback(() => resolver.updateResolution()),
       close() {
         isClosed = true;
-        tell(() => resolver.destroy());
+        invokeCallback(() => resolver.destroy());
       },
     };
   };

@@ -2,7 +2,7 @@
 // meets the connection that all share.
 
 import { hint, insteadOf } from "../../../base/options/lenient-rules.ts";
-import { givenOptions, Kind, type OptionKind } from "../../../base/options/option-rules.ts";
+import { Kind, type OptionKind, withoutNullish } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { Metadata } from "../metadata.ts";
@@ -49,7 +49,7 @@ const kinds = {
 };
 
 class CallRules extends GrpcRules<CallOptions> {
-  protected override refusal(fault: string): Error {
+  protected override createError(fault: string): Error {
     return new RpcError(Status.INVALID_ARGUMENT, fault, new UnsentTrailers());
   }
 }
@@ -59,7 +59,7 @@ const rules = new CallRules("a call", kinds, {
   host: hint("give authority"),
   compression: hint("give encoding"),
   abortSignal: insteadOf("signal"),
-  interceptors: { text: "give them to the channel", isTrap: () => true },
+  interceptors: { text: "give them to the channel", isFatal: () => true },
 });
 
 export const writeRules = new GrpcRules<WriteOptions>("write()", { compress: Kind.boolean });
@@ -69,7 +69,7 @@ export const noOptions: CallOptions = Object.freeze({});
 /** Throws an RpcError that says what can not be used. */
 export function checkedOptions(given: CallInit | undefined): CallOptions {
   if (given === noOptions) return noOptions;
-  let options = givenOptions(rules.read<CallInit>(given ?? noOptions));
+  let options = withoutNullish(rules.read<CallInit>(given ?? noOptions));
   // Named and left empty, they turn those of the channel off.
   if (options !== given && "credentials" in Object(given)) {
     options = { ...options, credentials: options.credentials } as CallInit;

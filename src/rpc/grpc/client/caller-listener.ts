@@ -2,7 +2,7 @@
 // resolver or a timer that others may have begun. What the listener throws ends its own call, and nothing else.
 
 import { AsyncResource } from "node:async_hooks";
-import { tell, warn } from "../../../base/async/invoke-callback.ts";
+import { emitAsWarning, invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { Metadata } from "../metadata.ts";
 import { textOf } from "../rpc-error.ts";
@@ -58,7 +58,7 @@ export class CallerListener implements ClientCallListener {
   }
 
   #fail(error: unknown): string {
-    warn(error);
+    emitAsWarning(error);
     this.#failure ??= `a listener of the call failed: ${textOf(error)}`;
     this.call?.cancel(this.#failure);
     return this.#failure;
@@ -72,7 +72,7 @@ export class CallerListener implements ClientCallListener {
 
   #tellOutermost(failure: string, trailers: Metadata): void {
     const end = () => this.#outermost?.onEnd(Status.INTERNAL, failure, trailers);
-    this.#context.runInAsyncScope(() => tell(end));
+    this.#context.runInAsyncScope(() => invokeCallback(end));
   }
 }
 

@@ -3,10 +3,10 @@
 // does. Without a connection to be had, calls that do not wait fail with UNAVAILABLE.
 
 import { AsyncResource } from "node:async_hooks";
-import { tell } from "../../../base/async/invoke-callback.ts";
+import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { listenForAbort } from "../../../base/async/listen-for-abort.ts";
-import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
-import { givenOptions, Kind } from "../../../base/options/option-rules.ts";
+import { markHandled } from "../../../base/async/mark-handled.ts";
+import { Kind, withoutNullish } from "../../../base/options/option-rules.ts";
 import { Status } from "../../../base/status.ts";
 import { systemNetwork } from "../../../io/net/network.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
@@ -93,20 +93,20 @@ export class Channel {
     given: ChannelOptions = {},
     dependencies: ChannelDependencies = {},
   ) {
-    const options = givenOptions(channelRules.read(given));
+    const options = withoutNullish(channelRules.read(given));
     const { clock = systemClock, random = Math.random, network = systemNetwork } = dependencies;
     const proxies = new ProxyChoice(options.proxy, dependencies.environment ?? process.env);
     const networkFor = (endpoint: Endpoint) => proxies.networkFor(endpoint, network);
     const isProxied = (endpoint: Endpoint) => proxies.covers(endpoint);
     this.#target = String(target);
-    this.#tellState = AsyncResource.bind((state) => tell(options.onStateChange, state));
+    this.#tellState = AsyncResource.bind((state) => invokeCallback(options.onStateChange, state));
     this.#clock = clock;
     const { hostNames, textRecords } = dependencies;
     const { resolvers, dns } = options;
     this.#connections = new Connections(
       {
         subchannel: {
-          backoff: { ...connectionBackoff, ...givenOptions(options.backoff) },
+          backoff: { ...connectionBackoff, ...withoutNullish(options.backoff) },
           connectTimeoutMs: options.connectTimeoutMs ?? 20_000,
           keepalive: options.keepalive && completeKeepalive(options.keepalive),
         },
@@ -158,7 +158,7 @@ export class Channel {
    * after `timeoutMs`, CANCELLED when `signal` aborts.
    */
   watchState(known: ChannelState, options: WaitOptions = {}): Promise<ChannelState> {
-    return mayBeIgnored(this.#watchState(known, options));
+    return markHandled(this.#watchState(known, options));
   }
 
   async #watchState(known: ChannelState, options: WaitOptions): Promise<ChannelState> {
@@ -181,7 +181,7 @@ export class Channel {
 
   /** Connects, and resolves when a call could begin at once. Rejects as `watchState` does, and when the channel is closed. */
   waitForReady(options: WaitOptions = {}): Promise<void> {
-    return mayBeIgnored(this.#waitForReady(options));
+    return markHandled(this.#waitForReady(options));
   }
 
   async #waitForReady(options: WaitOptions): Promise<void> {
@@ -285,5 +285,5 @@ export class Channel {
 /** A bare number would be a limit that never ends. */
 function waitOptionsOf(given: WaitOptions): WaitOptions {
   checkArgument("The options of waiting for a channel", Kind.object, given || {});
-  return givenOptions(waitRules.read(given));
+  return withoutNullish(waitRules.read(given));
 }

@@ -2,10 +2,10 @@
 // them, and calls wait here (a bounded number) while there is none. Endpoints that stay in the list keep
 // their connection; calls on one that is removed finish. Without calls for long enough all of it rests.
 
-import { outsideOfCalls } from "../../../base/async/call-context.ts";
-import { tell } from "../../../base/async/invoke-callback.ts";
+import { inRootContext } from "../../../base/async/call-context.ts";
+import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
-import { ProcessHold } from "../../../io/runtime/process-keep-alive.ts";
+import { ProcessKeepAlive } from "../../../io/runtime/process-keep-alive.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Balancer, Balancers } from "../balancer/balancer.ts";
 import { type BalancerChoice, chooseBalancer } from "../balancer/choose-balancer.ts";
@@ -54,7 +54,7 @@ export class Connections {
   /** Closed, and the time that calls had is over. */
   isCutOff = false;
   /** Neither sockets nor timers of a channel keep the process alive: who waits does. */
-  readonly hold = new ProcessHold();
+  readonly hold = new ProcessKeepAlive();
   readonly #options: ConnectionsOptions;
   readonly #dependencies: ConnectionsDependencies;
   readonly #givenConfig: CheckedServiceConfig | undefined;
@@ -120,14 +120,14 @@ export class Connections {
     if (this.#state === "SHUTDOWN") return;
     this.#lastUseMs = this.#dependencies.clock.now();
     this.#isWanted = !this.isResolved;
-    if (this.#resolver === undefined) outsideOfCalls(() => this.#startResolver());
+    if (this.#resolver === undefined) inRootContext(() => this.#startResolver());
     if (this.isResolved) this.#balancer.connect();
     this.#update();
   }
 
   /** A call begins: until `leave` the connections do not rest. */
   enter(nowMs: number): void {
-    if (this.#activeCalls++ === 0) this.hold.take();
+    if (this.#activeCalls++ === 0) this.hold.acquire();
     this.#lastUseMs = nowMs;
   }
 
@@ -246,7 +246,7 @@ export class Connections {
       if (resolver instanceof Promise) resolver.catch((error) => listener.onFailed(textOf(error)));
       const own = typeof resolver?.close === "function" ? resolver : deafResolver;
       if (this.#listener === listener) this.#resolver = own;
-      else tell(() => own.close());
+      else invokeCallback(() => own.close());
     } catch (error) {
       this.#onResolveFailed(textOf(error));
     }
@@ -256,7 +256,7 @@ export class Connections {
     this.#listener = undefined;
     const resolver = this.#resolver;
     this.#resolver = undefined;
-    tell(() => resolver?.close());
+    invokeCallback(() => resolver?.close());
   }
 
   #onResolveFailed(reason: string): void {
@@ -317,7 +317,8 @@ export class Connections {
     this.#balancer.onSubchannelChange(subchannel);
     // Lost, or not to be had: perhaps the endpoints are others by now.
     const resolver = this.#resolver;
-    if (state === "IDLE" || state === "TRANSIENT_FAILURE") tell(() => resolver?.resolveNow());
+    if (state === "IDLE" || state === "TRANSIENT_FAILURE")
+      invokeCallback(() => resolver?.resolveNow());
     this.#update();
   }
 
@@ -346,7 +347,7 @@ export class Connections {
 
   #changeState(state: ChannelState): void {
     if (this.#options.holdsProcess) {
-      if (isInUse(state)) this.hold.take();
+      if (isInUse(state)) this.hold.acquire();
       if (isInUse(this.#state)) this.hold.release();
     }
     this.#state = state;

@@ -1,6 +1,6 @@
 // Tells a call's `onFinish` how the call went, and passes everything on to whom it belongs.
 
-import { tell } from "../../../base/async/invoke-callback.ts";
+import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import type { StatusCode } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { Metadata } from "../metadata.ts";
@@ -32,7 +32,7 @@ export class FinishListener extends PassingListener {
 
   override onEnd(code: StatusCode, message: string, trailers: Metadata): void {
     super.onEnd(code, message, trailers);
-    tell(this.#onFinish, {
+    invokeCallback(this.#onFinish, {
       method: this.#method,
       code,
       message,

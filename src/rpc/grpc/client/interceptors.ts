@@ -1,7 +1,7 @@
 // The interceptors of a channel, around the start of each call. Whoever waits for a call hears of its end once, also when an
 // interceptor's listener fails instead of passing it on.
 
-import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
+import { markHandled } from "../../../base/async/mark-handled.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Metadata } from "../metadata.ts";
 import { RpcError } from "../rpc-error.ts";
@@ -57,7 +57,7 @@ export function intercepted(
     try {
       const call = start(method, marked, outermost);
       if (typeof call?.halfClose === "function") return call;
-      if (call instanceof Promise) mayBeIgnored(call);
+      if (call instanceof Promise) markHandled(call);
       throw new RpcError(
         Status.INTERNAL,
         "an interceptor returned no call: return what next() gave",

@@ -5,7 +5,7 @@ import { unescape as percentDecoded } from "node:querystring";
 import { Status, StatusError } from "../../../base/status.ts";
 import { parseAddress } from "../../../base/text/address.ts";
 import { type HttpProxy, tunnelledNetwork } from "../../../io/net/http-tunnel.ts";
-import { isInNetwork, isOwnMachine } from "../../../io/net/ip-address.ts";
+import { isInNetwork, isLocalHost } from "../../../io/net/ip-address.ts";
 import type { Network } from "../../../io/net/network.ts";
 import type { Endpoint } from "../target.ts";
 
@@ -50,7 +50,7 @@ export class ProxyChoice {
   covers({ host, port, path, serverName }: Endpoint): boolean {
     if (this.#proxy === undefined || path !== undefined) return false;
     // A proxy elsewhere would connect to itself.
-    if (this.#isGeneral && isOwnMachine(host) && !isOwnMachine(this.#proxy.host)) return false;
+    if (this.#isGeneral && isLocalHost(host) && !isLocalHost(this.#proxy.host)) return false;
     return !this.#exceptions.some(
       (entry) => matches(entry, host, port) || matches(entry, serverName, port),
     );
@@ -59,7 +59,7 @@ export class ProxyChoice {
   networkFor(endpoint: Endpoint, direct: Network): Network {
     if (this.#proxy === undefined || !this.covers(endpoint)) return direct;
     const tunnelled = tunnelledNetwork(this.#proxy, direct);
-    if (!this.#isGeneral || !isOwnMachine(endpoint.host)) return tunnelled;
+    if (!this.#isGeneral || !isLocalHost(endpoint.host)) return tunnelled;
     // Most proxies refuse the way back to this machine, which needs none.
     const connect: Network["connect"] = (options) =>
       tunnelled

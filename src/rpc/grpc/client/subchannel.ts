@@ -3,7 +3,7 @@
 // connect can fail: a connection that stood and ends is no failure, however soon.
 
 import { backoffDelayMs } from "../../../base/async/backoff.ts";
-import { outsideOfCalls } from "../../../base/async/call-context.ts";
+import { inRootContext } from "../../../base/async/call-context.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { ClientHandler, ClientHttp2Session } from "../../http2/types.ts";
@@ -145,7 +145,7 @@ export class Subchannel {
   connect(): void {
     if (this.#state !== "IDLE") return;
     const { clock } = this.#dependencies;
-    const connect = () => void outsideOfCalls(() => this.#connect());
+    const connect = () => void inRootContext(() => this.#connect());
     const pauseMs = this.#connectedMs + stableMs - clock.now();
     if (this.#quickLosses < maxQuickLosses || pauseMs <= 0) return connect();
     this.#backoffTimer = clock.setTimer(pauseMs, connect, { unref: true });

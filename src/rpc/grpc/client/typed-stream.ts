@@ -1,8 +1,8 @@
 // A streaming call with messages, promises and async iteration. The answer counts, however early it comes: a write that
 // the server no longer wants is no failure while the answer is still to be read.
 
-import { tell } from "../../../base/async/invoke-callback.ts";
-import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
+import { invokeCallback } from "../../../base/async/invoke-callback.ts";
+import { markHandled } from "../../../base/async/mark-handled.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { MessageQueue } from "../message-queue.ts";
 import { Metadata } from "../metadata.ts";
@@ -57,7 +57,7 @@ export class TypedClientStream
     this.#definition = definition;
     this.#encoder = encoder;
     this.#options = options;
-    this.headers = mayBeIgnored(
+    this.headers = markHandled(
       new Promise((resolve, reject) => {
         this.#resolveHeaders = resolve;
         this.#rejectHeaders = reject;
@@ -83,7 +83,7 @@ export class TypedClientStream
 
   /** The one reply of a client-streaming call. */
   get response(): Promise<unknown> {
-    this.#responsePromise ??= mayBeIgnored(this.#takeSingle());
+    this.#responsePromise ??= markHandled(this.#takeSingle());
     return this.#responsePromise;
   }
 
@@ -99,7 +99,7 @@ export class TypedClientStream
     }
     const bytes = this.#encoder.encode(request);
     if (this.#call.write(bytes, 0, bytes.length, options)) return written;
-    return mayBeIgnored(new Promise((resolve, reject) => this.#drains.push({ resolve, reject })));
+    return markHandled(new Promise((resolve, reject) => this.#drains.push({ resolve, reject })));
   }
 
   /** The only request of a server-streaming call. */
@@ -127,7 +127,7 @@ export class TypedClientStream
   }
 
   #onHeaders(headers: Metadata): void {
-    tell(this.#options.onHeaders, headers);
+    invokeCallback(this.#options.onHeaders, headers);
     this.#resolveHeaders(headers);
   }
 
@@ -149,7 +149,7 @@ export class TypedClientStream
 
   #onEnd(code: StatusCode, message: string, trailers: Metadata): void {
     this.#ended = true;
-    tell(this.#options.onTrailers, trailers);
+    invokeCallback(this.#options.onTrailers, trailers);
     if (code !== Status.OK) this.#error ??= new RpcError(code, message, trailers);
     if (this.#error === undefined) this.#onDrain();
     else for (const drain of this.#drains.splice(0)) drain.reject(this.#error);
@@ -171,5 +171,5 @@ export class TypedClientStream
 }
 
 function refused(error: RpcError): Promise<void> {
-  return mayBeIgnored(Promise.reject(error));
+  return markHandled(Promise.reject(error));
 }

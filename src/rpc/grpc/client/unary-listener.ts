@@ -1,6 +1,6 @@
 // The client's side of a call with one reply: settles a promise's two functions.
 
-import { tell } from "../../../base/async/invoke-callback.ts";
+import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Metadata } from "../metadata.ts";
 import { RpcError, statusOfError } from "../rpc-error.ts";
@@ -46,7 +46,7 @@ export class UnaryListener<Response> implements OwnListener {
   }
 
   onHeaders(headers: Metadata): void {
-    tell(this.#options.onHeaders, headers);
+    invokeCallback(this.#options.onHeaders, headers);
   }
 
   onMessage(message: Buffer, start: number, end: number): void {
@@ -67,7 +67,7 @@ export class UnaryListener<Response> implements OwnListener {
   onDrain(): void {}
 
   onEnd(code: StatusCode, message: string, trailers: Metadata): void {
-    tell(this.#options.onTrailers, trailers);
+    invokeCallback(this.#options.onTrailers, trailers);
     if (this.#failure !== undefined) this.#reject(this.#failure);
     else if (code !== Status.OK) this.#reject(new RpcError(code, message, trailers));
     else if (this.#messages === 0) {

@@ -225,7 +225,7 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
     if (this.#isOverfull) return;
     const bytes = message.end - message.start;
     const { keptBytes, keptBytesPerCallMax } = this.#world;
-    if (this.#keptBytes + bytes <= keptBytesPerCallMax && keptBytes.take(bytes)) {
+    if (this.#keptBytes + bytes <= keptBytesPerCallMax && keptBytes.tryAcquire(bytes)) {
       this.#keptBytes += bytes;
       return;
     }
@@ -253,7 +253,7 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
 
   #forgetKept(): void {
     this.#kept = [];
-    this.#world.keptBytes.give(this.#keptBytes);
+    this.#world.keptBytes.release(this.#keptBytes);
     this.#keptBytes = 0;
   }
 

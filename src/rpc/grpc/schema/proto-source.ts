@@ -3,7 +3,7 @@
 
 import { resolve } from "node:path";
 import type protobuf from "protobufjs";
-import { parseSavedText } from "../../../base/text/decode-text-file.ts";
+import { parseTextFile } from "../../../base/text/decode-text-file.ts";
 import { cannotLoad, type FoundFile, type ProtoFinder } from "./proto-finder.ts";
 import { addDeclarations, isForGenerators, standardFile } from "./standard-files.ts";
 
@@ -77,7 +77,7 @@ export class ProtoSource {
 
   async #read({ path, name: wished }: FoundFile): Promise<ParsedFile> {
     if (this.#byName.size >= maxFiles) throw cannotLoad(path, `there are more than ${maxFiles}`);
-    const text = parseSavedText(await this.#finder.read(path), path, withoutComments);
+    const text = parseTextFile(await this.#finder.read(path), path, withoutComments);
     const twin = this.#byText.get(text) ?? this.#versionOf(wished, text);
     if (twin !== undefined) return twin;
     const name = unusedName(wished, (one) => this.#byName.has(one));

@@ -2,7 +2,7 @@
 // changes metadata and messages, refuses calls, turns one error into another. For typed methods; those registered on
 // bytes have `ServerInterceptor.begin`.
 
-import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
+import { markHandled } from "../../../base/async/mark-handled.ts";
 import { orAborted } from "../../../base/async/or-aborted.ts";
 import { Kind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -70,7 +70,7 @@ async function interceptReply(
     if (hooks?.response) reply = hooks.response(reply);
     return reply;
   };
-  const given = await intercept(context, (hooks) => mayBeIgnored(next(hooks)));
+  const given = await intercept(context, (hooks) => markHandled(next(hooks)));
   const answer = given ?? reply;
   if (answer !== undefined) return answer;
   const text = `an interceptor of ${method.name} gave no reply: call next() or return a message`;
@@ -116,7 +116,7 @@ function interceptReplies(
       throw error;
     }
   };
-  Promise.resolve(intercept(context, (hooks) => mayBeIgnored(next(hooks)))).then(
+  Promise.resolve(intercept(context, (hooks) => markHandled(next(hooks)))).then(
     () => replies.finish(),
     (error: unknown) => replies.finish(error),
   );

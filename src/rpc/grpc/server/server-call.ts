@@ -387,7 +387,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     if (length <= 1024) return;
     const { budget } = this.core;
     const bytes = Math.min(length, budget.limitBytes);
-    if (!budget.take(bytes)) {
+    if (!budget.tryAcquire(bytes)) {
       const text = `grpc: unfinished requests hold more than max (${budget.limitBytes})`;
       return this.failCall(Status.RESOURCE_EXHAUSTED, text);
     }
@@ -396,7 +396,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
 
   protected endWaiting(): void {
     if (this.#waitingBytes === 0) return;
-    this.core.budget.give(this.#waitingBytes);
+    this.core.budget.release(this.#waitingBytes);
     this.#waitingBytes = 0;
   }
 

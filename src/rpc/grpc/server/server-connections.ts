@@ -1,7 +1,7 @@
 // The connections of a gRPC server: pings to silent clients, clients that ping too much, the end of old and unused
 // connections, and what there is to tell about each.
 
-import { givenOptions } from "../../../base/options/option-rules.ts";
+import { withoutNullish } from "../../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import type { Http2Session, SessionEvents } from "../../http2/types.ts";
 import {
@@ -51,7 +51,7 @@ export class ServerConnections implements SessionEvents {
   /** Watches over a new connection. */
   add(session: Http2Session): void {
     const keepalive = completeKeepalive(this.#options.keepalive ?? { permitWithoutStream: true });
-    const pingPolicy = { ...defaultPingPolicy, ...givenOptions(this.#options.pingPolicy) };
+    const pingPolicy = { ...defaultPingPolicy, ...withoutNullish(this.#options.pingPolicy) };
     const clock = this.#clock;
     this.#lastId++;
     const state: ConnectionState = {

@@ -4,10 +4,10 @@
 
 import type { SecureContextOptions } from "node:tls";
 import { inOwnContext } from "../../../base/async/call-context.ts";
-import { tell, warn } from "../../../base/async/invoke-callback.ts";
-import { mayBeIgnored } from "../../../base/async/mark-handled.ts";
+import { emitAsWarning, invokeCallback } from "../../../base/async/invoke-callback.ts";
+import { markHandled } from "../../../base/async/mark-handled.ts";
 import { ByteBudget } from "../../../base/limits/byte-budget.ts";
-import { givenOptions, Kind } from "../../../base/options/option-rules.ts";
+import { Kind, withoutNullish } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import type { HttpHandler } from "../../http2/http-handler.ts";
@@ -89,7 +89,7 @@ export class GrpcServer {
   #lastHead: CallHead | undefined;
 
   constructor(given: GrpcServerOptions = {}, dependencies: GrpcServerDependencies = {}) {
-    const options = givenOptions(serverRules.read(given));
+    const options = withoutNullish(serverRules.read(given));
     this.#expectsTls = Boolean((given as GrpcListenOptions | null)?.tls);
     const clock = dependencies.clock ?? systemClock;
     const onHandlerError = options.onHandlerError ?? new HandlerErrors(clock).tell;
@@ -105,7 +105,7 @@ export class GrpcServer {
       peers: new WeakMap(),
       admission: options.admission,
       slow: options.slowCalls && new SlowCalls(options.slowCalls, clock),
-      onHandlerError: (error, method) => tell(onHandlerError, error, method),
+      onHandlerError: (error, method) => invokeCallback(onHandlerError, error, method),
       causeOfFailure: guarded(options.causeOfFailure, undefined),
       sharesContext: options.sharesContext ?? false,
     };
@@ -238,7 +238,7 @@ export class GrpcServer {
 
   #listenOptions(given: GrpcListenOptions): ListenOptions {
     checkArgument("The options of listen()", Kind.object, given ?? {});
-    const options = givenOptions(listenRules.read(given));
+    const options = withoutNullish(listenRules.read(given));
     if (this.#expectsTls && given?.tls === undefined) {
       throw new StatusError(
         Status.INVALID_ARGUMENT,
@@ -350,7 +350,7 @@ export class GrpcServer {
 /** An interceptor that makes its caller wait, for instance, would let every call pass. */
 function checkedObserver(observer: CallObserver): CallObserver {
   if (typeof observer?.onEnd === "function") return observer;
-  if (observer instanceof Promise) mayBeIgnored(observer);
+  if (observer instanceof Promise) markHandled(observer);
   throw new TypeError(
     "begin() of an interceptor must return an observer or nothing, and no promise",
   );
@@ -382,7 +382,7 @@ function guarded<Question, Answer>(
     try {
       return inOwnContext(ask, undefined, question);
     } catch (error) {
-      warn(error);
+      emitAsWarning(error);
       return fallback;
     }
   };

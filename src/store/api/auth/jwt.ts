@@ -45,11 +45,11 @@ export class JwtSigner {
 
   /** Verifies off the main loop. */
   isSigned(token: UnverifiedJwt): Promise<boolean> {
-    return this.#jwt.isSigned(token);
+    return this.#jwt.hasValidSignature(token);
   }
 
   /** As `isSigned`, at once. */
   isSignedNow(token: UnverifiedJwt): boolean {
-    return this.#jwt.isSignedNow(token);
+    return this.#jwt.hasValidSignatureSync(token);
   }
 }

@@ -104,7 +104,7 @@ class BcryptWorker {
 
   constructor() {
     const niceness = availableParallelism() > 1 ? 1 : 5;
-    const library = installation.lendAddon("@node-rs/bcrypt");
+    const library = installation.acquireAddon("@node-rs/bcrypt");
     // As text, since the same code runs from TypeScript and from JavaScript. The thread sees no environment.
     this.#worker = new Worker(workerCode, {
       eval: true,

@@ -2,7 +2,7 @@
 // service: a request becomes the bytes of the call's message, goes through the same door as gRPC's own calls, and
 // what comes back becomes JSON. Bodies are bounded by the listener, replies by how fast they are read.
 
-import { finish, type Steps } from "../../../base/async/steps.ts";
+import { runSteps, type Steps } from "../../../base/async/steps.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import type { HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
@@ -57,7 +57,7 @@ export class Gateway {
       const isLong = request.body.length > stepBytes;
       const first = isLong
         ? await this.#replies.turns.run(requests.next())
-        : finish(requests.next());
+        : runSteps(requests.next());
       if (isLong && request.signal.aborted) return;
       const answer = new JsonReply(route, reply, common, this.#replies);
       const call = this.#begin(route, metadata, request, answer);
@@ -69,7 +69,7 @@ export class Gateway {
       if (!route.streamsIn) return call.write(first ?? withoutFields, true);
       if (first !== undefined) call.write(first, false);
       const rest = writeRest(requests, call);
-      if (!isLong) return finish(rest);
+      if (!isLong) return runSteps(rest);
       while (!(await this.#replies.turns.call(() => rest.next())).done) {
         if (call.bufferedBytes > maxUnreadBytes) await answer.written;
       }

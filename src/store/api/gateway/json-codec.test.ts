@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { finish } from "../../../base/async/steps.ts";
+import { runSteps } from "../../../base/async/steps.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
 import { JsonError, scanValue } from "./json-scan.ts";
 import { messageOfJson } from "./json-to-message.ts";
@@ -9,8 +9,8 @@ import { jsonOfMessage } from "./message-to-json.ts";
 
 function toMessage(name: string, json: string | Buffer): Buffer {
   const source = Buffer.from(json as string);
-  const end = finish(scanValue(source, 0));
-  return finish(messageOfJson(messageTable(`etcdserverpb.${name}`), source, 0, end));
+  const end = runSteps(scanValue(source, 0));
+  return runSteps(messageOfJson(messageTable(`etcdserverpb.${name}`), source, 0, end));
 }
 
 function toJson(name: string, bytes: Uint8Array): unknown {
@@ -134,7 +134,7 @@ test("takes what JSON.parse takes", () => {
   fc.assert(
     fc.property(fc.json({ maxDepth: 5 }), fc.string({ maxLength: 3 }), (json, more) => {
       const source = Buffer.from(`${json}\n${more}`);
-      expect(source.toString("utf8", 0, finish(scanValue(source, 0)))).toBe(json);
+      expect(source.toString("utf8", 0, runSteps(scanValue(source, 0)))).toBe(json);
     }),
     { numRuns: 500, seed: 9 },
   );

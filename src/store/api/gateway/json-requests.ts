@@ -1,7 +1,7 @@
 // The messages in a request's body, read in steps: a body of megabytes is a long piece of work.
 
 import type { Steps } from "../../../base/async/steps.ts";
-import { decodeSavedText } from "../../../base/text/decode-text-file.ts";
+import { decodeTextFile } from "../../../base/text/decode-text-file.ts";
 import { scanValue, skipSpace } from "./json-scan.ts";
 import { messageOfJson } from "./json-to-message.ts";
 import type { MessageTable } from "./message-table.ts";
@@ -17,7 +17,7 @@ export class JsonRequests {
     // A file saved on Windows, sent as it is.
     const isMarked =
       (body[0] ?? 0) >= 0xef && /^(efbbbf|fffe|feff)/.test(body.toString("hex", 0, 3));
-    this.#body = isMarked ? Buffer.from(decodeSavedText(body, "the request")) : body;
+    this.#body = isMarked ? Buffer.from(decodeTextFile(body, "the request")) : body;
   }
 
   /** Undefined at the end. Throws a JsonError. */

@@ -3,7 +3,7 @@
 
 import { readFileSync } from "node:fs";
 import { isNode, isScalar, parseAllDocuments, visit } from "yaml";
-import { EncodingError, parseSavedText } from "../../../base/text/decode-text-file.ts";
+import { EncodingError, parseTextFile } from "../../../base/text/decode-text-file.ts";
 import { ConfigError, whyUnreadable } from "../config-error.ts";
 
 export interface YamlFile {
@@ -29,7 +29,7 @@ export function readYamlFile(path: string, flag: string): YamlFile {
     });
   }
   try {
-    return parseSavedText(bytes, path, parse);
+    return parseTextFile(bytes, path, parse);
   } catch (error) {
     if (error instanceof EncodingError) throw new ConfigError(error.message);
     throw new ConfigError(`${path} is not valid YAML: ${(error as Error).message.trimEnd()}`);

@@ -4,7 +4,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
-import { pemBlocks, tidyPem } from "../../../io/net/pem.ts";
+import { normalizePem, pemBlocks } from "../../../io/net/pem.ts";
 import { ConfigError, whyUnreadable } from "../config-error.ts";
 import { describeContents, describeLapse, isCertificate, isPrivateKey } from "./pem-contents.ts";
 import { parseRevocationList, type RevokedSerials } from "./revocation-list.ts";
@@ -114,7 +114,7 @@ export function readAuthorities(file: string, flag: string): string[] {
 export function readRevocations(file: string, flag: string): RevokedSerials {
   const bytes = readTlsFile(file, flag);
   try {
-    return parseRevocationList(Buffer.from(tidyPem(bytes)));
+    return parseRevocationList(Buffer.from(normalizePem(bytes)));
   } catch (error) {
     const found = `(${errorText(error)}): it ${describeContents(bytes)}`;
     throw new ConfigError(`${flag}: ${file} holds no certificate revocation list ${found}`);

@@ -191,8 +191,8 @@ function* endAfter(steps: Steps, txn: WriteTxn): Steps<undefined> {
 
 /** The moment at which a command's changes become visible to readers. Returns the revision. */
 function endTxn(txn: WriteTxn): number {
-  failpoints.beforeWritebackBuf?.reachNow();
+  failpoints.beforeWritebackBuf?.reachSync();
   const revision = txn.end();
-  failpoints.afterWritebackBuf?.reachNow();
+  failpoints.afterWritebackBuf?.reachSync();
   return revision;
 }

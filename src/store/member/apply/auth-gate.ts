@@ -1,7 +1,7 @@
 // Whether who asks for a command may have it, looked at when the command is applied: what counts is what the user may
 // do at that entry of the log, the same on every member. etcd's checks; those that take long are steps.
 
-import { finish, StepCounter, type Steps } from "../../../base/async/steps.ts";
+import { runSteps, StepCounter, type Steps } from "../../../base/async/steps.ts";
 import { asBuffer } from "../../../base/bytes.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
 import type {
@@ -145,7 +145,7 @@ export function checkLease(
   if (permissions.writes.hasRange(lowestKey, keyAfter(highestKey)))
     return auth.checkRevision(asker);
   const steps = checkEachKey(auth, lessor, asker, id);
-  return keyCount < checksPerStep ? finish(steps) : steps;
+  return keyCount < checksPerStep ? runSteps(steps) : steps;
 }
 
 function* checkEachKey(

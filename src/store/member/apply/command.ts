@@ -2,7 +2,7 @@
 // the client's request, whose bytes are copied in as they came, never decoded and encoded again.
 
 import { copyRange } from "../../../base/bytes.ts";
-import type { Slabs } from "../../../base/encoding/slab-allocator.ts";
+import type { SlabAllocator } from "../../../base/encoding/slab-allocator.ts";
 import { FieldReader, varintSize, WireType, writeVarint } from "../../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { RequestIdReader, requestIdSize, writeRequestId } from "../loop/request-id.ts";
@@ -26,7 +26,7 @@ export function encodeCommand(
   message: Uint8Array,
   start: number,
   end: number,
-  memory: Slabs,
+  memory: SlabAllocator,
   asker: Uint8Array = nobodysHeader,
 ): Buffer {
   const length = end - start;

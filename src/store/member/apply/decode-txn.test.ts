@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { finish } from "../../../base/async/steps.ts";
+import { runSteps } from "../../../base/async/steps.ts";
 import { RequestOp, TxnRequest } from "../../../wire/generated/rpc.ts";
 import { decodeTxn } from "./decode-txn.ts";
 
@@ -24,10 +24,10 @@ test.each([
 ])("nested transactions are decoded in steps: %s", (_, operations) => {
   const message = encode(operations);
   expect([...stepsOf(message)].length).toBeGreaterThan(8);
-  expect(message.equals(TxnRequest.encode(finish(stepsOf(message))).finish())).toBe(true);
+  expect(message.equals(TxnRequest.encode(runSteps(stepsOf(message))).finish())).toBe(true);
 });
 
 test("what the decoder refuses as a whole is refused in steps", () => {
-  expect(() => finish(stepsOf(encode(deep(160))))).toThrow("recursion limit");
-  expect(() => finish(stepsOf(encode(deep(2)).subarray(0, -100)))).toThrow("malformed");
+  expect(() => runSteps(stepsOf(encode(deep(160))))).toThrow("recursion limit");
+  expect(() => runSteps(stepsOf(encode(deep(2)).subarray(0, -100)))).toThrow("malformed");
 });

@@ -2,7 +2,7 @@
 // client should send.
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { finish } from "../../../base/async/steps.ts";
+import { runSteps } from "../../../base/async/steps.ts";
 import { Status } from "../../../base/status.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { AlarmRequest, AlarmResponse, TxnRequest } from "../../../wire/generated/rpc.ts";
@@ -239,7 +239,7 @@ describe("transactions", () => {
     const index = world.replica.appliedIndex;
     const { store, lessor } = world.replica;
     const read = (request: Txn) =>
-      finish(new TxnRun(store, lessor).run(TxnRequest.fromPartial(request)));
+      runSteps(new TxnRun(store, lessor).run(TxnRequest.fromPartial(request)));
     expect(read({ compare: [compareValue("a", "=", "1")], success: [range("a")] })).toMatchObject({
       succeeded: true,
       responses: [{ kind: "range", revision: 2, count: 1 }],

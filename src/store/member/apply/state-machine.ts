@@ -320,7 +320,7 @@ export class StateMachine {
   }
 
   #applyConfChange(entry: Entry): EtcdError | undefined {
-    failpoints.beforeApplyOneConfChange?.reachNow();
+    failpoints.beforeApplyOneConfChange?.reachSync();
     if (entry.type !== EntryType.confChange) {
       // The second form: nobody proposes it here, and an empty one ends a joint configuration.
       this.#setConfState(this.#changeVoters(decodeMembershipChange(entry.type, entry.data)));

@@ -182,7 +182,7 @@ export class Applier {
     return this.#parts.clock.now() >= this.#sliceEndMs;
   }
 
-  /** Not by `Pace.rest`: a usual batch must cost no promise, and a paused entry must be hidden before anybody else runs. */
+  /** Not by `TimeSlicer.rest`: a usual batch must cost no promise, and a paused entry must be hidden before anybody else runs. */
   #askForTurn(): void {
     const { clock, guard, store } = this.#parts;
     const pausedMs = clock.now();

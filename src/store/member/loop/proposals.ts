@@ -2,7 +2,7 @@
 // again by that id when its entry is applied. Each proposer is told exactly once. Bounded in items and bytes, so that a
 // slow disk or a lost quorum turns into a clear refusal.
 
-import { Slabs } from "../../../base/encoding/slab-allocator.ts";
+import { SlabAllocator } from "../../../base/encoding/slab-allocator.ts";
 import type { Counter } from "../../../base/metrics/instruments.ts";
 import { type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -50,7 +50,7 @@ export class Proposals {
   readonly #ids: RequestIds;
   readonly #clock: Pick<Clock, "now">;
   readonly #failed: Counter;
-  readonly #memory = new Slabs();
+  readonly #memory = new SlabAllocator();
   #waiting: OwnProposal[] = [];
   #mayHoldDuties = false;
   /** Since nothing waited. */

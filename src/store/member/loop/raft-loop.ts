@@ -252,7 +252,7 @@ export class RaftLoop {
 
   #handle(ready: Ready): void {
     // Also when there is nobody to send to.
-    if (this.#raw.role === "leader") failpoints.raftBeforeLeaderSend?.reachNow();
+    if (this.#raw.role === "leader") failpoints.raftBeforeLeaderSend?.reachSync();
     if (ready.softState !== undefined) this.#handler.onSoftState(ready.softState);
     for (const { context, index } of ready.readStates) this.#reads.confirm(context, index);
     for (const message of ready.messages) {
@@ -338,7 +338,7 @@ export class RaftLoop {
       this.#delayedAck = undefined;
     }
     if (this.#outgoing.length === 0) return;
-    if (this.#raw.role !== "leader") failpoints.raftBeforeFollowerSend?.reachNow();
+    if (this.#raw.role !== "leader") failpoints.raftBeforeFollowerSend?.reachSync();
     const messages = this.#outgoing;
     this.#outgoing = [];
     this.#transport.send(messages);

@@ -2,7 +2,7 @@
 // go of the log behind it, compaction steps, ending leases.
 
 import type { Clock } from "../../../io/time/clock.ts";
-import { Pace } from "../../../io/time/time-slicer.ts";
+import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { AlarmRequest } from "../../../wire/generated/rpc.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { WalRefusedError } from "../../wal/errors.ts";
@@ -64,7 +64,7 @@ export class Housekeeping {
     this.#metrics = parts.metrics;
     this.#stateMachine = parts.stateMachine;
     this.#compaction = new CompactionPacer(options, parts);
-    this.#store.runSteps = (steps) => new Pace(parts.clock).run(steps);
+    this.#store.runSteps = (steps) => new TimeSlicer(parts.clock).run(steps);
   }
 
   start(): void {

@@ -1,7 +1,7 @@
 // Changes of members on request: checks what can be checked before, proposes the change and waits until
 // it is applied here. Promotions need the leader's knowledge and are handed on to it.
 
-import { OneAtATime } from "../../../base/async/serial-queue.ts";
+import { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
@@ -75,7 +75,7 @@ export class Reconfigurer {
   readonly #options: ReconfigureOptions;
   readonly #parts: ReconfigureDependencies;
   /** The core takes one change at a time; others of this member wait for their turn. */
-  readonly #changes = new OneAtATime();
+  readonly #changes = new SerialQueue();
   #waiting = 0;
 
   constructor(options: ReconfigureOptions, parts: ReconfigureDependencies) {

@@ -19,7 +19,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { updateCrc32c } from "../../../base/encoding/crc32c.ts";
-import { Slabs } from "../../../base/encoding/slab-allocator.ts";
+import { SlabAllocator } from "../../../base/encoding/slab-allocator.ts";
 import { prefix } from "../../../client/key-range.ts";
 import { type Disk, systemDisk as disk } from "../../../io/disk/disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
@@ -79,7 +79,10 @@ async function writeLog(): Promise<void> {
     { type: 0, data: v2Request("PUT", "/0/version", "3.4.0") },
     { type: 0, data: v2Request("QGET", "", "") },
     { type: 0, data: v2Request("PUT", "/0/members/7/attributes", '{"name":"n1"}') },
-    { type: 0, data: encodeCommand(CommandField.put, 1, 1, put, 0, put.length, new Slabs()) },
+    {
+      type: 0,
+      data: encodeCommand(CommandField.put, 1, 1, put, 0, put.length, new SlabAllocator()),
+    },
   ].map((entry, i) => ({ ...entry, index: i + 1, term: i === 0 ? 1 : term }));
   await wal.append(entries, { term, vote: 7n, commit: entries.length }, true);
   await wal.close();

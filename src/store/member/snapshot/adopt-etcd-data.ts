@@ -5,7 +5,7 @@
 import { join } from "node:path";
 import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import { isFolder } from "../../../io/disk/directory-access.ts";
+import { isDirectory } from "../../../io/disk/directory-access.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { tryHardLink } from "../../../io/disk/hard-link.ts";
 import { isLocked } from "../../../io/lock/file-locks.ts";
@@ -48,7 +48,11 @@ export async function adoptEtcdData(
 ): Promise<Takeover | undefined> {
   const path = etcdDatabasePath(memberFolder);
   // Portal 0.1.0 leaves a directory at this path when it is killed.
-  if (!(await disk.exists(path)) || (await isPlaceholder(disk, path)) || (await isFolder(path))) {
+  if (
+    !(await disk.exists(path)) ||
+    (await isPlaceholder(disk, path)) ||
+    (await isDirectory(path))
+  ) {
     return undefined;
   }
   if (await isUsedByEtcd(memberFolder, lastSegment)) {

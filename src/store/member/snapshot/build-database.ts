@@ -5,7 +5,7 @@ import { latin1Bytes } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import type { Clock } from "../../../io/time/clock.ts";
-import { Pace } from "../../../io/time/time-slicer.ts";
+import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { Lease } from "../../../wire/generated/lease.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";
@@ -68,7 +68,7 @@ export async function buildDatabase(parts: BuildDatabaseDependencies): Promise<S
   const { disk, path, backend, clock, edit, signal } = parts;
   const file = await BboltFile.open({ disk, path });
   try {
-    const pace = new Pace(clock, signal);
+    const pace = new TimeSlicer(clock, signal);
     const leases = new Set<bigint>();
     const leaseKeys = new LeaseKeyRows();
     const importer = new StoreImporter(backend, {
@@ -154,7 +154,11 @@ async function readMeta(
   return { marks, point };
 }
 
-async function importHistory(file: BboltFile, importer: StoreImporter, pace: Pace): Promise<void> {
+async function importHistory(
+  file: BboltFile,
+  importer: StoreImporter,
+  pace: TimeSlicer,
+): Promise<void> {
   for await (const { bytes, bounds, count } of file.scan(Bucket.key)) {
     for (let i = 0; i < 3 * count; i += 3) {
       const keyEnd = bounds[i + 1] as number;
@@ -173,7 +177,7 @@ async function importLeases(
   file: BboltFile,
   importer: StoreImporter,
   leases: Set<bigint>,
-  pace: Pace,
+  pace: TimeSlicer,
 ): Promise<void> {
   for await (const [key, value] of rowsOf(file, Bucket.lease)) {
     if (key.length !== 8) throw damagedRow(`${Bucket.lease} ${key.toString("hex")}`);

@@ -17,7 +17,7 @@
 
 import { dirname, join } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
-import { isFolder } from "../../../io/disk/directory-access.ts";
+import { isDirectory } from "../../../io/disk/directory-access.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
@@ -53,7 +53,7 @@ export async function ensurePlaceholder(disk: Disk, memberFolder: string): Promi
   if (await isPlaceholder(disk, path)) return;
   const isTaken = await disk.exists(path);
   // Portal 0.1.0 keeps an empty directory here while it runs, and leaves it behind when it is killed.
-  if (isTaken && !(await isFolder(path))) return;
+  if (isTaken && !(await isDirectory(path))) return;
   await replaceWithPlaceholder(disk, memberFolder, async () => {
     if (isTaken && (await disk.list(path)).length === 0) await disk.remove(path);
   });

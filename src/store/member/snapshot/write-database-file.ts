@@ -5,7 +5,7 @@ import { latin1Bytes } from "../../../base/bytes.ts";
 import { storageVersionIn } from "../../../base/versions.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import type { Clock } from "../../../io/time/clock.ts";
-import { Pace } from "../../../io/time/time-slicer.ts";
+import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { withoutEnd } from "../../lease/lease.ts";
 import {
   HistoryExport,
@@ -59,7 +59,7 @@ export async function writeDatabaseFile(
   const { snapshot, disk, path, clock, signal } = parts;
   const writer = await BboltWriter.create({ disk, path });
   try {
-    const pace = new Pace(clock, signal);
+    const pace = new TimeSlicer(clock, signal);
     const marks = readMarks(snapshot);
     const meta = (key: string) => snapshot.get("meta", latin1Bytes(key));
     const membership = new Membership(meta(MetaKey.members));
@@ -127,7 +127,7 @@ function metaRows(
 async function writeHistory(
   writer: BboltWriter,
   snapshot: BackendSnapshot,
-  pace: Pace,
+  pace: TimeSlicer,
 ): Promise<void> {
   const bucket = writer.bucket(Bucket.key);
   const history = new HistoryExport(snapshot);
@@ -146,7 +146,7 @@ async function copyTable(
   writer: BboltWriter,
   table: TableName,
   snapshot: BackendSnapshot,
-  pace: Pace,
+  pace: TimeSlicer,
 ): Promise<void> {
   const bucket = writer.bucket(table);
   let start: Buffer | undefined = Buffer.alloc(0);

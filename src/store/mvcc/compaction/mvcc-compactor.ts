@@ -118,14 +118,14 @@ export class Compactor {
     };
     this.#isCommitting = true;
     backend.deferReclaim?.();
-    failpoints.compactBeforeCommitBatch?.reachNow();
-    if (isLast) failpoints.compactBeforeSetFinishedCompact?.reachNow();
+    failpoints.compactBeforeCommitBatch?.reachSync();
+    if (isLast) failpoints.compactBeforeSetFinishedCompact?.reachSync();
     backend.commit(batch, onVisible).then(
       () => {
         this.#isCommitting = false;
-        failpoints.compactAfterCommitBatch?.reachNow();
+        failpoints.compactAfterCommitBatch?.reachSync();
         if (!isLast) return;
-        failpoints.compactAfterSetFinishedCompact?.reachNow();
+        failpoints.compactAfterSetFinishedCompact?.reachSync();
         backend.reclaim?.();
       },
       (error: Error) => {

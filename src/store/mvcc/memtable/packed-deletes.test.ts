@@ -2,7 +2,7 @@
 // chunks. The property tests compare both kinds with the model on a few keys.
 
 import { expect, test, vi } from "vitest";
-import { finish } from "../../../base/async/steps.ts";
+import { runSteps } from "../../../base/async/steps.ts";
 import { latin1Bytes } from "../../../base/bytes.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { SortOrder } from "../range/range.ts";
@@ -70,7 +70,7 @@ test("packed deletes give the same reads, events and hashes before and after a f
     const store = await filled(packAfterBytes);
     // Interleaved keys, as two leases have them, need separate layers.
     for (const rest of [0, 1]) {
-      write(store, (txn) => finish(txn.deleteKeysInSteps(keys.filter((_, i) => i % 3 === rest))));
+      write(store, (txn) => runSteps(txn.deleteKeysInSteps(keys.filter((_, i) => i % 3 === rest))));
     }
     write(store, (txn) => {
       put(txn, keys.slice(1000, 1500));

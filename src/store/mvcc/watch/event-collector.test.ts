@@ -1,7 +1,7 @@
 // Watchers that catch up from a real store: with previous values, and through very large revisions.
 
 import { expect, onTestFinished, test, vi } from "vitest";
-import { finish, type Steps } from "../../../base/async/steps.ts";
+import { runSteps, type Steps } from "../../../base/async/steps.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { Store } from "../store.ts";
 import { RecordingSink, runHub } from "../testing/watch-fakes.ts";
@@ -103,7 +103,7 @@ test.each(["live", "prepared", "history"])(
       const txn = store.begin();
       txn.put(Buffer.from("k"), Buffer.alloc(10_000), 0n, false);
       for (let i = 0; i < 9; i++) txn.put(Buffer.from(`a${i}`), Buffer.alloc(0), 0n, false);
-      if (path === "prepared") finish(store.announce() as Steps);
+      if (path === "prepared") runSteps(store.announce() as Steps);
       txn.end();
     };
     if (path === "history") put();

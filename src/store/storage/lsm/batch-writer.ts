@@ -9,7 +9,7 @@
 import { compareRanges } from "../../../base/bytes.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import type { Clock } from "../../../io/time/clock.ts";
-import { Pace } from "../../../io/time/time-slicer.ts";
+import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { newRowSlot, type TableName, type WriteBatch } from "../backend.ts";
 import type { BatchRows, RowSlot } from "../batch-rows.ts";
 import { FileWriter } from "./format/file-writer.ts";
@@ -60,7 +60,7 @@ export class BatchWriter {
 
   /** For `VersionSet.change`. One at a time. */
   async write(batch: WriteBatch, number: number): Promise<Edit> {
-    const pace = new Pace(this.#clock);
+    const pace = new TimeSlicer(this.#clock);
     this.#runs = [];
     this.#fileBytes = new Map();
     this.#file.begin(`${number}-0`);
@@ -86,7 +86,12 @@ export class BatchWriter {
       });
   }
 
-  async #writeRows(table: TableName, rows: BatchRows, number: number, pace: Pace): Promise<void> {
+  async #writeRows(
+    table: TableName,
+    rows: BatchRows,
+    number: number,
+    pace: TimeSlicer,
+  ): Promise<void> {
     const file = this.#file;
     const order = await pace.run(rows.inKeyOrder());
     rows.read(order[0] as number, this.#firstRow);

@@ -9,7 +9,7 @@ import { Status } from "../../../base/status.ts";
 import { installation } from "../../../io/installation.ts";
 import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
-import { Pace } from "../../../io/time/time-slicer.ts";
+import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { type Backend, WriteBatch } from "../backend.ts";
 import { tinyTuning } from "../testing/tiny-tuning.ts";
 import { MergeBudget } from "./compaction/compaction-budget.ts";
@@ -191,7 +191,7 @@ test("a defragmentation that fails leaves everything as it was, and the next one
   await write(backend, 0, 100, 1000);
   await write(backend, 10, 100);
   const before = backend.size();
-  failpoints.defragdbFail = { term: "", reach: async () => "some error", reachNow: () => "" };
+  failpoints.defragdbFail = { term: "", reach: async () => "some error", reachSync: () => "" };
   const failure = await backend.defragment().catch(String);
   failpoints.defragdbFail = undefined;
   expect(failure).toContain("some error");
@@ -332,7 +332,7 @@ test("others have turns while a large batch in no order is written", async () =>
   const { backend } = await inMemory();
   const batch = new WriteBatch();
   for (let at = 0; at < 100_000; at++) batch.delete("history", key((at * 7919) % 50_000));
-  const rest = vi.spyOn(Pace.prototype, "rest");
+  const rest = vi.spyOn(TimeSlicer.prototype, "rest");
   onTestFinished(() => rest.mockRestore());
   await backend.commit(batch, () => {
     expect(sumOf(backend.versions.current.history, "rows")).toBe(50_000);

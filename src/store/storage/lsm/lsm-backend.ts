@@ -3,7 +3,7 @@
 // Invariant: once it has found damage it writes nothing more, so nothing that rests on a failed read is kept.
 
 import { assert } from "../../../base/assert.ts";
-import { OneAtATime } from "../../../base/async/serial-queue.ts";
+import { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import {
@@ -41,7 +41,7 @@ export class SortedBackend implements Backend {
   readonly #reader: TableReader;
   readonly #writer: BatchWriter;
   readonly #merger: Merger;
-  readonly #commits = new OneAtATime();
+  readonly #commits = new SerialQueue();
   /** Measured once for each version: the quota asks on every put. */
   #measured: { readonly version: Version; readonly size: ReturnType<Backend["size"]> } | undefined;
   #defragmenting: Promise<void> | undefined;
@@ -146,7 +146,7 @@ export class SortedBackend implements Backend {
 
   /** Another database is to take its name: it writes nothing more once this resolves, and may still be read. */
   async retire(): Promise<void> {
-    await this.#commits.whenDone();
+    await this.#commits.whenIdle();
     await this.#merger.close();
     await this.versions.freeze();
   }
@@ -163,17 +163,17 @@ export class SortedBackend implements Backend {
     await failpoints.beforeStartDBTxn?.reach();
     await this.versions.change(
       async (number) => {
-        failpoints.afterStartDBTxn?.reachNow();
+        failpoints.afterStartDBTxn?.reachSync();
         const edit = await this.#writer.write(batch, number);
-        failpoints.beforeCommit?.reachNow();
+        failpoints.beforeCommit?.reachSync();
         return edit;
       },
       async (makeVisible) => {
         await failpoints.afterCommit?.reach();
-        failpoints.beforeWritebackBuf?.reachNow();
+        failpoints.beforeWritebackBuf?.reachSync();
         makeVisible();
         onVisible?.();
-        failpoints.afterWritebackBuf?.reachNow();
+        failpoints.afterWritebackBuf?.reachSync();
       },
     );
     this.#merger.look();

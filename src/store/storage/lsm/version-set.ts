@@ -4,7 +4,7 @@
 // Invariant: whichever manifest a crash leaves, all its files are there.
 
 import { dirname, join } from "node:path";
-import { OneAtATime } from "../../../base/async/serial-queue.ts";
+import { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { withFile } from "../../../io/disk/with-file.ts";
@@ -44,8 +44,8 @@ export class VersionSet {
   readonly #doubtful = new Set<number>();
   #nextNumber = 1;
   #prepared: Promise<void> | undefined;
-  readonly #turns = new OneAtATime();
-  readonly #removals = new OneAtATime();
+  readonly #turns = new SerialQueue();
+  readonly #removals = new SerialQueue();
   #refusal: StatusError | undefined;
 
   constructor({ path, id, version, tuning }: VersionSetOptions, disk: Disk) {
@@ -114,8 +114,8 @@ export class VersionSet {
     reason = new StatusError(Status.UNAVAILABLE, "the database is closed"),
   ): Promise<void> {
     this.#refusal ??= reason;
-    await this.#turns.whenDone();
-    await this.#removals.whenDone();
+    await this.#turns.whenIdle();
+    await this.#removals.whenIdle();
   }
 
   #inTurn(work: () => Promise<void>): Promise<void> {
