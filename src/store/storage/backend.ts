@@ -1,6 +1,9 @@
-// The ordered, transactional store below MVCC: what mvcc/, lease/ and auth/ are written against.
-// Reads are synchronous and see the last committed batch; writes are batches that commit atomically
-// and asynchronously. Sorted files and a memory version implement it; one contract suite runs on both.
+// The interface of the ordered, transactional key-value store that mvcc/, lease/ and auth/ keep
+// their state in.
+//
+// Reads are synchronous and see the last committed batch. Writes are batches that commit atomically
+// and asynchronously. The LSM tree in lsm/ and `MemoryBackend` implement the interface, and the
+// same contract suite tests both.
 
 import { assert } from "../../base/assert.ts";
 import { emptyBytes } from "../../base/bytes.ts";
@@ -23,100 +26,134 @@ export const tableNames = [
 ] as const;
 
 export type TableName =
-  | "current" // live user key -> its revisions, version, lease, and which chunk of `history` holds its value
-  | "history" // first revision -> chunk of consecutive changes with their encoded mvccpb.KeyValue
-  | "versions" // user key + revision -> where earlier revisions of the key lie
-  | "counts" // lower boundary -> live keys up to the next boundary
+  | "current" // live user key -> revisions, version, lease and the location of its value in `history`
+  | "history" // first revision -> chunk of consecutive changes, each with its encoded mvccpb.KeyValue
+  | "versions" // user key + revision -> locations of the key's earlier versions in `history`
+  | "counts" // lower bound of a key range -> number of live keys up to the next bound
   | "lease" // lease id -> encoded leasepb.Lease
-  | "leaseKeys" // lease id + user key -> nothing
-  | "meta" // consistent index, term, conf state, compaction marks, members, alarms
-  | "auth" // as etcd's buckets of these names
+  | "leaseKeys" // lease id + user key -> empty value
+  | "meta" // consistent index, term, conf state, MVCC compaction revisions, members, alarms
+  | "auth" // this table and the next two mirror etcd's buckets of the same names
   | "authUsers"
   | "authRoles";
 
-/** A half-open range of keys in byte order; a missing bound is open. */
+/** A half-open range of keys in byte order. A missing bound leaves that side unbounded. */
 export interface ScanRange {
   readonly start?: Uint8Array;
-  /** Exclusive. */
+  /** Exclusive upper bound. */
   readonly end?: Uint8Array;
-  /** From the end towards the start; `start` and `end` keep their meaning. */
+  /** Scans in descending order. `start` is still the lower bound and `end` the upper bound. */
   readonly reverse?: boolean;
   readonly limit?: number;
 }
 
-/** What a scan calls for each entry; returning false ends the scan. The buffers are valid only during the call. */
+/**
+ * Receives each entry of a scan, and returns false to stop the scan. The buffers are valid only
+ * during the call.
+ */
 export type ScanVisitor = (key: Buffer, value: Buffer) => boolean | undefined;
 
 export type RowVisitor = (row: Readonly<Row<Buffer>>) => boolean | undefined;
 
-/** The longest key a table takes; what is longer must be folded by the caller. */
+/**
+ * Maximum length of a key in any table. Callers must map longer keys to shorter ones, as mvcc's
+ * folded keys do.
+ */
 export const maxBackendKeyBytes = 1978;
 
-/** A read that meets damage throws a StatusError with DATA_LOSS. What is optional, only a database in files has. */
+/**
+ * A member's database. A read that finds corruption throws a StatusError with DATA_LOSS. Only the
+ * on-disk implementation has the optional members.
+ */
 export interface Backend {
-  /** Told of damage, whoever found it. No commit succeeds afterwards. */
+  /** Called when a read or a background task finds corruption. No commit succeeds afterwards. */
   onDamage?: ((error: Error) => void) | undefined;
 
   /**
-   * The value of `key` in the last committed state, or undefined.
-   * The buffer is a copy that the caller may keep.
+   * Returns the value of `key` in the last committed state, or undefined. The buffer is a copy that
+   * the caller may keep.
    */
   get(table: TableName, key: Uint8Array): Buffer | undefined;
 
   /**
-   * As `get`, without the copy: valid only until the next call on any backend, and only up to its `length`. It may
-   * be the front of a larger buffer that is used again: read it by index or `subarray`, never pass it on whole.
+   * Like `get`, but without the copy. The result is valid only until the next call on any backend,
+   * and only up to its `length`. It may be the front of a larger, reused buffer, so read it by
+   * index or with `subarray` and never pass it on whole.
    */
   view(table: TableName, key: Uint8Array): Buffer | undefined;
 
-  /** Visits entries of the last committed state in key order. Synchronous; holds no snapshot afterwards. */
+  /**
+   * Visits the entries of the last committed state in key order. The scan is synchronous and holds
+   * no snapshot after it returns.
+   */
   scan(table: TableName, range: ScanRange, visit: ScanVisitor): void;
 
   /**
-   * As `scan`, without making two Buffers a row.
-   * Deleted rows that are not merged away yet are visited too, so that `limit` bounds the work.
+   * Like `scan`, but does not allocate two Buffers per row. It also visits tombstones that LSM
+   * compaction has not dropped yet, so that `limit` bounds the work.
    */
   scanRows?(table: TableName, range: ScanRange, visit: RowVisitor): void;
 
-  /** As `scan`, without touching the values. */
+  /** Like `scan`, but passes only the keys to the visitor. */
   scanKeys(table: TableName, range: ScanRange, visit: (key: Buffer) => boolean | undefined): void;
 
   /**
-   * Commits `batch` atomically. Resolves when it is durable on disk (fsync done) and visible to `get`
-   * and `scan`; `onVisible`, when given, is called synchronously at the moment reads begin to see it.
-   * Batches commit in the order of the calls. Rejects with a StatusError when the disk fails or is full;
-   * then nothing of the batch is visible.
+   * Commits `batch` atomically, and resolves when it is durable on disk and visible to `get` and
+   * `scan`. Batches commit in the order of the calls. `onVisible` is called synchronously at the
+   * moment that reads start to see the batch.
+   *
+   * Rejects with a StatusError if the disk fails or is full. No part of the batch is visible in
+   * that case.
    */
   commit(batch: WriteBatch, onVisible?: () => void): Promise<void>;
 
-  /** A consistent view of the last committed state that outlives later commits, until closed. */
+  /**
+   * Returns a consistent view of the last committed state. Later commits do not affect it. The
+   * caller must close it.
+   */
   snapshot(): BackendSnapshot;
 
-  /** Bytes on the disk, and about how many of them are not replaced or deleted. */
+  /**
+   * Returns the size on disk, and an estimate of the bytes that belong to rows that are neither
+   * overwritten nor deleted.
+   */
   size(): { readonly totalBytes: number; readonly inUseBytes: number };
 
   /**
-   * Gives all free space back to the disk now, while everything goes on. Rejects with a StatusError, or with the
-   * signal's reason, when it can not be done; then no row has changed. May take as much of the disk as is in use.
+   * Returns all reclaimable space to the file system without blocking reads or writes. It may
+   * temporarily need as much free disk space as the live data takes. On failure it rejects with a
+   * StatusError or the signal's reason, and no row has changed.
    */
   defragment(signal?: AbortSignal): Promise<void>;
 
-  /** A series of deletes is under way: until `reclaim`, merges for space would soon be outdated, and are put off. */
+  /**
+   * Announces a series of deletes. Until `reclaim` is called, the backend postpones most LSM
+   * compactions that only reclaim space, because the next deletes would make them obsolete.
+   */
   deferReclaim?(): void;
 
-  /** A series of deletes has ended: the time to give their space back, in the background, if it is much. */
+  /**
+   * Ends a series of deletes. If they left much garbage, the backend reclaims the space in the
+   * background.
+   */
   reclaim?(): void;
 
-  /** Fills a new database from what `BackendSnapshot.writeArchive` wrote. Rejects with a StatusError. */
+  /**
+   * Fills an empty database from a file that `BackendSnapshot.writeArchive` wrote. Rejects with a
+   * StatusError.
+   */
   readArchive?(path: string, signal?: AbortSignal): Promise<void>;
 
-  /** How long requests have just waited for the disk: work in the background gives way to them. */
+  /**
+   * Reports the latency of a recent WAL write. The backend throttles its background work when this
+   * latency rises.
+   */
   noteLatency?(ms: number): void;
 
   close(): Promise<void>;
 }
 
-/** `Backend.scanRows`, on any backend. */
+/** Calls `Backend.scanRows`, or emulates it with `scan` if the backend lacks it. */
 export function scanRows(
   backend: Backend,
   table: TableName,
@@ -136,22 +173,28 @@ export function scanRows(
   );
 }
 
-/** What is only read: a database, a snapshot of one, an archive. */
+/** The read-only interface that a database, a snapshot and an archive have in common. */
 export type Tables = Pick<Backend, "get" | "scan">;
 
 export interface BackendSnapshot extends Tables {
-  /** Copies its files into one new file, on `disk` if given. Resolves to the size; leaves nothing when it rejects. */
+  /**
+   * Copies the snapshot's files into one new archive file, on `disk` if one is given, and resolves
+   * to the archive's size. Removes the partial file on failure.
+   */
   writeArchive?(path: string, signal?: AbortSignal, disk?: Disk): Promise<number>;
   close(): void;
 }
 
 /**
- * Puts and deletes in order; a later one on the same key wins. The batch may keep references to the given values.
- * `replacedBytes` is about the length of the value that the key had, where the writer knows: for `size`, and to time merges.
+ * An ordered list of puts and deletes, in which the last operation on a key wins. The batch may
+ * keep references to the values passed to it.
+ *
+ * `replacedBytes` is the approximate length of the key's previous value, if the caller knows it.
+ * The backend uses it to estimate garbage, both for `size` and to schedule LSM compactions.
  */
 export class WriteBatch {
   readonly tables = new Map<TableName, BatchRows>();
-  /** These two counts exclude appended parts. */
+  /** `rows` and `bytes` do not count appended parts. */
   rows = 0;
   bytes = 0;
   readonly #appended: (() => Iterable<WriteBatch>)[] = [];
@@ -173,7 +216,7 @@ export class WriteBatch {
     this.#appended.push(produce);
   }
 
-  /** This batch, followed by its appended parts. */
+  /** Yields this batch and then its appended parts. */
   *parts(): Iterable<WriteBatch> {
     yield this;
     for (const produce of this.#appended) for (const part of produce()) yield* part.parts();
@@ -223,6 +266,6 @@ export function newRowSlot(): RowSlot {
 export interface WriteOperation {
   readonly table: TableName;
   readonly key: Uint8Array;
-  /** undefined deletes. */
+  /** The new value, or undefined for a delete. */
   readonly value: Uint8Array | undefined;
 }

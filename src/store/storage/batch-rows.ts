@@ -1,21 +1,25 @@
-// The rows that one batch has for one table, as numbers and slabs of bytes. A batch lives through several collections of
-// the young heap, and three objects a row would make those the longest pauses of a member.
+// Stores one table's rows of a write batch in an Int32Array and a few byte slabs. A batch survives
+// several young-generation garbage collections, and three objects per row would make those
+// collections a member's longest pauses.
 
 import { type Steps, sortNumbersInSteps } from "../../base/async/steps.ts";
 import { compareRanges, copyRange, emptyBytes, sharedBytes } from "../../base/bytes.ts";
 import type { Row } from "./row.ts";
 
 export interface RowSlot extends Row {
-  /** About the length of the value that the key had; -1 where the writer does not know. */
+  /** Approximate length of the key's previous value, or -1 if the writer does not know it. */
   replacedBytes: number;
 }
 
-/** A row's numbers. Its value follows the key in the slab, or is a whole source of its own. */
+/**
+ * The integers stored for each row. A short value follows its key in the slab, and a long value has
+ * its own entry in `#sources`.
+ */
 const Column = { slab: 0, start: 1, keyLength: 2, valueSource: 3, valueLength: 4, replaced: 5 };
 const columns = 6;
 const maxCopiedValueBytes = 256;
 const maxSlabBytes = 64 * 1024;
-/** So many bytes make a number that is exact. */
+/** Number of key bytes in a row's sort rank. Six bytes fit in a double exactly. */
 const rankBytes = 6;
 const looksPerStep = 4096;
 
@@ -26,10 +30,13 @@ export class BatchRows {
   #slab = 0;
   #used = 0;
   #isInOrder = true;
-  /** What all keys begin with. */
+  /** Length of the prefix that all keys share. */
   #commonBytes = 0;
 
-  /** Copies all but a long value. No value makes a tombstone. */
+  /**
+   * Adds a row, or a tombstone if `value` is undefined. Copies the key and a short value, but keeps
+   * a reference to a long value.
+   */
   add(key: Uint8Array, value: Uint8Array | undefined, replacedBytes: number): void {
     const isLong = value !== undefined && value.length > maxCopiedValueBytes;
     const copied = value && !isLong ? value : emptyBytes;
@@ -50,7 +57,7 @@ export class BatchRows {
     this.#commonBytes = sharedBytes(this.#slabOf(0), 0, key, 0, most);
   }
 
-  /** Rows count in the order in which they were added. */
+  /** Reads a row into `slot`. Rows are numbered in insertion order. */
   read(row: number, slot: RowSlot): void {
     const slab = this.#slabOf(row);
     const start = this.#number(row, Column.start);
@@ -64,7 +71,10 @@ export class BatchRows {
     slot.replacedBytes = this.#number(row, Column.replaced);
   }
 
-  /** Of each key the last row. Most comparisons are decided by a number: the bytes after what all keys begin with. */
+  /**
+   * Returns the row numbers in key order, keeping only the last row of each key. Most comparisons
+   * need only the rank, a number made from the key bytes that follow the common prefix.
+   */
   *inKeyOrder(): Steps<ArrayLike<number>> {
     const rows = new Int32Array(this.count);
     for (let row = 0; row < this.count; row++) rows[row] = row;
@@ -115,7 +125,7 @@ export class BatchRows {
     return this.#numbers[row * columns + column] as number;
   }
 
-  /** Room for one more row; returns its slab. */
+  /** Makes space for one more row and returns the slab to write it to. */
   #reserve(bytes: number): Uint8Array {
     if (this.count * columns === this.#numbers.length) {
       const larger = new Int32Array(2 * this.#numbers.length);

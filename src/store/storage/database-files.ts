@@ -1,29 +1,41 @@
-// Databases as files in a folder: opened, made durable, renamed and removed as a whole. A running member builds a
-// second one beside its own this way, and puts it in the first one's place.
+// The interface for opening, syncing, renaming and removing whole databases in a directory. A
+// running member uses it to build a second database beside its own and then swap that one in.
 
 import type { Backend } from "./backend.ts";
 
 export interface OpenDatabaseOptions {
-  /** False: commits do not wait for the disk; `makeDurable` does it for all of them. */
+  /**
+   * If false, commits do not sync to disk, and the caller later syncs them all at once with
+   * `makeDurable`.
+   */
   readonly isDurable?: boolean;
 }
 
-/** Paths name databases. Failures reject with a StatusError or the operating system's error. */
+/**
+ * Operations on databases, which are identified by path. Failures reject with a StatusError or the
+ * operating system's error.
+ */
 export interface DatabaseFiles {
-  /** Opens a database, or an empty one, which exists from its first commit on. It must not be open. */
+  /**
+   * Opens a database that is not already open. If none exists, returns an empty one that its first
+   * commit creates on disk.
+   */
   open(path: string, options?: OpenDatabaseOptions): Promise<Backend>;
   exists(path: string): Promise<boolean>;
-  /** Everything in a closed database has reached the disk when it resolves. */
+  /** Syncs all contents of a closed database to disk. */
   makeDurable(path: string): Promise<void>;
   /**
-   * Gives a database, open or not, another name, durably and in one step. What had that name is gone; whoever has it
-   * open may go on to read until it is closed.
+   * Renames an open or closed database atomically and durably. A database that already has the new
+   * name is replaced, but if it is open, it stays readable until it is closed.
    */
   rename(from: string, to: string): Promise<void>;
-  /** Removes a closed database; nothing happens when it is missing. */
+  /** Removes a closed database. Does nothing if it does not exist. */
   remove(path: string): Promise<void>;
-  /** The open database at `path` is the only one in its folder: removes what crashes have left of others. */
+  /**
+   * Removes the files that crashes left of other databases in the directory. The database at `path`
+   * must be open and must be the only one in use there.
+   */
   removeOthers?(path: string): Promise<void>;
-  /** What the disk under a folder has left for new files. */
+  /** Returns the free space of the file system that holds `folder`. */
   freeBytes(folder: string): Promise<number>;
 }

@@ -1,14 +1,18 @@
-// What can go wrong with a database: callers tell it by type and status, never by text.
+// The errors of the storage layer. Callers distinguish them by type and status code, never by their
+// text.
 
 import { Status, StatusError } from "../../base/status.ts";
 import { isNoSpace } from "../../io/disk/no-space.ts";
 
-/** A file does not give back what was written to it. */
+/** Reports that a database file is corrupt, missing or unreadable. */
 export class DatabaseDamagedError extends StatusError {
   readonly file: string;
   readonly offsetBytes: number;
   readonly what: string;
-  /** The three as a sentence, without the advice, which is for a member's own files. */
+  /**
+   * The file, offset and problem as one sentence. It omits the recovery advice, which applies only
+   * to a member's own database.
+   */
   readonly finding: string;
 
   constructor(file: string, offsetBytes: number, what: string) {
@@ -25,7 +29,10 @@ export class DatabaseDamagedError extends StatusError {
   }
 }
 
-/** The system's error of a write: RESOURCE_EXHAUSTED when it is for space. */
+/**
+ * Wraps the operating system's error for a failed write in a StatusError: RESOURCE_EXHAUSTED if the
+ * disk is full, and INTERNAL otherwise.
+ */
 export function writeError(cause: unknown, path: string): StatusError {
   if (cause instanceof StatusError) return cause;
   const { message } = cause as Error;
@@ -35,7 +42,10 @@ export function writeError(cause: unknown, path: string): StatusError {
   return new StatusError(code, `Cannot write the database ${path}: ${text}`, { cause });
 }
 
-/** For work that has no caller. Whoever owns the database hears of damage through `Backend.onDamage`. */
+/**
+ * Runs background work and swallows a DatabaseDamagedError, which the database's owner receives
+ * through `Backend.onDamage` anyway.
+ */
 export function unlessDamaged(work: () => void): void {
   try {
     work();

@@ -1,5 +1,6 @@
-// The Backend in memory: for tests and for members that keep nothing. Committed state is replaced only when
-// a batch becomes visible, one turn of the event loop after its commit, as on disk. Never durable.
+// An in-memory Backend, for tests and for members without a data directory. Nothing is durable. A
+// batch becomes visible one turn of the event loop after its commit, so commits are asynchronous
+// just as they are on disk.
 
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { latin1Bytes } from "../../base/bytes.ts";
@@ -13,7 +14,10 @@ import type {
   WriteBatch,
 } from "./backend.ts";
 
-/** A scan that its visitor ends early must not cost the whole table. */
+/**
+ * Number of keys that a scan copies at a time, so that a scan that stops early does not pay for the
+ * whole table.
+ */
 const pageKeys = 64;
 
 class MemoryTable {
@@ -109,7 +113,7 @@ export class MemoryBackend extends MemoryReader implements Backend {
     return { totalBytes: this.#bytes, inUseBytes: this.#bytes };
   }
 
-  /** It has no free space. */
+  /** Does nothing, because deleted rows take no space in memory. */
   async defragment(): Promise<void> {}
 
   async close(): Promise<void> {

@@ -1,5 +1,5 @@
-// Databases in memory by name, for tests and members that keep nothing: they outlive being closed, but what was not
-// made durable is lost in a crash. Every step can be made to fail.
+// An in-memory DatabaseFiles for tests. A database survives being closed, but `crash` discards it
+// unless it was made durable. `onStep` injects failures.
 
 import type { Backend } from "./backend.ts";
 import type { DatabaseFiles, OpenDatabaseOptions } from "./database-files.ts";
@@ -11,9 +11,9 @@ interface MemoryDatabase {
 }
 
 export class MemoryDatabaseFiles implements DatabaseFiles {
-  /** Asked before every step; what it throws fails that step. */
+  /** Called before each open, sync, rename and removal. If it throws, that operation fails. */
   onStep: (step: string) => void = () => {};
-  /** What `freeBytes` says. */
+  /** The value that `freeBytes` returns. */
   free = Number.POSITIVE_INFINITY;
   readonly #databases = new Map<string, MemoryDatabase>();
 
@@ -51,7 +51,7 @@ export class MemoryDatabaseFiles implements DatabaseFiles {
     return this.free;
   }
 
-  /** The machine loses power. */
+  /** Simulates a power failure by discarding the databases that are not durable. */
   crash(): void {
     for (const [path, { isDurable }] of this.#databases) {
       if (!isDurable) this.#databases.delete(path);

@@ -1,7 +1,10 @@
-// A row of a table, as offsets into buffers that are used again: for short rows, two Buffers each would cost a third of
-// the time.
+// A table row, represented as offsets into reused buffers. For short rows, allocating two Buffers
+// per row would take a third of a scan's time.
 
-/** The key is key[0, keyLength), the value source[valueStart, valueEnd). Valid until whoever gave it moves on. */
+/**
+ * The key is key[0, keyLength) and the value is source[valueStart, valueEnd). Both are valid until
+ * the producer advances to the next row.
+ */
 export interface Row<Bytes extends Uint8Array = Uint8Array> {
   readonly key: Bytes;
   keyLength: number;

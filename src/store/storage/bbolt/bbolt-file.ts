@@ -1,6 +1,9 @@
-// Reads a database file of etcd, or one that BboltWriter wrote: its buckets by name, records by key and in key
-// order. Trusts nothing in the file; damage is a StatusError DATA_LOSS that names the page. The file must not
-// change meanwhile. Bytes after the last page, such as a snapshot's SHA-256, are not looked at.
+// Reads a bbolt database file written by etcd or by BboltWriter. It supports lookups by bucket and
+// key, and scans in key order.
+//
+// The reader validates everything in the file and reports corruption as a DATA_LOSS StatusError
+// that names the page. The file must not change while it is open. Bytes after the last page, such
+// as a snapshot's SHA-256, are ignored.
 
 import { compareBytes } from "../../../base/bytes.ts";
 import { errorText } from "../../../base/error-text.ts";
@@ -22,13 +25,13 @@ import { Entries, parseHeader } from "./page.ts";
 import { type PageListener, PageSource, readExactly } from "./page-source.ts";
 import { childFor, maxDepth, TreeScan } from "./tree-scan.ts";
 
-/** etcd has eleven. */
+/** Limit on the number of buckets in a file. etcd uses eleven. */
 const maxBuckets = 1024;
 const metaReadBytes = 1024;
 
 interface Bucket {
   readonly name: Buffer;
-  /** The tree's root page, or the whole bucket as one leaf. */
+  /** The id of the bucket's root page, or the bytes of its only leaf if the bucket is inline. */
   readonly root: number | Buffer;
 }
 
@@ -58,7 +61,10 @@ export class BboltFile {
     this.#buckets = buckets;
   }
 
-  /** Opens for reading. Rejects with NOT_FOUND, DATA_LOSS, or UNKNOWN when the file can not be opened at all. */
+  /**
+   * Opens a file for reading. Rejects with NOT_FOUND if it is missing, DATA_LOSS if it is corrupt,
+   * and UNKNOWN for any other failure to open it.
+   */
   static async open(options: { readonly disk: Disk; readonly path: string }): Promise<BboltFile> {
     const file = await openForReading(options.disk, options.path);
     try {
@@ -71,17 +77,17 @@ export class BboltFile {
     }
   }
 
-  /** Of all pages: where the database ends in the file. */
+  /** Total size of all pages, which is the offset at which the database ends in the file. */
   get sizeBytes(): number {
     return this.#meta.pageEnd * this.#meta.pageSizeBytes;
   }
 
-  /** In byte order. */
+  /** Returns the names of all buckets in byte order. */
   bucketNames(): Buffer[] {
     return [...this.#buckets.values()].map((bucket) => bucket.name);
   }
 
-  /** A copy of the value; undefined when the bucket or the key is missing. */
+  /** Returns a copy of the value, or undefined if the bucket or the key is missing. */
   async get(bucket: string | Uint8Array, key: Uint8Array): Promise<Buffer | undefined> {
     const root = this.#bucket(bucket)?.root;
     if (root === undefined) return undefined;
@@ -91,7 +97,7 @@ export class BboltFile {
     return Buffer.from(leaf.value(index));
   }
 
-  /** A copy of the bucket's last key; undefined when it has none. */
+  /** Returns a copy of the bucket's last key, or undefined if the bucket is missing or empty. */
   async lastKey(bucket: string | Uint8Array): Promise<Buffer | undefined> {
     const root = this.#bucket(bucket)?.root;
     if (root === undefined) return undefined;
@@ -100,16 +106,17 @@ export class BboltFile {
   }
 
   /**
-   * The bucket's records in key order, from `start` on when given; nothing when the bucket is missing. A batch is
-   * never empty, and valid until the next one is asked for.
+   * Yields the bucket's records in batches, in key order, beginning at `start` if it is given. A
+   * missing bucket yields nothing. A batch is never empty, and is valid until the next one is
+   * requested.
    */
   async *scan(bucket: string | Uint8Array, start?: Uint8Array): AsyncGenerator<Entries, void> {
     yield* this.#scan(this.#bucket(bucket), start);
   }
 
   /**
-   * Reads the whole file and checks that each page is used once, or free. Rejects with DATA_LOSS at the first page
-   * that is not in order.
+   * Reads the whole file and checks that each page is either used exactly once or free. Rejects
+   * with DATA_LOSS at the first invalid page.
    */
   async check(): Promise<BboltSummary> {
     const { pageEnd, rootPage, freelistPage } = this.#meta;
@@ -183,7 +190,7 @@ export class BboltFile {
   }
 }
 
-/** The tree of buckets, whose root the meta names. */
+/** Reads the root bucket, the tree that lists all other buckets. The meta page points to it. */
 class BucketTree {
   readonly #source: PageSource;
   readonly #onPage: PageListener | undefined;
@@ -205,7 +212,8 @@ class BucketTree {
     if (depth > maxDepth) throw damaged(pageId, "the tree is too deep");
     const { header, entries } = await this.#source.read(pageId);
     this.#onPage?.(pageId, header.overflow + 1);
-    // Else a damaged tree could lead to it again and again.
+    // Rejecting empty pages bounds the walk: a corrupt tree could otherwise point to the same empty
+    // page any number of times.
     const isMissing = entries.count === 0 && (depth > 0 || !header.isLeaf);
     if (isMissing) throw damaged(pageId, "a page without entries");
     for (const child of entries.children) {
@@ -245,7 +253,11 @@ async function openForReading(disk: Disk, path: string): Promise<DiskFile> {
   }
 }
 
-/** The later of the valid metas. The second one lies where the size of pages says, which the first one knows. */
+/**
+ * Returns the valid meta page with the higher transaction id. The second meta page starts one page
+ * into the file. If the first is corrupt, the page size is unknown, so every supported size is
+ * tried.
+ */
 async function readMeta(file: DiskFile): Promise<Meta> {
   const fileBytes = await file.size();
   const first = await readMetaAt(file, 0, fileBytes);

@@ -1,6 +1,9 @@
-// Writes a database file as etcd keeps and streams it, from front to back, in memory that does not depend on its
-// size. Refuses keys out of order: a bucket's keys come sorted. The metas are written last, after everything else
-// is on the disk: a file that was not finished is no database.
+// Writes a bbolt database file, the format that etcd stores and streams as a snapshot. It writes
+// sequentially, and its memory use does not depend on the size of the file. The keys of a bucket
+// must be added in ascending order.
+//
+// The meta pages are written last, after everything else is durable, so an unfinished file is never
+// a valid database.
 
 import { assert } from "../../../base/assert.ts";
 import { asBuffer, compareBytes } from "../../../base/bytes.ts";
@@ -24,20 +27,20 @@ const chunkBytesDefault = 1024 * 1024;
 
 export interface BboltWriterOptions {
   readonly disk: Disk;
-  /** Must not exist yet. */
+  /** Path of the file to create. It must not exist yet. */
   readonly path: string;
-  /** Written to the file at once; a multiple of the page size. */
+  /** Size of each write to the file. It must be a multiple of the page size. */
   readonly chunkBytes?: number;
 }
 
-/** Takes one bucket's records. Ends when the next bucket begins or the file is finished. */
+/** Accepts the records of one bucket, until the next bucket starts or the file is finished. */
 export interface BboltBucket {
   /**
-   * Adds a record after all others; copies it. False: await `writer.drained()` before the next one. Adding is
-   * synchronous, so a run of records may go on for a while after that, but not without end.
+   * Appends a copy of a record. Returns false if the caller should await `writer.drained()` before
+   * adding more. A synchronous caller may add a limited number of further records first.
    */
   add(key: Uint8Array, value: Uint8Array): boolean;
-  /** As `add`, from parts of buffers. */
+  /** Like `add`, but takes the key and the value as ranges of buffers. */
   addRange(
     key: Buffer,
     keyStart: number,
@@ -73,19 +76,22 @@ export class BboltWriter {
     assert(chunkBytes > 0 && chunkBytes % pageSizeBytes === 0, "chunks are whole pages");
     const file = await options.disk.open(options.path, "create-exclusive");
     const output = new ChunkOutput(file, firstDataPage * pageSizeBytes, chunkBytes);
-    // An empty list of free pages saves whoever opens the file from looking for them.
+    // An empty freelist saves bbolt from scanning the file for free pages when it opens it.
     const freelist = Buffer.alloc(pageSizeBytes);
     writePageHeader(freelist, 0, firstDataPage, PageKind.freelist, 0, 0);
     output.append(freelist, 0, pageSizeBytes);
     return new BboltWriter(options, file, output);
   }
 
-  /** Bytes of the file so far. */
+  /** Number of bytes written or buffered so far. */
   get sizeBytes(): number {
     return this.#output.position;
   }
 
-  /** Ends the bucket before and begins another. Buckets may come in any order, each name once. */
+  /**
+   * Ends the current bucket and starts a new one. Buckets may be written in any order, but each
+   * name only once.
+   */
   bucket(name: string | Uint8Array): BboltBucket {
     assert(!this.#isEnded, "the file is finished");
     this.#endBucket();
@@ -98,12 +104,18 @@ export class BboltWriter {
     return bucket;
   }
 
-  /** Resolves when more can be added; rejects with the operating system's error when the file can not be written. */
+  /**
+   * Resolves when more records can be added. Rejects with the operating system's error if a write
+   * has failed.
+   */
   drained(): Promise<void> {
     return this.#output.drained();
   }
 
-  /** Ends the file, makes it durable and closes it. When it rejects, `abort` removes what is there. */
+  /**
+   * Completes the file, makes it durable and closes it. If this rejects, call `abort` to remove the
+   * partial file.
+   */
   async finish(): Promise<{ readonly sizeBytes: number }> {
     assert(!this.#isEnded, "the file is finished");
     this.#endBucket();
@@ -122,7 +134,7 @@ export class BboltWriter {
     return { sizeBytes };
   }
 
-  /** Gives up: closes and removes the file. */
+  /** Closes and removes the unfinished file. */
   async abort(): Promise<void> {
     this.#isEnded = true;
     this.#open?.bucket.end();
@@ -131,7 +143,10 @@ export class BboltWriter {
     await this.#disk.remove(this.#path);
   }
 
-  /** Both the same but for the transaction id: whichever is damaged later, the other one opens the file. */
+  /**
+   * Writes two meta pages that differ only in their transaction id, so that the file still opens if
+   * either one is corrupted later.
+   */
   async #writeMetas(rootPage: number, pageEnd: number): Promise<void> {
     const meta = { pageSizeBytes, rootPage, freelistPage: firstDataPage, pageEnd };
     const first = encodeMetaPage({ ...meta, transactionId: 2n });

@@ -1,16 +1,19 @@
-// That each page of a file is used once, by a tree, by the list of free pages, or is free. What nothing leads to is
-// free when the file keeps no list.
+// Checks that each page of a bbolt file is accounted for exactly once: as part of a tree, as part
+// of the freelist, or as a free page. In a file without a freelist, every unreachable page is free.
 
 import { assert } from "../../../base/assert.ts";
 import { damaged, firstDataPage, PageKind, pageHeaderBytes, readUint64Le } from "./format.ts";
 import type { PageSource } from "./page-source.ts";
 
 const idBytes = 8;
-/** A count that does not fit the header is the first id of the list. */
+/**
+ * A freelist header with this count means that the real count is too large for it and is stored in
+ * place of the first page id.
+ */
 const countInList = 0xffff;
 const maxReadBytes = 1024 * 1024;
 
-/** The pages that are accounted for. */
+/** A bitmap of the pages that have been accounted for. */
 export class PageSet {
   readonly #bits: Uint8Array;
   readonly #end: number;
@@ -21,7 +24,10 @@ export class PageSet {
     this.add(0, firstDataPage);
   }
 
-  /** Throws when one of the pages is there already. The caller has checked that they exist. */
+  /**
+   * Marks pages as accounted for, and throws if one already is. The caller must have checked that
+   * the pages exist.
+   */
   add(pageId: number, count: number): void {
     assert(pageId + count <= this.#end, "a page outside the file");
     for (let id = pageId; id < pageId + count; id++) {
@@ -32,7 +38,7 @@ export class PageSet {
     }
   }
 
-  /** The pages that are not there; `first` is the lowest. */
+  /** Returns the number of unmarked pages and the lowest id among them. */
   missing(): { readonly count: number; readonly first: number } {
     let count = 0;
     let first = this.#end;
@@ -45,7 +51,10 @@ export class PageSet {
   }
 }
 
-/** Adds the list's pages and the free ones to `used`, and resolves to how many are free. */
+/**
+ * Adds the freelist's own pages and the pages that it lists to `used`. Resolves to the number of
+ * free pages.
+ */
 export async function checkFreePages(
   source: PageSource,
   freelistPage: number | undefined,

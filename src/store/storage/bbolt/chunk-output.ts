@@ -1,10 +1,14 @@
-// Bytes that go to a file one after another, gathered to chunks so that the file gets few large writes. Appending
-// never waits: the owner looks at `isBehind` and waits for `drained()`. Invariant: at most one write is under way.
+// Buffers sequential output in chunks, so that the file receives a few large writes. Appending
+// never waits, so the owner must check `isBehind` and await `drained()` for backpressure. At most
+// one write is in flight.
 
 import { assert } from "../../../base/assert.ts";
 import type { DiskFile } from "../../../io/disk/disk.ts";
 
-/** Chunks that may wait before appending counts as behind; and before it is a bug that nobody looked. */
+/**
+ * Number of queued chunks at which `isBehind` becomes true. Reaching `maxQueued` means that the
+ * owner ignored the backpressure, which is a bug.
+ */
 const behindFrom = 2;
 const maxQueued = 256;
 
@@ -13,7 +17,7 @@ export class ChunkOutput {
   readonly #chunkBytes: number;
   #chunk: Buffer;
   #filled = 0;
-  /** Where the current chunk begins in the file. */
+  /** File offset of the current chunk. */
   #chunkPosition: number;
   readonly #queue: { readonly chunk: Buffer; readonly end: number; readonly position: number }[] =
     [];
@@ -29,12 +33,15 @@ export class ChunkOutput {
     this.#chunkPosition = position;
   }
 
-  /** Where the next byte goes in the file. */
+  /** File offset of the next byte to be appended. */
   get position(): number {
     return this.#chunkPosition + this.#filled;
   }
 
-  /** More waits to be written than should: wait for `drained()`. Also true once a write has failed. */
+  /**
+   * Whether the owner should await `drained()`, because too many chunks are queued or a write has
+   * failed.
+   */
   get isBehind(): boolean {
     return this.#queue.length >= behindFrom || this.#failure !== undefined;
   }
@@ -61,20 +68,23 @@ export class ChunkOutput {
     }
   }
 
-  /** Resolves when appending is not behind any more; rejects with the error of the write that failed. */
+  /**
+   * Resolves when the queue is short enough to append again. Rejects with the error of a failed
+   * write.
+   */
   async drained(): Promise<void> {
     while (this.#failure === undefined && this.#queue.length >= behindFrom) await this.#step();
     this.#throwFailure();
   }
 
-  /** Writes all that was appended. */
+  /** Writes everything that has been appended. */
   async flush(): Promise<void> {
     if (this.#filled > 0) this.#turn();
     await this.settled();
     this.#throwFailure();
   }
 
-  /** Resolves when no write is under way any more, however they ended. */
+  /** Resolves when no write is in flight, whether the writes succeeded or failed. */
   async settled(): Promise<void> {
     while (this.#isWriting) await this.#step();
   }
@@ -87,7 +97,7 @@ export class ChunkOutput {
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
-  /** Hands the current chunk over and begins another. */
+  /** Queues the current chunk for writing and starts a new one. */
   #turn(): void {
     const position = this.#chunkPosition;
     if (this.#failure === undefined) {

@@ -1,22 +1,33 @@
-// The database file format of etcd (bbolt version 2): sizes, page kinds, the two meta pages and their checksum.
-// All numbers in the file are little-endian. Pages have one size; a page that needs more takes the following ones
-// too ("overflow"). Pages 0 and 1 are metas; of the valid ones, that with the higher transaction id counts.
+// Constants and meta page encoding for etcd's database file format, bbolt version 2.
+//
+// All integers in the file are little-endian. Pages have a fixed size, and a node that needs more
+// space extends into the following "overflow" pages. Pages 0 and 1 are meta pages, and the valid
+// one with the higher transaction id is current.
 
 import { Status, StatusError } from "../../../base/status.ts";
 
 export const pageSizeBytes = 4096;
-/** Others than ours come from machines with larger memory pages. */
+/**
+ * Range of page sizes accepted when reading. bbolt uses the memory page size of the machine that
+ * created the file.
+ */
 export const minPageSize = 1024;
 export const maxPageSize = 65_536;
 export const pageHeaderBytes = 16;
-/** Of one entry in the table at the start of a page, in leaves and in branches. */
+/** Size of one element in the table at the start of a leaf or branch page. */
 export const elementBytes = 16;
-/** What the value of a bucket's entry begins with: root page and sequence. */
+/**
+ * Size of the header of a bucket entry's value, which holds the root page id and the sequence
+ * number.
+ */
 export const bucketHeaderBytes = 16;
 export const maxKeyBytes = 32_768;
 export const maxValueBytes = 2 ** 31 - 2;
 
-/** A bucket of one leaf up to this size lies inside its entry in the root bucket. */
+/**
+ * A bucket that consists of one leaf of at most this size is stored inline, in its entry in the
+ * root bucket.
+ */
 export const maxInlineBytes = pageSizeBytes / 4;
 
 export const PageKind = { branch: 0x01, leaf: 0x02, meta: 0x04, freelist: 0x10 } as const;
@@ -26,7 +37,9 @@ export const firstDataPage = 2;
 
 const magic = 0xed0c_daed;
 const formatVersion = 2;
-/** Of the meta that follows its page's header; the checksum is the last eight. */
+/**
+ * Size of the meta structure that follows the page header. Its last eight bytes are the checksum.
+ */
 const metaBytes = 64;
 const checkedBytes = 56;
 const noFreelist = 0xffff_ffff_ffff_ffffn;
@@ -34,24 +47,29 @@ const noFreelist = 0xffff_ffff_ffff_ffffn;
 export interface Meta {
   readonly pageSizeBytes: number;
   readonly rootPage: number;
-  /** undefined: free pages are those that nothing leads to. */
+  /**
+   * Id of the freelist page. If undefined, the file has no freelist and every unreachable page is
+   * free.
+   */
   readonly freelistPage: number | undefined;
-  /** The first page that was never used: all others are below. */
+  /** The high-water mark: one more than the highest page id in use. */
   readonly pageEnd: number;
   readonly transactionId: bigint;
 }
 
-/** The file is damaged, and where. */
+/** Returns the error for a corrupt page. */
 export function damaged(page: number, what: string): StatusError {
   return new StatusError(Status.DATA_LOSS, `database file is damaged at page ${page}: ${what}`);
 }
 
-/** The file is damaged as a whole. */
+/** Returns the error for corruption that is not specific to one page. */
 export function damagedFile(what: string): StatusError {
   return new StatusError(Status.DATA_LOSS, `not an intact database file: ${what}`);
 }
 
-/** One whole page: header and meta. Its page id follows from the transaction id, as readers expect. */
+/**
+ * Encodes a complete meta page. The page id is the parity of the transaction id, as bbolt expects.
+ */
 export function encodeMetaPage(meta: Meta): Buffer {
   const page = Buffer.alloc(meta.pageSizeBytes);
   writePageHeader(page, 0, Number(meta.transactionId % 2n), PageKind.meta, 0, 0);
@@ -68,7 +86,10 @@ export function encodeMetaPage(meta: Meta): Buffer {
   return page;
 }
 
-/** The meta in a page that begins at 0 of `page`, or what is wrong with it. */
+/**
+ * Decodes the meta page at the start of `page`. Returns a description of the problem if it is
+ * invalid.
+ */
 export function decodeMetaPage(page: Buffer): Meta | string {
   const at = pageHeaderBytes;
   if (page.length < at + metaBytes) return "the file ends within it";
@@ -110,12 +131,15 @@ export function writeUint64Le(target: Buffer, at: number, value: number): void {
   target.writeUInt32LE(Math.floor(value / 2 ** 32), at + 4);
 }
 
-/** May come out above 2^53 and then rounded: callers compare it with limits far below. */
+/**
+ * Reads a 64-bit integer. Values above 2^53 are rounded, which is safe because callers compare the
+ * result with much smaller limits.
+ */
 export function readUint64Le(source: Buffer, at: number): number {
   return source.readUInt32LE(at) + source.readUInt32LE(at + 4) * 2 ** 32;
 }
 
-/** FNV-1a, 64 bits. */
+/** Computes the 64-bit FNV-1a hash. */
 function fnv1a(source: Uint8Array, start: number, end: number): bigint {
   let hash = 0xcbf2_9ce4_8422_2325n;
   for (let i = start; i < end; i++) {

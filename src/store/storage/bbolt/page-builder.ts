@@ -1,5 +1,6 @@
-// One leaf or branch page while it grows: the table of entries and their bytes apart, put together when the page
-// is written. The entries' bytes may exceed a page: then the page takes the ones that follow it as well.
+// Builds one leaf or branch page. The element table and the entries' bytes grow in separate buffers
+// and are joined when the page is written. Entries that exceed the page size extend into overflow
+// pages.
 
 import { assert } from "../../../base/assert.ts";
 import { viewOf } from "../../../base/bytes.ts";
@@ -17,7 +18,10 @@ const maxCount = 0xfffe;
 
 export class PageBuilder {
   readonly #isLeaf: boolean;
-  /** Header and entries. Until the page is written an entry's offset counts from the start of the bytes. */
+  /**
+   * The page header and the element table. Until the page is written, each element's offset is
+   * relative to the start of `#bytes`.
+   */
   #table = Buffer.alloc(pageHeaderBytes + 256 * elementBytes);
   #view = viewOf(this.#table);
   #bytes = Buffer.allocUnsafe(pageSizeBytes);
@@ -36,12 +40,15 @@ export class PageBuilder {
     return pageHeaderBytes + this.#count * elementBytes + this.#filled;
   }
 
-  /** Pages that it takes. */
+  /** Number of pages needed, including overflow pages. */
   get pageCount(): number {
     return Math.ceil(this.sizeBytes / pageSizeBytes);
   }
 
-  /** The bytes of all entries; the first entry's key is at [0, firstKeyEnd). Valid until the next change. */
+  /**
+   * The bytes of all entries, with the first key at [0, firstKeyEnd). They are valid until the page
+   * is next modified.
+   */
   get bytes(): Buffer {
     return this.#bytes;
   }
@@ -52,7 +59,7 @@ export class PageBuilder {
     return this.#view.getUint32(sizeAt, true);
   }
 
-  /** Whether the key comes after all that are there. */
+  /** Returns whether the key sorts after every key in the page. */
   isAscending(key: Buffer, start: number, end: number): boolean {
     if (this.#count === 0) return true;
     const { keyStart, keyEnd } = this.#last();
@@ -64,7 +71,7 @@ export class PageBuilder {
     return end - start > keyEnd - keyStart;
   }
 
-  /** A leaf's entry. */
+  /** Appends an entry to a leaf page. */
   addRecord(
     flags: number,
     key: Buffer,
@@ -87,7 +94,7 @@ export class PageBuilder {
     this.#filled += valueSize;
   }
 
-  /** A branch's entry: the page that holds what begins with the key. */
+  /** Appends an entry to a branch page. The key is the first key of the child page. */
   addChild(key: Buffer, keyStart: number, keyEnd: number, pageId: number): void {
     const at = this.#nextEntry();
     this.#view.setUint32(at, this.#filled, true);
@@ -97,7 +104,10 @@ export class PageBuilder {
     this.#appendKey(key, keyStart, keyEnd);
   }
 
-  /** Writes the page, and begins anew; with `keepsLast` all entries but the last, which the next page begins with. */
+  /**
+   * Writes the page and resets the builder. With `keepsLast`, the last entry is held back and
+   * becomes the first entry of the next page.
+   */
   write(output: ChunkOutput, pageId: number, keepsLast = false): void {
     const kept = keepsLast ? this.#takeLast() : undefined;
     const { sizeBytes, pageCount } = this;
@@ -109,7 +119,7 @@ export class PageBuilder {
     if (kept !== undefined) this.addChild(kept.key, 0, kept.key.length, kept.pageId);
   }
 
-  /** The page as one buffer without padding, to lie inside a bucket's entry; begins anew. */
+  /** Returns the page without padding, for use as an inline bucket, and resets the builder. */
   takeInline(): Buffer {
     const tableEnd = this.#finishTable(0, 0);
     const image = Buffer.concat([
@@ -141,7 +151,7 @@ export class PageBuilder {
     this.#bytes = larger;
   }
 
-  /** Keys are short: a loop is faster than a copy. */
+  /** Copies short keys in a loop, which is faster for them than `Buffer.copy`. */
   #appendKey(key: Buffer, start: number, end: number): void {
     let at = this.#filled;
     if (end - start > 64) at += key.copy(this.#bytes, at, start, end);
@@ -167,7 +177,10 @@ export class PageBuilder {
     return { key, pageId };
   }
 
-  /** Header, and offsets that count from each entry itself, as the format has them. Returns the table's end. */
+  /**
+   * Writes the header and makes each offset relative to its own element, as the format requires.
+   * Returns the end of the table.
+   */
   #finishTable(pageId: number, overflow: number): number {
     const kind = this.#isLeaf ? PageKind.leaf : PageKind.branch;
     writePageHeader(this.#table, 0, pageId, kind, this.#count, overflow);
@@ -183,7 +196,8 @@ export class PageBuilder {
   #clear(): void {
     this.#count = 0;
     this.#filled = 0;
-    // One huge record must not keep its memory for the rest of the file.
+    // Release an oversized buffer, so that one huge record does not pin its memory for the rest of
+    // the file.
     if (this.#bytes.length > 1024 * 1024) this.#bytes = Buffer.allocUnsafe(pageSizeBytes);
   }
 }

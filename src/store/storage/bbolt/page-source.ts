@@ -1,5 +1,5 @@
-// Pages of a database file as they are asked for by id. Ids outside the file are refused, and so is a page that
-// claims more bytes than its entries take, so that no damaged number decides how much memory is taken.
+// Reads the pages of a bbolt file by id. It rejects ids outside the file, and reads only the bytes
+// that a page's entries occupy, so that a corrupt overflow count cannot cause a huge allocation.
 
 import { errorText } from "../../../base/error-text.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -7,10 +7,13 @@ import type { DiskFile } from "../../../io/disk/disk.ts";
 import { damaged, firstDataPage } from "./format.ts";
 import { claimedBytes, Entries, type PageHeader, parseHeader, tableBytes } from "./page.ts";
 
-/** Of one page and its overflow: no value that etcd takes is near it. */
+/**
+ * Maximum size of a page with its overflow pages. This is far above the largest value that etcd
+ * accepts.
+ */
 const maxPageBytes = 2 ** 30;
 
-/** Told of every page that is read, with the pages that belong to it. */
+/** Called for every page that is read. `pageCount` includes its overflow pages. */
 export type PageListener = (pageId: number, pageCount: number) => void;
 
 export interface LoadedPage {
@@ -21,7 +24,7 @@ export interface LoadedPage {
 export class PageSource {
   readonly #file: DiskFile;
   readonly pageSizeBytes: number;
-  /** The first id that no page has. */
+  /** One more than the highest valid page id. */
   readonly pageEnd: number;
 
   constructor(file: DiskFile, pageSizeBytes: number, pageEnd: number) {
@@ -30,7 +33,7 @@ export class PageSource {
     this.pageEnd = pageEnd;
   }
 
-  /** One leaf or branch with all that belongs to it, in a buffer of its own. */
+  /** Reads a leaf or branch page, with its overflow pages, into a new buffer. */
   async read(pageId: number): Promise<LoadedPage> {
     this.checkId(pageId, pageId);
     let bytes = await this.readBytes(pageId, this.pageSizeBytes);
@@ -47,14 +50,17 @@ export class PageSource {
     return { header, entries };
   }
 
-  /** Refuses a page that does not exist, named on page `parent`. */
+  /** Throws if `pageId` does not exist. The error names `parent`, the page that refers to it. */
   checkId(pageId: number, parent: number): void {
     if (pageId < firstDataPage || pageId >= this.pageEnd) {
       throw damaged(parent, `it leads to page ${pageId} of ${this.pageEnd}`);
     }
   }
 
-  /** Bytes that the page and its overflow take in the file; refuses what is more than there is. */
+  /**
+   * Returns the size of the page with its overflow pages. Throws if they extend beyond the last
+   * page.
+   */
   checkOverflow(header: PageHeader): number {
     const { pageId, overflow } = header;
     if (pageId + overflow >= this.pageEnd) {
@@ -63,7 +69,10 @@ export class PageSource {
     return (overflow + 1) * this.pageSizeBytes;
   }
 
-  /** `count` bytes from the start of a page on, in a new buffer. The caller has checked that they exist. */
+  /**
+   * Reads `count` bytes from the start of a page into a new buffer. The caller must have checked
+   * that they exist.
+   */
   async readBytes(pageId: number, count: number): Promise<Buffer> {
     if (count > maxPageBytes) throw damaged(pageId, `it claims ${count} bytes`);
     const bytes = Buffer.allocUnsafeSlow(count);
@@ -82,7 +91,7 @@ export class PageSource {
   }
 }
 
-/** Fills `target`; the file's end, or a disk that can not read, is a DATA_LOSS. */
+/** Fills `target` from the file. A short read or an I/O error rejects with DATA_LOSS. */
 export async function readExactly(
   file: DiskFile,
   target: Buffer,

@@ -1,5 +1,6 @@
-// A leaf or branch page as it lies in a buffer. Every count, offset and size is checked against the bytes that are
-// there, and keys must ascend: what does not fit is refused as damage. What `parsePage` lets through is safe to use.
+// Parses a leaf or branch page in a buffer. Every count, offset and size is checked against the
+// available bytes, and the keys must be ascending. Any violation is reported as corruption, so
+// entries that `Entries.append` accepts are safe to use.
 
 import { compareRanges, viewOf } from "../../../base/bytes.ts";
 import {
@@ -15,11 +16,14 @@ export interface PageHeader {
   readonly pageId: number;
   readonly isLeaf: boolean;
   readonly count: number;
-  /** Pages that follow and belong to it. */
+  /** Number of overflow pages that follow this page. */
   readonly overflow: number;
 }
 
-/** The header at `at`; refuses pages that hold no entries, and one that was written for another place. */
+/**
+ * Parses the page header at `at`. Throws if the page is neither a leaf nor a branch, or if it
+ * carries an id other than `pageId`.
+ */
 export function parseHeader(bytes: Buffer, at: number, pageId: number): PageHeader {
   const written = readUint64Le(bytes, at);
   if (written !== pageId) throw damaged(pageId, `it says that it is page ${written}`);
@@ -32,12 +36,15 @@ export function parseHeader(bytes: Buffer, at: number, pageId: number): PageHead
   return { pageId, isLeaf, count, overflow: bytes.readUInt32LE(at + 12) };
 }
 
-/** Length of the header and the table of entries. */
+/** Returns the size of the header and the element table. */
 export function tableBytes(header: PageHeader): number {
   return pageHeaderBytes + header.count * elementBytes;
 }
 
-/** What the entries say they take, from the page's start at `start`; the whole table must be there. */
+/**
+ * Returns the size of the page at `start` according to its elements. `bytes` must contain the whole
+ * element table.
+ */
 export function claimedBytes(bytes: Buffer, start: number, header: PageHeader): number {
   const view = viewOf(bytes);
   const length = tableBytes(header);
@@ -52,16 +59,16 @@ export function claimedBytes(bytes: Buffer, start: number, header: PageHeader): 
 }
 
 /**
- * The entries of one page or of several, as offsets into `bytes`: of entry i, `bounds` holds from 3i on the start of
- * its key, the key's end, and its end. A leaf's value begins at its key's end; of a branch's entry, the page id is
- * in `children`.
+ * The entries of one or more pages, as offsets into `bytes`. For entry i, `bounds[3i]` is the start
+ * of the key, `bounds[3i + 1]` the end of the key and `bounds[3i + 2]` the end of the entry. In a
+ * leaf, the value follows the key. In a branch, the child's page id is in `children`.
  */
 export class Entries {
   readonly bytes: Buffer;
   count = 0;
   bounds = new Uint32Array(3 * 64);
   readonly children: number[] = [];
-  /** Entries that are buckets. */
+  /** Number of entries that are buckets. */
   bucketCount = 0;
   readonly #view: DataView;
 
@@ -70,7 +77,7 @@ export class Entries {
     this.#view = viewOf(bytes);
   }
 
-  /** Appends the page at [start, end) of `bytes`. Throws when anything in it does not fit. */
+  /** Appends the entries of the page at [start, end) of `bytes`. Throws if the page is invalid. */
   append(start: number, end: number, header: PageHeader): void {
     const { pageId, isLeaf, count } = header;
     const tableEnd = start + tableBytes(header);
@@ -83,24 +90,30 @@ export class Entries {
     this.#checkOrder(this.count - count, pageId);
   }
 
-  /** A view, valid as long as `bytes`. */
+  /** Returns an entry's key as a view into `bytes`. */
   key(index: number): Buffer {
     return this.bytes.subarray(this.#bound(3 * index), this.#bound(3 * index + 1));
   }
 
-  /** A view, valid as long as `bytes`. */
+  /** Returns an entry's value as a view into `bytes`. */
   value(index: number): Buffer {
     return this.bytes.subarray(this.#bound(3 * index + 1), this.#bound(3 * index + 2));
   }
 
-  /** Entry's key against `key`: negative, 0 or positive. */
+  /**
+   * Returns a negative number, 0 or a positive number if the entry's key is less than, equal to or
+   * greater than `key`.
+   */
   compareKey(index: number, key: Uint8Array): number {
     const { bytes } = this;
     const start = this.#bound(3 * index);
     return compareRanges(bytes, start, this.#bound(3 * index + 1), key, 0, key.length);
   }
 
-  /** The first entry whose key is not below `key`; `count` when there is none. */
+  /**
+   * Returns the index of the first entry whose key is at or above `key`, or `count` if there is
+   * none.
+   */
   lowerBound(key: Uint8Array): number {
     let low = 0;
     let high = this.count;
@@ -112,7 +125,7 @@ export class Entries {
     return low;
   }
 
-  /** Leaves out the first `count` entries. */
+  /** Removes the first `count` entries. */
   dropFirst(count: number): void {
     this.bounds.copyWithin(0, 3 * count, 3 * this.count);
     this.count -= count;
@@ -149,7 +162,10 @@ export class Entries {
     this.count = count + 1;
   }
 
-  /** That the keys from entry `first` on ascend; those before belong to another page. */
+  /**
+   * Checks that the keys from entry `first` onward are ascending. Earlier entries belong to other
+   * pages.
+   */
   #checkOrder(first: number, pageId: number): void {
     const { bytes, bounds } = this;
     for (let slot = 3 * (first + 1); slot < 3 * this.count; slot += 3) {

@@ -1,5 +1,6 @@
-// A B+tree written bottom up: records come in key order, pages go out as they fill, and what is kept is one
-// unfinished page for each level. Every branch gets at least two children: bbolt counts on it when it deletes.
+// Bulk-loads a B+tree from records in key order. Pages are written as they fill, so only one
+// unfinished page per level is in memory. Every branch gets at least two children, because bbolt
+// relies on that when it deletes keys.
 
 import { assert } from "../../../base/assert.ts";
 import type { ChunkOutput } from "./chunk-output.ts";
@@ -8,7 +9,10 @@ import { PageBuilder } from "./page-builder.ts";
 
 export class TreeBuilder {
   readonly #output: ChunkOutput;
-  /** The leaf first, the root's level last. Levels above the used ones are empty. */
+  /**
+   * The unfinished page of each level, from the leaf up to the root. Levels above the current root
+   * are empty.
+   */
   readonly #levels: PageBuilder[] = [new PageBuilder(true)];
   readonly #leaf = this.#levels[0] as PageBuilder;
 
@@ -16,7 +20,10 @@ export class TreeBuilder {
     this.#output = output;
   }
 
-  /** Adds key[keyStart, keyEnd) → value[valueStart, valueEnd), after all others. Copies both. */
+  /**
+   * Appends a copy of the record key[keyStart, keyEnd) -> value[valueStart, valueEnd). The key must
+   * be greater than all previous keys.
+   */
   add(
     flags: number,
     key: Buffer,
@@ -33,14 +40,17 @@ export class TreeBuilder {
     leaf.addRecord(flags, key, keyStart, keyEnd, value, valueStart, valueEnd);
   }
 
-  /** Ends a tree that may lie inside its bucket's entry: its root page, or the whole of it. Begins anew. */
+  /**
+   * Finishes a bucket's tree and resets the builder. Returns the root page id, or the leaf's bytes
+   * if the bucket is small enough to be inline.
+   */
   finish(): number | Buffer {
     const isSingle = this.#isTop(0);
     if (isSingle && this.#leaf.sizeBytes <= maxInlineBytes) return this.#leaf.takeInline();
     return this.finishOnPages();
   }
 
-  /** Ends the tree and returns its root page. Begins anew. */
+  /** Finishes the tree without inlining it, resets the builder and returns the root page id. */
   finishOnPages(): number {
     let level = 0;
     for (; !this.#isTop(level); level++) this.#emit(level, false);
@@ -71,7 +81,8 @@ export class TreeBuilder {
       branch = new PageBuilder(false);
       this.#levels.push(branch);
     }
-    // The last child stays for the next branch, so that none is left with a single one.
+    // A full branch passes its last child to the next branch, so that no branch ends up with a
+    // single child.
     const isFull = branch.sizeBytes + elementBytes + key.length > pageSizeBytes;
     if (branch.count >= 3 && isFull) this.#emit(level, true);
     branch.addChild(key, 0, key.length, pageId);

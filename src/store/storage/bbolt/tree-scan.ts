@@ -1,29 +1,35 @@
-// Walks one bucket's tree in key order, reading runs of neighbouring leaves at once. A walk of a damaged file ends:
-// every leaf must have keys above those of the leaf before, and no tree is deeper than `maxDepth`.
+// Scans one bucket's B+tree in key order, and fetches leaves that are close together in the file
+// with a single read.
+//
+// The scan terminates even on a corrupt file, because each leaf's keys must be greater than those
+// of the previous leaf and the depth is limited to `maxDepth`.
 
 import { damaged } from "./format.ts";
 import { Entries, parseHeader } from "./page.ts";
 import type { LoadedPage, PageListener, PageSource } from "./page-source.ts";
 
-/** With two children to a branch already enough for any file. */
+/** Maximum depth of a tree. This is enough for any file, even with only two children per branch. */
 export const maxDepth = 48;
-/** Read at once. */
+/** Maximum size of one read of neighbouring leaves. */
 const maxRunBytes = 1024 * 1024;
-/** Between two leaves of a run; reading over it costs less than another read. */
+/**
+ * Largest distance between two leaves that are fetched together. Reading across such a gap costs
+ * less than a second read.
+ */
 const runGapBytes = 128 * 1024;
 
 interface Step {
   readonly page: LoadedPage;
-  /** The next child. */
+  /** Index of the next child to visit. */
   index: number;
-  /** All keys below are smaller; undefined: no limit. */
+  /** Exclusive upper bound of the keys in this subtree, or undefined if there is none. */
   readonly limit: Buffer | undefined;
 }
 
 export class TreeScan {
   readonly #source: PageSource;
   readonly #onPage: PageListener | undefined;
-  /** The branches from the root down to where the walk is. */
+  /** The branch pages from the root down to the current position. */
   readonly #stack: Step[] = [];
   #start: Uint8Array | undefined;
   #lastKey: Buffer | undefined;
@@ -35,7 +41,10 @@ export class TreeScan {
     this.#onPage = onPage;
   }
 
-  /** The tree's entries from `start` on. A batch is valid until the next one is asked for. */
+  /**
+   * Yields the tree's entries in batches, beginning at the start key. A batch is valid until the
+   * next one is requested.
+   */
   async *batches(rootPage: number): AsyncGenerator<Entries, void> {
     const root = await this.#read(rootPage);
     if (root.header.isLeaf) {
@@ -57,7 +66,10 @@ export class TreeScan {
     }
   }
 
-  /** The entries of the next leaves below `step`; undefined when it is a branch that comes next. */
+  /**
+   * Returns the entries of the next leaves under `step`. If the next child is a branch, descends
+   * into it and returns undefined.
+   */
   async #nextRun(step: Step): Promise<Entries | undefined> {
     const first = step.index;
     const last = this.#runEnd(step);
@@ -72,7 +84,7 @@ export class TreeScan {
       const header = parseHeader(bytes, at, pageId);
       const end = at + this.#source.checkOverflow(header);
       if (!header.isLeaf || end > bytes.length) {
-        // On its own: a branch, or a leaf that goes on beyond what was read.
+        // A branch, or a leaf that extends beyond the bytes read, needs its own read.
         return entries.count > 0 ? entries : this.#single(step);
       }
       this.#onPage?.(pageId, header.overflow + 1);
@@ -99,7 +111,7 @@ export class TreeScan {
     return page.entries;
   }
 
-  /** The last child that one read takes along with the next one. */
+  /** Returns the index of the last child that can be fetched in the same read as the next child. */
   #runEnd(step: Step): number {
     const pages = step.page.entries.children;
     const pageSize = this.#source.pageSizeBytes;
@@ -134,7 +146,9 @@ export class TreeScan {
     return page;
   }
 
-  /** Goes down into a branch, to the child where the keys from `start` on begin. */
+  /**
+   * Descends into a branch page and positions the scan at the child that contains the start key.
+   */
   #push(page: LoadedPage, parent: Step | undefined, limit: Buffer | undefined): void {
     const { header, entries } = page;
     if (entries.count === 0) throw damaged(header.pageId, "a branch without children");
@@ -145,7 +159,10 @@ export class TreeScan {
     this.#stack.push({ page, index, limit });
   }
 
-  /** Checks the entries of one leaf, from `first` on, against the tree and what came before. */
+  /**
+   * Validates one leaf's entries, which begin at `first`, against its parent's bounds and the
+   * previous leaf.
+   */
   #acceptLeaf(
     entries: Entries,
     first: number,
@@ -163,7 +180,7 @@ export class TreeScan {
     this.#lastKey = Buffer.from(entries.key(entries.count - 1));
   }
 
-  /** Only the first batch can have keys below the start. */
+  /** Drops the entries below the start key. Only the first batches can have any. */
   #skipBelowStart(entries: Entries): void {
     if (this.#start === undefined) return;
     const skipped = entries.lowerBound(this.#start);
@@ -172,7 +189,7 @@ export class TreeScan {
   }
 }
 
-/** The child under which `key` is, if anywhere. */
+/** Returns the index of the child whose subtree would contain `key`. */
 export function childFor(entries: Entries, key: Uint8Array): number {
   const index = entries.lowerBound(key);
   if (index < entries.count && entries.compareKey(index, key) === 0) return index;
@@ -184,7 +201,7 @@ function limitOf(step: Step, index: number): Buffer | undefined {
   return index + 1 < entries.count ? entries.key(index + 1) : step.limit;
 }
 
-/** That the page's keys are those for which its parent leads to it. */
+/** Checks that the page's keys are within the range that its parent assigns to it. */
 function checkBounds(
   entries: Entries,
   first: number,

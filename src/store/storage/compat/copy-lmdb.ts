@@ -1,4 +1,5 @@
-// Copies a database of format 1 into a Backend. Its tables and rows are valid in format 2 as they are.
+// Copies a format 1 (LMDB) database into a Backend. Its tables and rows are valid in format 2
+// without conversion.
 
 import type { Disk } from "../../../io/disk/disk.ts";
 import { withFile } from "../../../io/disk/with-file.ts";
@@ -9,7 +10,7 @@ import { LmdbFile } from "./lmdb-file.ts";
 const batchBytes = 8 * 1024 * 1024;
 const batchRows = 32_768;
 
-/** The file is only read. */
+/** Copies every table of the LMDB file at `path`. Does not modify that file. */
 export function copyLmdb(disk: Disk, path: string, backend: Backend): Promise<void> {
   return withFile(disk, path, "read", async (file) => {
     let batch = new WriteBatch();

@@ -1,6 +1,9 @@
-// Reads the database of format 1: a file of LMDB as the npm package lmdb 3.5 writes it on 64-bit, little-endian
-// machines. LMDB has no checksums, so nothing in it is trusted: every page has to be where and what it says, keys have
-// to ascend, and each tree has to have as many rows as its record tells.
+// Reads a format 1 database, which is an LMDB file as written by the npm package lmdb 3.5 on a
+// 64-bit little-endian machine.
+//
+// LMDB has no checksums, so the reader validates the structure instead. Every page must have the
+// expected number and kind, keys must be ascending, and each tree must have the number of rows that
+// its record states.
 
 import { emptyBytes } from "../../../base/bytes.ts";
 import type { DiskFile } from "../../../io/disk/disk.ts";
@@ -10,7 +13,10 @@ import { DatabaseDamagedError } from "../errors.ts";
 
 const magic = 0xbeefc0de;
 const dataVersion = 2;
-/** Where the fields lie: of MDB_page_header, of MDB_meta behind one, of MDB_db, of MDB_node. */
+/**
+ * Field offsets in MDB_page_header, MDB_meta (counted from the start of its page), MDB_db and
+ * MDB_node, in that order.
+ */
 const pageAt = { number: 0, flags: 18, listBytes: 20, end: 24 };
 const metaAt = { magic: 24, version: 28, pageBytes: 48, mainTree: 96, transaction: 152, end: 160 };
 const treeAt = { depth: 6, rows: 32, root: 40, end: 48 };
@@ -27,7 +33,9 @@ export async function isLmdbFile(file: DiskFile): Promise<boolean> {
   return bytes.length === 4 && bytes.readUInt32LE() === magic;
 }
 
-/** Throws a DatabaseDamagedError wherever something does not fit. */
+/**
+ * A read-only LMDB file. Every method throws a DatabaseDamagedError if the file fails validation.
+ */
 export class LmdbFile {
   readonly #path: string;
   readonly #fileBytes: number;
@@ -50,7 +58,7 @@ export class LmdbFile {
     );
   }
 
-  /** Each table's name, and its rows in key order. */
+  /** Yields each table's name and its rows in key order. */
   *tables(): Generator<readonly [string, Iterable<LmdbRow>]> {
     for (const [name, tree] of this.#rowsOf(this.#mainTree)) {
       yield [name.toString("latin1").replace(/\0$/, ""), this.#rowsOf(tree)];
@@ -87,7 +95,10 @@ export class LmdbFile {
     }
   }
 
-  /** Each from where it begins to the end of the page. */
+  /**
+   * Returns the nodes of a page. Each buffer extends from the start of its node to the end of the
+   * page.
+   */
   #nodesOf(offset: number, kind: number): Buffer[] {
     const page = this.#page(offset, kind, this.#pageBytes - pageAt.end);
     const count = page.readUInt16LE(pageAt.listBytes) >> 1;

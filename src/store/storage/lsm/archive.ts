@@ -1,5 +1,8 @@
-// A version of a database as one file, for a member that lags and for a backup; docs/storage.md has the format. No row
-// is looked at; every block's sum is, on both sides, so damage does not spread.
+// Packs one version of a database into a single archive file, for a lagging member or a backup.
+// docs/storage.md describes the format.
+//
+// Files are copied block by block without decoding any rows. Both the writer and the reader verify
+// every block's checksum, so corruption does not spread to other members.
 
 import { join } from "node:path";
 import { readUint32, writeUint32 } from "../../../base/bytes.ts";
@@ -21,7 +24,10 @@ export interface ArchivePlace {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A file of the database, from `start` on in the file at `path`: an archive, or itself. */
+/**
+ * The bytes of one database file. They begin at offset `start` of the file at `path`, which is
+ * either an archive or the database file itself.
+ */
 interface Span {
   readonly name: string;
   readonly bytes: number;
@@ -33,10 +39,16 @@ interface Span {
 const title = "Portal archive\n";
 const headBytes = title.length + 4;
 const pieceBytes = 2 * 1024 * 1024;
-/** As of etcd's snapshots: what is left over tells a client that a SHA-256 follows. */
+/**
+ * An archive is padded to a multiple of this size, like an etcd snapshot. A client detects an
+ * appended SHA-256 from the remainder.
+ */
 const sectorBytes = 512;
 
-/** False also for a file that can not be read: whoever goes on to open it says why. */
+/**
+ * Returns whether the file starts like an archive. Returns false for an unreadable file, since the
+ * caller's attempt to open it reports the cause.
+ */
 export function isArchive(disk: Disk, path: string): Promise<boolean> {
   return withFile(disk, path, "read", (file) => readAt(file, 0, title.length)).then(
     (head) => String(head) === title,
@@ -44,7 +56,7 @@ export function isArchive(disk: Disk, path: string): Promise<boolean> {
   );
 }
 
-/** Resolves to its size. It is not made durable. */
+/** Writes `version` as an archive and resolves to its size. Does not sync the archive to disk. */
 export function writeArchive(
   version: Version,
   files: OpenFiles,
@@ -68,7 +80,10 @@ export function writeArchive(
   });
 }
 
-/** Puts its files into `folder`, durable but for their names. Rejects with a DatabaseDamagedError that names the archive. */
+/**
+ * Extracts the archive's files into `folder` and syncs their contents. The caller must sync the
+ * directory. Rejects with a DatabaseDamagedError that names the archive if it is corrupt.
+ */
 export function readArchive(
   folder: string,
   { disk, path, signal }: ArchivePlace,
@@ -85,7 +100,10 @@ export function readArchive(
   });
 }
 
-/** Checks every block, then lets `look` read the tables where they lie. Rejects as `readArchive`. */
+/**
+ * Verifies every block, then lets `inspect` read the tables directly from the archive. Rejects with
+ * a DatabaseDamagedError if the archive is corrupt.
+ */
 export function inspectArchive<Result>(
   { disk, path, signal }: ArchivePlace,
   look: (tables: Tables) => Result,
@@ -124,7 +142,10 @@ async function contentsOf(handle: DiskFile, path: string) {
   return { version, spans };
 }
 
-/** Those that are sound go on to `copy`. */
+/**
+ * Verifies the checksum of every block in `from`, and writes the verified blocks to `copy` if it is
+ * given.
+ */
 async function checkBlocks(
   from: Span,
   signal: AbortSignal | undefined,

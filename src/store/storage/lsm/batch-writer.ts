@@ -1,10 +1,13 @@
-// Writes the batch of one commit, in slices. There is no memtable and no log here: the store has gathered the batch, and
-// the member's log makes it durable.
+// Writes one commit's batch as new SSTables, in time slices. This is the LSM tree's flush: the
+// batch comes from mvcc's memtable, and the member's WAL has already made its changes durable.
 //
-// A usual batch becomes one file with one segment for each table that it touches. A large batch is cut into segments and
-// files of the size that merges produce, because offsets within a file have 32 bits and a segment's filter is built in
-// memory. The rows of a table extend one run for as long as they ascend; a part of the batch that starts at or below the
-// previous key begins a newer run. All files enter the manifest in one edit, so the commit stays atomic.
+// A typical batch becomes one file with one SSTable for each table that it touches. A large batch
+// is split into SSTables and files of the size that compactions produce, because file offsets have
+// 32 bits and an SSTable's Bloom filter is built in memory.
+//
+// A table's rows extend one sorted run for as long as they ascend. A part of the batch that starts
+// at or below the previous key starts a newer run. All files enter the manifest in one edit, so the
+// commit is still atomic.
 
 import { compareRanges } from "../../../base/bytes.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
@@ -18,13 +21,16 @@ import { type Run, type Segment, segmentOf, sumOf, versionOf } from "./format/ve
 import type { Tuning } from "./tuning.ts";
 import type { Edit, VersionSet } from "./version-set.ts";
 
-/** A row's numbers, its place in the block's list, its bits in the filter. */
+/**
+ * Approximate bytes that a row takes besides its key and value: three varints, its offset in the
+ * block and its Bloom filter bits.
+ */
 const rowOverheadBytes = 7;
-/** A fraction of a millisecond each. */
+/** Limits on one step of writing, which keep it to a fraction of a millisecond. */
 const rowsPerStep = 128;
 const bytesPerStep = 128 * 1024;
 
-/** A run that is being written. */
+/** A sorted run that is being written. */
 interface DraftRun {
   readonly table: TableName;
   readonly segments: Omit<Segment, "fileBytes">[];
@@ -58,7 +64,10 @@ export class BatchWriter {
     this.#segments = new SegmentWriter(this.#file, tuning.blockBytes);
   }
 
-  /** For `VersionSet.change`. One at a time. */
+  /**
+   * Writes the batch to files named after `number`, and returns the edit for `VersionSet.change`.
+   * Calls must not overlap.
+   */
   async write(batch: WriteBatch, number: number): Promise<Edit> {
     const pace = new TimeSlicer(this.#clock);
     this.#runs = [];
@@ -98,7 +107,8 @@ export class BatchWriter {
     const run = this.#runFor(table, this.#firstRow);
     for (let at = 0; at < order.length; at = this.#addSome(rows, order, at, run)) {
       if (this.#isFileDone) await this.#endFile(number);
-      // A write takes a turn of the event loop. On a busy member turns and slices are long, so writes are too.
+      // Each write costs a turn of the event loop. Turns are long on a busy member, so the writer
+      // fills its slice first and issues fewer, larger writes.
       else if (file.isOverfull || (file.isFull && pace.isSliceOver)) await file.drain();
       else if (at > 0) await pace.rest();
     }
@@ -122,7 +132,7 @@ export class BatchWriter {
     return run;
   }
 
-  /** One step; returns where to go on. */
+  /** Writes one step's worth of rows and returns the next position in `order`. */
   #addSome(rows: BatchRows, order: ArrayLike<number>, from: number, run: DraftRun): number {
     const row = this.#row;
     let at = from;
@@ -165,7 +175,11 @@ export class BatchWriter {
   }
 }
 
-/** Looking each old row up would cost more than the commit: the batch tells, or a deleted one is taken for average. */
+/**
+ * Estimates the bytes that a row makes obsolete. Looking up the old row would cost more than the
+ * commit itself, so this relies on the batch's `replacedBytes`. Without that hint, a deleted row is
+ * assumed to have the average size.
+ */
 function garbageOf(
   { keyLength, isTombstone, replacedBytes }: RowSlot,
   averageBytes: number,

@@ -1,6 +1,33 @@
-// The Backend on immutable sorted files: a commit writes a new one, a read asks the runs from the newest on, merges keep
-// the runs few. ARCHITECTURE.md tells how they go, docs/storage.md has the format.
-// Invariant: once it has found damage it writes nothing more, so nothing that rests on a failed read is kept.
+// The storage engine: a log-structured merge (LSM) tree with size-tiered compaction.
+// docs/storage.md describes the file format.
+//
+// Structure. Each table is a list of sorted runs, newest first. A sorted run is a sequence of
+// non-overlapping SSTables, each with an index and a Bloom filter, in files that are never
+// modified. The manifest lists the runs of all tables. A delete is a tombstone row that shadows the
+// key in older runs.
+//
+// The engine has no memtable or write-ahead log of its own. mvcc's memtable buffers the changes and
+// the member's Raft WAL makes them durable, so a second log would only write every change twice.
+//
+// - Commit. `BatchWriter` sorts the batch and writes a new L0 run for each table that it touches.
+//   `VersionSet` installs the runs atomically. Commits stall if compactions fall too far behind.
+// - Read. `TableReader` searches the runs from newest to oldest, skips those whose Bloom filter
+//   rules the key out, and returns the first row found. A scan merges one cursor per run. Reads are
+//   synchronous and use the block cache.
+// - Compaction. `LsmCompactor` merges runs in the background to limit their number and reclaim
+//   space. In this folder, "compaction" always means this. MVCC compaction (etcd's Compact) reaches
+//   the engine only as ordinary commits that delete or rewrite rows.
+//
+// Invariants:
+//
+// 1. The first run that contains a key has its newest row. A commit adds its runs at the front, and
+//    a compaction replaces adjacent runs in place. Merging runs that are not adjacent would reorder
+//    their rows relative to the runs between them.
+// 2. A tombstone is dropped only by a compaction that includes the table's oldest run. Dropping it
+//    earlier would resurrect the row that it shadows.
+// 3. Files are immutable, so a snapshot is just a version whose files are pinned.
+// 4. After corruption is found, the engine writes nothing more. A read that throws may leave its
+//    caller's state half updated, and that state must not become durable.
 
 import { assert } from "../../../base/assert.ts";
 import { SerialQueue } from "../../../base/async/serial-queue.ts";
@@ -31,7 +58,7 @@ export interface SortedBackendDependencies extends Omit<MergerDependencies, "onD
   readonly onClosed: () => Promise<void>;
 }
 
-/** What the manifest is counted as. */
+/** Nominal size of the manifest, which `size` adds to the size of the SSTables. */
 const emptyDatabaseBytes = 4096;
 
 export class SortedBackend implements Backend {
@@ -42,7 +69,7 @@ export class SortedBackend implements Backend {
   readonly #writer: BatchWriter;
   readonly #merger: Merger;
   readonly #commits = new SerialQueue();
-  /** Measured once for each version: the quota asks on every put. */
+  /** The result of `size`, cached per version because the quota check calls it on every put. */
   #measured: { readonly version: Version; readonly size: ReturnType<Backend["size"]> } | undefined;
   #defragmenting: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
@@ -88,7 +115,7 @@ export class SortedBackend implements Backend {
         this.#scan(version, table, range, (row) => visit(keyOf(row), valueIn(row))),
       writeArchive: (path, signal, disk = this.#dependencies.disk) =>
         writeArchive(version, files, { disk, path, signal }).catch(async (error: unknown) => {
-          await disk.remove(path).catch(() => {}); // the next start tries again
+          await disk.remove(path).catch(() => {}); // the next start removes any leftover
           throw writeError(this.#noted(error), path);
         }),
       close: () => {
@@ -144,7 +171,10 @@ export class SortedBackend implements Backend {
     return this.#defragmenting;
   }
 
-  /** Another database is to take its name: it writes nothing more once this resolves, and may still be read. */
+  /**
+   * Stops all writing, so that another database can take over this one's path. Reads continue to
+   * work.
+   */
   async retire(): Promise<void> {
     await this.#commits.whenIdle();
     await this.#merger.close();
@@ -218,7 +248,8 @@ export class SortedBackend implements Backend {
   #noted(error: unknown): unknown {
     if (error instanceof DatabaseDamagedError) {
       void this.versions.freeze(error);
-      // Not from within the read: its caller is in the middle of something.
+      // Notify asynchronously, because the code that called the read may be in the middle of an
+      // update.
       queueMicrotask(() => this.onDamage?.(error));
     }
     return error;

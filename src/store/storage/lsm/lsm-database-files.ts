@@ -1,6 +1,9 @@
-// DatabaseFiles for sorted files. A database's path is that of its manifest, so renaming one is one step however many
-// files it has. A file of format 1 (LMDB's) is read into sorted files when it is opened, and stays as it is until the
-// first commit puts a manifest in its place: a crash or a refusal before that leaves it to the version that wrote it.
+// Implements DatabaseFiles for the LSM tree. A database's path is the path of its manifest, so a
+// rename is atomic however many files the database has.
+//
+// Opening a format 1 (LMDB) file converts it to SSTables. The LMDB file stays unchanged until the
+// first commit replaces it with a manifest, so the earlier release can still open it after a crash
+// or a failed start before that point.
 
 import { dirname, join } from "node:path";
 import { type Logger, silentLogger } from "../../../base/log/logger.ts";
@@ -20,7 +23,10 @@ import { SortedBackend } from "./lsm-backend.ts";
 import { defaultTuning, type Tuning } from "./tuning.ts";
 import { tablesFolderOf, VersionSet } from "./version-set.ts";
 
-/** Default: the machine's. On another disk, merges run on this thread. */
+/**
+ * The disk and clock default to the system's. With any other disk, compactions run on the calling
+ * thread.
+ */
 export interface SortedDatabasesDependencies {
   readonly disk?: Disk;
   readonly clock?: Clock;
@@ -44,7 +50,8 @@ export class SortedDatabases implements DatabaseFiles {
 
   async open(path: string, { isDurable = true }: OpenDatabaseOptions = {}): Promise<SortedBackend> {
     const found = await this.#read(path);
-    // A process that was killed may have renamed it without that being durable, and the log is about to rely on it.
+    // A killed process may have renamed the manifest without syncing the directory. Sync it now,
+    // because the WAL is about to be truncated on the assumption that this manifest is durable.
     if (found !== "none") await this.#disk.syncFolder(dirname(path));
     const isStored = typeof found === "object";
     const manifest = isStored
@@ -90,7 +97,7 @@ export class SortedDatabases implements DatabaseFiles {
   }
 
   async rename(from: string, to: string): Promise<void> {
-    // Its next manifest would undo this.
+    // Stop the database that is being replaced, or its next manifest write would undo the rename.
     await this.#open.get(to)?.retire();
     const replaced = await this.#idOf(to);
     const backend = this.#open.get(from);
@@ -121,7 +128,10 @@ export class SortedDatabases implements DatabaseFiles {
     return this.#disk === systemDisk ? freeBytesIn(folder) : Number.POSITIVE_INFINITY;
   }
 
-  /** A file without a byte is what LMDB left of a first start that was killed. */
+  /**
+   * Reads the manifest at `path`, or detects an LMDB file. An empty file counts as missing, because
+   * LMDB leaves one if the first start is killed.
+   */
   async #read(path: string): Promise<Manifest | "lmdb" | "none"> {
     if (!(await this.#disk.exists(path))) return "none";
     return withFile(this.#disk, path, "read", async (file) => {
@@ -132,7 +142,10 @@ export class SortedDatabases implements DatabaseFiles {
     });
   }
 
-  /** The files of a manifest that can not be read are left to `removeOthers`. */
+  /**
+   * Returns the id of the database at `path`, or undefined if it has no readable manifest.
+   * `removeOthers` later removes the files of a corrupt one.
+   */
   async #idOf(path: string): Promise<number | undefined> {
     try {
       const found = await this.#read(path);
@@ -166,15 +179,19 @@ export class SortedDatabases implements DatabaseFiles {
       await this.#disk.remove(draft);
       await this.#disk.syncFolder(dirname(path));
     } catch (error) {
-      await this.remove(draft).catch(() => {}); // the next start tries again
+      await this.remove(draft).catch(() => {}); // the next start removes any leftover
       throw error;
     }
     return { id: backend.versions.id, version: backend.versions.current };
   }
 
-  /** Never rejects: the next start finds what stays. */
+  /**
+   * Removes the directory with a database's SSTables. Never rejects, because the next start removes
+   * any leftovers.
+   */
   async #removeTables(path: string, id: number): Promise<void> {
-    // A manifest may outlive its folder in a crash, and its id be given again.
+    // A stale manifest can outlive its directory after a crash, so its id may since have been
+    // reused by an open database.
     if ([...this.#open.values()].some(({ versions }) => versions.id === id)) return;
     try {
       await this.#disk.remove(tablesFolderOf(path, id));

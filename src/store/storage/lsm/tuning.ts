@@ -1,21 +1,36 @@
-// The sizes that the engine works with. None is part of the format; tests make them small, so that a few rows make
-// deep indexes, many files and a cache that is always full.
+// The tunable sizes of the LSM tree. None of them is part of the file format. Tests use small
+// values, so that a few rows produce deep indexes, many files and a full block cache.
 
 export interface Tuning {
-  /** A block ends before the row that would take it past this. */
+  /** Target size of a block. A block ends before the row that would exceed it. */
   readonly blockBytes: number;
-  /** A merge begins a new file at one of these. */
+  /**
+   * A commit or compaction starts a new file when the file reaches this size or its current SSTable
+   * reaches `maxSSTableRows`.
+   */
   readonly segmentBytes: number;
   readonly segmentRows: number;
-  /** So many files of commits are merged. At six times as many, commits wait. */
+  /**
+   * Number of L0 files that triggers an L0 compaction. Commits stall when six times as many commits
+   * are in L0.
+   */
   readonly freshFiles: number;
-  /** Too little to be worth a run of its own, a thread, or winning back. */
+  /**
+   * Amounts below this are negligible: too small to keep as a separate run or to reclaim as
+   * garbage. A compaction must copy four times as much to start the thread.
+   */
   readonly smallBytes: number;
-  /** Rows that scans may pass in vain before the smallest table is merged for them. */
+  /**
+   * Number of rows that scans may skip in a table, however small it is, before that triggers a full
+   * compaction.
+   */
   readonly wastedRows: number;
-  /** For filters and indexes, which take some 3 bytes a key. */
+  /** Size of the block cache for indexes and Bloom filters, which take about 3 bytes per key. */
   readonly guideCacheBytes: number;
-  /** For rows. Small: what is not here is mostly in the kernel's cache, microseconds away. */
+  /**
+   * Size of the block cache for data blocks. It is small because a miss usually hits the kernel's
+   * page cache, which takes only microseconds.
+   */
   readonly rowCacheBytes: number;
 }
 

@@ -1,7 +1,31 @@
-// The version that counts, the older ones that snapshots hold, and their files. All that changes a database on disk
-// goes through here, in this order: new files and their names are durable; the manifest is replaced and that is
-// durable; reads see it; files that no version has are removed. Until the first change nothing is written at all.
-// Invariant: whichever manifest a crash leaves, all its files are there.
+// Owns the current version of the LSM tree, the older versions that snapshots pin, and the files of
+// all of them. Every commit and every compaction changes the database through `change`, which
+// implements the manifest protocol:
+//
+// 1. Write the new files under a number that no existing file has. Each write is synced.
+// 2. Wait for earlier installs to finish, then apply the edit to the current version. Step 1 runs
+//    concurrently for different changes, so an edit is a function instead of a finished version.
+// 3. Write the complete new manifest to a temporary file and sync it. At the same time, sync the
+//    directory of the new files.
+// 4. Rename the temporary file over the manifest, then sync the manifest's directory. The rename is
+//    the commit point.
+// 5. Make the new version visible to reads.
+// 6. Some time later, remove the files that no version uses.
+//
+// Invariant: whichever manifest survives a crash, every file that it lists exists and is complete.
+// This holds because the contents and the names of new files are durable before step 4, and old
+// files are removed only after step 4 is durable. A crash before the commit point leaves only
+// unlisted files, which the first change after the restart removes.
+//
+// If step 4 fails, either manifest may be the one on disk. Reads keep using the old version, so its
+// files stay. The new files must stay too, until a later manifest is durable (`#inDoubt`). Removing
+// them with the other debris of a failed change could leave a manifest that lists missing files.
+//
+// Each of the three syncs is required. Without the one in step 4, for example, the member could
+// truncate its WAL after a flush that a power failure then undoes. sim/planted/storage-bugs.ts
+// checks that the simulator detects an omitted sync.
+//
+// Nothing is written before the first change, so opening a database does not modify it.
 
 import { dirname, join } from "node:path";
 import { SerialQueue } from "../../../base/async/serial-queue.ts";
@@ -14,15 +38,18 @@ import { OpenFiles } from "./read/open-files.ts";
 import type { Tuning } from "./tuning.ts";
 
 export interface VersionSetOptions extends Manifest {
-  /** Of the manifest. */
+  /** Path of the manifest. */
   readonly path: string;
   readonly tuning: Tuning;
 }
 
-/** Makes the next version of whichever counts when its turn has come. */
+/** Produces the next version from the version that is current when the change is installed. */
 export type Edit = (version: Version) => Version;
 
-/** Where the databases of a folder have their files, each in a folder that is called by its id. */
+/**
+ * Returns the directory with the files of database `id`. Without an id, returns the parent of all
+ * such directories.
+ */
 export function tablesFolderOf(manifestPath: string, id: number | "" = ""): string {
   return join(dirname(manifestPath), "tables", String(id));
 }
@@ -33,14 +60,17 @@ export class VersionSet {
   readonly files: OpenFiles;
   path: string;
   current: Version;
-  /** A manifest of this set may be on the disk. */
+  /** Whether this instance may have put a manifest on disk. */
   isWritten = false;
   readonly #disk: Disk;
   readonly #encoder = new ManifestEncoder();
   readonly #held: Version[] = [];
-  /** Of changes under way. */
+  /** File numbers of the changes in progress. Their files must not be removed. */
   readonly #numbers = new Set<number>();
-  /** Of changes that failed when their manifest may have been in place: their files stay until another one is. */
+  /**
+   * File numbers of changes whose manifest may or may not be on disk. Their files are kept until a
+   * later manifest is durable.
+   */
   readonly #doubtful = new Set<number>();
   #nextNumber = 1;
   #prepared: Promise<void> | undefined;
@@ -58,8 +88,12 @@ export class VersionSet {
   }
 
   /**
-   * `write` makes files whose names begin with its number. Resolves when its edit is durable and seen; when it
-   * rejects, reads see nothing of it. `show` gets the step that lets them.
+   * Runs one change through the manifest protocol. `write` creates files whose names start with the
+   * given number and returns the edit. Once the new manifest is durable, `publish` must call
+   * `makeVisible` to switch reads to the new version.
+   *
+   * Resolves when the edit is durable and visible. If writing or installing fails, it rejects and
+   * reads see no part of the edit.
    */
   async change(
     write: (number: number) => Promise<Edit>,
@@ -86,7 +120,10 @@ export class VersionSet {
     }
   }
 
-  /** Keeps the files of the current version until the function that it returns is called, once. */
+  /**
+   * Pins the files of the current version. Returns a function that unpins them, which must be
+   * called exactly once.
+   */
   hold(): () => void {
     const version = this.current;
     this.#held.push(version);
@@ -96,12 +133,18 @@ export class VersionSet {
     };
   }
 
-  /** Never rejects: what stays is found the next time. */
+  /**
+   * Removes the files that no version or pending change uses. Never rejects, because the next call
+   * finds any leftovers.
+   */
   removeUnused(): Promise<void> {
     return this.#removals.run(() => this.#removeUnused()).catch(() => {});
   }
 
-  /** Gives the manifest another name in its folder, between two changes. */
+  /**
+   * Renames the manifest within its directory. The rename is serialized with the installation of
+   * changes.
+   */
   rename(path: string): Promise<void> {
     return this.#inTurn(async () => {
       await this.#disk.rename(this.path, path);
@@ -109,7 +152,10 @@ export class VersionSet {
     });
   }
 
-  /** Nothing on the disk changes any more once it resolves; reads go on. */
+  /**
+   * Rejects all further changes with `reason`. Once this resolves, the manifest no longer changes
+   * and no file is removed. Reads continue to work.
+   */
   async freeze(
     reason = new StatusError(Status.UNAVAILABLE, "the database is closed"),
   ): Promise<void> {
@@ -150,13 +196,14 @@ export class VersionSet {
     await this.files.open(files);
     const draft = join(this.folder, `${number}-manifest`);
     const bytes = this.#encoder.encode({ id: this.id, version });
-    // Side by side, a journal commits both at once.
+    // Run both syncs concurrently, so that a journaling file system can commit them together.
     const steps = await Promise.allSettled([
       writeDurably(disk, draft, bytes),
       disk.syncFolder(this.folder),
     ]);
     for (const step of steps) if (step.status === "rejected") throw step.reason;
-    // Files of an archive bring their own numbers.
+    // Files extracted from an archive keep their original numbers, which later changes must not
+    // reuse.
     if (!this.isWritten) this.#passNumbersOf(files.keys());
     this.isWritten = true;
     this.#doubtful.add(number);

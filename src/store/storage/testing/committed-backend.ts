@@ -1,5 +1,6 @@
-// For tests and the simulator: a backend that reads what its memory database has committed, and leaves to
-// whoever extends it when a batch lands, or that it never does. Batches land one after another.
+// A base class for fake backends in tests and the simulator. Reads come from a MemoryBackend. The
+// subclass decides when, and whether, each batch is applied to it. Batches are applied one at a
+// time.
 
 import type {
   Backend,
@@ -19,7 +20,10 @@ export abstract class CommittedBackend implements Backend {
     this.committed = committed;
   }
 
-  /** Lands `batch` some time; the batches before it have landed or failed. */
+  /**
+   * Applies `batch`, possibly after a delay. It is called once all earlier batches have been
+   * applied or have failed.
+   */
   protected abstract land(batch: WriteBatch, onVisible: (() => void) | undefined): Promise<void>;
 
   get(table: TableName, key: Uint8Array): Buffer | undefined {

@@ -1,4 +1,5 @@
-// For tests and the simulator: a few rows make deep indexes, many files, every kind of merge and a cache that is full.
+// LSM tree settings for tests and the simulator. With them, a few rows produce deep indexes, many
+// files, every kind of compaction and a full block cache.
 
 import type { Tuning } from "../lsm/tuning.ts";
 

@@ -1,5 +1,6 @@
-// How many bytes a second merges may take. The log's writes share disk and processor with them, and every request waits
-// for one: when they take twice as long as without merges, the budget shrinks; else it grows.
+// Rate-limits LSM compactions. They compete for disk and CPU with WAL writes, and every write
+// request waits for one of those. The budget halves while WAL writes take over twice as long as
+// they do without compactions, and grows otherwise.
 
 import type { Clock } from "../../../../io/time/clock.ts";
 import { delay } from "../../../../io/time/delay.ts";
@@ -7,7 +8,7 @@ import { delay } from "../../../../io/time/delay.ts";
 const minBytesPerSecond = 32 * 1024 * 1024;
 const maxBytesPerSecond = 1024 * 1024 * 1024;
 const windowMs = 100;
-/** Less of a difference is noise. */
+/** Latency increases smaller than this are treated as noise. */
 const slackMs = 0.5;
 
 export class MergeBudget {
@@ -17,7 +18,7 @@ export class MergeBudget {
   #sumMs = 0;
   #count = 0;
 
-  /** A write of the log took `ms`. True when the budget was set anew. */
+  /** Records that a WAL write took `ms`. Returns true if `bytesPerSecond` was recomputed. */
   note(ms: number, isMerging: boolean, nowMs: number): boolean {
     if (!isMerging) {
       this.#calmMs += (ms - this.#calmMs) / 32;
@@ -36,7 +37,10 @@ export class MergeBudget {
   }
 }
 
-/** Holds the merges of one thread to the budget, and lets them take turns. */
+/**
+ * Holds the compactions on one thread to the budget, and yields to the event loop so that they
+ * interleave.
+ */
 export class Throttle {
   readonly #clock: Clock;
   #bytesPerSecond = Number.POSITIVE_INFINITY;
@@ -47,17 +51,23 @@ export class Throttle {
     this.#clock = clock;
   }
 
-  /** For a second: when no more is heard, nobody writes who could be disturbed. */
+  /**
+   * Sets the limit for the next second. If it is not renewed, there are no WAL writes to protect,
+   * so it expires.
+   */
   limit(bytesPerSecond: number): void {
     this.#bytesPerSecond = bytesPerSecond;
     this.#validUntilMs = this.#clock.now() + 1000;
   }
 
-  /** Rejects with the signal's reason once it has aborted. */
+  /**
+   * Charges `bytes` to the budget and waits as long as the limit requires. Rejects with the
+   * signal's reason if it has aborted.
+   */
   async rest(bytes: number, signal: AbortSignal): Promise<void> {
     const nowMs = this.#clock.now();
     const costMs = nowMs < this.#validUntilMs ? (1000 * bytes) / this.#bytesPerSecond : 0;
-    // The time that the work itself took counts, a long pause before it does not.
+    // Credit the time that the work itself took, but not a long idle period before it.
     this.#paidUntilMs = Math.max(this.#paidUntilMs, nowMs - 5) + costMs;
     if (this.#paidUntilMs > nowMs + 1) await delay(this.#clock, this.#paidUntilMs - nowMs);
     else await new Promise<void>((resolve) => setImmediate(resolve));

@@ -1,6 +1,13 @@
-// Which runs to merge next; pure. Runs of like size are merged, as in RocksDB's universal compaction: a row is written
-// some six times on its way into 20 million, a fraction of what levels cost, and filters make up for the longer list of
-// runs. What that leaves lying, garbage and tombstones under scans, has rules of its own.
+// Pure functions that pick the sorted runs for the next LSM compaction.
+//
+// The strategy is size-tiered, like RocksDB's universal compaction: adjacent runs of similar size
+// are merged. In a table of 20 million rows, each row is written about six times, a fraction of the
+// write amplification of leveled compaction. Bloom filters compensate for the larger number of
+// runs.
+//
+// Size-tiered compaction alone would leave garbage in old runs and tombstones that slow down scans.
+// Separate rules therefore trigger a full compaction of a table when it has too much garbage, or
+// when scans have wasted too much work.
 
 import { type TableName, tableNames } from "../../backend.ts";
 import {
@@ -22,29 +29,44 @@ export interface TableMerge extends MergeInput {
 
 export interface Situation {
   readonly version: Version;
-  /** Runs that are being merged. */
+  /** Runs that are inputs of a compaction in progress. */
   readonly busy: ReadonlySet<Run>;
-  /** Rows that scans have passed in vain since the table was last merged whole. */
+  /** For each table, the rows that scans have had to skip since its last full compaction. */
   readonly wasted: ReadonlyMap<TableName, number>;
-  /** Tables whose next whole merge needs no more than leftovers. */
+  /**
+   * Tables for which `reclaim` has lowered the garbage threshold of the next full compaction to
+   * `maxLeftoverShare`.
+   */
   readonly due: ReadonlySet<TableName>;
-  /** A series of deletes is under way. */
+  /** Whether a series of deletes, such as an MVCC compaction, is in progress. */
   readonly isDeleting: boolean;
   readonly tuning: Tuning;
 }
 
 const tierRuns = 4;
-/** An older run joins while it is no larger than this times those before it together. */
+/**
+ * An older run joins a tier if its size is at most this multiple of the combined size of the tier's
+ * newer runs.
+ */
 const tierRatio = 1.5;
-/** Of all bytes. */
+/** Share of the database's bytes that may be garbage before a full compaction starts. */
 const maxGarbageShare = 0.08;
-/** During a series of deletes: each merge halves the whole, so all of them together copy it once. */
+/**
+ * The garbage threshold during a series of deletes. Each compaction then halves the data, so all of
+ * them together copy it only once.
+ */
 const maxDeferredShare = 0.5;
-/** Once a series of deletes has ended, and a merge is not soon outdated. */
+/**
+ * The garbage threshold after a series of deletes has ended, when further deletes will not soon
+ * undo a compaction's benefit.
+ */
 const maxLeftoverShare = 0.005;
 const minTombstoneBytes = 8;
 
-/** The commits whose runs have not been swept. A large commit has many files, named NUMBER-0, NUMBER-1 and so on, and counts once. */
+/**
+ * Counts the commits that still have L0 runs. A large commit has several files, named NUMBER-0,
+ * NUMBER-1 and so on, and counts once.
+ */
 export function freshCommitsOf(version: Version): number {
   const files = filesOf(allRuns(version).filter((run) => run.isFresh));
   return new Set([...files.keys()].map((name) => Number.parseInt(name, 10))).size;
@@ -64,7 +86,10 @@ export function isSweepDue(situation: Situation): boolean {
   return tableNames.some((table) => version[table][0]?.isFresh && isSlowToScan(table, situation));
 }
 
-/** All fresh runs at once, so that the files which they share are gone or one table's afterwards. Small runs go with them. */
+/**
+ * Picks the L0 runs of all tables together, so that afterwards no file is shared between tables.
+ * Small runs that directly follow a table's L0 runs are included.
+ */
 export function planSweep({ version, busy, tuning }: Situation): TableMerge[] {
   const joins = (run: Run) =>
     run.isFresh || (!busy.has(run) && sumOf([run], "bytes") < tuning.smallBytes);
@@ -76,7 +101,7 @@ export function planSweep({ version, busy, tuning }: Situation): TableMerge[] {
   });
 }
 
-/** Of runs that are not fresh; undefined when nothing is worth it. */
+/** Picks the next compaction of runs outside L0. Returns undefined if none is worthwhile. */
 export function planMerge(situation: Situation): TableMerge | undefined {
   const wholes = planWholeTables(situation).sort((a, b) => garbageOf(b.runs) - garbageOf(a.runs));
   if (isMuchGarbage(garbageOf(wholes.flatMap(({ runs }) => runs)), situation)) return wholes[0];
@@ -87,7 +112,10 @@ export function planMerge(situation: Situation): TableMerge | undefined {
   );
 }
 
-/** Of each table the oldest runs, as far as they are free, unless they are one without garbage. */
+/**
+ * Picks, for each table, its oldest runs up to the first one that is busy or in L0. Skips a table
+ * if that leaves only a single run without garbage.
+ */
 export function planWholeTables({ version, busy }: Situation): TableMerge[] {
   return tableNames.flatMap((table) => {
     const all = version[table];
@@ -103,7 +131,7 @@ function hasLeftovers(runs: readonly Run[], { version, tuning }: Situation): boo
   );
 }
 
-/** `version` with what a merge has made in the place of its runs. */
+/** Returns `version` with the input runs of a compaction replaced by its output. */
 export function withMerged(version: Version, merge: TableMerge, made: readonly Segment[]): Version {
   const { table, runs, isOldest } = merge;
   const segments = made.map((segment) => segmentOf(segment, segment.fileBytes));
@@ -135,7 +163,10 @@ export function isMuchGarbage(bytes: number, { version, tuning, isDeleting }: Si
   return bytes > Math.max(tuning.smallBytes, share * sumOf(allRuns(version), "bytes"));
 }
 
-/** Scans have lost as much time as merging all of it takes: so neither costs more than twice what it had to. */
+/**
+ * Returns whether scans have wasted as much time as a full compaction of the table would take.
+ * Compacting at this break-even point keeps the total cost within twice the optimum.
+ */
 function isSlowToScan(table: TableName, { version, wasted, tuning }: Situation): boolean {
   return (wasted.get(table) ?? 0) > tuning.wastedRows + sumOf(version[table], "bytes") / 16;
 }

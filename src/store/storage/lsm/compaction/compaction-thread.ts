@@ -1,4 +1,5 @@
-// The first file of the thread that merges. It waits for the disk itself: Node's four threads for files are the log's.
+// The entry point of the LSM compaction thread. It uses blocking I/O, which leaves the four threads
+// of libuv's pool to the WAL.
 
 import { getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
@@ -14,11 +15,12 @@ const throttle = new Throttle(systemClock);
 const neverNotified = new Int32Array(new SharedArrayBuffer(4));
 const running = new Map<number, AbortController>();
 
-// On Linux this is the calling thread's alone. Not the lowest: on a busy machine merges must still keep up.
+// On Linux, the priority applies to the calling thread only. It is not set to the minimum, because
+// compactions must keep up on a busy machine.
 try {
   if (process.platform === "linux") setPriority(Math.min(19, getPriority() + 7));
 } catch {
-  // Where that is forbidden, the budget alone holds them back.
+  // If the priority cannot be changed, the rate limit alone restrains compactions.
 }
 
 parentPort?.on("message", async (order: Order) => {
@@ -48,8 +50,9 @@ async function run(job: MergeJob): Promise<Outcome> {
 }
 
 /**
- * A write of the log wakes several threads in a row. One that lands on this thread's core may wait for the scheduler's next
- * tick, 4 ms on many kernels, whatever the priorities. Node has no sched_yield, so this is the shortest sleep.
+ * Yields the CPU. A WAL write wakes several threads in sequence. If one of them lands on this
+ * thread's core, it may wait for the next scheduler tick (4 ms on many kernels) regardless of
+ * priority. Node has no sched_yield, so this uses the shortest possible sleep.
  */
 function giveWay(): void {
   Atomics.wait(neverNotified, 0, 0, 0.02);

@@ -1,5 +1,6 @@
-// This side of the thread that merges. It is started by the first job and ends when it has had none for a while, so a
-// member that is not written to has none, and what a large merge took of the memory is given back.
+// The main thread's handle to the LSM compaction thread. The thread starts with the first job and
+// exits after an idle period. A member without writes therefore has no such thread, and the memory
+// of a large compaction is released.
 
 import { Worker } from "node:worker_threads";
 import { installation } from "../../../../io/installation.ts";
@@ -14,8 +15,9 @@ export type Outcome =
   | { failure: Pick<NodeJS.ErrnoException, "message" | "code" | "errno"> };
 
 /**
- * Longer than a slowly written database takes from sweep to sweep, so that it keeps a thread once it has needed one: starting
- * and compiling it again takes both cores of a small machine, and requests wait for milliseconds.
+ * Idle time after which the thread exits. It exceeds the interval between L0 compactions under a
+ * light write load, so that the thread is not restarted each time. Starting and compiling it
+ * occupies both cores of a small machine and delays requests by milliseconds.
  */
 const idleMs = 15_000;
 const againAfterMs = 60_000;
@@ -26,7 +28,10 @@ export class MergeWorker {
   #idle: NodeJS.Timeout | undefined;
   #failedMs = Number.NEGATIVE_INFINITY;
 
-  /** False for a while when no thread could be had: no descriptors, or a program that has bundled this package. */
+  /**
+   * False for a minute after the thread failed, for example because file descriptors ran out or an
+   * application bundled this package without the thread's entry file.
+   */
   get isAvailable(): boolean {
     return performance.now() - this.#failedMs > againAfterMs;
   }
@@ -35,7 +40,7 @@ export class MergeWorker {
     return this.#thread !== undefined;
   }
 
-  /** As `mergeRuns`. It has stopped writing when it rejects. */
+  /** Runs `mergeRuns` on the thread. If this rejects, the job has already stopped writing. */
   async run(job: MergeJob, signal: AbortSignal): Promise<Segment[][]> {
     signal.throwIfAborted();
     clearTimeout(this.#idle);
@@ -63,7 +68,7 @@ export class MergeWorker {
     this.#send({ bytesPerSecond });
   }
 
-  /** With no job under way. */
+  /** Terminates the thread. No job may be running. */
   async close(): Promise<void> {
     clearTimeout(this.#idle);
     const thread = this.#thread;
@@ -73,7 +78,8 @@ export class MergeWorker {
 
   #start(): void {
     try {
-      // Nothing of the embedding program's: its loaders and agents would start here again.
+      // Do not inherit the embedding program's Node options, or its loaders and instrumentation
+      // would start again in this thread.
       const options = { execArgv: [], env: { ...process.env, NODE_OPTIONS: "" } };
       const resourceLimits = { maxYoungGenerationSizeMb: 4 };
       const entry = installation.threadEntry("store/storage/lsm/compaction/compaction-thread");

@@ -1,6 +1,12 @@
-// Carries out what merge-plan.ts asks for. A sweep of the fresh runs and two other merges may be under way at once, so
-// that a merge of minutes holds up no small one. A merge that fails has changed nothing, and is tried again later.
-// Invariant: no run is in two merges.
+// Schedules and runs the LSM compactions that compaction-picker.ts selects. These merge sorted runs
+// and never change what a read returns. They are distinct from MVCC compaction, etcd's Compact,
+// which deletes old revisions through ordinary commits.
+//
+// One L0 compaction and two other compactions may run at once, so that a compaction that takes
+// minutes does not block the small ones. A failed compaction changes nothing and is retried with
+// backoff.
+//
+// Invariant: no run is an input of two compactions at the same time.
 
 import type { Logger } from "../../../../base/log/logger.ts";
 import type { Disk } from "../../../../io/disk/disk.ts";
@@ -30,13 +36,16 @@ export interface MergerDependencies extends Pick<MergeDependencies, "freeBytes">
   readonly disk: Disk;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Without one, merges run on this thread, in slices. */
+  /** The compaction thread. Without it, compactions run on the calling thread in time slices. */
   readonly worker: MergeWorker | undefined;
   readonly onDamage: (error: DatabaseDamagedError) => void;
 }
 
 const maxMerges = 2;
-/** With more runs in a table, merges are behind and have no budget; with three times as many, commits wait. */
+/**
+ * With more runs than this in one table, compactions are behind and their rate limit is lifted. At
+ * three times as many, commits stall.
+ */
 const runsInTime = 28;
 const minPauseMs = 500;
 const maxPauseMs = 60_000;
@@ -50,9 +59,12 @@ export class Merger {
   readonly #busy = new Set<Run>();
   readonly #wasted = new Map<TableName, number>();
   readonly #due = new Set<TableName>();
-  /** Since `reclaim` last had work. */
+  /** Garbage that full compactions have removed since `reclaim` last had work to do. */
   #mergedGarbageBytes = 0;
-  /** Under way; they reject when they fail. */
+  /**
+   * The compactions in progress, except for the L0 compaction. A promise rejects if its compaction
+   * fails.
+   */
   readonly #merges = new Set<Promise<void>>();
   #sweep: Promise<void> | undefined;
   #isMergingAll = false;
@@ -67,7 +79,7 @@ export class Merger {
     this.#throttle = new Throttle(dependencies.clock);
   }
 
-  /** Begins what is due. */
+  /** Starts any compactions that are due, unless a failure's backoff is still running. */
   look(): void {
     if (this.#pause === undefined && this.#dependencies.versions.isWritten) this.#beginDue();
   }
@@ -88,7 +100,10 @@ export class Merger {
     worker?.limit(limit);
   }
 
-  /** Resolves when there may be one more fresh run; rejects with what keeps merges from making room. */
+  /**
+   * Implements the write stall: resolves when a commit may add another L0 run. Rejects with the
+   * error of a compaction that fails in the meantime.
+   */
   async whenRoom(): Promise<void> {
     while (this.#debt() >= 3) {
       this.#beginDue();
@@ -101,12 +116,17 @@ export class Merger {
     this.#isDeleting = true;
   }
 
-  /** Merges away the last of much garbage. Only of much: so it costs no more than the merges that this has caused anyway. */
+  /**
+   * Ends a series of deletes and compacts away the remaining garbage. It does so only if the series
+   * produced much garbage, so it costs no more than the compactions that this garbage has already
+   * caused.
+   */
   async reclaim(): Promise<void> {
     this.#isDeleting = false;
     const leftBytes = garbageOf(allRuns(this.#dependencies.versions.current));
     if (!isMuchGarbage(this.#mergedGarbageBytes + leftBytes, this.#situation())) return;
-    // The sweep under way has not the last commit. Failures are logged where they happen.
+    // An L0 compaction in progress may not include the last commit, so wait for it and run another.
+    // `#onFailed` logs any failures.
     await Promise.allSettled(this.#underWay);
     await Promise.allSettled([this.#sweep ?? this.#beginSweep()]);
     this.#mergedGarbageBytes = 0;
@@ -114,7 +134,9 @@ export class Merger {
     this.look();
   }
 
-  /** Makes one run without garbage of what each table has now. One call at a time. */
+  /**
+   * Compacts each table's current runs into a single run without garbage. Calls must not overlap.
+   */
   async mergeAll(signal: AbortSignal | undefined): Promise<void> {
     this.#isMergingAll = true;
     try {
@@ -127,7 +149,7 @@ export class Merger {
     }
   }
 
-  /** Gives up what is under way. */
+  /** Aborts the compactions in progress and waits for them to stop. */
   async close(): Promise<void> {
     this.#stop.abort(new Error("it is being closed"));
     this.#pause?.cancel();
@@ -139,7 +161,10 @@ export class Merger {
     return this.#sweep ? [this.#sweep, ...this.#merges] : [...this.#merges];
   }
 
-  /** Up to 1, merges keep up. */
+  /**
+   * Returns the compaction backlog as a ratio. Compactions are keeping up while it is at most 1,
+   * and commits stall at 3.
+   */
   #debt(): number {
     const version = this.#dependencies.versions.current;
     const runs = Math.max(...Object.values(version).map(({ length }) => length));
@@ -196,7 +221,8 @@ export class Merger {
     });
     done.then(
       () => {
-        // Not reset: sweeps that succeed say little of the large merge that failed.
+        // Reduce the backoff instead of resetting it. A successful L0 compaction does not show that
+        // the large compaction that failed would now succeed.
         this.#pauseMs = Math.max(minPauseMs, this.#pauseMs * 0.75);
         this.look();
       },

@@ -1,6 +1,9 @@
-// Merges runs of a table into one, in new files. It knows nothing of the database but a folder, and so runs on any
-// thread. A large segment that no other run reaches into is kept as it is: history, which grows at its end, is
-// written a few times however large it gets, and is often compacted before the second.
+// Does the work of an LSM compaction: merges sorted runs of a table into one run in new files. It
+// needs only the database's directory, so it can run on any thread.
+//
+// A large SSTable that overlaps no other input is moved to the output without being rewritten. The
+// `history` table grows only at its end, so its rows are rewritten just a few times however large
+// it gets. MVCC compaction often deletes them before the second rewrite.
 
 import type { Disk } from "../../../../io/disk/disk.ts";
 import { FileWriter } from "../format/file-writer.ts";
@@ -12,15 +15,18 @@ import { compareKeys, RunCursor } from "../read/run-cursor.ts";
 import type { Tuning } from "../tuning.ts";
 
 export interface MergeInput {
-  /** Neighbours, newest first. */
+  /** Adjacent runs of one table, newest first. */
   readonly runs: readonly Run[];
-  /** No older run is left, so tombstones have nothing to hide any more. */
+  /**
+   * Whether the runs include the table's oldest. Tombstones then have nothing left to shadow and
+   * are dropped.
+   */
   readonly isOldest: boolean;
 }
 
 export interface MergeJob {
   readonly folder: string;
-  /** New files are called NUMBER-0, NUMBER-1 ... */
+  /** Prefix for the names of the output files: NUMBER-0, NUMBER-1 and so on. */
   readonly number: number;
   readonly inputs: readonly MergeInput[];
   readonly tuning: Tuning;
@@ -28,22 +34,31 @@ export interface MergeJob {
 
 export interface MergeDependencies {
   readonly disk: Pick<Disk, "open">;
-  /** Called after less than a millisecond of work on `bytes`; rejects to end the job. */
+  /**
+   * Called after each slice of under a millisecond, with the bytes processed. It rejects to abort
+   * the job.
+   */
   rest(bytes: number): Promise<void>;
   freeBytes(folder: string): number | Promise<number>;
 }
 
 const segmentsWanted = 128;
-/** A file stays for one of its segments when the others take no more of it than this. */
+/**
+ * An SSTable is moved without rewriting only if the rest of its file, which becomes dead space, is
+ * at most this share of the file.
+ */
 const maxDeadShare = 1 / 32;
-/** Enough for the log's next segment and some flushes. */
+/** Disk space that a compaction leaves free, enough for the next WAL segment and a few flushes. */
 const maxSpareBytes = 128 * 1024 * 1024;
 const sliceBytes = 128 * 1024;
 const guideCacheBytes = 1024 * 1024;
-/** What a row costs beside its bytes, in bytes that take as long. */
+/** The fixed CPU cost of a row, expressed as the number of bytes that take as long to copy. */
 const rowWeightBytes = 100;
 
-/** Resolves to the segments for each input, durable but for their names. What a failure leaves is the caller's to remove. */
+/**
+ * Resolves to the output SSTables for each input. Their contents are durable, but their directory
+ * entries are not yet. After a failure, the caller must remove any partial output.
+ */
 export async function mergeRuns(
   job: MergeJob,
   dependencies: MergeDependencies,
@@ -58,7 +73,7 @@ export async function mergeRuns(
   }
 }
 
-/** At most. */
+/** Returns an upper bound on the bytes that the job has to rewrite. */
 export function bytesToCopy({ inputs, tuning }: MergeJob): number {
   let bytes = 0;
   for (const input of inputs) {
@@ -77,7 +92,7 @@ function isWorthKeeping(segment: Segment, input: MergeInput, tuning: Tuning): bo
   if (segment.bytes < segment.fileBytes * (1 - maxDeadShare)) return false;
   if (input.isOldest && segment.tombstones > 0) return false;
   const { segmentBytes, segmentRows } = tuning;
-  // The more there is, the larger its files have to be to stay few.
+  // The size threshold grows with the input, to keep the number of files small.
   const wantedBytes = Math.min(segmentBytes / 3, sumOf(input.runs, "bytes") / segmentsWanted);
   return (
     segment.bytes >= Math.max(segmentBytes / 32, wantedBytes) || 3 * segment.rows >= segmentRows
@@ -139,7 +154,10 @@ export class Merge {
     await this.#files.close();
   }
 
-  /** It gives up before writes of clients find the disk full. The little room of a disk that is nearly so, it may use to make more. */
+  /**
+   * Fails the compaction before it fills the disk and makes client writes fail. On a nearly full
+   * disk it may use three quarters of the remaining space, because finishing frees more.
+   */
   async #requireRoom(): Promise<void> {
     const freeBytes = await this.#freeBytes(this.#job.folder);
     this.#spareBytes ??= Math.min(maxSpareBytes, freeBytes / 4);
@@ -147,7 +165,10 @@ export class Merge {
     throw Object.assign(new Error("merging would fill the disk"), { code: "ENOSPC" });
   }
 
-  /** One row or more, up to where a segment begins. Returns their weight. */
+  /**
+   * Copies at least one row, and stops at the end of a slice, of the output file or of an input
+   * SSTable. Returns the cost in bytes.
+   */
   #copySlice(rows: MergedRows, isOldest: boolean): number {
     let bytes = 0;
     let row = rows.row;

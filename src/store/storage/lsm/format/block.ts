@@ -1,5 +1,8 @@
-// A file is nothing but blocks: length of the whole (4 bytes), content, CRC-32C of both (4 bytes). The sum begins with
-// the file's name and the block's offset, so a sound block in the wrong place is damage too. See docs/storage.md.
+// The framing of blocks. A database file is a sequence of blocks, each with its total length (4
+// bytes), its content and a CRC-32C of both (4 bytes).
+//
+// The checksum is seeded with the file's name and the block's offset, so an intact block in the
+// wrong place is also detected as corruption. See docs/storage.md.
 
 import { readUint32, writeUint32 } from "../../../../base/bytes.ts";
 import { updateCrc32c } from "../../../../base/encoding/crc32c.ts";
@@ -7,15 +10,18 @@ import { updateCrc32c } from "../../../../base/encoding/crc32c.ts";
 export const blockHeadBytes = 4;
 export const blockSumBytes = 4;
 export const blockFrameBytes = blockHeadBytes + blockSumBytes;
-/** Holds any block but one of a single large row: a page of a filter, a full chunk of history with its key. */
+/**
+ * Large enough for every block except one that holds a single large row. In particular it fits a
+ * Bloom filter block, and a full history chunk with its key.
+ */
 export const maxUsualBlockBytes = 4160;
 
-/** What the sums of a file begin with. */
+/** Returns the checksum seed for the blocks of a file. */
 export function seedOf(fileName: string): number {
   return updateCrc32c(0, Buffer.from(fileName));
 }
 
-/** Writes length and sum around the content in bytes[start, end). */
+/** Fills in the length and the checksum of the block at bytes[start, end). */
 export function sealBlock(
   bytes: Buffer,
   start: number,

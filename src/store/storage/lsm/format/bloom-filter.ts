@@ -1,6 +1,8 @@
-// A segment's Bloom filter: tells of all but 1 in 1,000 absent keys that they are absent, which every put of a new key
-// asks of every run. All bits of a key lie in one line of 64 bytes, 64 lines are a block: a question costs one miss of
-// the processor's cache, and one read when the block is not in ours.
+// The Bloom filter of an SSTable, with a false positive rate of about 1 in 1,000. It matters
+// because every put of a new key looks for that key in every sorted run.
+//
+// The filter is blocked: all bits of a key are in one 64-byte line, and 64 lines form a block. A
+// probe therefore costs one CPU cache miss, plus one read if the block is not in the block cache.
 
 export const lineBytes = 64;
 export const linesPerBlock = 64;
@@ -9,7 +11,7 @@ const bitsSet = 8;
 /** 2^32 divided by the golden ratio. */
 const spread = 0x9e3779b9;
 
-/** FNV-1a, then mixed as MurmurHash3 ends. */
+/** Hashes a key with FNV-1a followed by MurmurHash3's finalizer. */
 export function hashKey(key: Uint8Array, length: number): number {
   let hash = 0x811c9dc5 | 0;
   for (let at = 0; at < length; at++) hash = Math.imul(hash ^ (key[at] as number), 0x01000193);
@@ -26,7 +28,7 @@ export function lineOf(hash: number, lines: number): number {
   return (hash >>> 1) % lines;
 }
 
-/** All lines, one after another. */
+/** Builds the filter for the given key hashes and returns its lines, concatenated. */
 export function buildFilter(hashes: Int32Array): Buffer {
   const lines = linesFor(hashes.length);
   const filter = Buffer.alloc(lines * lineBytes);
@@ -42,13 +44,14 @@ export function buildFilter(hashes: Int32Array): Buffer {
   return filter;
 }
 
-/** False: the key is not there. `start`: of its line. */
+/** Probes the line at offset `start`. Returns false if the key is definitely absent. */
 export function lineMayHold(bytes: Uint8Array, start: number, hash: number): boolean {
   let all = 1;
   for (let i = 1; i <= bitsSet; i++) {
     hash = Math.imul(hash, spread);
     all &= (bytes[start + (hash >>> 26)] as number) >> ((hash >>> 23) & 7);
-    // Not after each bit: this the processor can foresee, and goes on to the next run while it waits for the line.
+    // Test once, halfway, instead of after each bit. The CPU can predict this branch, so it
+    // continues with the next run while the line is still loading.
     if (i === bitsSet / 2 && all === 0) return false;
   }
   return all === 1;

@@ -1,12 +1,15 @@
-// Writes new files front to back, block by block, one file after another through the same buffer. Blocks are added
-// without waiting; whoever adds them calls `drain` when it `isFull`.
+// Writes new database files sequentially, one after another through the same buffer. Adding a block
+// never waits, so the caller must call `drain` when `isFull` is true.
 
 import { join } from "node:path";
 import { copyRange, emptyBytes } from "../../../../base/bytes.ts";
 import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
 import { sealBlock, seedOf } from "./block.ts";
 
-/** Each write is durable by itself. The log's writes wait behind it at the disk, so it is short. */
+/**
+ * Size at which the buffer should be written. Each write is synced, and WAL writes queue behind it
+ * at the disk, so it is kept small.
+ */
 const minWriteBytes = 1024 * 1024;
 const maxWriteBytes = 8 * minWriteBytes;
 
@@ -25,7 +28,7 @@ export class FileWriter {
     this.#disk = disk;
   }
 
-  /** The file is made when its first bytes are written. */
+  /** Starts the next file. The file is created when its first bytes are written. */
   begin(name: string): void {
     this.name = name;
     this.#seed = seedOf(name);
@@ -33,7 +36,7 @@ export class FileWriter {
     this.#written = 0;
   }
 
-  /** Where the next block goes. */
+  /** File offset of the next block. */
   get offset(): number {
     return this.#written + this.#buffered;
   }
@@ -42,12 +45,15 @@ export class FileWriter {
     return this.#buffered >= minWriteBytes;
   }
 
-  /** Who has a reason to go on when it `isFull` stops here. */
+  /**
+   * Whether the buffer has reached its hard limit. A caller may delay `drain` past `isFull`, but
+   * not past this.
+   */
   get isOverfull(): boolean {
     return this.#buffered >= maxWriteBytes;
   }
 
-  /** Seals block[0, length), and takes a copy. */
+  /** Fills in the length and checksum of block[0, length) and appends a copy of it. */
   addBlock(block: Buffer, length: number): void {
     const end = this.#buffered + length;
     if (end > this.#buffer.length) {
@@ -63,16 +69,19 @@ export class FileWriter {
     await this.#write();
   }
 
-  /** Resolves to the file, still open and now the caller's, when all its bytes are durable. Its name is not yet. */
+  /**
+   * Writes the remaining bytes and resolves to the open file, which the caller now owns. The
+   * contents are durable, but the directory entry is not yet.
+   */
   async finish(): Promise<DiskFile> {
     const file = await this.#write();
     this.#file = undefined;
     return file;
   }
 
-  /** After a failure; removing the file is the caller's. */
+  /** Closes the file after a failure. The caller is responsible for removing it. */
   async abandon(): Promise<void> {
-    await this.#file?.close().catch(() => {}); // nothing in it counts
+    await this.#file?.close().catch(() => {}); // the file's contents are discarded anyway
     this.#file = undefined;
   }
 

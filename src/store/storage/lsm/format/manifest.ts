@@ -1,5 +1,6 @@
-// The file that says which files count: a first line that names the format, then one block of JSON. It is written
-// whole under another name and renamed, so a database changes in one step.
+// Encodes and decodes the manifest, the file that lists a database's live SSTables. It consists of
+// a line that names the format, followed by one block of JSON. Each change writes a complete
+// manifest under a temporary name and renames it, so the database changes atomically.
 
 import { asBuffer } from "../../../../base/bytes.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
@@ -17,18 +18,21 @@ import {
 import { type Run, type Segment, segmentOf, type Version, versionOf } from "./version.ts";
 
 export interface Manifest {
-  /** Its files lie in `tables/<id>/` beside it. */
+  /** Id of the database. Its files are in `tables/<id>/`, beside the manifest. */
   readonly id: number;
   readonly version: Version;
 }
 
-/** Some ten terabytes of files. */
+/** Maximum size of a manifest, enough to list about ten terabytes of files. */
 export const maxManifestBytes = 64 * 1024 * 1024;
 const title = `Portal database ${dataFormat}\n`;
 
 type Stored = Omit<Segment, "firstKey" | "lastKey"> & Record<"firstKey" | "lastKey", string>;
 
-/** Keeps the text of each run: a commit changes few of them. */
+/**
+ * Encodes manifests. It caches the JSON of each sorted run, because a commit changes only a few
+ * runs.
+ */
 export class ManifestEncoder {
   readonly #texts = new WeakMap<Run, string>();
 
@@ -52,7 +56,10 @@ export class ManifestEncoder {
   }
 }
 
-/** Throws a StatusError that names `path`. It may have come from another member: no name in it leaves its folder. */
+/**
+ * Decodes a manifest, or throws a StatusError that names `path`. The manifest may come from another
+ * member, so file names are validated and cannot escape the database's directory.
+ */
 export function decodeManifest(bytes: Buffer, path: string): Manifest {
   const [line, format] = /^Portal database (\d+)\n/.exec(bytes.toString("latin1", 0, 32)) ?? [];
   if (line === undefined)

@@ -1,14 +1,22 @@
-// A block of sorted rows: the rows, where each begins (2 bytes each), how many they are (2 bytes).
-// A row: bytes that its key shares with the block's first, length of the rest, length of the value + 1 or 0 for a
-// tombstone (three varints), the rest of the key, the value. Sharing with the first key and not with the one before
-// lets each row be read alone: a search halves, and a scan goes backwards as cheaply as forwards.
+// Builds and reads a block of sorted rows. A block holds the rows, the offset of each row (2 bytes
+// each) and the row count (2 bytes).
+//
+// A row starts with three varints: the number of bytes that its key shares with the block's first
+// key, the length of the rest of the key, and the value's length + 1 (0 for a tombstone). The rest
+// of the key and the value follow.
+//
+// Keys are prefix-compressed against the block's first key instead of the previous key, so each row
+// can be decoded independently. That allows binary search, and makes a reverse scan as cheap as a
+// forward scan.
 
 import { compareRanges, copyRange, emptyBytes, sharedBytes } from "../../../../base/bytes.ts";
 import { writeVarint } from "../../../../base/encoding/varint.ts";
 import type { Row } from "../../row.ts";
 import { blockHeadBytes, blockSumBytes } from "./block.ts";
 
-/** Its three numbers and its place in the list, and the end of the block. */
+/**
+ * Maximum bytes for a row's three varints and its offset, plus the block's row count and checksum.
+ */
 const maxRowOverheadBytes = 2 + 2 + 5 + 2 + 2 + blockSumBytes;
 
 export class RowBlockBuilder {
@@ -19,12 +27,12 @@ export class RowBlockBuilder {
   #firstStart = 0;
   #firstLength = 0;
 
-  /** The block's size with this row, at most. */
+  /** Returns an upper bound on the block's size after adding this row. */
   bytesWith({ keyLength, valueStart, valueEnd }: Row): number {
     return this.#at + 2 * this.count + keyLength + valueEnd - valueStart + maxRowOverheadBytes;
   }
 
-  /** Its key must be above all before. */
+  /** Appends a row. Its key must be greater than all previous keys. */
   add(row: Row): void {
     const { key, keyLength, source, valueStart, valueEnd } = row;
     const bytes = this.#reserve(this.bytesWith(row));
@@ -47,7 +55,10 @@ export class RowBlockBuilder {
     this.#at = copyRange(source, valueStart, valueEnd, bytes, at);
   }
 
-  /** The length of the block in `bytes`, which is still to be sealed. The next row begins a new one. */
+  /**
+   * Completes the block in `bytes` and returns its length. The caller still has to seal it. The
+   * next row starts a new block.
+   */
   finish(): number {
     const { bytes, count } = this;
     let at = this.#at;
@@ -73,20 +84,25 @@ export class RowBlockBuilder {
   }
 }
 
-/** Reads blocks whose sum was right, and trusts them. Used again and again. */
+/**
+ * A reusable reader for blocks of rows. It does no validation, so the block's checksum must already
+ * have been verified.
+ */
 export class RowBlock {
   bytes: Buffer = emptyBytes;
   count = 0;
   valueStart = 0;
   valueEnd = 0;
   isTombstone = false;
-  /** The last search found its very key, and the row at hand is that key's. */
+  /**
+   * Whether the last `search` found exactly its key. If so, the reader is positioned on that row.
+   */
   isExact = false;
   #listStart = 0;
   #firstStart = 0;
   #firstLength = 0;
   #shared = 0;
-  /** Of the rest of the key, once a row's numbers are read. */
+  /** The read position. After `goTo`, this is the offset of the unshared part of the key. */
   #at = 0;
 
   open(bytes: Buffer, length: number): this {
@@ -110,13 +126,13 @@ export class RowBlock {
     this.valueEnd = this.valueStart + Math.max(0, valueTag - 1);
   }
 
-  /** Copies the key of the row at hand; returns its length. */
+  /** Copies the current row's key to `target` and returns its length. */
   copyKey(target: Uint8Array): number {
     copyRange(this.bytes, this.#firstStart, this.#firstStart + this.#shared, target, 0);
     return copyRange(this.bytes, this.#at, this.valueStart, target, this.#shared);
   }
 
-  /** The index of the first row at or above `key`; `count` when there is none. */
+  /** Returns the index of the first row at or above `key`, or `count` if there is none. */
   search(key: Uint8Array): number {
     const { bytes } = this;
     const common = sharedBytes(
@@ -129,7 +145,8 @@ export class RowBlock {
     let low = 0;
     let high = this.count;
     this.isExact = false;
-    // The first row first: for a key above it, a row that shares more with it is lower, one that shares less higher.
+    // Compare with the first row first. If `key` is above it, a row that shares more bytes with the
+    // first key than `key` does is below `key`, and a row that shares fewer is above it.
     for (let index = 0; low < high; index = (low + high) >>> 1) {
       this.goTo(index);
       const order =

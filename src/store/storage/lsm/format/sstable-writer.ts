@@ -1,5 +1,6 @@
-// Makes segments of rows that come in key order: blocks of rows, above them a tree of index blocks that is built from
-// below as they fill, then the filter. An index row is a block's last key -> its offset and length (4 bytes each).
+// Writes SSTables from rows in key order. An SSTable consists of data blocks, a tree of index
+// blocks that is built bottom-up as they fill, and a Bloom filter. An index row maps a block's last
+// key to that block's offset and length (4 bytes each).
 
 import { assert } from "../../../../base/assert.ts";
 import { emptyBytes, writeUint32 } from "../../../../base/bytes.ts";
@@ -13,12 +14,12 @@ import type { Segment } from "./version.ts";
 
 interface Level {
   readonly builder: RowBlockBuilder;
-  /** Leads to the block that was written last. */
+  /** The index row that points to the block last written at this level. */
   readonly pointer: Omit<Row, "keyLength"> & { keyLength: number };
 }
 
 export class SegmentWriter {
-  /** Of the segment that is being made. */
+  /** Number of rows in the SSTable that is being written. */
   rows = 0;
   readonly #file: FileWriter;
   readonly #blockBytes: number;
@@ -51,7 +52,7 @@ export class SegmentWriter {
     this.#addTo(0, row);
   }
 
-  /** Ends a segment of at least one row. The next row begins another. */
+  /** Completes the SSTable, which must have at least one row. The next row starts a new one. */
   finish(): Omit<Segment, "fileBytes"> {
     const file = this.#file;
     for (let level = 0; level < this.#height; level++)
@@ -80,7 +81,8 @@ export class SegmentWriter {
     if (level === this.#levels.length) this.#levels.push(newLevel());
     if (level > this.#height) this.#height = level;
     const { builder } = this.#levels[level] as Level;
-    // With one row to an index block, the tree would have no top.
+    // An index block needs at least two rows. Otherwise the levels would never narrow to a single
+    // root.
     const mayEnd = builder.count > (level === 0 ? 0 : 1);
     if (mayEnd && builder.bytesWith(row) > this.#blockBytes)
       this.#addTo(level + 1, this.#writeBlock(level));

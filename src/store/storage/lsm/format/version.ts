@@ -1,42 +1,59 @@
-// What a database consists of at one moment. A version never changes: a commit or a merge makes the next.
+// The shape of the LSM tree at one moment: the sorted runs of each table, and their SSTables. A
+// version is immutable, and each commit or compaction produces a new one. The field names of
+// `SSTable` and `SortedRun` are part of the manifest format.
 
 import { type TableName, tableNames } from "../../backend.ts";
 
-/** Sorted rows of one table in one file, with an index and a filter. */
+/**
+ * The metadata of an SSTable: sorted rows of one table, with an index and a Bloom filter. A file
+ * that a commit wrote can hold several SSTables. The on-disk format calls an SSTable a segment.
+ */
 export interface Segment {
   readonly file: string;
   readonly fileBytes: number;
-  /** Its own part of the file. */
+  /** Size of this SSTable, which may be only a part of the file. */
   readonly bytes: number;
-  /** Tombstones included. */
+  /** Number of rows, including tombstones. */
   readonly rows: number;
   readonly tombstones: number;
   readonly firstKey: Uint8Array;
   readonly lastKey: Uint8Array;
-  /** Levels of index above the rows; with 0 the root holds them. */
+  /** Number of index levels above the data blocks. At 0, the root is the only data block. */
   readonly height: number;
-  /** The filter follows the root. */
+  /** File offset of the root block. The Bloom filter directly follows that block. */
   readonly rootOffset: number;
   readonly rootBytes: number;
 }
 
-/** Segments in key order that do not overlap; at least one. */
+/** A sorted run: one or more SSTables in key order that do not overlap. */
 export interface Run {
   readonly segments: readonly Segment[];
-  /** As a commit wrote it, into one file with those of other tables. Such runs are a table's newest. */
+  /**
+   * Whether this is an L0 run: written by a commit and not yet compacted. L0 runs are a table's
+   * newest, and share their files with the runs of other tables.
+   */
   readonly isFresh: boolean;
-  /** About what merging it with all older runs would free: its tombstones, and the rows that it hides. */
+  /**
+   * Estimated bytes that compacting this run with all older runs would free: its tombstones and the
+   * rows that it shadows.
+   */
   readonly garbageBytes: number;
 }
 
-/** Each table's runs, newest first: the first that has a key decides. */
+/**
+ * The sorted runs of each table, newest first. For any key, the first run that contains it has its
+ * current row.
+ */
 export type Version = Readonly<Record<TableName, readonly Run[]>>;
 
 export function versionOf(runsOf: (table: TableName) => readonly Run[]): Version {
   return Object.fromEntries(tableNames.map((table) => [table, runsOf(table)])) as Version;
 }
 
-/** With its fields in one order, wherever it came from: code that has seen one shape alone reads it faster. */
+/**
+ * Builds an SSTable with its fields in a fixed order. All instances then share one V8 hidden class,
+ * which keeps the read path monomorphic.
+ */
 export function segmentOf(facts: Omit<Segment, "fileBytes">, fileBytes: number): Segment {
   const { file, bytes, rows, tombstones, height, rootOffset, rootBytes } = facts;
   const [firstKey, lastKey] = [Uint8Array.from(facts.firstKey), Uint8Array.from(facts.lastKey)];
@@ -58,7 +75,7 @@ export function allRuns(version: Version): Run[] {
   return tableNames.flatMap((table) => version[table]);
 }
 
-/** Names and sizes. */
+/** Returns the name and size of every file that the runs use. */
 export function filesOf(runs: readonly Run[]): Map<string, number> {
   const files = new Map<string, number>();
   for (const run of runs)

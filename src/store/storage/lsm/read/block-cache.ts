@@ -1,15 +1,16 @@
-// Blocks that were read and checked, in slots of one size that are made as they are needed and then used again: it
-// never takes more than its bound, and leaves nothing to the garbage collector. At the bound, a hand goes round and
-// takes the first slot that nobody has asked for since it came by last (CLOCK).
-// A slot is a number and no object: in a large store, each object on the way to a block is a wait for memory.
+// A cache of verified blocks with CLOCK eviction. Blocks are stored in fixed-size slots that are
+// allocated on demand and then reused, so the cache never exceeds its limit and creates no garbage.
+//
+// A slot is identified by a number instead of an object. In a large store, every object
+// dereferenced on the way to a block is a CPU cache miss.
 
 import { emptyBytes } from "../../../../base/bytes.ts";
 import { maxUsualBlockBytes } from "../format/block.ts";
 import type { SortedFile } from "./sstable-file.ts";
 
-/** Remembers in which slots its blocks are, each under a number. */
+/** An owner of cache slots, which maps its own numeric keys to the slots that hold its blocks. */
 export interface SlotIndex {
-  /** That block has lost its slot. */
+  /** Called when the block with this key is evicted. */
   delete(key: number): void;
 }
 
@@ -19,16 +20,16 @@ const slabSlots = 1 << slabSlotsLog;
 export class BlockCache {
   readonly #maxSlots: number;
   readonly #slabs: Buffer[] = [];
-  /** These four by slot. */
+  /** This array and the next three are indexed by slot. */
   readonly #buffers: Buffer[] = [];
   readonly #owners: (SlotIndex | undefined)[] = [];
   readonly #keys: Uint32Array;
   readonly #wasAskedFor: Uint8Array;
   readonly #free: number[] = [];
-  /** For `get`: the slots of each file, by offset. */
+  /** The index that `get` uses: for each file, a map from block offset to slot. */
   readonly #indexes = new Map<SortedFile, Map<number, number>>();
   #hand = 0;
-  /** For a block that fits no slot; it is not kept. */
+  /** Scratch buffer for a block that is too large for a slot. Such blocks are not cached. */
   #large: Buffer = emptyBytes;
   #ahead: Buffer = emptyBytes;
 
@@ -38,7 +39,7 @@ export class BlockCache {
     this.#wasAskedFor = new Uint8Array(this.#maxSlots);
   }
 
-  /** The block, at the front of a buffer that is valid until the next call. */
+  /** Returns a buffer that starts with the block. The buffer is valid until the next call. */
   get(file: SortedFile, offset: number, length: number): Buffer {
     if (length > maxUsualBlockBytes) {
       this.#large = file.readBlock(offset, length, this.#large);
@@ -54,13 +55,16 @@ export class BlockCache {
     return this.#buffers[slot] as Buffer;
   }
 
-  /** For an owner that indexes its blocks itself. The block lies in `slabOf(slot)` from `startOf(slot)` on, until the owner is told. */
+  /**
+   * Reads a block into a slot and returns the slot, for an owner that keeps its own index. The
+   * block stays at `startOf(slot)` in `slabOf(slot)` until the cache calls `owner.delete(key)`.
+   */
   load(file: SortedFile, offset: number, length: number, owner: SlotIndex, key: number): number {
     if (this.#free.length === 0) {
       if (this.#buffers.length < this.#maxSlots) this.#grow();
       else this.#evict();
     }
-    // Where this throws, the slot stays free.
+    // If the read throws, the slot stays on the free list.
     file.readBlock(offset, length, this.#buffers[this.#free.at(-1) as number] as Buffer);
     const slot = this.#free.pop() as number;
     this.#owners[slot] = owner;
@@ -69,7 +73,10 @@ export class BlockCache {
     return slot;
   }
 
-  /** Has the kernel fetch these bytes in one piece, as Node has no posix_fadvise. They take no slot. */
+  /**
+   * Loads a range into the kernel's page cache with one read, because Node has no posix_fadvise.
+   * The bytes do not occupy a slot.
+   */
   readAhead(file: SortedFile, offset: number, length: number): void {
     if (length > this.#ahead.length) this.#ahead = Buffer.allocUnsafeSlow(length);
     file.readAhead(offset, length, this.#ahead);
@@ -87,14 +94,14 @@ export class BlockCache {
     return (slot & (slabSlots - 1)) * maxUsualBlockBytes;
   }
 
-  /** Its block does not count any more. */
+  /** Evicts the slot's block and frees the slot. */
   release(slot: number): void {
     this.#owners[slot]?.delete(this.#keys[slot] as number);
     this.#owners[slot] = undefined;
     this.#free.push(slot);
   }
 
-  /** Releases what `get` has read of it. */
+  /** Evicts all blocks of `file` that were loaded through `get`. */
   forget(file: SortedFile): void {
     for (const slot of this.#indexes.get(file)?.values() ?? []) this.release(slot);
     this.#indexes.delete(file);

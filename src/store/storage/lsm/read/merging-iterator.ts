@@ -1,11 +1,14 @@
-// The rows of several runs as one sequence: of each key the newest row, which may be a tombstone. For scans and merges
-// alike. The cursors stand in a sorted list and not in a heap: they are few, and mostly the first stays the first.
+// Merges several sorted runs into one sequence, for both scans and compactions. For each key it
+// returns the newest row, which may be a tombstone.
+//
+// The cursors are kept in a sorted list instead of a heap, because there are few of them and the
+// first one usually stays first.
 
 import { compareRanges } from "../../../../base/bytes.ts";
 import type { RunCursor } from "./run-cursor.ts";
 
 export class MergedRows {
-  /** Rows that were passed because a newer one has their key. */
+  /** Number of rows skipped because a newer run has the same key. */
   hidden = 0;
   readonly #cursors: RunCursor[] = [];
   readonly #direction: 1 | -1;
@@ -14,13 +17,13 @@ export class MergedRows {
     this.#direction = direction;
   }
 
-  /** It must stand on a row. */
+  /** Adds a cursor, which must be positioned on a row. */
   add(cursor: RunCursor): void {
     this.#cursors.unshift(cursor);
     this.#settle(0, true);
   }
 
-  /** Undefined at the end. */
+  /** The current row, or undefined at the end. */
   get row(): RunCursor | undefined {
     return this.#cursors.length > 0 ? this.#cursors[0] : undefined;
   }
@@ -35,7 +38,10 @@ export class MergedRows {
     this.#settle(0, first.next());
   }
 
-  /** Going forwards: no other run has a row from here to the end of the segment at hand. */
+  /**
+   * Returns whether no other run has a row between here and the end of the current SSTable. Valid
+   * only for forward iteration.
+   */
   isSegmentAlone(): boolean {
     const [first, second] = this.#cursors;
     const { lastKey } = (first as RunCursor).segment;
@@ -45,12 +51,15 @@ export class MergedRows {
     );
   }
 
-  /** Passes a segment that is alone, without reading it. */
+  /** Skips the current SSTable without reading it. `isSSTableDisjoint` must be true. */
   nextSegment(): void {
     this.#settle(0, (this.#cursors[0] as RunCursor).nextSegment());
   }
 
-  /** Puts a cursor that has moved where it belongs. */
+  /**
+   * Restores the sort order after the cursor at `from` has moved, or removes that cursor if it is
+   * exhausted.
+   */
   #settle(from: number, hasRow: boolean): void {
     const cursors = this.#cursors;
     if (!hasRow) {

@@ -1,5 +1,6 @@
-// The files of a database that one thread has open, and the caches of their blocks. Each kind of block has its own, so
-// that no reading of values drives out the keys, and nothing the filters that every put needs.
+// The database files that one thread has open, and their block caches. Index and filter blocks,
+// blocks of small rows and blocks of large rows have separate caches. Reading large values
+// therefore cannot evict keys, and no data block can evict the Bloom filters that every put needs.
 
 import { join } from "node:path";
 import { assert } from "../../../../base/assert.ts";
@@ -17,14 +18,17 @@ export type OpenFilesOptions = Pick<Tuning, "guideCacheBytes" | "rowCacheBytes">
 const largeRowBytes = 1024;
 
 export class OpenFiles {
-  /** Filters and indexes. */
+  /** Cache for index blocks and Bloom filter blocks. */
   readonly guides: BlockCache;
   readonly #smallRows: BlockCache;
   readonly #largeRows: BlockCache;
   readonly #folder: string;
   readonly #disk: Pick<Disk, "open">;
   readonly #files = new Map<string, SortedFile>();
-  /** By the root of their segment: a merge that keeps a segment describes it anew. */
+  /**
+   * The Bloom filters by file and root offset. The SSTable object cannot be the key, because a
+   * compaction that moves an SSTable creates a new object for it.
+   */
   readonly #filters = new Map<SortedFile, Map<number, SegmentFilter>>();
 
   constructor(
@@ -60,7 +64,7 @@ export class OpenFiles {
     return file;
   }
 
-  /** Those that are not open yet, by name and size. */
+  /** Opens the given files, a map from name to size, unless they are open already. */
   async open(files: ReadonlyMap<string, number>): Promise<void> {
     for (const [name, bytes] of files) {
       if (this.#files.has(name)) continue;
@@ -68,7 +72,10 @@ export class OpenFiles {
     }
   }
 
-  /** Takes over one that has just been written, or one that lies in an archive from `start` on. */
+  /**
+   * Takes ownership of an open handle: a file that was just written, or an archive that contains
+   * the file at offset `start`.
+   */
   add(name: string, bytes: number, handle: DiskFile, start = 0): void {
     this.#files.set(name, new SortedFile(join(this.#folder, name), bytes, handle, start));
   }
@@ -81,7 +88,8 @@ export class OpenFiles {
       for (const filter of this.#filters.get(file)?.values() ?? []) filter.release();
       this.#filters.delete(file);
       for (const cache of [this.guides, this.#smallRows, this.#largeRows]) cache.forget(file);
-      await file.handle.close().catch(() => {}); // all of it was synced
+      // its contents are already durable, so a failed close loses nothing
+      await file.handle.close().catch(() => {});
     }
   }
 }

@@ -1,5 +1,6 @@
-// Walks the rows of one run, in either direction, tombstones included. It has its own copy of the block at hand, so
-// anything may be read between two steps. Only the block where it begins goes through the cache.
+// A cursor over one sorted run, in either direction, including tombstones. It has a private copy of
+// the current block, so other reads may happen between two steps. Only the data block found by the
+// initial seek goes through the block cache, so that scans do not evict hot blocks.
 
 import { compareRanges, copyRange, emptyBytes, readUint32 } from "../../../../base/bytes.ts";
 import { maxBackendKeyBytes } from "../../backend.ts";
@@ -9,7 +10,7 @@ import { RowBlock } from "../format/row-block.ts";
 import type { Segment } from "../format/version.ts";
 import type { OpenFiles } from "./open-files.ts";
 
-/** Where it stands in one index block. */
+/** The cursor's position in one index block. */
 interface Step {
   readonly offset: number;
   readonly length: number;
@@ -24,15 +25,17 @@ export class RunCursor implements Row {
   valueStart = 0;
   valueEnd = 0;
   isTombstone = false;
-  /** Of its run among the table's: the lowest is the newest. */
+  /** Position of the cursor's run among the table's runs. A lower number is newer. */
   age = 0;
-  /** It has come to the segment at hand, and made no step since. */
+  /**
+   * Whether the cursor has just entered its current SSTable at the edge and has not moved since.
+   */
   isAtSegmentEdge = false;
   readonly #files: OpenFiles;
   readonly #buffer = Buffer.allocUnsafeSlow(maxUsualBlockBytes);
   readonly #rows = new RowBlock();
   readonly #guide = new RowBlock();
-  /** From the root down. */
+  /** The position in each index block, from the root down. */
   readonly #path: Step[] = [];
   #segments: readonly Segment[] = [];
   #segmentIndex = 0;
@@ -47,7 +50,10 @@ export class RunCursor implements Row {
     return this.#segments[this.#segmentIndex] as Segment;
   }
 
-  /** Forwards to the first row at or above `bound`, backwards to the last below it. False when there is none. */
+  /**
+   * Seeks to the first row at or above `bound` when going forward, or to the last row below it when
+   * going backward. Returns false if there is no such row.
+   */
   begin(segments: readonly Segment[], direction: 1 | -1, bound: Uint8Array | undefined): boolean {
     this.#segments = segments;
     this.#direction = direction;
@@ -59,7 +65,7 @@ export class RunCursor implements Row {
     return this.#enter(index, bound) ? this.next() : this.#enter(index - 1, undefined);
   }
 
-  /** False at the end. */
+  /** Advances to the next row. Returns false at the end of the run. */
   next(): boolean {
     this.isAtSegmentEdge = false;
     const index = this.#rowIndex + this.#direction;
@@ -94,7 +100,10 @@ export class RunCursor implements Row {
     return true;
   }
 
-  /** To the first row at or above `key`, which this block must lead to; without one, to its near edge. */
+  /**
+   * Descends from a block to the first row at or above `key`, which must exist in that subtree.
+   * Without a key, descends to the subtree's first row in the scan direction.
+   */
   #descend(offset: number, length: number, key: Uint8Array | undefined): void {
     const isLeaf = this.#path.length === this.segment.height;
     const block = isLeaf
@@ -145,7 +154,10 @@ export class RunCursor implements Row {
   }
 }
 
-/** The first segment that ends at or above `key`; their number when there is none. */
+/**
+ * Returns the index of the first SSTable whose last key is at or above `key`, or the number of
+ * SSTables if there is none.
+ */
 export function segmentIndexOf(segments: readonly Segment[], key: Uint8Array): number {
   let low = 0;
   let high = segments.length;
@@ -157,7 +169,7 @@ export function segmentIndexOf(segments: readonly Segment[], key: Uint8Array): n
   return low;
 }
 
-/** For short keys a loop is quicker than the call of Buffer.compare. */
+/** Compares two keys. For short keys, a loop is faster than a call to Buffer.compare. */
 export function compareKeys(a: Uint8Array, b: Uint8Array): number {
   return compareRanges(a, 0, a.length, b, 0, b.length);
 }

@@ -1,5 +1,6 @@
-// One open file of a database. It stays open as long as it counts, so no read ever needs a new descriptor. No byte
-// leaves it unchecked.
+// An open database file that holds one or more SSTables. It stays open for as long as a version
+// uses it, so a read never needs a new file descriptor. Every block is verified before it is
+// returned.
 
 import { basename } from "node:path";
 import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
@@ -21,7 +22,9 @@ export class SortedFile {
     this.#seed = seedOf(basename(path));
   }
 
-  /** Rejects with a DatabaseDamagedError when it is missing or has not these `bytes`. */
+  /**
+   * Opens a file. Rejects with a DatabaseDamagedError if it is missing or its size is not `bytes`.
+   */
   static async open(path: string, bytes: number, disk: Pick<Disk, "open">): Promise<SortedFile> {
     const handle = await disk.open(path, "read").catch((error: NodeJS.ErrnoException) => {
       throw error.code === "ENOENT"
@@ -42,7 +45,10 @@ export class SortedFile {
     }
   }
 
-  /** The block, at the front of `target`, or of a new buffer when that is too small. Throws a DatabaseDamagedError. */
+  /**
+   * Reads and verifies a block. Returns `target` with the block at its start, or a new buffer if
+   * `target` is too small. Throws a DatabaseDamagedError on any failure.
+   */
   readBlock(offset: number, length: number, target: Buffer): Buffer {
     if (offset + length > this.#bytes) throw this.#damaged(offset, "a block lies beyond its end");
     const bytes = length <= target.length ? target : Buffer.allocUnsafeSlow(length);
@@ -58,12 +64,16 @@ export class SortedFile {
     return bytes;
   }
 
-  /** What it leaves in `scratch` is unchecked, and for nobody. */
+  /**
+   * Reads a range only to load it into the kernel's page cache. The bytes left in `scratch` are
+   * unverified and must not be used.
+   */
   readAhead(offset: number, length: number, scratch: Buffer): void {
     try {
       this.handle.readNow(scratch, length, this.#start + offset);
     } catch {
-      // Whoever reads the block that is to blame names it.
+      // `readBlock` reports the error, with its exact offset, if the unreadable block is ever
+      // needed.
     }
   }
 

@@ -1,5 +1,6 @@
-// A segment's Bloom filter, as far as its blocks are in the cache. Every put of a new key asks one for each run, so it
-// keeps the slots of its blocks in a short list of its own: only the line itself has to come from memory then.
+// Probes an SSTable's Bloom filter, whose blocks are loaded into the block cache on demand. Every
+// put of a new key probes one filter per sorted run. The filter therefore keeps its cache slots in
+// its own small array, so that only the probed line causes a CPU cache miss.
 
 import { blockFrameBytes, blockHeadBytes } from "../format/block.ts";
 import { lineBytes, lineMayHold, lineOf, linesFor, linesPerBlock } from "../format/bloom-filter.ts";
@@ -10,14 +11,18 @@ import type { SortedFile } from "./sstable-file.ts";
 const noSlot = -1;
 const blockBytes = linesPerBlock * lineBytes + blockFrameBytes;
 /**
- * Keys fall on all blocks alike. So once a few of a stretch were wanted the rest will be, and a disk gives all of it in the
- * time of a few: after a start with a cold cache, that is most of what replaying the log waits for.
+ * Number of filter blocks in a read-ahead window. Keys hash uniformly over the blocks, so after a
+ * few misses in a window the other blocks will be needed too, and one large read costs about as
+ * much as a few small ones. After a start with a cold cache, these reads dominate WAL replay.
  */
 const stretchBlocks = 64;
 const missesBeforeReadAhead = 3;
 
 export class SegmentFilter implements SlotIndex {
-  /** Means nothing. JavaScript has no prefetch, and a read whose result goes nowhere is optimised away. */
+  /**
+   * A sink for `prefetch`, with no meaning. JavaScript has no prefetch instruction, and V8
+   * eliminates a load whose result is unused.
+   */
   prefetched = 0;
   readonly segment: Segment;
   readonly #file: SortedFile;
@@ -25,7 +30,7 @@ export class SegmentFilter implements SlotIndex {
   readonly #offset: number;
   readonly #lines: number;
   readonly #slots: Int32Array;
-  /** By stretch. */
+  /** Number of cache misses in each read-ahead window. */
   readonly #misses: Int32Array;
 
   constructor(segment: Segment, file: SortedFile, cache: BlockCache) {
@@ -39,7 +44,10 @@ export class SegmentFilter implements SlotIndex {
     this.#misses = new Int32Array(Math.ceil(this.#slots.length / stretchBlocks));
   }
 
-  /** False: the key of this hash is not in the segment. Throws a DatabaseDamagedError. */
+  /**
+   * Returns false if the key with this hash is definitely not in the SSTable. Throws a
+   * DatabaseDamagedError if a filter block is corrupt.
+   */
   mayHold(hash: number): boolean {
     const cache = this.#cache;
     const line = lineOf(hash, this.#lines);
@@ -50,14 +58,17 @@ export class SegmentFilter implements SlotIndex {
     return lineMayHold(cache.slabOf(slot), this.#startOf(line, slot), hash);
   }
 
-  /** Has the processor fetch the line, without waiting for it: so those of all runs come at the same time. */
+  /**
+   * Starts loading the hash's line into the CPU cache without waiting for it, so that the loads for
+   * all runs overlap.
+   */
   prefetch(hash: number): void {
     const line = lineOf(hash, this.#lines);
     const slot = this.#slots[(line / linesPerBlock) | 0] as number;
     if (slot === noSlot) return;
     const slab = this.#cache.slabOf(slot);
     const start = this.#startOf(line, slot);
-    // Both ends, since it may lie across two of the processor's lines.
+    // Touch both ends, because a filter line may straddle two CPU cache lines.
     this.prefetched = (slab[start] as number) | (slab[start + lineBytes - 1] as number);
   }
 
@@ -65,7 +76,7 @@ export class SegmentFilter implements SlotIndex {
     this.#slots[block] = noSlot;
   }
 
-  /** Gives its slots back to the cache. */
+  /** Returns the filter's slots to the block cache. */
   release(): void {
     for (const slot of this.#slots) if (slot !== noSlot) this.#cache.release(slot);
   }

@@ -1,5 +1,5 @@
-// Reads a table, given its runs: one key, or a range. Synchronous; a visitor may read again. Whatever it finds damaged
-// it throws as a DatabaseDamagedError.
+// Point lookups and range scans over the sorted runs of a table. Reads are synchronous, and a
+// scan's visitor may start other reads. Corruption throws a DatabaseDamagedError.
 
 import { compareRanges, readUint32 } from "../../../../base/bytes.ts";
 import type { ScanRange } from "../../backend.ts";
@@ -11,14 +11,14 @@ import type { OpenFiles } from "./open-files.ts";
 import { compareKeys, RunCursor, segmentIndexOf } from "./run-cursor.ts";
 import type { SegmentFilter } from "./sstable-filter.ts";
 
-/** Finding one's place in one more run costs about what passing so many rows does. */
+/** Cost of seeking in one additional run, expressed as a number of rows skipped. */
 const rowsPerSeek = 8;
 
 export class TableReader {
   readonly #files: OpenFiles;
   readonly #block = new RowBlock();
   readonly #idle: RunCursor[] = [];
-  /** By run and segment. */
+  /** For each list of runs, the Bloom filters indexed by run and SSTable. */
   readonly #filters = new WeakMap<readonly Run[], SegmentFilter[][]>();
   readonly #candidates: SegmentFilter[] = [];
 
@@ -26,7 +26,7 @@ export class TableReader {
     this.#files = files;
   }
 
-  /** Valid until the next read. */
+  /** Returns the value of `key`, or undefined. The result is valid until the next read. */
   view(runs: readonly Run[], key: Uint8Array): Buffer | undefined {
     const hash = hashKey(key, key.length);
     const candidates = this.#candidates;
@@ -41,7 +41,10 @@ export class TableReader {
     return undefined;
   }
 
-  /** Returns what it would have been spared by one run without tombstones, in rows. */
+  /**
+   * Visits the rows in `range`. Returns the wasted work, in rows, compared with scanning a single
+   * run without tombstones.
+   */
   scan(
     runs: readonly Run[],
     range: ScanRange,
@@ -74,7 +77,10 @@ export class TableReader {
     return tombstones + rows.hidden + Math.max(0, cursors.length - 1) * rowsPerSeek;
   }
 
-  /** Of each run the segment whose range has the key, newest first. Returns how many there are. */
+  /**
+   * Fills `#candidates` with the filter of each SSTable whose key range contains `key`, newest
+   * first. Returns their number.
+   */
   #findCandidates(runs: readonly Run[], key: Uint8Array): number {
     const filters = this.#filtersOf(runs);
     let count = 0;
@@ -97,7 +103,10 @@ export class TableReader {
     return filters;
   }
 
-  /** `key` must not lie above the segment's last. */
+  /**
+   * Searches an SSTable and, if it contains `key`, leaves `#block` on that row. `key` must not be
+   * above the SSTable's last key.
+   */
   #find(segment: Segment, key: Uint8Array): boolean {
     const file = this.#files.get(segment.file);
     const block = this.#block;
