@@ -12,7 +12,9 @@ export function describeMethod(service: ServiceDefinition, method: MethodDefinit
   return methodInfoOf(`/${service.fullName}/${method.name}`, kindOf(method));
 }
 
-function kindOf(method: MethodDefinition): MethodKind {
+export function kindOf(
+  method: Pick<MethodDefinition, "requestStream" | "responseStream">,
+): MethodKind {
   if (method.requestStream) return method.responseStream ? "bidi" : "client-stream";
   return method.responseStream ? "server-stream" : "unary";
 }

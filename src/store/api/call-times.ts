@@ -7,18 +7,7 @@ import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { MethodInfo, ServerCall } from "../../rpc/grpc/types.ts";
 import { labelsOf } from "./grpc-metrics.ts";
 import type { HistogramSample, MetricRegistry, Sample } from "./metrics.ts";
-
-/** As etcd calls the commands that come of these calls. */
-const requestTypes: ReadonlyMap<string, string> = new Map([
-  ["/etcdserverpb.KV/Range", "Range"],
-  ["/etcdserverpb.KV/Put", "Put"],
-  ["/etcdserverpb.KV/DeleteRange", "DeleteRange"],
-  ["/etcdserverpb.KV/Txn", "Txn"],
-  ["/etcdserverpb.KV/Compact", "Compaction"],
-  ["/etcdserverpb.Lease/LeaseGrant", "LeaseGrant"],
-  ["/etcdserverpb.Lease/LeaseRevoke", "LeaseRevoke"],
-  ["/etcdserverpb.Maintenance/Alarm", "Alarm"],
-]);
+import { rulesOf } from "./rpc-methods.ts";
 
 const secondsBounds = exponentialBounds(0.001, 2, 14);
 const rangeBounds = exponentialBounds(0.0001, 2, 20);
@@ -41,9 +30,9 @@ export class CallTimes {
   readonly #isExtensive: boolean;
   readonly #byMethod = new Map<MethodInfo, MethodTimes>();
   readonly #own = {
-    Range: timesWith(rangeBounds),
-    Hash: timesWith(hashBounds),
-    HashKV: timesWith(hashBounds),
+    range: timesWith(rangeBounds),
+    hash: timesWith(hashBounds),
+    hashKv: timesWith(hashBounds),
   };
 
   /** `isExtensive`: rare methods are shown before their first call, too. */
@@ -62,10 +51,12 @@ export class CallTimes {
   /** When the server has all its methods. */
   register(registry: MetricRegistry, server: Pick<GrpcServer, "methodStats">): void {
     for (const { method } of server.methodStats()) {
-      const isShown = this.#isExtensive ? method.kind === "unary" : requestTypes.has(method.path);
+      const isShown = this.#isExtensive
+        ? method.kind === "unary"
+        : rulesOf(method.path).metrics.requestType !== undefined;
       if (isShown) this.#timesOf(method);
     }
-    const { Range, Hash, HashKV } = this.#own;
+    const { range, hash, hashKv } = this.#own;
     registry.labelledHistogram(
       "etcd_server_request_duration_seconds",
       "Time from a request until its answer.",
@@ -74,10 +65,10 @@ export class CallTimes {
     registry.labelledHistogram(
       "etcd_server_range_duration_seconds",
       "Time from a range until its answer.",
-      () => samplesOf(Range, {}),
+      () => samplesOf(range, {}),
     );
-    registry.histogram("etcd_mvcc_hash_duration_seconds", "Time of Hash.", Hash.succeeded);
-    registry.histogram("etcd_mvcc_hash_rev_duration_seconds", "Time of HashKV.", HashKV.succeeded);
+    registry.histogram("etcd_mvcc_hash_duration_seconds", "Time of Hash.", hash.succeeded);
+    registry.histogram("etcd_mvcc_hash_rev_duration_seconds", "Time of HashKV.", hashKv.succeeded);
     registry.labelledHistogram("grpc_server_handling_seconds", "Time that unary calls take.", () =>
       Array.from(this.#byMethod, ([method, { handling }]) => [labelsOf(method), handling]),
     );
@@ -86,9 +77,12 @@ export class CallTimes {
   #timesOf(method: MethodInfo): MethodTimes {
     let times = this.#byMethod.get(method);
     if (times === undefined) {
-      const own: Readonly<Record<string, Times>> = this.#own;
-      const request = requestTypes.has(method.path) ? timesWith(secondsBounds) : undefined;
-      times = { handling: new Histogram(handlingBounds), request, own: own[method.name] };
+      const { requestType, histogram } = rulesOf(method.path).metrics;
+      times = {
+        handling: new Histogram(handlingBounds),
+        request: requestType === undefined ? undefined : timesWith(secondsBounds),
+        own: histogram === undefined ? undefined : this.#own[histogram],
+      };
       this.#byMethod.set(method, times);
     }
     return times;
@@ -96,7 +90,8 @@ export class CallTimes {
 
   *#requestSamples(): Iterable<HistogramSample> {
     for (const [{ path }, { request }] of this.#byMethod) {
-      if (request !== undefined) yield* samplesOf(request, { type: requestTypes.get(path) ?? "" });
+      const type = rulesOf(path).metrics.requestType ?? "";
+      if (request !== undefined) yield* samplesOf(request, { type });
     }
   }
 }

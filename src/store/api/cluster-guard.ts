@@ -8,19 +8,13 @@ import { ServerCallBase } from "../../rpc/grpc/server/server-call.ts";
 import type { CallObserver, ServerCall, ServerInterceptor } from "../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import type { Replica } from "../member/replica-types.ts";
+import { rpcMethods } from "./rpc-methods.ts";
 
 export interface ClusterGuardDependencies {
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
   readonly replica: () => Pick<Replica, "isLearner" | "leaderlessSinceMs">;
 }
-
-/** What a learner answers all the same. Range looks at each request: serializable ones are served. */
-const learnerMethods: ReadonlySet<string> = new Set([
-  "/etcdserverpb.Maintenance/Status",
-  "/etcdserverpb.Maintenance/Snapshot",
-  "/etcdserverpb.KV/Range",
-]);
 
 /**
  * Streams are costly to reopen, so they outlive a short time without a leader. etcd checks once per election timeout
@@ -43,7 +37,7 @@ export class ClusterGuard implements ServerInterceptor {
 
   readonly begin = (call: ServerCall): CallObserver | undefined => {
     const { isLearner, leaderlessSinceMs } = this.#parts.replica();
-    if (isLearner && !learnerMethods.has(call.method.path)) {
+    if (isLearner && rpcMethods.get(call.method.path)?.learner !== "serve") {
       throw toStatusError(EtcdErrors.notSupportedForLearner);
     }
     const isUnary = call.method.kind === "unary";

@@ -1,15 +1,14 @@
 // The Cluster service of one member: who belongs to the cluster, and changes of that. The rules are the
 // replica's; here stands what is checked of the requests themselves.
 
-import type { ServiceHandlers } from "../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import type { ClusterDefinition } from "../../wire/generated/rpc.ts";
 import { parseMemberUrls } from "../../wire/peer-urls.ts";
 import type { Replica } from "../member/replica-types.ts";
-
 import { type CallerSource, tokenOf } from "./auth/caller.ts";
+import type { TypedHandlers } from "./service-handlers.ts";
 
-type Handlers = ServiceHandlers<typeof ClusterDefinition>;
+type Handlers = TypedHandlers<typeof ClusterDefinition>;
 
 export class ClusterService implements Handlers {
   readonly #replica: Replica;

@@ -3,16 +3,16 @@
 
 import { StatusError } from "../../base/status.ts";
 import { KeyQueue, leave, proclaim, type Seat } from "../../client/recipes/key-queue.ts";
-import type { ServiceHandlers } from "../../rpc/grpc/types.ts";
 import type {
   ElectionDefinition,
   LeaderKey,
   LeaderResponse,
 } from "../../wire/generated/election.ts";
 import { CallerClient, type LocalServer, unknown } from "./caller-client.ts";
+import type { TypedHandlers } from "./service-handlers.ts";
 import { leaseOrNew, waitInQueue } from "./wait-in-queue.ts";
 
-type Handlers = ServiceHandlers<typeof ElectionDefinition>;
+type Handlers = TypedHandlers<typeof ElectionDefinition>;
 
 export class ElectionService implements Handlers {
   readonly #server: LocalServer;

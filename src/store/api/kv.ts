@@ -10,6 +10,7 @@ import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
 import {
   CompactionRequest,
   DeleteRangeRequest,
+  KVDefinition,
   RangeRequest,
   TxnRequest,
 } from "../../wire/generated/rpc.ts";
@@ -31,7 +32,8 @@ import { FlatTxnCheck } from "./flat-txn-check.ts";
 import { LongRanges } from "./limits/long-ranges.ts";
 import { CallRangeReceiver } from "./range-receiver.ts";
 import { sendRange } from "./range-reply.ts";
-import { registerRangeStream } from "./range-stream.ts";
+import { RangeStream, type RangeStreamDependencies } from "./range-stream.ts";
+import { addRawService } from "./service-handlers.ts";
 import {
   checkPut,
   checkRange,
@@ -80,19 +82,20 @@ export class KvService {
   }
 
   register(server: GrpcServer): void {
-    const add = (name: string, handler: RawUnaryHandler) =>
-      server.addRawUnary(`/etcdserverpb.KV/${name}`, guarded(handler));
-    add("Put", (call, message, start, end) => this.#onPut(call, message, start, end));
-    add("Range", (call, message, start, end) => this.#onRange(call, message, start, end));
-    add("DeleteRange", (call, message, start, end) => this.#onDelete(call, message, start, end));
-    add("Txn", (call, message, start, end) => this.#onTxn(call, message, start, end));
-    add("Compact", (call, message, start, end) => this.#onCompact(call, message, start, end));
-    registerRangeStream(server, {
+    const streams: RangeStreamDependencies = {
       replica: this.#replica,
       header: this.#header,
       callers: this.#callers,
       pieceBytes: this.#options.maxRequestBytes,
       turns: this.#longRanges.turns,
+    };
+    addRawService(server, KVDefinition, {
+      put: (call, message, start, end) => this.#onPut(call, message, start, end),
+      range: (call, message, start, end) => this.#onRange(call, message, start, end),
+      deleteRange: (call, message, start, end) => this.#onDelete(call, message, start, end),
+      txn: (call, message, start, end) => this.#onTxn(call, message, start, end),
+      compact: (call, message, start, end) => this.#onCompact(call, message, start, end),
+      rangeStream: (call) => new RangeStream(call, streams),
     });
   }
 

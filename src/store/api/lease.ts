@@ -5,10 +5,11 @@ import { FieldReader, varintSizeBig, writeVarintBig } from "../../base/encoding/
 import type { Clock } from "../../io/time/clock.ts";
 import { TimeSlicer } from "../../io/time/time-slicer.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
-import type { RawStreamCall, RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
+import type { RawStreamCall, RawUnaryCall } from "../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../wire/decode-request.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import {
+  LeaseDefinition,
   LeaseLeasesResponse,
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
@@ -20,12 +21,12 @@ import type { LeaseTimes } from "../lease/lessor.ts";
 import { CommandField, type Replica } from "../member/replica-types.ts";
 import type { CallerSource } from "./auth/caller.ts";
 import { checkLeasesReadable } from "./auth/lease-keys.ts";
-import { failWith, guarded } from "./failed-calls.ts";
+import { failWith } from "./failed-calls.ts";
 import { type KeepAliveShared, KeepAliveStream } from "./lease-keep-alive.ts";
 import { encodeLeaseKeys } from "./lease-key-list.ts";
 import { TurnQuota } from "./limits/turn-quota.ts";
+import { addRawService } from "./service-handlers.ts";
 
-const servicePath = "/etcdserverpb.Lease/";
 const grantIdField = 2;
 const renewalsPerTurn = 256;
 const itemsPerStep = 512;
@@ -72,18 +73,16 @@ export class LeaseService {
 
   register(server: GrpcServer): void {
     const callers = this.#callers;
-    const add = (name: string, handler: RawUnaryHandler) =>
-      server.addRawUnary(servicePath + name, guarded(handler));
-    add("LeaseGrant", (call, message, start, end) => this.#onGrant(call, message, start, end));
-    add("LeaseRevoke", (call, message, start, end) => {
-      const asker = callers.known(call);
-      this.#replica.propose(CommandField.leaseRevoke, call, message, start, end, asker);
+    addRawService(server, LeaseDefinition, {
+      leaseGrant: (call, message, start, end) => this.#onGrant(call, message, start, end),
+      leaseRevoke: (call, message, start, end) => {
+        const asker = callers.known(call);
+        this.#replica.propose(CommandField.leaseRevoke, call, message, start, end, asker);
+      },
+      leaseTimeToLive: (call, message, start, end) => this.#onTimeToLive(call, message, start, end),
+      leaseLeases: (call) => this.#onLeases(call),
+      leaseKeepAlive: (call) => this.openKeepAlive(call),
     });
-    add("LeaseTimeToLive", (call, message, start, end) =>
-      this.#onTimeToLive(call, message, start, end),
-    );
-    add("LeaseLeases", (call) => this.#onLeases(call));
-    server.addRawStream(`${servicePath}LeaseKeepAlive`, (call) => this.openKeepAlive(call));
   }
 
   openKeepAlive(call: RawStreamCall): KeepAliveStream {

@@ -1,12 +1,12 @@
 // The Lock service: a mutex by name, held by a lease. A caller gets it when all keys that are older than its own are
 // gone; a caller that goes away while it waits leaves no key behind.
 
-import type { ServiceHandlers } from "../../rpc/grpc/types.ts";
 import type { LockDefinition } from "../../wire/generated/lock.ts";
 import { CallerClient, headerOf, type LocalServer, unknown } from "./caller-client.ts";
+import type { TypedHandlers } from "./service-handlers.ts";
 import { waitInQueue } from "./wait-in-queue.ts";
 
-type Handlers = ServiceHandlers<typeof LockDefinition>;
+type Handlers = TypedHandlers<typeof LockDefinition>;
 
 export class LockService implements Handlers {
   readonly #server: LocalServer;

@@ -3,7 +3,6 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import type { ServiceHandlers } from "../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import { DowngradeInfoSetRequest } from "../../wire/generated/membership.ts";
 import {
@@ -21,9 +20,10 @@ import { shownAlarms } from "../member/member-status.ts";
 import { clusterVersionOf, downgradeTargetOf } from "../member/membership/cluster-version.ts";
 import { CommandField, type Replica } from "../member/replica-types.ts";
 import type { SnapshotFormat } from "../member/snapshot/snapshot-reader.ts";
+import type { TypedHandlers } from "./service-handlers.ts";
 import { snapshotPieces } from "./snapshot-stream.ts";
 
-type Handlers = ServiceHandlers<typeof MaintenanceDefinition>;
+type Handlers = TypedHandlers<typeof MaintenanceDefinition>;
 
 export class MaintenanceService implements Handlers {
   readonly #replica: Replica;

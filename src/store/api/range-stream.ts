@@ -3,7 +3,6 @@
 
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawStreamCall, RawStreamHandler } from "../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../wire/decode-request.ts";
 import { toStatusError } from "../../wire/errors.ts";
@@ -33,15 +32,7 @@ export interface RangeStreamDependencies {
   readonly turns: Turns;
 }
 
-export function registerRangeStream(server: GrpcServer, parts: RangeStreamDependencies): void {
-  server.addRawStream(
-    "/etcdserverpb.KV/RangeStream",
-    (call) => new RangeStream(call, parts),
-    "server-stream",
-  );
-}
-
-class RangeStream implements RawStreamHandler {
+export class RangeStream implements RawStreamHandler {
   readonly #call: RawStreamCall;
   readonly #replica: Replica;
   readonly #header: HeaderEncoder;

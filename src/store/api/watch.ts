@@ -6,17 +6,17 @@ import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawStreamCall } from "../../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
+import { WatchDefinition } from "../../wire/generated/rpc.ts";
 import { HeaderEncoder, ReplyWriter } from "../../wire/reply-writer.ts";
 import type { Replica } from "../member/replica-types.ts";
 import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import { CallerRefusedError, type CallerSource, type StreamCaller } from "./auth/caller.ts";
 import { TurnQuota } from "./limits/turn-quota.ts";
+import { addRawService } from "./service-handlers.ts";
 import { OutputPool } from "./watch-output.ts";
 import { WatchStream } from "./watch-stream.ts";
 import type { ResponseLimit } from "./watch-subscription.ts";
 import { UnreadResponses, unreadBytesMaxDefault } from "./watch-unread.ts";
-
-export const watchPath = "/etcdserverpb.Watch/Watch";
 
 /** Metadata for callers that must hold a response whole: revisions above so many bytes are always sent in fragments. */
 export const fragmentAboveName = "portal-fragment-above-bytes";
@@ -89,7 +89,7 @@ export class WatchService {
   }
 
   register(server: GrpcServer): void {
-    server.addRawStream(watchPath, (call) => this.open(call));
+    addRawService(server, WatchDefinition, { watch: (call) => this.open(call) });
   }
 
   open(call: RawStreamCall): WatchStream {

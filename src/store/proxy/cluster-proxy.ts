@@ -6,7 +6,7 @@ import { hostname } from "node:os";
 import type { Logger } from "../../base/log/logger.ts";
 import { Client, ClientKeySource, KeptKeys, LiveView } from "../../client/index.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
+import type { RawUnaryHandler } from "../../rpc/grpc/types.ts";
 import { MemberListResponse } from "../../wire/generated/rpc.ts";
 import { answerWith, unaryRelay } from "./relay.ts";
 import type { Upstream } from "./upstream.ts";
@@ -45,15 +45,10 @@ export class ClusterProxy {
   }
 
   /** Takes MemberList when there are proxies to tell of; the rest is passed on. */
-  register(server: GrpcServer): void {
+  memberListHandler(): RawUnaryHandler {
     const { upstream } = this.#dependencies;
-    if (this.#options.advertised === "") {
-      server.addRawUnary(path, unaryRelay(upstream, path, { isRead: true }));
-      return;
-    }
-    server.addRawUnary(path, (call) => {
-      answerWith(call, Promise.resolve(this.#memberList()));
-    });
+    if (this.#options.advertised === "") return unaryRelay(upstream, path, { isRead: true });
+    return (call) => answerWith(call, Promise.resolve(this.#memberList()));
   }
 
   /** Takes the address back, so that nobody comes here any more. */

@@ -13,13 +13,6 @@ import { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
 import { type Listener, type ListenOptions, listen } from "../../rpc/http2/listener.ts";
 import { etcdHeaderLimits } from "../../rpc/http2/options.ts";
-import { ElectionDefinition } from "../../wire/generated/election.ts";
-import { LockDefinition } from "../../wire/generated/lock.ts";
-import {
-  AuthDefinition,
-  ClusterDefinition,
-  MaintenanceDefinition,
-} from "../../wire/generated/rpc.ts";
 import { registerGrpcMetrics } from "../api/grpc-metrics.ts";
 import { MetricRegistry } from "../api/metrics.ts";
 import { registerProcessMetrics } from "../api/process-metrics.ts";
@@ -30,11 +23,11 @@ import type { ServerTls } from "../config/tls/server-tls.ts";
 import { ClusterProxy, type ClusterProxyOptions } from "./cluster-proxy.ts";
 import { fetchMetrics } from "./fetch-page.ts";
 import { KvProxy } from "./kv-proxy.ts";
-import { registerLeaseProxy } from "./lease-proxy.ts";
+import { timeToLiveHandler } from "./lease-proxy.ts";
 import { Namespace } from "./namespace.ts";
+import { registerProxyMethods } from "./proxy-methods.ts";
 import { proxyPages } from "./proxy-pages.ts";
 import { RangeCache } from "./range-cache.ts";
-import { relayStream, relayUnary } from "./relay.ts";
 import { Upstream } from "./upstream.ts";
 import { WatchProxy, type WatchProxyOptions } from "./watch-proxy.ts";
 
@@ -102,13 +95,14 @@ export class GrpcProxy {
       interceptors: options.logsCalls ? [callLog(log.named("proxy/calls"))] : [],
     });
     const { ordersReads } = options;
-    new KvProxy({ namespace, ordersReads }, { upstream, cache: this.#cache }).register(
-      this.#server,
-    );
-    this.#watches.register(this.#server);
-    this.#cluster.register(this.#server);
-    registerLeaseProxy(this.#server, upstream, namespace);
-    this.#registerRelays(namespace === undefined);
+    const kv = new KvProxy({ namespace, ordersReads }, { upstream, cache: this.#cache });
+    // Locks and elections are relayed, so they are outside the namespace, as in etcd's proxy.
+    registerProxyMethods(this.#server, upstream, namespace !== undefined, {
+      ...kv.handlers(),
+      "/etcdserverpb.Watch/Watch": (call) => this.#watches.open(call),
+      "/etcdserverpb.Lease/LeaseTimeToLive": timeToLiveHandler(upstream, namespace),
+      "/etcdserverpb.Cluster/MemberList": this.#cluster.memberListHandler(),
+    });
     this.#registerMetrics();
   }
 
@@ -196,28 +190,6 @@ export class GrpcProxy {
     };
     const log = this.#log.named("proxy/certificates");
     this.#certificates = new CertificateWatch(tls, () => tls.reload(), apply, this.#clock, log);
-  }
-
-  /** Locks and elections are outside of any namespace, as with etcd's proxy. */
-  #registerRelays(isWhole: boolean): void {
-    const services = [
-      AuthDefinition,
-      ClusterDefinition,
-      MaintenanceDefinition,
-      LockDefinition,
-      ElectionDefinition,
-    ];
-    for (const { fullName, methods } of services) {
-      for (const { name, responseStream } of Object.values(methods)) {
-        const path = `/${fullName}/${name}`;
-        if (name === "MemberList") continue;
-        if (responseStream) relayStream(this.#server, this.#upstream, path, "server-stream");
-        else relayUnary(this.#server, this.#upstream, path);
-      }
-    }
-    // Its answers would have to be rewritten under a namespace: there it is unimplemented, as with etcd's proxy.
-    const path = "/etcdserverpb.KV/RangeStream";
-    if (isWhole) relayStream(this.#server, this.#upstream, path, "server-stream");
   }
 
   #registerMetrics(): void {

@@ -3,8 +3,7 @@
 
 import { Status } from "../../base/status.ts";
 import { RpcError } from "../../rpc/grpc/rpc-error.ts";
-import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
-import type { RawUnaryCall } from "../../rpc/grpc/types.ts";
+import type { RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import {
   CompactionRequest,
@@ -54,27 +53,15 @@ export class KvProxy {
     this.#cache = cache;
   }
 
-  register(server: GrpcServer): void {
-    const add = (
-      name: string,
-      handle: (call: RawUnaryCall, bytes: Buffer) => Promise<Uint8Array>,
-    ) => {
-      server.addRawUnary(`${service}${name}`, (call, message, start, end) => {
-        let answer: Promise<Uint8Array>;
-        try {
-          answer = handle(call, message.subarray(start, end));
-        } catch (error) {
-          failAs(call, error);
-          return;
-        }
-        answerWith(call, answer);
-      });
+  /** Returns the handlers of the unary KV methods, by path. */
+  handlers() {
+    return {
+      "/etcdserverpb.KV/Range": handlerOf((call, bytes) => this.#onRange(call, bytes)),
+      "/etcdserverpb.KV/Put": handlerOf((call, bytes) => this.#onPut(call, bytes)),
+      "/etcdserverpb.KV/DeleteRange": handlerOf((call, bytes) => this.#onDelete(call, bytes)),
+      "/etcdserverpb.KV/Txn": handlerOf((call, bytes) => this.#onTxn(call, bytes)),
+      "/etcdserverpb.KV/Compact": handlerOf((call, bytes) => this.#onCompact(call, bytes)),
     };
-    add("Range", (call, bytes) => this.#onRange(call, bytes));
-    add("Put", (call, bytes) => this.#onPut(call, bytes));
-    add("DeleteRange", (call, bytes) => this.#onDelete(call, bytes));
-    add("Txn", (call, bytes) => this.#onTxn(call, bytes));
-    add("Compact", (call, bytes) => this.#onCompact(call, bytes));
   }
 
   async #onRange(call: RawUnaryCall, bytes: Buffer): Promise<Uint8Array> {
@@ -257,4 +244,20 @@ function cachedRange(request: RangeRequest, passport: Passport): CachedRange {
 
 function errorOf({ code, message }: (typeof EtcdErrors)["compacted"]): RpcError {
   return new RpcError(code, message);
+}
+
+/** Adapts a function that resolves to the encoded response. A throw fails the call in the same way as a rejection. */
+function handlerOf(
+  handle: (call: RawUnaryCall, bytes: Buffer) => Promise<Uint8Array>,
+): RawUnaryHandler {
+  return (call, message, start, end) => {
+    let answer: Promise<Uint8Array>;
+    try {
+      answer = handle(call, message.subarray(start, end));
+    } catch (error) {
+      failAs(call, error);
+      return;
+    }
+    answerWith(call, answer);
+  };
 }

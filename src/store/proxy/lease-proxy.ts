@@ -1,28 +1,19 @@
 // Lease through the proxy: passed on as it comes. Under --namespace the keys of a lease that lie outside stay unseen.
 
-import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
+import type { RawUnaryHandler } from "../../rpc/grpc/types.ts";
 import { LeaseTimeToLiveResponse } from "../../wire/generated/rpc.ts";
 import type { Namespace } from "./namespace.ts";
-import { answerWith, optionsFor, relayStream, relayUnary } from "./relay.ts";
+import { answerWith, optionsFor, unaryRelay } from "./relay.ts";
 import type { Upstream } from "./upstream.ts";
 
-const service = "/etcdserverpb.Lease/";
+const path = "/etcdserverpb.Lease/LeaseTimeToLive";
 
-export function registerLeaseProxy(
-  server: GrpcServer,
+export function timeToLiveHandler(
   upstream: Upstream,
   namespace: Namespace | undefined,
-): void {
-  relayUnary(server, upstream, `${service}LeaseGrant`, { waitForReady: true });
-  relayUnary(server, upstream, `${service}LeaseRevoke`);
-  relayUnary(server, upstream, `${service}LeaseLeases`, { isRead: true });
-  relayStream(server, upstream, `${service}LeaseKeepAlive`, "bidi");
-  const path = `${service}LeaseTimeToLive`;
-  if (namespace === undefined) {
-    relayUnary(server, upstream, path, { isRead: true });
-    return;
-  }
-  server.addRawUnary(path, (call, message, start, end) => {
+): RawUnaryHandler {
+  if (namespace === undefined) return unaryRelay(upstream, path, { isRead: true });
+  return (call, message, start, end) => {
     const ask = async () => {
       const bytes = message.subarray(start, end);
       const reply = LeaseTimeToLiveResponse.decode(
@@ -32,5 +23,5 @@ export function registerLeaseProxy(
       return LeaseTimeToLiveResponse.encode({ ...reply, keys }).finish();
     };
     answerWith(call, ask());
-  });
+  };
 }

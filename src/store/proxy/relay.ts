@@ -3,7 +3,6 @@
 
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import { causeOf, causeTrailer } from "../../rpc/grpc/failure-cause.ts";
-import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type {
   ClientCallHandle,
   ClientCallListener,
@@ -61,25 +60,7 @@ export function unaryRelay(
   };
 }
 
-export function relayUnary(
-  server: GrpcServer,
-  upstream: Upstream,
-  path: string,
-  options: RelayOptions = {},
-): void {
-  server.addRawUnary(path, unaryRelay(upstream, path, options));
-}
-
-export function relayStream(
-  server: GrpcServer,
-  upstream: Upstream,
-  path: string,
-  kind: "bidi" | "server-stream",
-): void {
-  server.addRawStream(path, (call) => new StreamRelay(call, upstream, path), kind);
-}
-
-class StreamRelay implements RawStreamHandler {
+export class StreamRelay implements RawStreamHandler {
   readonly #client: RawStreamCall;
   readonly #server: ClientCallHandle;
 

@@ -2,7 +2,6 @@
 
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status } from "../../base/status.ts";
-import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { RawStreamCall } from "../../rpc/grpc/types.ts";
 import type { Namespace } from "./namespace.ts";
 import { passportKey, passportOf, type Upstream } from "./upstream.ts";
@@ -37,10 +36,6 @@ export class WatchProxy {
     this.joinedBytesMax = options.joinedBytesMax ?? 256 * 1024 * 1024;
     this.joinBudget = new ByteBudget(2 * this.joinedBytesMax);
     this.#dependencies = dependencies;
-  }
-
-  register(server: GrpcServer): void {
-    server.addRawStream("/etcdserverpb.Watch/Watch", (call) => this.open(call));
   }
 
   open(call: RawStreamCall): ClientStream {

@@ -18,77 +18,8 @@ import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmRequest,
 } from "../../../wire/generated/rpc.ts";
+import { type MethodRules, rulesOf } from "../rpc-methods.ts";
 import type { Callers } from "./caller.ts";
-
-/**
- * "open": for everybody. "service": the service asks who it is. "known": whoever has a valid token or certificate.
- * "admin": who has the role root. "alarm": to look is for the known, to change for admins.
- */
-type Rule = "open" | "service" | "known" | "admin" | "alarm";
-
-const rulesByService: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
-  "etcdserverpb.KV": {
-    Range: "service",
-    RangeStream: "service",
-    Put: "service",
-    DeleteRange: "service",
-    Txn: "service",
-    Compact: "admin",
-  },
-  "etcdserverpb.Watch": { Watch: "service" },
-  "etcdserverpb.Lease": {
-    LeaseGrant: "known",
-    LeaseRevoke: "known",
-    LeaseKeepAlive: "service",
-    LeaseTimeToLive: "known",
-    LeaseLeases: "known",
-  },
-  "etcdserverpb.Cluster": {
-    MemberAdd: "service",
-    MemberRemove: "admin",
-    MemberUpdate: "admin",
-    MemberList: "service",
-    MemberPromote: "admin",
-  },
-  "etcdserverpb.Maintenance": {
-    Alarm: "alarm",
-    Status: "known",
-    Defragment: "admin",
-    Hash: "admin",
-    HashKV: "admin",
-    Snapshot: "admin",
-    MoveLeader: "admin",
-    Downgrade: "admin",
-  },
-  "etcdserverpb.Auth": {
-    AuthEnable: "service",
-    AuthDisable: "service",
-    AuthStatus: "service",
-    Authenticate: "open",
-    UserAdd: "service",
-    UserGet: "service",
-    UserList: "service",
-    UserDelete: "service",
-    UserChangePassword: "service",
-    UserGrantRole: "service",
-    UserRevokeRole: "service",
-    RoleAdd: "service",
-    RoleGet: "service",
-    RoleList: "service",
-    RoleDelete: "service",
-    RoleGrantPermission: "service",
-    RoleRevokePermission: "service",
-  },
-  "v3lockpb.Lock": { Lock: "service", Unlock: "service" },
-  "v3electionpb.Election": {
-    Campaign: "service",
-    Proclaim: "service",
-    Leader: "service",
-    Observe: "service",
-    Resign: "service",
-  },
-  "grpc.health.v1.Health": { Check: "open", List: "open", Watch: "open" },
-};
 
 export class AuthGuard implements ServerInterceptor {
   readonly #callers: Callers;
@@ -98,8 +29,8 @@ export class AuthGuard implements ServerInterceptor {
   }
 
   readonly wrapUnary = (method: MethodInfo, handler: RawUnaryHandler): RawUnaryHandler => {
-    const rule = ruleOf(method);
-    if (rule === "open") return handler;
+    const rule = rulesOf(method.path).auth;
+    if (rule === "none") return handler;
     const callers = this.#callers;
     const serve: RawUnaryHandler = (call, message, start, end) => {
       this.#check(rule, call, message, start, end);
@@ -107,14 +38,14 @@ export class AuthGuard implements ServerInterceptor {
     };
     return (call, message, start, end) => {
       if (callers.isUndecided(call)) this.#serveLater(call, serve, message, start, end);
-      else if (rule === "service") handler(call, message, start, end);
+      else if (rule === "handler") handler(call, message, start, end);
       else serve(call, message, start, end);
     };
   };
 
   readonly wrapStream = (method: MethodInfo, opener: RawStreamOpener): RawStreamOpener => {
-    const rule = ruleOf(method);
-    if (rule === "open") return opener;
+    const rule = rulesOf(method.path).auth;
+    if (rule === "none") return opener;
     const open: RawStreamOpener = (call) => {
       this.#check(rule, call, noBytes, 0, 0);
       return opener(call);
@@ -125,12 +56,18 @@ export class AuthGuard implements ServerInterceptor {
     };
   };
 
-  #check(rule: Rule, call: ServerCall, message: Buffer, start: number, end: number): void {
+  #check(
+    rule: MethodRules["auth"],
+    call: ServerCall,
+    message: Buffer,
+    start: number,
+    end: number,
+  ): void {
     switch (rule) {
-      case "known":
+      case "user":
         this.#callers.known(call);
         break;
-      case "admin":
+      case "root":
         this.#callers.admin(call);
         break;
       case "alarm":
@@ -198,14 +135,6 @@ class HeldStream implements RawStreamHandler {
 }
 
 const noBytes = Buffer.alloc(0);
-
-function ruleOf({ path, service, name }: MethodInfo): Rule {
-  const rules = rulesByService[service];
-  const rule = rules && Object.hasOwn(rules, name) ? rules[name] : undefined;
-  if (rule === undefined)
-    throw new Error(`Cannot register ${path}: auth-guard.ts has no rule for it`);
-  return rule;
-}
 
 function isQuestion(message: Buffer, start: number, end: number): boolean {
   return decodeRequest(AlarmRequest, message, start, end).action === AlarmAction.GET;

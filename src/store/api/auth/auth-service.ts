@@ -3,19 +3,20 @@
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { CallContext, MessageType, ServiceHandlers } from "../../../rpc/grpc/types.ts";
+import type { CallContext, MessageType } from "../../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { InternalAuthenticateRequest } from "../../../wire/generated/raft_internal.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
+import type { TypedHandlers } from "../service-handlers.ts";
 import type { CallerSource } from "./caller.ts";
 import { senderOf } from "./fair-queue.ts";
 import type { PasswordAsker, PasswordWorkers } from "./password-workers.ts";
 import type { RareLog } from "./rare-log.ts";
 import type { TokenKind } from "./token-kind.ts";
 
-type Handlers = ServiceHandlers<typeof rpc.AuthDefinition>;
+type Handlers = TypedHandlers<typeof rpc.AuthDefinition>;
 
 export type AuthReplica = Pick<Replica, "auth" | "header" | "proposeAsync" | "readIndexAsync">;
 

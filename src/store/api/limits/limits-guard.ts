@@ -1,6 +1,7 @@
 // Applies the rates and key quotas of the limits file to KV calls before their handlers run. A quota is checked against
 // the keys that exist when a call arrives, so writes that are in flight at that moment can exceed it.
 
+import { unreachable } from "../../../base/assert.ts";
 import type { LimitRules, QuotaRule } from "../../../base/limits/limit-rules.ts";
 import type {
   MethodInfo,
@@ -15,6 +16,7 @@ import { DeleteRangeRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
 import { PutView, RangeView } from "../../../wire/kv-requests.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { CallerSource } from "../auth/caller.ts";
+import { rulesOf } from "../rpc-methods.ts";
 import { clientOf } from "./client-of.ts";
 import { type KeyUses, touches, usesOfDelete, usesOfTxn, worstCaseCount } from "./key-uses.ts";
 import { RateLimits } from "./rate-limits.ts";
@@ -26,7 +28,7 @@ export interface LimitsGuardDependencies {
   readonly now: () => number;
 }
 
-const service = "/etcdserverpb.KV/";
+type KeyReader = (message: Buffer, start: number, end: number) => KeyUses;
 
 export class LimitsGuard implements ServerInterceptor {
   readonly #parts: LimitsGuardDependencies;
@@ -48,7 +50,7 @@ export class LimitsGuard implements ServerInterceptor {
   }
 
   readonly wrapUnary = (method: MethodInfo, handler: RawUnaryHandler): RawUnaryHandler => {
-    const read = method.path.startsWith(service) ? this.#reader(method.name) : undefined;
+    const read = this.#reader(method);
     if (read === undefined) return handler;
     return (call, message, start, end) => {
       const refusal = this.check(call, read(message, start, end));
@@ -58,7 +60,7 @@ export class LimitsGuard implements ServerInterceptor {
   };
 
   readonly wrapStream = (method: MethodInfo, opener: RawStreamOpener): RawStreamOpener => {
-    const read = method.path === `${service}RangeStream` ? this.#reader("Range") : undefined;
+    const read = this.#reader(method);
     if (read === undefined) return opener;
     return (call) => {
       const handler = opener(call);
@@ -76,27 +78,30 @@ export class LimitsGuard implements ServerInterceptor {
   };
 
   /** Returns a function that extracts the key uses from a request of this method. */
-  #reader(name: string): ((message: Buffer, start: number, end: number) => KeyUses) | undefined {
-    switch (name) {
-      case "Put":
+  #reader(method: MethodInfo): KeyReader | undefined {
+    const { limits } = rulesOf(method.path);
+    switch (limits) {
+      case "put":
         return (message, start, end) => {
           const { keyStart, keyEnd } = this.#put.read(message, start, end);
           return [{ isWrite: true, key: message.latin1Slice(keyStart, keyEnd), end: "" }];
         };
-      case "Range":
+      case "range":
         return (message, start, end) => {
           const range = this.#range.read(message, start, end);
           const key = message.latin1Slice(range.keyStart, range.keyEnd);
           const rangeEnd = message.latin1Slice(range.rangeEndStart, range.rangeEndEnd);
           return [{ isWrite: false, key, end: rangeEnd }];
         };
-      case "DeleteRange":
+      case "deleteRange":
         return (message, start, end) =>
           usesOfDelete(decodeRequest(DeleteRangeRequest, message, start, end));
-      case "Txn":
+      case "txn":
         return (message, start, end) => usesOfTxn(decodeRequest(TxnRequest, message, start, end));
-      default:
+      case "none":
         return undefined;
+      default:
+        return unreachable(limits);
     }
   }
 

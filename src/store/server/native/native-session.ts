@@ -22,6 +22,7 @@ import type { Callers } from "../../api/auth/caller.ts";
 import { failWith } from "../../api/failed-calls.ts";
 import { LocalCall, LocalSession } from "../../api/gateway/local-call.ts";
 import type { InFlight } from "../../api/limits/in-flight.ts";
+import { rpcMethods } from "../../api/rpc-methods.ts";
 import { fragmentAboveName } from "../../api/watch.ts";
 import type { Replica } from "../../member/replica-types.ts";
 import { HeldGets } from "./held-gets.ts";
@@ -43,14 +44,12 @@ const protocolVersion = 1;
 /** Calls with long answers are refused while the client has this much to read. */
 const maxUnreadBytes = 64 * 1024 * 1024;
 
-const methods: ReadonlyMap<number, string> = new Map([
-  [MessageType.MsgDeleteReq, "/etcdserverpb.KV/DeleteRange"],
-  [MessageType.MsgRangeReq, "/etcdserverpb.KV/Range"],
-  [MessageType.MsgTxnReq, "/etcdserverpb.KV/Txn"],
-  [MessageType.MsgLeaseGrantReq, "/etcdserverpb.Lease/LeaseGrant"],
-  [MessageType.MsgLeaseRevokeReq, "/etcdserverpb.Lease/LeaseRevoke"],
-  [MessageType.MsgLeaseTimeToLiveReq, "/etcdserverpb.Lease/LeaseTimeToLive"],
-]);
+/** The gRPC method that serves each message type whose payload is a gRPC request. */
+const methods: ReadonlyMap<number, string> = new Map(
+  [...rpcMethods].flatMap(([path, { native }]) =>
+    native === undefined ? [] : [[MessageType[native], path] as const],
+  ),
+);
 
 export class MemberSession implements NativeSession, KvSession {
   caller: { readonly headers: HeaderList; readonly peer: Peer };
