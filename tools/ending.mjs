@@ -10,10 +10,10 @@ export async function onEnding(end) {
     end("SIGTERM");
   }, 500).unref();
   for (const signal of ["SIGINT", "SIGTERM", "SIGQUIT"]) process.on(signal, () => end(signal));
-  const { ignoresHangups, letGoOfClosedTerminals } = await import(
+  const { ignoresHangups, closeDeadTerminalsOnExit } = await import(
     "../dist/src/io/runtime/hangup.js"
   );
-  letGoOfClosedTerminals();
+  closeDeadTerminalsOnExit();
   const outlivesTerminal = ignoresHangups(process.env);
   // A hangup ends npm even under nohup.
   process.on("SIGHUP", () => (outlivesTerminal ? clearInterval(parentWatch) : end("SIGTERM")));

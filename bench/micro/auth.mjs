@@ -2,7 +2,7 @@
 // In time of the processor, so that others on the machine do not count. After `npm run build`: node bench/micro/auth.mjs
 const dist = process.env.PORTAL_DIST ?? "../../dist";
 const load = (path) => import(`${dist}/src/${path}.js`);
-const { Slabs } = await load("base/slabs");
+const { SlabAllocator } = await load("base/encoding/slab-allocator");
 const { AuthInfo } = await load("store/auth/auth-info");
 const { AuthStore } = await load("store/auth/auth-store");
 const changes = await load("store/auth/auth-changes");
@@ -71,7 +71,16 @@ function measure(title, users, enabled = true) {
   auth.setEnabled(enabled);
   const entries = users.map((user) => {
     const info = user && new AuthInfo(user, auth.revision);
-    return encodeCommand(4, 1, 2, message, 0, message.length, new Slabs(), info?.headerBytes);
+    return encodeCommand(
+      4,
+      1,
+      2,
+      message,
+      0,
+      message.length,
+      new SlabAllocator(),
+      info?.headerBytes,
+    );
   });
   const once = (count) => {
     const started = process.cpuUsage();

@@ -21,11 +21,11 @@ export const installation: Installation = {
   commandOf: (program) => [process.execPath, OWN_PROGRAM_FLAG, basename(program)],
   threadEntry: (thread) =>
     new URL(`data:text/javascript;base64,${read(`src/${thread}.js`).toString("base64")}`),
-  acquireAddon: lendAddon,
+  acquireAddon,
 };
 
 export function loadAddon(name: string): unknown {
-  const { path, release } = lendAddon(name);
+  const { path, release } = acquireAddon(name);
   try {
     return createRequire(process.execPath)(path);
   } finally {
@@ -38,7 +38,7 @@ function read(path: string): Buffer {
 }
 
 /** Hardened machines have a /tmp from which nothing may run, containers one that can not be written. */
-function lendAddon(name: string): ReturnType<Installation["acquireAddon"]> {
+function acquireAddon(name: string): ReturnType<Installation["acquireAddon"]> {
   const code = read(`addons/${name}`);
   const { XDG_RUNTIME_DIR, STATE_DIRECTORY, HOME } = process.env;
   const failures: string[] = [];

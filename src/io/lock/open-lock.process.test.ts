@@ -113,8 +113,8 @@ describe.runIf(process.platform === "linux")("in detail", () => {
     const program = `
       import { spawn } from "node:child_process";
       Object.defineProperty(process, "platform", { value: "darwin" });
-      const { lockFolder } = await import("./dist/src/io/lock/directory-lock.js");
-      await lockFolder(process.argv[1]);
+      const { lockDirectory } = await import("./dist/src/io/lock/directory-lock.js");
+      await lockDirectory(process.argv[1]);
       console.log(spawn("sleep", ["600"]).pid);`;
     const holder = spawn(process.execPath, ["--input-type=module", "-e", program, folder]);
     onTestFinished(() => void holder.kill("SIGKILL"));

@@ -26,7 +26,7 @@ import { requireDirectory, requireProgram } from "./spawn-checks.ts";
 
 /** Of whatever went wrong on the way to a process: as `spawn` rejects. */
 export { toStartError } from "./spawn.ts";
-export type { CommandOptions, ExitStatus as ProcessEnd, SpawnOptions };
+export type { CommandOptions, ExitStatus, SpawnOptions };
 
 /** Names one process for as long as the machine runs. */
 export interface ProcessIdentity {

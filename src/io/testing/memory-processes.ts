@@ -7,8 +7,8 @@ import { writeTextFile } from "../disk/text-file.ts";
 import { type ProcessRow, type ProcessTable, tableOf } from "../process/process-table.ts";
 import type {
   CommandOptions,
+  ExitStatus,
   HeldProcess,
-  ProcessEnd,
   Processes,
   ProcessIdentity,
   SpawnOptions,
@@ -34,7 +34,7 @@ export interface MemoryProcess {
   cpuMs: number;
   memoryBytes: number;
   /** Ends the founder; its children live on. */
-  end(end: ProcessEnd): void;
+  end(end: ExitStatus): void;
 }
 
 /** Above all real ones: none is that of the process which runs the test. */
@@ -77,8 +77,8 @@ export class MemoryProcesses implements Processes {
   async spawn(options: SpawnOptions): Promise<HeldProcess> {
     const fault = this.fault(options);
     if (fault !== undefined) throw fault;
-    let settle!: (end: ProcessEnd) => void;
-    const ended = new Promise<ProcessEnd>((resolve) => {
+    let settle!: (end: ExitStatus) => void;
+    const ended = new Promise<ExitStatus>((resolve) => {
       settle = resolve;
     });
     const one = this.#create(options, settle);
@@ -133,7 +133,7 @@ export class MemoryProcesses implements Processes {
     return tableOf(this.living.flatMap(rowsOf));
   }
 
-  #create(options: SpawnOptions, settle: (end: ProcessEnd) => void): MemoryProcess {
+  #create(options: SpawnOptions, settle: (end: ExitStatus) => void): MemoryProcess {
     const one: MemoryProcess = {
       pid: this.#nextPid++,
       startTime: String(this.#clock.now()),

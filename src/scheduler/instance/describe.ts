@@ -1,9 +1,9 @@
 // What instances say of themselves in words.
 
-import type { ProcessEnd } from "../../io/process/processes.ts";
+import type { ExitStatus } from "../../io/process/processes.ts";
 
 /** "ended with exit code 1" */
-export function describeEnd({ exitCode, signal }: ProcessEnd): string {
+export function describeEnd({ exitCode, signal }: ExitStatus): string {
   if (signal !== undefined) return `was ended by ${signal}`;
   if (exitCode !== undefined) return `ended with exit code ${exitCode}`;
   return "ended while no agent watched it";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
-import { type ProcessEnd, parseStatus } from "../../io/process/processes.ts";
+import { type ExitStatus, parseStatus } from "../../io/process/processes.ts";
 import { parseRunRecord, RUN_FILE, type RunRecord } from "./run-record.ts";
 import type { InstanceOptions, InstanceOutcome } from "./types.ts";
 
@@ -55,7 +55,7 @@ export class RunFiles {
   }
 
   /** Undefined when there is no word of it: the machine stopped, or the shell was killed as well. */
-  async readStatus(): Promise<ProcessEnd | undefined> {
+  async readStatus(): Promise<ExitStatus | undefined> {
     const text = await readTextFile(this.#disk, this.statusPath).catch(() => undefined);
     return parseStatus(text ?? "");
   }

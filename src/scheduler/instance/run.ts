@@ -2,7 +2,7 @@
 // them, until nobody of them lives: what the founder leaves behind is ended too. Others only say by when that has to be.
 
 import { Backoff } from "../../base/async/backoff.ts";
-import type { ProcessEnd, Processes } from "../../io/process/processes.ts";
+import type { ExitStatus, Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { Bell } from "../bell.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
@@ -17,7 +17,7 @@ export interface RunOptions {
   /** For a record that does not say. */
   readonly stop: WorkerSpec["stop"];
   /** When the founder is our child. Otherwise it is looked for every half second. */
-  readonly founderEnded?: Promise<ProcessEnd> | undefined;
+  readonly founderEnded?: Promise<ExitStatus> | undefined;
   /** See InstanceHost. */
   readonly left: AbortSignal;
 }
@@ -29,7 +29,7 @@ export interface RunDependencies extends ProcessTreeDependencies {
 }
 
 /** How the founder ended. */
-export interface RunEnd extends ProcessEnd {
+export interface RunEnd extends ExitStatus {
   /** They were killed because they used more memory than their control group may. */
   readonly isOutOfMemory: boolean;
   /** Nobody had asked it to, and others lived on. */
