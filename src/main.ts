@@ -55,7 +55,7 @@ async function serve(program: Program, argv: readonly string[]): Promise<void> {
 
 async function headerTraces(): Promise<readonly ServerInterceptor[]> {
   if (process.env.GODEBUG === undefined) return [];
-  const { asksForHeaderTrace, headerTrace } = await import("./store/api/header-trace.ts");
+  const { asksForHeaderTrace, headerTrace } = await import("./store/api/http/header-trace.ts");
   if (!asksForHeaderTrace(process.env.GODEBUG)) return [];
   return [headerTrace((line) => process.stderr.write(line))];
 }

@@ -3,8 +3,8 @@
 
 import { systemClock } from "../../src/io/time/clock.ts";
 import type { RawStreamCall } from "../../src/rpc/grpc/types.ts";
-import { anyCaller } from "../../src/store/api/auth/caller.ts";
-import { WatchService } from "../../src/store/api/watch.ts";
+import { anyCaller } from "../../src/store/api/auth/callers.ts";
+import { WatchService } from "../../src/store/api/watch/watch-service.ts";
 import { AuthStore } from "../../src/store/auth/auth-store.ts";
 import { ArrayHistory } from "../../src/store/mvcc/testing/watch-fakes.ts";
 import type { WatchableBatch } from "../../src/store/mvcc/watch/watch-event.ts";

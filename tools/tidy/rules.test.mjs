@@ -39,14 +39,14 @@ describe("imports", () => {
   });
 
   it("lets types come from wherever the table reaches through other folders", () => {
-    expect(messages("src/store/api/kv.ts", 'import type { S } from "../mvcc/store.ts";\n')).toEqual(
-      [],
-    );
-    expect(messages("src/store/api/kv.ts", 'import { type S } from "../mvcc/store.ts";\n')).toEqual(
-      [],
-    );
     expect(
-      messages("src/store/api/kv.ts", 'import { type S, t } from "../mvcc/store.ts";\n'),
+      messages("src/store/api/kv/kv-service.ts", 'import type { S } from "../mvcc/store.ts";\n'),
+    ).toEqual([]);
+    expect(
+      messages("src/store/api/kv/kv-service.ts", 'import { type S } from "../mvcc/store.ts";\n'),
+    ).toEqual([]);
+    expect(
+      messages("src/store/api/kv/kv-service.ts", 'import { type S, t } from "../mvcc/store.ts";\n'),
     ).toHaveLength(1);
     expect(
       messages("src/store/mvcc/a.ts", 'import type { S } from "../storage/backend.ts";\n'),
@@ -62,7 +62,9 @@ describe("imports", () => {
   it("keeps packages and parts of Node to their owners", () => {
     expect(messages("src/store/config/file.ts", 'import { parse } from "yaml";\n')).toEqual([]);
     expect(messages("src/store/mvcc/store.ts", 'import { parse } from "yaml";\n')).toHaveLength(1);
-    expect(messages("src/store/api/kv.ts", 'import grpc from "@grpc/grpc-js";\n')).toHaveLength(1);
+    expect(
+      messages("src/store/api/kv/kv-service.ts", 'import grpc from "@grpc/grpc-js";\n'),
+    ).toHaveLength(1);
     expect(messages("src/rpc/http2/a.ts", 'import { connect } from "node:http2";\n')).toHaveLength(
       1,
     );

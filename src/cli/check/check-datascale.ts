@@ -2,7 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 import type { Client } from "../../client/client.ts";
-import { fetchMetrics } from "../../store/proxy/fetch-page.ts";
+import { fetchMetrics } from "../../store/proxy/fetch-metrics.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";

@@ -15,7 +15,7 @@ import { trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { transferRoutes } from "../../scheduler/transfer/routes.ts";
-import { fetchPage } from "../../store/proxy/fetch-page.ts";
+import { fetchPage } from "../../store/proxy/fetch-metrics.ts";
 import { limitBodies } from "./request-bodies.ts";
 
 export interface TransferServerOptions {

@@ -2,7 +2,7 @@
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
-import { CallerRefusedError } from "./auth/caller.ts";
+import { CallerRefusedError } from "./auth/callers.ts";
 
 /** Ends a call with an error that was thrown; what is no StatusError is kept from the client. */
 export function failWith(call: Pick<RawUnaryCall, "fail">, error: unknown): void {

@@ -6,7 +6,7 @@ import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
 import type { ClientCallListener } from "../../rpc/grpc/types.ts";
 import { type DeepPartial, WatchRequest, WatchResponse } from "../../wire/generated/rpc.ts";
-import { FakeStreamCall, settle } from "../api/stream-testing.ts";
+import { FakeStreamCall, settle } from "../api/testing/fake-stream-call.ts";
 import type { Upstream } from "./upstream.ts";
 import { stallMs } from "./watch-client-stream.ts";
 import { WatchProxy, type WatchProxyOptions } from "./watch-proxy.ts";

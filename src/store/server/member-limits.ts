@@ -2,7 +2,7 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import type { CallerSource } from "../api/auth/caller.ts";
+import type { CallerSource } from "../api/auth/callers.ts";
 import { InFlight } from "../api/limits/in-flight.ts";
 import { LimitsGuard } from "../api/limits/limits-guard.ts";
 import { LongRanges } from "../api/limits/long-ranges.ts";

@@ -2,14 +2,14 @@
 
 import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
-import { registerAbsentMetrics } from "../api/absent-metrics.ts";
-import { type CallTimes, registerClientMetrics } from "../api/call-times.ts";
-import { registerGrpcMetrics } from "../api/grpc-metrics.ts";
-import { registerMemberMetrics } from "../api/member-metrics.ts";
-import { MetricRegistry } from "../api/metrics.ts";
-import { registerProcessMetrics } from "../api/process-metrics.ts";
-import { registerRuntimeMetrics } from "../api/runtime-metrics.ts";
-import type { WatchService } from "../api/watch.ts";
+import { type CallTimes, registerClientMetrics } from "../api/metrics/call-times.ts";
+import { registerGrpcMetrics } from "../api/metrics/grpc-metrics.ts";
+import { registerMemberMetrics } from "../api/metrics/member-metrics.ts";
+import { MetricRegistry } from "../api/metrics/metric-registry.ts";
+import { registerAbsentMetrics } from "../api/metrics/placeholder-metrics.ts";
+import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
+import { registerRuntimeMetrics } from "../api/metrics/runtime-metrics.ts";
+import type { WatchService } from "../api/watch/watch-service.ts";
 import type { MemberReplica } from "../member/replica.ts";
 
 export function memberRegistry(

@@ -14,20 +14,20 @@ import {
   ClusterDefinition,
   MaintenanceDefinition,
 } from "../../wire/generated/rpc.ts";
-import type { Callers } from "../api/auth/caller.ts";
-import { CallTimes } from "../api/call-times.ts";
-import { ClusterService } from "../api/cluster.ts";
+import { ClusterService } from "../api/admin/cluster-service.ts";
+import { MaintenanceService } from "../api/admin/maintenance-service.ts";
+import type { Callers } from "../api/auth/callers.ts";
 import { ClusterGuard } from "../api/cluster-guard.ts";
-import { ElectionService } from "../api/election.ts";
-import type { HttpPages, Versions } from "../api/http.ts";
-import { KvService } from "../api/kv.ts";
-import { LeaseService } from "../api/lease.ts";
-import { LockService } from "../api/lock.ts";
-import { MaintenanceService } from "../api/maintenance.ts";
-import type { MetricRegistry } from "../api/metrics.ts";
-import { MetricsHistory } from "../api/metrics-history.ts";
+import { ElectionService } from "../api/concurrency/election-service.ts";
+import { LockService } from "../api/concurrency/lock-service.ts";
+import type { HttpPages, Versions } from "../api/http/http-router.ts";
+import { KvService } from "../api/kv/kv-service.ts";
+import { LeaseService } from "../api/lease/lease-service.ts";
+import { CallTimes } from "../api/metrics/call-times.ts";
+import type { MetricRegistry } from "../api/metrics/metric-registry.ts";
+import { MetricsHistory } from "../api/metrics/metrics-history.ts";
 import { slowCallLog } from "../api/slow-call-log.ts";
-import { WatchService } from "../api/watch.ts";
+import { WatchService } from "../api/watch/watch-service.ts";
 import type { JwtKeys } from "../config/auth-token.ts";
 import type { LimitsFile } from "../config/limits-file.ts";
 import type { ServerConfig } from "../config/server-config.ts";

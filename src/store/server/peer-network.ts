@@ -7,7 +7,7 @@ import { serverVersion } from "../../base/versions.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { systemHostNames } from "../../io/dns/host-names.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { PeerPages, type PeerPagesSource } from "../api/peer-pages.ts";
+import { PeerPages, type PeerPagesSource } from "../api/http/peer-endpoints.ts";
 import { CertificateWatch } from "../config/file-reloader.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";

@@ -9,7 +9,7 @@ import { diskWithoutSync } from "../../io/disk/disk-without-sync.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
-import { registerNetworkMetrics } from "../api/network-metrics.ts";
+import { registerNetworkMetrics } from "../api/metrics/network-metrics.ts";
 import type { DiscoverySettings } from "../config/discovery-settings.ts";
 import { LimitsFile } from "../config/limits-file.ts";
 import type { ListenUrl } from "../config/listen-url.ts";

@@ -3,8 +3,8 @@ import { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
 import { AuthGuard } from "./auth-guard.ts";
-import { Callers } from "./caller.ts";
-import { noTokenKind } from "./no-token-kind.ts";
+import { Callers } from "./callers.ts";
+import { noTokenKind } from "./no-token-provider.ts";
 
 function guard(): AuthGuard {
   const auth = new AuthStore({ stage: () => {} });

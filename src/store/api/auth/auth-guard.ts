@@ -19,7 +19,7 @@ import {
   AlarmRequest,
 } from "../../../wire/generated/rpc.ts";
 import { type MethodRules, rulesOf } from "../rpc-methods.ts";
-import type { Callers } from "./caller.ts";
+import type { Callers } from "./callers.ts";
 
 export class AuthGuard implements ServerInterceptor {
   readonly #callers: Callers;

@@ -10,11 +10,11 @@ import * as rpc from "../../../wire/generated/rpc.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
-import type { CallerSource } from "./caller.ts";
+import type { CallerSource } from "./callers.ts";
 import { senderOf } from "./fair-queue.ts";
 import type { PasswordAsker, PasswordWorkers } from "./password-workers.ts";
 import type { RareLog } from "./rare-log.ts";
-import type { TokenKind } from "./token-kind.ts";
+import type { TokenKind } from "./token-provider.ts";
 
 type Handlers = TypedHandlers<typeof rpc.AuthDefinition>;
 

@@ -15,7 +15,7 @@ import { type EtcdError, tooMuch } from "../../../wire/errors.ts";
 import { DeleteRangeRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
 import { PutView, RangeView } from "../../../wire/kv-requests.ts";
 import type { Store } from "../../mvcc/store.ts";
-import type { CallerSource } from "../auth/caller.ts";
+import type { CallerSource } from "../auth/callers.ts";
 import { rulesOf } from "../rpc-methods.ts";
 import { clientOf } from "./client-of.ts";
 import { type KeyUses, touches, usesOfDelete, usesOfTxn, worstCaseCount } from "./key-uses.ts";

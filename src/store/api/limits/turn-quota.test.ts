@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { settle } from "../stream-testing.ts";
+import { settle } from "../testing/fake-stream-call.ts";
 import { TurnQuota } from "./turn-quota.ts";
 
 test("each turn has its quota, and those who wait take turns", async () => {

@@ -6,10 +6,10 @@ import { WatchRequest, WatchResponse } from "../../../wire/generated/rpc.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
 import { ArrayHistory } from "../../mvcc/testing/watch-fakes.ts";
 import { WatchHub, type WatchHubLimits } from "../../mvcc/watch/watch-hub.ts";
-import { anyCaller } from "../auth/caller.ts";
-import { FakeStreamCall, settle } from "../stream-testing.ts";
-import { WatchService, type WatchServiceOptions } from "../watch.ts";
-import type { WatchStream } from "../watch-stream.ts";
+import { anyCaller } from "../auth/callers.ts";
+import { WatchService, type WatchServiceOptions } from "../watch/watch-service.ts";
+import type { WatchStream } from "../watch/watch-stream.ts";
+import { FakeStreamCall, settle } from "./fake-stream-call.ts";
 
 export class Bench {
   readonly history = new ArrayHistory();

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { Random } from "../../../base/random.ts";
 import { TxnRequest } from "../../../wire/generated/rpc.ts";
 import { anyTxn } from "../../../wire/testing/any-txn.ts";
-import { checkTxn } from "../../api/txn-check.ts";
+import { checkTxn } from "../../api/kv/txn-check.ts";
 import { CommandField } from "../replica-types.ts";
 import { MemberWorld } from "../testing/member-world.ts";
 import { TxnRun } from "./txn.ts";

@@ -5,9 +5,9 @@ import { Status, StatusError } from "../../../base/status.ts";
 import type { NativeCall } from "../../../rpc/native/native-call.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import { PutView, RangeView } from "../../../wire/kv-requests.ts";
-import { type Call, type CallerSource, refuseStale } from "../../api/auth/caller.ts";
+import { type Call, type CallerSource, refuseStale } from "../../api/auth/callers.ts";
+import { checkPut } from "../../api/kv/txn-check.ts";
 import type { LimitsGuard } from "../../api/limits/limits-guard.ts";
-import { checkPut } from "../../api/txn-check.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
 
 export interface NativeKvDependencies {

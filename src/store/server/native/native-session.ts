@@ -18,12 +18,12 @@ import {
   MessageType,
 } from "../../../wire/generated/portal.ts";
 import { AuthenticateResponse } from "../../../wire/generated/rpc.ts";
-import type { Callers } from "../../api/auth/caller.ts";
+import type { Callers } from "../../api/auth/callers.ts";
 import { failWith } from "../../api/failed-calls.ts";
 import { LocalCall, LocalSession } from "../../api/gateway/local-call.ts";
 import type { InFlight } from "../../api/limits/in-flight.ts";
 import { rpcMethods } from "../../api/rpc-methods.ts";
-import { fragmentAboveName } from "../../api/watch.ts";
+import { fragmentAboveName } from "../../api/watch/watch-service.ts";
 import type { Replica } from "../../member/replica-types.ts";
 import { HeldGets } from "./held-gets.ts";
 import { type BeginStream, NativeKeepAlive } from "./native-keep-alive.ts";

@@ -1,0 +1,170 @@
+// The Maintenance service of one member: status, hashes, alarms, snapshots, and etcd's answers to what a single
+// member has no use for.
+
+import type { Logger } from "../../../base/log/logger.ts";
+import { Status, StatusError } from "../../../base/status.ts";
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import { DowngradeInfoSetRequest } from "../../../wire/generated/membership.ts";
+import {
+  AlarmRequest_AlarmAction as AlarmAction,
+  AlarmRequest,
+  AlarmResponse,
+  AlarmType,
+  DowngradeRequest_DowngradeAction as DowngradeAction,
+  type MaintenanceDefinition,
+  type SnapshotResponse,
+} from "../../../wire/generated/rpc.ts";
+import { archiveMetadata } from "../../../wire/snapshot-format.ts";
+import { hashKvInTurns } from "../../member/maintenance/incremental-hash.ts";
+import { shownAlarms } from "../../member/member-status.ts";
+import { clusterVersionOf, downgradeTargetOf } from "../../member/membership/cluster-version.ts";
+import { CommandField, type Replica } from "../../member/replica-types.ts";
+import type { SnapshotFormat } from "../../member/snapshot/snapshot-reader.ts";
+import type { TypedHandlers } from "../service-handlers.ts";
+import { snapshotPieces } from "./snapshot-stream.ts";
+
+type Handlers = TypedHandlers<typeof MaintenanceDefinition>;
+
+export class MaintenanceService implements Handlers {
+  readonly #replica: Replica;
+  readonly #log: Logger;
+
+  constructor(replica: Replica, log: Logger) {
+    this.#replica = replica;
+    this.#log = log.named("v3rpc/maintenance");
+  }
+
+  readonly status: NonNullable<Handlers["status"]> = () => {
+    const status = this.#replica.status();
+    return {
+      header: this.#replica.header(),
+      version: status.version,
+      dbSize: status.dbSizeBytes,
+      leader: status.leader,
+      raftIndex: status.raftIndex,
+      raftTerm: status.raftTerm,
+      raftAppliedIndex: status.appliedIndex,
+      errors: [...status.errors],
+      dbSizeInUse: status.dbSizeInUseBytes,
+      isLearner: status.isLearner,
+      storageVersion: status.storageVersion,
+      dbSizeQuota: Number.isFinite(status.quotaBytes) ? status.quotaBytes : -1,
+      downgradeInfo: { ...this.#replica.downgrade },
+    };
+  };
+
+  /** Of the history, as HashKV gives it: what else is in the file is nobody's to compare. */
+  readonly hash: NonNullable<Handlers["hash"]> = async (_request, { signal }) => {
+    const result = await hashKvInTurns(this.#replica.store, 0, signal);
+    return { header: this.#replica.header(), hash: "error" in result ? 0 : result.hash };
+  };
+
+  readonly hashKV: NonNullable<Handlers["hashKV"]> = async (request, { signal }) => {
+    const result = await hashKvInTurns(this.#replica.store, request.revision, signal);
+    if ("error" in result) {
+      const error = result.error === "compacted" ? "compacted" : "futureRevision";
+      throw toStatusError(EtcdErrors[error]);
+    }
+    const { hash, revision, compactRevision } = result;
+    return { header: this.#replica.header(), hash, hashRevision: revision, compactRevision };
+  };
+
+  readonly alarm: NonNullable<Handlers["alarm"]> = async (request) => {
+    if (request.action !== AlarmAction.GET) {
+      const message = AlarmRequest.encode(request).finish();
+      const response = await this.#replica.proposeAsync(CommandField.alarm, message);
+      return { ...AlarmResponse.decode(response), header: this.#replica.header() };
+    }
+    // With a full log a member applies nothing more, and would wait in vain to catch up.
+    if (this.#replica.fullDisk === undefined) await this.#replica.readIndexAsync();
+    const alarms = shownAlarms(this.#replica)
+      .filter((alarm) => request.alarm === AlarmType.NONE || alarm.type === request.alarm)
+      .map((alarm) => ({ memberID: alarm.memberId, alarm: alarm.type as AlarmType }));
+    return { header: this.#replica.header(), alarms };
+  };
+
+  readonly snapshot: NonNullable<Handlers["snapshot"]> = (_request, { signal, metadata }) => {
+    const wantsArchive = metadata.get(archiveMetadata.name) === archiveMetadata.value;
+    return this.#snapshot(signal, wantsArchive ? "archive" : "etcd");
+  };
+
+  /** Nobody waits for it but who asked. */
+  readonly defragment: NonNullable<Handlers["defragment"]> = async () => {
+    const before = this.#replica.status();
+    this.#log.info("starting defragment", {
+      "current-db-size-bytes": before.dbSizeBytes,
+      "current-db-size-in-use-bytes": before.dbSizeInUseBytes,
+    });
+    const { metrics } = this.#replica;
+    const startedMs = performance.now();
+    metrics.defragmenting++;
+    try {
+      await this.#replica.defragment();
+      metrics.defragmentSeconds.observe((performance.now() - startedMs) / 1000);
+    } catch (error) {
+      this.#log.warn("failed to defragment", { error });
+      throw error;
+    } finally {
+      metrics.defragmenting--;
+    }
+    this.#log.info("finished defragment", {
+      "current-db-size-bytes-diff": this.#replica.status().dbSizeBytes - before.dbSizeBytes,
+    });
+    // etcd gives no header here.
+    return { header: undefined };
+  };
+
+  readonly moveLeader: NonNullable<Handlers["moveLeader"]> = async ({ targetID }) => {
+    await this.#replica.reconfigurer.moveLeader(targetID);
+    return { header: undefined };
+  };
+
+  readonly downgrade: NonNullable<Handlers["downgrade"]> = async (request) => {
+    const replica = this.#replica;
+    switch (request.action) {
+      case DowngradeAction.VALIDATE:
+        await checkDowngrade(request.version, replica);
+        break;
+      case DowngradeAction.ENABLE:
+        await checkDowngrade(request.version, replica);
+        await this.#setDowngrade(true, clusterVersionOf(request.version) as string);
+        break;
+      case DowngradeAction.CANCEL:
+        await replica.readIndexAsync();
+        if (replica.downgrade.enabled) await this.#setDowngrade(false, "");
+        break;
+      default:
+        throw new StatusError(Status.UNKNOWN, "etcdserver: unknown method");
+    }
+    const [major = 0, minor = 0] = replica.clusterVersion.split(".").map(Number);
+    return { header: replica.header(), version: `${major}.${minor}` };
+  };
+
+  /** The cluster's version follows within seconds, so that members of an older etcd may join; and back again. */
+  async #setDowngrade(enabled: boolean, ver: string): Promise<void> {
+    const message = DowngradeInfoSetRequest.encode({ enabled, ver }).finish();
+    await this.#replica.proposeAsync(CommandField.downgradeInfoSet, message);
+  }
+
+  async *#snapshot(signal: AbortSignal, format: SnapshotFormat): AsyncGenerator<SnapshotResponse> {
+    const reader = await this.#replica.openSnapshot(signal, format);
+    this.#log.info("sending database snapshot to client", { "total-bytes": reader.sizeBytes });
+    const { storageVersion } = this.#replica.status();
+    yield* snapshotPieces(reader, this.#replica.header(), storageVersion);
+    this.#log.info("successfully sent database snapshot to client", {
+      "total-bytes": reader.sizeBytes,
+    });
+  }
+}
+
+/** Throws unless the cluster could be asked to become of version `text`: one minor version down. */
+async function checkDowngrade(text: string, replica: Replica): Promise<void> {
+  const target = clusterVersionOf(text);
+  if (target === undefined) throw toStatusError(EtcdErrors.wrongDowngradeVersionFormat);
+  if (replica.clusterVersion === "") throw toStatusError(EtcdErrors.clusterVersionUnavailable);
+  await replica.readIndexAsync();
+  if (target !== downgradeTargetOf(replica.clusterVersion)) {
+    throw toStatusError(EtcdErrors.invalidDowngradeTargetVersion);
+  }
+  if (replica.downgrade.enabled) throw toStatusError(EtcdErrors.downgradeInProcess);
+}

@@ -1,0 +1,70 @@
+import { generateKeyPairSync } from "node:crypto";
+import { expect, test } from "vitest";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import { AuthStore } from "../../auth/auth-store.ts";
+import { JwtSigner } from "./jwt-signer.ts";
+import { JwtKind } from "./jwt-token-provider.ts";
+
+const { privateKey, publicKey } = generateKeyPairSync("ed25519");
+const signer = new JwtSigner({
+  method: "EdDSA",
+  signKey: privateKey,
+  verifyKey: publicKey,
+  ttlMs: 10_000,
+});
+
+function world() {
+  const clock = new ManualClock();
+  const auth = new AuthStore({ stage: () => {} });
+  return { clock, auth, kind: new JwtKind({ auth, clock, signer }) };
+}
+
+const asker = { sender: "10.0.0.1" };
+
+test("a token is verified once, holds until its end, and keeps its revision", async () => {
+  const { clock, auth, kind } = world();
+  auth.raiseRevision();
+  const token = await kind.issue("alice");
+  expect(kind.isUndecided(token)).toBe(true);
+  await Promise.all([kind.whenDecided(token, asker), kind.whenDecided(token, asker)]);
+  expect(kind.isUndecided(token)).toBe(false);
+  const holder = kind.find(token);
+  expect(holder).toBe(kind.find(token));
+  const info = holder?.use(auth);
+  expect(info).toMatchObject({ user: "alice", revision: auth.revision });
+  auth.raiseRevision();
+  expect(holder?.use(auth)).toBe(info);
+  clock.advance(9_999);
+  expect(holder?.use(auth)).toBe(info);
+  clock.advance(1);
+  expect(holder?.use(auth)).toBeUndefined();
+  expect(holder?.useExpired(auth)).toBe(info);
+  expect(world().kind.isUndecided("a.b.c")).toBe(false);
+});
+
+test("a token with a wrong signature is refused, and not verified again when the call is served", async () => {
+  const { auth, kind } = world();
+  const [header, claims] = (await kind.issue("alice")).split(".");
+  const forged = `${header}.${claims}.${Buffer.alloc(64).toString("base64url")}`;
+  expect(kind.isUndecided(forged)).toBe(true);
+  await kind.whenDecided(forged, asker);
+  expect(kind.isUndecided(forged)).toBe(false);
+  expect(kind.find(forged)?.use(auth)).toBeUndefined();
+});
+
+test("a flood of forged tokens of one sender is refused beyond a bound", async () => {
+  const { kind } = world();
+  const [header, claims] = (await kind.issue("alice")).split(".");
+  const forged = Array.from({ length: 2000 }, (_, i) => {
+    const signature = Buffer.alloc(64);
+    signature.writeUInt32BE(i);
+    return `${header}.${claims}.${signature.toString("base64url")}`;
+  });
+  const outcomes = await Promise.allSettled(forged.map((one) => kind.whenDecided(one, asker)));
+  const refused = outcomes.filter((one) => one.status === "rejected");
+  expect(refused.length).toBeGreaterThan(500);
+  expect(String((refused[0] as PromiseRejectedResult).reason)).toContain("too many requests");
+  const good = await kind.issue("alice");
+  await kind.whenDecided(good, { sender: "10.0.0.2" });
+  expect(kind.find(good)).toBeDefined();
+});

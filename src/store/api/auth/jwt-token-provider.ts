@@ -1,0 +1,126 @@
+// JSON web tokens of a cluster: nothing of them is in the log. Whoever has the key can make one, so each is verified
+// here, once: off the main loop, and one sender's after the other's, since a signature costs a hundred times a call.
+// Verified tokens are remembered until they expire, a bounded number of them.
+
+import type { Clock } from "../../../io/time/clock.ts";
+import type { AuthInfo } from "../../auth/auth-info.ts";
+import type { AuthStore } from "../../auth/auth-store.ts";
+import { FairQueue } from "./fair-queue.ts";
+import type { JwtSigner, UnverifiedJwt } from "./jwt-signer.ts";
+import type { PasswordAsker } from "./password-workers.ts";
+import type { TokenHolder } from "./token-holder.ts";
+import type { TokenKind } from "./token-provider.ts";
+
+const maxRemembered = 10_000;
+const maxRefused = 256;
+const maxWaitingPerSender = 1024;
+const maxWaiting = 16_384;
+
+export interface JwtDependencies {
+  readonly auth: AuthStore;
+  readonly clock: Clock;
+  readonly signer: JwtSigner;
+}
+
+class JwtToken implements TokenHolder {
+  readonly #info: AuthInfo;
+  readonly #expiresWallMs: number;
+  readonly #clock: Clock;
+
+  constructor(info: AuthInfo, expiresWallMs: number, clock: Clock) {
+    this.#info = info;
+    this.#expiresWallMs = expiresWallMs;
+    this.#clock = clock;
+  }
+
+  use(): AuthInfo | undefined {
+    return this.#clock.wallNow() < this.#expiresWallMs ? this.#info : undefined;
+  }
+
+  /** Its revision is that of the token: after any change of users or roles it permits nothing any more. */
+  useExpired(): AuthInfo {
+    return this.#info;
+  }
+}
+
+export class JwtKind implements TokenKind {
+  readonly #parts: JwtDependencies;
+  readonly #verified = new Map<string, JwtToken>();
+  /** So that who waited is not verified again when the call is served. */
+  readonly #refused = new Set<string>();
+  readonly #verifying = new Map<string, Promise<void>>();
+  readonly #queue = new FairQueue({
+    atOnce: 1,
+    waitingPerSenderMax: maxWaitingPerSender,
+    waitingMax: maxWaiting,
+  });
+
+  constructor(parts: JwtDependencies) {
+    this.#parts = parts;
+  }
+
+  find(token: string): TokenHolder | undefined {
+    const known = this.#verified.get(token);
+    if (known !== undefined || this.#refused.has(token)) return known;
+    const read = this.#read(token);
+    if (read === undefined || !this.#parts.signer.isSignedNow(read)) return undefined;
+    return this.#remember(token, read);
+  }
+
+  isUndecided(token: string): boolean {
+    if (this.#verified.has(token) || this.#refused.has(token)) return false;
+    return this.#read(token) !== undefined;
+  }
+
+  whenDecided(token: string, asker: PasswordAsker): Promise<void> {
+    const verifying = this.#verifying.get(token);
+    if (verifying !== undefined) return verifying;
+    // Others may wait for the same token, whatever becomes of this call.
+    const decided = this.#queue
+      .run(asker.sender, () => this.#verify(token))
+      .finally(() => this.#verifying.delete(token));
+    this.#verifying.set(token, decided);
+    return decided;
+  }
+
+  newSeed(): string {
+    return "";
+  }
+
+  issue(user: string): Promise<string> {
+    const { auth, clock, signer } = this.#parts;
+    return signer.issue(user, auth.revision, clock.wallNow());
+  }
+
+  close(): void {
+    this.#verified.clear();
+  }
+
+  async #verify(token: string): Promise<void> {
+    const read = this.#read(token);
+    if (read === undefined) return;
+    if (await this.#parts.signer.isSigned(read)) {
+      this.#remember(token, read);
+      return;
+    }
+    this.#refused.add(token);
+    if (this.#refused.size <= maxRefused) return;
+    const [oldest] = this.#refused;
+    this.#refused.delete(oldest as string);
+  }
+
+  #read(token: string): UnverifiedJwt | undefined {
+    return this.#parts.signer.read(token, this.#parts.clock.wallNow());
+  }
+
+  #remember(token: string, read: UnverifiedJwt): JwtToken {
+    const { auth, clock } = this.#parts;
+    const made = new JwtToken(auth.infoOf(read.user, read.revision), read.expiresWallMs, clock);
+    this.#verified.set(token, made);
+    if (this.#verified.size > maxRemembered) {
+      const [oldest] = this.#verified.keys();
+      this.#verified.delete(oldest as string);
+    }
+    return made;
+  }
+}

@@ -1,0 +1,177 @@
+// A small client for services that stand on other services (Lock, Election): calls go to this member's own methods,
+// on behalf of whoever made the outer call and with that caller's token. As in etcd, what fails within arrives
+// outside as UNKNOWN, with the text of the inner error.
+
+import type { PeerCertificate } from "node:tls";
+import { Wakeup } from "../../../base/async/wakeup.ts";
+import { Status, StatusError } from "../../../base/status.ts";
+import type { QueueChange, QueueKeys, QueueStore } from "../../../client/recipes/key-queue.ts";
+import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
+import type { CallContext, MessageType } from "../../../rpc/grpc/types.ts";
+import { EtcdErrors } from "../../../wire/errors.ts";
+import { Event_EventType } from "../../../wire/generated/kv.ts";
+import type { ResponseHeader } from "../../../wire/generated/rpc.ts";
+import {
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  LeaseGrantRequest,
+  LeaseGrantResponse,
+  RangeRequest,
+  RangeResponse,
+  TxnRequest,
+  TxnResponse,
+  WatchRequest,
+  WatchResponse,
+} from "../../../wire/generated/rpc.ts";
+import { LocalCall, LocalSession } from "../gateway/local-call.ts";
+
+export type LocalServer = Pick<GrpcServer, "onStream">;
+
+/** What of the outer call goes along. */
+const passedOn: ReadonlySet<string> = new Set([
+  "token",
+  "authorization",
+  // Says that the certificate is that of a gateway and not of who calls.
+  "grpcgateway-accept",
+]);
+
+/** Changes that wait for a slow reader; with more it looks anew at what is there. */
+const maxWaiting = 1024;
+
+type Init<Type> = Type extends { fromPartial(partial: infer Partial): unknown } ? Partial : never;
+
+export class CallerClient implements QueueStore {
+  readonly #server: LocalServer;
+  readonly #session: LocalSession;
+  readonly #metadata: readonly string[];
+  readonly #signal: AbortSignal | undefined;
+
+  /** `call`: on whose behalf. Inner calls end with it, unless another signal is given. */
+  constructor(
+    server: LocalServer,
+    call: CallContext,
+    signal: AbortSignal | undefined = call.signal,
+  ) {
+    const { address, secure, certificate } = call.peer;
+    this.#server = server;
+    this.#session = new LocalSession(address, secure, certificate as PeerCertificate | undefined);
+    const metadata: string[] = [];
+    for (const [name, value] of call.metadata) {
+      if (passedOn.has(name) && typeof value === "string") metadata.push(name, value);
+    }
+    this.#metadata = metadata;
+    this.#signal = signal;
+  }
+
+  range(request: Init<typeof RangeRequest>): Promise<RangeResponse> {
+    return this.#unary("/etcdserverpb.KV/Range", RangeRequest, RangeResponse, request);
+  }
+
+  deleteRange(request: Init<typeof DeleteRangeRequest>): Promise<DeleteRangeResponse> {
+    const path = "/etcdserverpb.KV/DeleteRange";
+    return this.#unary(path, DeleteRangeRequest, DeleteRangeResponse, request);
+  }
+
+  txn(request: Init<typeof TxnRequest>): Promise<TxnResponse> {
+    return this.#unary("/etcdserverpb.KV/Txn", TxnRequest, TxnResponse, request);
+  }
+
+  grant(request: Init<typeof LeaseGrantRequest>): Promise<LeaseGrantResponse> {
+    const path = "/etcdserverpb.Lease/LeaseGrant";
+    return this.#unary(path, LeaseGrantRequest, LeaseGrantResponse, request);
+  }
+
+  throwIfCancelled(): void {
+    if (this.#signal?.aborted) throw cancelled();
+  }
+
+  async *changes(keys: QueueKeys, startRevision: number): AsyncGenerator<QueueChange, void> {
+    const waiting: QueueChange[] = [];
+    const news = new Wakeup();
+    let end: StatusError | "missed" | undefined;
+    const endWith = (how: StatusError | "missed") => {
+      end ??= how;
+      news.wake();
+    };
+    const call = this.#begin("/etcdserverpb.Watch/Watch", {
+      onMessage: (source, from, to) => {
+        if (end !== undefined || waiting.length >= maxWaiting) return endWith("missed");
+        const response = WatchResponse.decode(source.subarray(from, to));
+        if (response.compactRevision > 0) return endWith("missed");
+        if (response.canceled)
+          return endWith(unknown(response.cancelReason || EtcdErrors.futureRevision.message));
+        const header = headerOf(response);
+        for (const { type, kv } of response.events) {
+          if (kv) waiting.push({ header, kv, isDelete: type === Event_EventType.DELETE });
+        }
+        news.wake();
+      },
+      onEnd: (_code, message) => endWith(unknown(message)),
+    });
+    this.#whenCancelled(call, endWith);
+    const requestUnion = { $case: "createRequest", value: { ...keys, startRevision } } as const;
+    call.write(WatchRequest.encode(WatchRequest.fromPartial({ requestUnion })).finish(), false);
+    try {
+      while (waiting.length > 0 || end === undefined) {
+        if (waiting.length > 0) yield* waiting.splice(0);
+        else await news.wait();
+      }
+      if (end !== "missed") throw end;
+    } finally {
+      call.cancel("the watch is not needed any more");
+    }
+  }
+
+  #unary<Request, Response>(
+    path: string,
+    requestType: MessageType<Request>,
+    responseType: MessageType<Response>,
+    request: unknown,
+  ): Promise<Response> {
+    return new Promise((resolve, reject) => {
+      let response: Response | undefined;
+      const call = this.#begin(path, {
+        onMessage: (source, start, end) => {
+          response = responseType.decode(source.subarray(start, end));
+        },
+        onEnd: (code, message) => {
+          if (code === Status.OK && response !== undefined) resolve(response);
+          else reject(unknown(message));
+        },
+      });
+      this.#whenCancelled(call, reject);
+      call.write(requestType.encode(requestType.fromPartial(request)).finish(), true);
+    });
+  }
+
+  #begin(path: string, listener: ConstructorParameters<typeof LocalCall>[2]): LocalCall {
+    const options = { path, metadata: this.#metadata, session: this.#session };
+    return new LocalCall(this.#server, options, listener);
+  }
+
+  #whenCancelled(call: LocalCall, reject: (error: StatusError) => void): void {
+    const signal = this.#signal;
+    if (signal === undefined || call.ended) return;
+    const onAbort = () => {
+      call.cancel("the caller has gone");
+      reject(cancelled());
+    };
+    if (signal.aborted) return onAbort();
+    signal.addEventListener("abort", onAbort, { once: true });
+    call.whenEnded = () => signal.removeEventListener("abort", onAbort);
+  }
+}
+
+/** The header of a reply of this member. */
+export function headerOf(reply: { readonly header: ResponseHeader | undefined }): ResponseHeader {
+  return reply.header as ResponseHeader;
+}
+
+/** An error as the outer caller sees it. */
+export function unknown(text: string): StatusError {
+  return new StatusError(Status.UNKNOWN, text);
+}
+
+function cancelled(): StatusError {
+  return new StatusError(Status.CANCELLED, "context canceled");
+}

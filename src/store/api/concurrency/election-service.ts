@@ -1,0 +1,75 @@
+// The Election service: who has the oldest key of an election leads, and the key's value is what the leader
+// proclaims. A candidate that goes away while it waits leaves no key behind.
+
+import { StatusError } from "../../../base/status.ts";
+import { KeyQueue, leave, proclaim, type Seat } from "../../../client/recipes/key-queue.ts";
+import type {
+  ElectionDefinition,
+  LeaderKey,
+  LeaderResponse,
+} from "../../../wire/generated/election.ts";
+import type { TypedHandlers } from "../service-handlers.ts";
+import { CallerClient, type LocalServer, unknown } from "./caller-client.ts";
+import { leaseOrNew, waitInQueue } from "./wait-in-queue.ts";
+
+type Handlers = TypedHandlers<typeof ElectionDefinition>;
+
+export class ElectionService implements Handlers {
+  readonly #server: LocalServer;
+
+  constructor(server: LocalServer) {
+    this.#server = server;
+  }
+
+  readonly campaign: NonNullable<Handlers["campaign"]> = async (request, call) => {
+    const { seat, header } = await waitInQueue(this.#server, call, request);
+    if (header === undefined) throw notLeader();
+    const { key, revision: rev, lease } = seat;
+    return { header: seat.header, leader: { name: request.name, key, rev, lease } };
+  };
+
+  readonly proclaim: NonNullable<Handlers["proclaim"]> = async ({ leader, value }, call) => {
+    const client = new CallerClient(this.#server, call);
+    const seat = seatOf(leader);
+    await leaseOrNew(client, seat.lease);
+    const header = await proclaim(client, seat, value);
+    if (header === undefined) throw notLeader();
+    return { header };
+  };
+
+  readonly resign: NonNullable<Handlers["resign"]> = async ({ leader }, call) => {
+    const client = new CallerClient(this.#server, call);
+    const seat = seatOf(leader);
+    await leaseOrNew(client, seat.lease);
+    return { header: await leave(client, seat) };
+  };
+
+  readonly leader: NonNullable<Handlers["leader"]> = async ({ name }, call) => {
+    const leader = await new KeyQueue(name, new CallerClient(this.#server, call)).first();
+    if (leader === undefined) throw unknown("election: no leader");
+    return leader;
+  };
+
+  readonly observe: NonNullable<Handlers["observe"]> = ({ name }, call) =>
+    untilFailure(new KeyQueue(name, new CallerClient(this.#server, call)).observe());
+}
+
+/** The stream ends without an error when the election can not be followed. */
+async function* untilFailure(
+  leaders: AsyncIterable<LeaderResponse>,
+): AsyncGenerator<LeaderResponse> {
+  try {
+    yield* leaders;
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+  }
+}
+
+function seatOf(leader: LeaderKey | undefined): Seat {
+  if (leader === undefined) throw unknown('"leader" field must be provided');
+  return { key: leader.key, revision: leader.rev, lease: leader.lease };
+}
+
+function notLeader(): StatusError {
+  return unknown("election: not leader");
+}

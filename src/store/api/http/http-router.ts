@@ -1,0 +1,168 @@
+// Everything beside gRPC: health, version, metrics and the JSON gateway, with etcd's rules about who may ask
+// (hosts, browsers from elsewhere).
+
+import type { Logger } from "../../../base/log/logger.ts";
+import { hostOf } from "../../../base/text/address.ts";
+import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
+import { Gateway } from "../gateway/gateway.ts";
+import { jsonHeaders, refusalJson } from "../gateway/gateway-status.ts";
+import { type MetricRegistry, metricsContentType } from "../metrics/metric-registry.ts";
+import { getOnly, type Page, type PageReply, reply, textReply } from "./endpoint.ts";
+import { HealthPages, type HealthSource } from "./health-endpoints.ts";
+import { parseTarget } from "./request-target.ts";
+import { handlerOf, servePage } from "./serve-endpoint.ts";
+
+export interface Versions {
+  readonly server: string;
+  /** "not_decided" until the cluster has agreed on one. */
+  readonly cluster: string;
+  readonly storage: string;
+}
+
+export interface HttpPagesOptions {
+  readonly health: HealthSource;
+  readonly registry: MetricRegistry;
+  readonly versions: () => Versions;
+  /** What answers under /v3/; without it these paths are unknown. */
+  readonly gateway?: Pick<Gateway, "handle"> | undefined;
+  /** Whether a client's certificate with a common name would mislead: the gateway does not know it. */
+  readonly refusesCommonNames?: () => boolean;
+  /** More pages, by path. */
+  readonly morePages?: ReadonlyMap<string, Page>;
+  readonly log: Logger;
+  /** Origins that browsers may send requests from; "*" for all. */
+  readonly corsOrigins: readonly string[];
+  /** Host names that requests without TLS may use; "*" or none for all. */
+  readonly hostWhitelist: readonly string[];
+}
+
+export class HttpPages {
+  /** For --listen-metrics-urls: metrics and health only. */
+  readonly metrics: HttpHandler;
+  readonly #options: HttpPagesOptions;
+  readonly #clientPages: ReadonlyMap<string, Page>;
+
+  constructor(options: HttpPagesOptions) {
+    this.#options = options;
+    const health = new HealthPages(options.health, options.log);
+    health.register(options.registry);
+    const metricsPage = countedPage(options.registry);
+    const metricsPages = new Map([...health.pages(), ["/metrics", metricsPage]]);
+    this.metrics = handlerOf(metricsPages);
+    this.#clientPages = new Map([
+      ...metricsPages,
+      ["/version", getOnly(() => this.#version())],
+      ...(options.morePages ?? []),
+    ]);
+  }
+
+  /** For the addresses of clients. */
+  readonly client: HttpHandler = Object.assign(this.#serveClient.bind(this), {
+    // Only the gateway takes bodies, so these are its refusals.
+    refusal: (status: number, reason: string, { origin }: HttpRequest["headers"]) => ({
+      headers: { ...this.#corsHeaders(origin), ...jsonHeaders },
+      body: refusalJson(status, status === 413 ? `${reason}; see --max-request-bytes` : reason),
+    }),
+  });
+
+  #serveClient(request: HttpRequest, reply: HttpReply): void | Promise<void> {
+    const { gateway, log } = this.#options;
+    const { path, query, location, isBroken } = parseTarget(request.path);
+    const isForGateway = gateway !== undefined && Gateway.owns(path);
+    const refuse = (status: number, reason: string): void => {
+      if (isForGateway) reply.send(status, jsonHeaders, refusalJson(status, reason));
+      else send(reply, textReply(status, reason));
+    };
+    const authority = request.headers.host ?? request.headers[":authority"] ?? "";
+    const host = hostOf(authority);
+    if (!request.secure && !allows(this.#options.hostWhitelist, host)) {
+      log.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host });
+      return refuse(421, unknownHostText(host));
+    }
+    if (isBroken) return refuse(400, isForGateway ? "invalid URL escape" : "400 Bad Request");
+    if (isForGateway && request.secure && this.#hasMisleadingName(request)) {
+      return refuse(400, misleadingNameText);
+    }
+    const cors = this.#corsHeaders(request.headers.origin);
+    if (request.method === "OPTIONS") return reply.send(200, cors, "");
+    if (location !== undefined) return reply.send(307, { ...cors, location }, "");
+    if (isForGateway && this.#isForeign(request.headers.origin, authority)) {
+      return refuse(403, foreignOriginText);
+    }
+    if (isForGateway) return gateway.handle(path, request, reply, cors);
+    if (gateway !== undefined && path === "/v3") {
+      return reply.send(307, { ...cors, location: "/v3/" }, "");
+    }
+    return servePage(this.#clientPages, path, query, request, reply, cors);
+  }
+
+  /** A browser sends some requests without asking first: they would be done, though the page does not see the answer. */
+  #isForeign(origin: string | undefined, authority: string): boolean {
+    if (origin === undefined || allows(this.#options.corsOrigins, origin)) return false;
+    return origin.replace(/^https?:\/\//, "") !== authority;
+  }
+
+  #hasMisleadingName(request: HttpRequest): boolean {
+    if (this.#options.refusesCommonNames?.() !== true) return false;
+    const name = request.peerCertificate()?.subject?.CN;
+    return name !== undefined && name.length > 0;
+  }
+
+  #version(): PageReply {
+    const { server, cluster, storage } = this.#options.versions();
+    const body = JSON.stringify({ etcdserver: server, etcdcluster: cluster, storage });
+    return reply(200, body, "application/json");
+  }
+
+  #corsHeaders(origin: string | undefined): Readonly<Record<string, string>> {
+    const { corsOrigins } = this.#options;
+    const allowed = corsOrigins.includes("*") ? "*" : origin;
+    if (allowed === undefined || !allows(corsOrigins, allowed)) return {};
+    return {
+      "access-control-allow-methods": "POST, GET, OPTIONS, PUT, DELETE",
+      "access-control-allow-origin": allowed,
+      "access-control-allow-headers": "accept, content-type, authorization",
+    };
+  }
+}
+
+/** The page, and how often it was asked for, as Prometheus' own handlers count it. */
+function countedPage(registry: MetricRegistry): Page {
+  let served = 0;
+  registry.labelled("counter", "promhttp_metric_handler_requests_total", "Scrapes.", () => [
+    [{ code: "200" }, served],
+    [{ code: "500" }, 0],
+    [{ code: "503" }, 0],
+  ]);
+  registry.gauge("promhttp_metric_handler_requests_in_flight", "Scrapes under way.", () => 1);
+  return () => {
+    const text = registry.expose();
+    served++;
+    return reply(200, text, metricsContentType);
+  };
+}
+
+function send(reply: HttpReply, answer: PageReply): void {
+  reply.send(answer.status, answer.headers, answer.body);
+}
+
+const misleadingNameText =
+  "CommonName of client sending a request against gateway will be ignored and not used as expected";
+
+const foreignOriginText =
+  "This request was made by a page of another site. Allow that with --cors and the page's origin.\n";
+
+function allows(list: readonly string[], value: string): boolean {
+  return list.length === 0 || list.includes("*") || list.includes(value);
+}
+
+function unknownHostText(host: string): string {
+  return [
+    `Portal got the request, but does not answer to the host name ${JSON.stringify(host)}.`,
+    "",
+    "Either use TLS, or allow the name:",
+    `  --host-whitelist ${host}`,
+    "",
+    "This guards against DNS rebinding (CVE-2018-5702).",
+  ].join("\n");
+}

@@ -1,0 +1,28 @@
+// The level of the log, read and changed while the member runs: GET and PUT /config/local/log?level=debug. For
+// administrators only, once there are users. etcd had such a page up to 3.4.
+
+import { isLogLevel, type Logger, logLevels } from "../../../base/log/logger.ts";
+import { adminPage } from "../auth/admin-endpoint.ts";
+import type { CallerSource } from "../auth/callers.ts";
+import { type Page, reply, textReply } from "./endpoint.ts";
+
+export const logLevelPath = "/config/local/log";
+
+export function logLevelPage(log: Logger, callers: Pick<CallerSource, "admin">): Page {
+  return adminPage(callers, ({ method, query }) => {
+    const { threshold } = log;
+    if (threshold === undefined) return textReply(404, "this log has no level");
+    if (method !== "GET" && method !== "PUT") {
+      return textReply(405, "Method Not Allowed", { allow: "GET, PUT" });
+    }
+    if (method === "PUT") {
+      const level = (query.get("level") ?? "").toLowerCase();
+      if (!isLogLevel(level)) {
+        return textReply(400, `?level= must be one of ${logLevels.join(", ")}`);
+      }
+      threshold.level = level;
+      log.named("api/log-level").warn("the level of the log has changed", { to: level });
+    }
+    return reply(200, `${JSON.stringify({ level: threshold.level })}\n`, "application/json");
+  });
+}

@@ -1,0 +1,87 @@
+// /debug/pprof with --enable-pprof: what Node.js can tell of itself. A processor profile and a heap snapshot in the
+// forms that Chrome's and VS Code's tools open, and small texts. One profile at a time; a snapshot stops the member
+// while it is taken, so it is only on this page and never automatic.
+
+import { getHeapStatistics } from "node:v8";
+import { getOnly, type Page, type PageReply, reply, textReply } from "./endpoint.ts";
+
+const maxSeconds = 60;
+const defaultSeconds = 30;
+/** The text of a snapshot is held in memory. */
+const maxSnapshotHeapBytes = 256 * 1024 * 1024;
+
+/** Both resolve to the text of the file. */
+export interface ProfileTakers {
+  processor(ms: number): Promise<string>;
+  heap(): Promise<string>;
+}
+
+export function profilePages(take: ProfileTakers): ReadonlyMap<string, Page> {
+  const taken = { busy: false };
+  const alone = (page: Page): Page =>
+    getOnly(async (request) => {
+      if (taken.busy) return textReply(429, "a profile is being taken");
+      taken.busy = true;
+      try {
+        return await page(request);
+      } finally {
+        taken.busy = false;
+      }
+    });
+  return new Map<string, Page>([
+    ["/debug/pprof", getOnly(() => index)],
+    ["/debug/pprof/", getOnly(() => index)],
+    [
+      "/debug/pprof/profile",
+      alone(({ query }) => processorProfile(take.processor, query.get("seconds"))),
+    ],
+    ["/debug/pprof/heap", alone(() => heapSnapshot(take.heap))],
+    ["/debug/pprof/cmdline", getOnly(() => reply(200, process.execArgv.join("\0")))],
+    ["/debug/pprof/goroutine", getOnly(() => reply(200, activeText()))],
+  ]);
+}
+
+const index = reply(
+  200,
+  [
+    "/debug/pprof/profile?seconds=30   processor profile, for Chrome's or VS Code's tools (.cpuprofile)",
+    "/debug/pprof/heap                 heap snapshot (.heapsnapshot); stops the member meanwhile",
+    "/debug/pprof/goroutine            what the event loop waits for",
+    "/debug/pprof/cmdline              options of Node.js",
+    "",
+  ].join("\n"),
+);
+
+function download(name: string, body: string): PageReply {
+  const headers = {
+    "content-type": "application/json",
+    "content-disposition": `attachment; filename="${name}"`,
+  };
+  return { status: 200, headers, body };
+}
+
+async function processorProfile(
+  take: ProfileTakers["processor"],
+  seconds: string | null,
+): Promise<PageReply> {
+  const wanted = seconds === null ? defaultSeconds : Number(seconds);
+  if (!(wanted > 0 && wanted <= maxSeconds)) {
+    return textReply(400, `seconds must be above 0 and at most ${maxSeconds}`);
+  }
+  return download("portal.cpuprofile", await take(wanted * 1000));
+}
+
+async function heapSnapshot(take: ProfileTakers["heap"]): Promise<PageReply> {
+  if (getHeapStatistics().used_heap_size > maxSnapshotHeapBytes) {
+    return textReply(503, "the heap is too large for a snapshot over HTTP");
+  }
+  return download("portal.heapsnapshot", await take());
+}
+
+function activeText(): string {
+  const counts = new Map<string, number>();
+  for (const name of process.getActiveResourcesInfo()) {
+    counts.set(name, (counts.get(name) ?? 0) + 1);
+  }
+  return [...counts].map(([name, count]) => `${count} ${name}\n`).join("");
+}

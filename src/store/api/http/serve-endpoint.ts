@@ -1,0 +1,51 @@
+// Answers a request from a table of pages, for members and for the proxy. Metrics are packed for those who accept it.
+
+import { promisify } from "node:util";
+import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
+import { notFound, type Page, type PageRequest } from "./endpoint.ts";
+import { parseTarget } from "./request-target.ts";
+
+/** For an address that has these pages and no rules about who may ask. */
+export function handlerOf(pages: ReadonlyMap<string, Page>): HttpHandler {
+  return (request, reply) => {
+    const { path, query, location } = parseTarget(request.path);
+    if (location !== undefined) return reply.send(307, { location }, "");
+    return servePage(pages, path, query, request, reply, {});
+  };
+}
+
+/** `common`: headers of every reply. */
+export async function servePage(
+  pages: ReadonlyMap<string, Page>,
+  path: string,
+  query: string,
+  { method, headers, secure }: HttpRequest,
+  reply: HttpReply,
+  common: Readonly<Record<string, string>>,
+): Promise<void> {
+  const page = pages.get(path);
+  const request: PageRequest = {
+    method,
+    path,
+    query: new URLSearchParams(query),
+    headers,
+    secure,
+  };
+  const answer = page === undefined ? notFound : await page(request);
+  const all = { ...common, ...answer.headers };
+  if (!path.endsWith("/metrics") || !takesGzip(headers["accept-encoding"])) {
+    return reply.send(answer.status, all, answer.body);
+  }
+  const { gzip } = await import("node:zlib");
+  const packed = await promisify(gzip)(answer.body);
+  reply.send(
+    answer.status,
+    { ...all, "content-encoding": "gzip", vary: "accept-encoding" },
+    packed,
+  );
+}
+
+function takesGzip(accepted = ""): boolean {
+  const offer = /(?:^|,)\s*gzip\s*(?:;\s*q=([\d.]+)\s*)?(?:,|$)/i.exec(accepted.slice(0, 256));
+  return offer !== null && Number(offer[1] ?? 1) > 0;
+}

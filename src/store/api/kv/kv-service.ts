@@ -1,0 +1,311 @@
+// The KV service on bytes: checks a request and proposes it; the replica answers the call.
+// Reads are served here, straight from the store.
+
+import { runSteps, type Steps } from "../../../base/async/steps.ts";
+import { StatusError } from "../../../base/status.ts";
+import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
+import type { RawUnaryCall, RawUnaryHandler } from "../../../rpc/grpc/types.ts";
+import { decodeRequest } from "../../../wire/decode-request.ts";
+import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
+import {
+  CompactionRequest,
+  DeleteRangeRequest,
+  KVDefinition,
+  RangeRequest,
+  TxnRequest,
+} from "../../../wire/generated/rpc.ts";
+import { PutView, RangeView } from "../../../wire/kv-requests.ts";
+import {
+  HeaderEncoder,
+  ReplyWriter,
+  rangeBodySize,
+  writeRangeBody,
+} from "../../../wire/reply-writer.ts";
+import type { AuthInfo } from "../../auth/auth-info.ts";
+import { checkTxn as checkTxnAuth } from "../../member/apply/auth-gate.ts";
+import { decodeTxn, promptTxnBytes } from "../../member/apply/decode-txn.ts";
+import { rangeOptionsOf } from "../../member/apply/range-options.ts";
+import { CommandField, type Replica } from "../../member/replica-types.ts";
+import { type CallerSource, refuseStale } from "../auth/callers.ts";
+import { failing, failWith, guarded } from "../failed-calls.ts";
+import { LongRanges } from "../limits/long-ranges.ts";
+import { addRawService } from "../service-handlers.ts";
+import { FlatTxnCheck } from "./flat-txn-check.ts";
+import { WaitingRead } from "./pending-read.ts";
+import { CallRangeReceiver } from "./range-receiver.ts";
+import { sendRange } from "./range-reply.ts";
+import { RangeStream, type RangeStreamDependencies } from "./range-stream.ts";
+import {
+  checkPut,
+  checkRange,
+  checkTxn,
+  checkTxnInSteps,
+  hasFarTooManyOperations,
+  isReadOnlyTxn,
+  isSerializableTxn,
+} from "./txn-check.ts";
+import { TxnReads } from "./txn-reads.ts";
+
+export interface KvOptions {
+  readonly maxTxnOps: number;
+  readonly maxRequestBytes: number;
+  /** What long ranges share; of its own when left out. */
+  readonly longRanges?: LongRanges;
+}
+
+export class KvService {
+  readonly #replica: Replica;
+  readonly #options: KvOptions;
+  readonly #header: HeaderEncoder;
+  readonly #writer = new ReplyWriter();
+  readonly #put = new PutView();
+  readonly #range = new RangeView();
+  readonly #flatTxns: FlatTxnCheck;
+  readonly #serveLater: RawUnaryHandler;
+  readonly #callers: CallerSource;
+  readonly #longRanges: LongRanges;
+  readonly #txnReads: TxnReads;
+
+  constructor(replica: Replica, options: KvOptions, callers: CallerSource) {
+    this.#replica = replica;
+    this.#longRanges = options.longRanges ?? new LongRanges();
+    this.#callers = callers;
+    const serve: RawUnaryHandler = (call, message, start, end) => {
+      this.#range.read(message, start, end);
+      this.#serve(call, message, start, end);
+    };
+    this.#serveLater = failing(guarded(serve));
+    this.#options = options;
+    this.#flatTxns = new FlatTxnCheck(options.maxTxnOps);
+    this.#header = new HeaderEncoder(replica.clusterId, replica.memberId);
+    this.#txnReads = new TxnReads(replica, this.#header, this.#longRanges);
+  }
+
+  register(server: GrpcServer): void {
+    const streams: RangeStreamDependencies = {
+      replica: this.#replica,
+      header: this.#header,
+      callers: this.#callers,
+      pieceBytes: this.#options.maxRequestBytes,
+      turns: this.#longRanges.turns,
+    };
+    addRawService(server, KVDefinition, {
+      put: (call, message, start, end) => this.#onPut(call, message, start, end),
+      range: (call, message, start, end) => this.#onRange(call, message, start, end),
+      deleteRange: (call, message, start, end) => this.#onDelete(call, message, start, end),
+      txn: (call, message, start, end) => this.#onTxn(call, message, start, end),
+      compact: (call, message, start, end) => this.#onCompact(call, message, start, end),
+      rangeStream: (call) => new RangeStream(call, streams),
+    });
+  }
+
+  #onPut(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
+    const put = this.#put.read(message, start, end);
+    const error = checkPut(
+      put.keyEnd - put.keyStart,
+      put.valueEnd - put.valueStart,
+      put.lease,
+      put.ignoreValue,
+      put.ignoreLease,
+    );
+    if (error) {
+      refuse(call, error);
+      return;
+    }
+    this.#replica.propose(CommandField.put, call, message, start, end, this.#callers.of(call));
+  }
+
+  #onDelete(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
+    const request = decodeRequest(DeleteRangeRequest, message, start, end);
+    if (request.key.length === 0) {
+      refuse(call, EtcdErrors.emptyKey);
+      return;
+    }
+    const asker = this.#callers.of(call);
+    this.#replica.propose(CommandField.deleteRange, call, message, start, end, asker);
+  }
+
+  #onTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
+    if (end - start <= promptTxnBytes) {
+      if (this.#flatTxns.isSoundWrite(message, start, end)) {
+        this.#replica.propose(CommandField.txn, call, message, start, end, this.#callers.of(call));
+        return;
+      }
+      const request = decodeRequest(TxnRequest, message, start, end);
+      const error = checkTxn(request, this.#options.maxTxnOps);
+      if (error) refuse(call, error);
+      else this.#takeTxn(call, request, message, start, end);
+      return;
+    }
+    if (hasFarTooManyOperations(message, start, end, this.#options.maxTxnOps)) {
+      refuse(call, EtcdErrors.tooManyOperations);
+      return;
+    }
+    const steps = this.#takeLargeTxn(call, message, start, end);
+    const goOn = failing(
+      guarded(() => {
+        if (steps.next().done || call.cancelled) return;
+        this.#longRanges.turns.add(() => goOn(call, message, start, end));
+      }),
+    );
+    goOn(call, message, start, end);
+  }
+
+  *#takeLargeTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): Steps {
+    const request = yield* decodeTxn(message, start, end);
+    const error = yield* checkTxnInSteps(request, this.#options.maxTxnOps);
+    if (error) refuse(call, error);
+    else this.#takeTxn(call, request, message, start, end);
+  }
+
+  #takeTxn(
+    call: RawUnaryCall,
+    request: TxnRequest,
+    message: Buffer,
+    start: number,
+    end: number,
+  ): void {
+    if (!isReadOnlyTxn(request)) {
+      this.#replica.propose(CommandField.txn, call, message, start, end, this.#callers.of(call));
+      return;
+    }
+    this.#whenReadable(call, isSerializableTxn(request), () => this.#serveTxn(call, request));
+  }
+
+  #serveTxn(call: RawUnaryCall, request: TxnRequest): void {
+    const { lessor, auth } = this.#replica;
+    if (auth.enabled) {
+      const asker = this.#callers.of(call);
+      const refusal =
+        runSteps(checkTxnAuth(auth, lessor, asker, request)) ?? refuseStale(auth, asker);
+      if (refusal) {
+        refuse(call, refusal);
+        return;
+      }
+    }
+    this.#txnReads.serve(call, request);
+  }
+
+  #onRange(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
+    this.#replica.metrics.ranges.value += 1;
+    const range = this.#range.read(message, start, end);
+    const keyLength = range.keyEnd - range.keyStart;
+    const error = checkRange(keyLength, range.sortOrder, range.sortTarget);
+    if (error) {
+      refuse(call, error);
+      return;
+    }
+    if (!range.serializable && this.#replica.isLearner) {
+      refuse(call, EtcdErrors.notSupportedForLearner);
+      return;
+    }
+    if (range.serializable || this.#replica.canReadNow()) this.#serve(call, message, start, end);
+    else this.#replica.readIndex(new WaitingRead(this.#serveLater, call, message, start, end));
+  }
+
+  /** Answers the request that `#range` has just read. */
+  #serve(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
+    const range = this.#range;
+    if (range.isPlainGet) this.#serveGet(call, message, range.keyStart, range.keyEnd);
+    else this.#serveRange(call, decodeRequest(RangeRequest, message, start, end));
+  }
+
+  /** Whether who asks may read the key; else the call has its answer. */
+  #mayGet(call: RawUnaryCall, source: Buffer, keyStart: number, keyEnd: number): boolean {
+    const { auth } = this.#replica;
+    const asker = this.#callers.of(call);
+    const key = source.latin1Slice(keyStart, keyEnd);
+    const refusal = auth.checkRangeText(asker, key) ?? refuseStale(auth, asker);
+    if (refusal) refuse(call, refusal);
+    return refusal === undefined;
+  }
+
+  /** Most reads: one key, now. The stored KeyValue is copied into the reply as it is. */
+  #serveGet(call: RawUnaryCall, source: Buffer, keyStart: number, keyEnd: number): void {
+    const { store, auth } = this.#replica;
+    if (auth.enabled && !this.#mayGet(call, source, keyStart, keyEnd)) return;
+    const kv = store.getCurrent(source.subarray(keyStart, keyEnd));
+    this.#writeRangeReply({
+      kvs: kv ? [kv] : [],
+      more: false,
+      count: kv ? 1 : 0,
+      revision: store.currentRevision,
+    });
+    this.#reply(call);
+  }
+
+  #serveRange(call: RawUnaryCall, request: RangeRequest): void {
+    const { store, raftTerm, auth } = this.#replica;
+    const asker = this.#callers.of(call);
+    const refusal = auth.checkRange(asker, request.key, request.rangeEnd);
+    if (refusal) {
+      refuse(call, refusal);
+      return;
+    }
+    /** Users or roles were changed while the range was read. */
+    const isRefused = () => {
+      const stale = refuseStale(auth, asker);
+      if (stale) refuse(call, stale);
+      return stale !== undefined;
+    };
+    const receiver = new CallRangeReceiver(call, isRefused);
+    const options = rangeOptionsOf(request);
+    sendRange(store, this.#header, raftTerm, options, this.#writer, receiver, this.#longRanges);
+  }
+
+  #writeRangeReply(result: {
+    readonly kvs: readonly Uint8Array[];
+    readonly more: boolean;
+    readonly count: number;
+    readonly revision: number;
+  }): void {
+    const writer = this.#writer;
+    const term = this.#replica.raftTerm;
+    writer.begin(this.#header.size(result.revision, term) + rangeBodySize(result));
+    this.#header.write(writer, result.revision, term);
+    writeRangeBody(writer, result);
+  }
+
+  #onCompact(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
+    const { physical } = decodeRequest(CompactionRequest, message, start, end);
+    const asker = this.#callers.of(call);
+    if (!physical) {
+      this.#replica.propose(CommandField.compaction, call, message, start, end, asker);
+      return;
+    }
+    this.#compactPhysically(message.subarray(start, end), asker).then(
+      (reply) => call.reply(reply, 0, reply.length),
+      (error: unknown) => failWith(call, error),
+    );
+  }
+
+  /** Answers only when the compacted revisions are gone from the disk. */
+  async #compactPhysically(message: Uint8Array, asker: AuthInfo | undefined): Promise<Uint8Array> {
+    const reply = await this.#replica.proposeAsync(CommandField.compaction, message, asker);
+    await this.#replica.whenCompacted();
+    return reply;
+  }
+
+  #reply(call: RawUnaryCall): void {
+    call.reply(this.#writer.buffer, this.#writer.start, this.#writer.end);
+  }
+
+  #whenReadable(call: RawUnaryCall, isSerializable: boolean, read: () => void): void {
+    const long = this.#longRanges;
+    const now = (): void => {
+      try {
+        if (!call.cancelled) read();
+      } catch (error) {
+        if (!(error instanceof StatusError)) throw error;
+        failWith(call, error);
+      }
+    };
+    const onReadable = () => (long.isBusy ? long.turns.add(now) : now());
+    if (isSerializable) onReadable();
+    else this.#replica.readIndex({ onReadable, fail: (code, text) => call.fail(code, text) });
+  }
+}
+
+function refuse(call: RawUnaryCall, error: EtcdError): void {
+  call.fail(error.code, error.message);
+}

@@ -1,0 +1,33 @@
+// A read that waits for a leader's word: the call and where its request lies, which is read again when the word has
+// come. No promise, closure or decoded request per read.
+
+import type { StatusCode } from "../../../base/status.ts";
+import type { RawUnaryCall } from "../../../rpc/grpc/types.ts";
+import type { Reader } from "../../member/loop/read-rounds.ts";
+
+/** Serves the request message[start, end) now. Must not throw. */
+export type ServeRead<Call> = (call: Call, message: Buffer, start: number, end: number) => void;
+
+export class WaitingRead<Call extends Pick<RawUnaryCall, "cancelled" | "fail">> implements Reader {
+  readonly #serve: ServeRead<Call>;
+  readonly #call: Call;
+  readonly #message: Buffer;
+  readonly #start: number;
+  readonly #end: number;
+
+  constructor(serve: ServeRead<Call>, call: Call, message: Buffer, start: number, end: number) {
+    this.#serve = serve;
+    this.#call = call;
+    this.#message = message;
+    this.#start = start;
+    this.#end = end;
+  }
+
+  onReadable(): void {
+    if (!this.#call.cancelled) this.#serve(this.#call, this.#message, this.#start, this.#end);
+  }
+
+  fail(code: StatusCode, message: string): void {
+    this.#call.fail(code, message);
+  }
+}

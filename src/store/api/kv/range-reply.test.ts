@@ -1,0 +1,310 @@
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import type { EtcdError } from "../../../wire/errors.ts";
+import { KeyValue } from "../../../wire/generated/kv.ts";
+import { RangeResponse } from "../../../wire/generated/rpc.ts";
+import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
+import { Store } from "../../mvcc/store.ts";
+import { MemoryBackend } from "../../storage/memory-backend.ts";
+import { LongRanges } from "../limits/long-ranges.ts";
+import { type RangeReceiver, sendRange } from "./range-reply.ts";
+
+const header = new HeaderEncoder(1n, 2n);
+const all = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) };
+
+function storeWith(keys: number, valueBytes: number): Store {
+  const store = Store.open({}, { backend: new MemoryBackend() });
+  for (let i = 0; i < keys; i++) put(store, `key-${String(i).padStart(6, "0")}`, valueBytes);
+  return store;
+}
+
+function put(store: Store, key: string, valueBytes: number): void {
+  const txn = store.begin();
+  txn.put(Buffer.from(key), Buffer.alloc(valueBytes, key), 0n, false);
+  txn.end();
+}
+
+type Options = Parameters<typeof sendRange>[3];
+
+/** A client that takes what it gets, a part at a time. */
+class Client implements RangeReceiver {
+  cancelled = false;
+  readonly client = "10.0.0.1";
+  isCongested = false;
+  isPaced = true;
+  onDrain: (() => void) | undefined;
+  onCancel: (() => void) | undefined;
+  promised = -1;
+  /** Called before each part of a paced reply is taken. */
+  onPart: (() => void) | undefined;
+  readonly #parts: Buffer[] = [];
+  readonly whole: Promise<Buffer>;
+  #resolve: (whole: Buffer) => void = () => {};
+  #reject: (error: Error) => void = () => {};
+
+  constructor() {
+    this.whole = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
+  }
+
+  reply(source: Uint8Array, start: number, end: number): void {
+    this.#resolve(Buffer.from(source.subarray(start, end)));
+  }
+
+  replyParts(parts: readonly Uint8Array[]): void {
+    this.#resolve(Buffer.concat(parts));
+  }
+
+  refuse(error: EtcdError): void {
+    this.#reject(new Error(error.message));
+  }
+
+  beginReply(length: number): boolean {
+    this.promised = length;
+    return true;
+  }
+
+  replyPart(source: Uint8Array, start: number, end: number): boolean {
+    this.#parts.push(Buffer.from(source.subarray(start, end)));
+    setImmediate(() => {
+      this.onPart?.();
+      this.onDrain?.();
+    });
+    return false;
+  }
+
+  endReply(): void {
+    const whole = Buffer.concat(this.#parts);
+    expect(whole.length).toBe(this.promised);
+    this.#resolve(whole);
+  }
+
+  abortReply(error: EtcdError): void {
+    this.#reject(new Error(`aborted: ${error.message}`));
+  }
+
+  cancel(): void {
+    this.cancelled = true;
+    this.onCancel?.();
+  }
+}
+
+function send(
+  store: Store,
+  options: Options,
+  long = new LongRanges(),
+  writer = new ReplyWriter(),
+): Client {
+  const client = new Client();
+  sendRange(store, header, 7, options, writer, client, long);
+  return client;
+}
+
+async function ask(
+  store: Store,
+  options: Options,
+  writer = new ReplyWriter(),
+): Promise<RangeResponse> {
+  return RangeResponse.decode(await send(store, options, new LongRanges(), writer).whole);
+}
+
+test("a long range comes in pages and is what stood when it began", async () => {
+  const store = storeWith(5000, 300);
+  const revision = store.currentRevision;
+  const reply = ask(store, all);
+  // Between the pages the store goes on.
+  for (let i = 0; i < 5000; i += 7) put(store, `key-${String(i).padStart(6, "0")}`, 10);
+  put(store, "key-zzz", 10);
+  const { kvs, count, more, header: head } = await reply;
+  expect(head?.revision).toBe(revision);
+  expect([kvs.length, count, more]).toEqual([5000, 5000, false]);
+  expect(kvs.every((kv) => kv.value.length === 300 && kv.modRevision <= revision)).toBe(true);
+  expect(new Set(kvs.map((kv) => Buffer.from(kv.key).toString())).size).toBe(5000);
+});
+
+test("a limit cuts off a paged range and still counts all", async () => {
+  const store = storeWith(4000, 10);
+  const { kvs, count, more } = await ask(store, { ...all, limit: 2500 });
+  expect([kvs.length, count, more]).toEqual([2500, 4000, true]);
+  const whole = await ask(store, { ...all, limit: 4000 });
+  expect([whole.kvs.length, whole.count, whole.more]).toEqual([4000, 4000, false]);
+});
+
+test("answers that share a writer do not touch one another", async () => {
+  const store = storeWith(3000, 50);
+  const writer = new ReplyWriter();
+  const long = ask(store, all, writer);
+  const short = await Promise.all(
+    Array.from({ length: 100 }, () => ask(store, { key: Buffer.from("key-000042") }, writer)),
+  );
+  expect(short.every(({ kvs }) => kvs.length === 1 && kvs[0]?.value.length === 50)).toBe(true);
+  expect((await long).kvs.length).toBe(3000);
+});
+
+test("orders, filters and counts are answered", async () => {
+  const store = storeWith(2500, 5);
+  const newest = await ask(store, { ...all, sortOrder: 2, sortTarget: 3, limit: 2 });
+  expect(newest.kvs.map((kv) => kv.modRevision)).toEqual([2501, 2500]);
+  expect((await ask(store, { ...all, countOnly: true })).count).toBe(2500);
+  expect((await ask(store, { ...all, minModRevision: 2400 })).kvs.length).toBe(102);
+});
+
+test("a revision that is gone or yet to come is refused", async () => {
+  const store = storeWith(10, 5);
+  await expect(ask(store, { ...all, revision: 99 })).rejects.toThrow("future revision");
+  store.compact(5);
+  await expect(ask(store, { ...all, revision: 3 })).rejects.toThrow("compacted");
+});
+
+const roomy = { perClientMax: 0, totalMax: 0, heldBytesMax: 1 << 30 };
+
+test("a reply for which there is no memory is measured, read again while it is sent, and the same", async () => {
+  const store = storeWith(6000, 700);
+  put(store, "key-000100", 1_500_000);
+  put(store, "key-004000", 300_000);
+  const revision = store.currentRevision;
+  const kept = await send(store, all, new LongRanges(roomy)).whole;
+  for (const maxHeldBytes of [0, 1 << 20, 3 << 20]) {
+    const long = new LongRanges({ ...roomy, heldBytesMax: maxHeldBytes });
+    const client = send(store, all, long);
+    let mostHeld = 0;
+    // Between the pages the store goes on.
+    client.onPart = () => {
+      mostHeld = Math.max(mostHeld, long.heldBytes);
+      put(store, "key-000007", 5);
+    };
+    const bytes = await client.whole;
+    const { header: head, ...reply } = RangeResponse.decode(bytes);
+    expect(head?.revision).toBeGreaterThanOrEqual(revision);
+    expect(reply.kvs.length).toBe(6000);
+    if (maxHeldBytes === 0) expect(bytes.equals(kept)).toBe(true);
+    expect(mostHeld).toBeLessThanOrEqual(maxHeldBytes);
+    expect([long.heldBytes, long.count]).toEqual([0, 0]);
+  }
+});
+
+test("any range, limit and memory give what a plain read gives", async () => {
+  const store = storeWith(900, 20);
+  for (let i = 0; i < 900; i += 40) put(store, `key-${String(i).padStart(6, "0")}`, 60_000 + i);
+  const property = fc.asyncProperty(
+    fc.record({
+      from: fc.nat(900),
+      to: fc.nat(1000),
+      limit: fc.nat(1000),
+      keysOnly: fc.boolean(),
+      sortOrder: fc.nat(2),
+      sortTarget: fc.nat(3),
+      minModRevision: fc.constantFrom(0, 500),
+      heldBytesMax: fc.constantFrom(0, 70_000, 1 << 20, 4 << 20),
+    }),
+    async ({ from, to, heldBytesMax: maxHeldBytes, ...others }) => {
+      const name = (i: number): Buffer => Buffer.from(`key-${String(i).padStart(6, "0")}`);
+      const options = { key: name(from), rangeEnd: name(to), ...others };
+      const long = new LongRanges({ ...roomy, heldBytesMax: maxHeldBytes });
+      const { kvs, count, more } = RangeResponse.decode(await send(store, options, long).whole);
+      const plain = store.range(options);
+      if ("error" in plain) throw new Error(plain.error);
+      expect([kvs.length, count, more]).toEqual([plain.kvs.length, plain.count, plain.more]);
+      kvs.forEach((kv, i) => {
+        expect(Buffer.from(KeyValue.encode(kv).finish()).equals(plain.kvs[i] as Buffer)).toBe(true);
+      });
+      expect([long.heldBytes, long.count]).toEqual([0, 0]);
+    },
+  );
+  await fc.assert(property, { seed: 11, numRuns: 150 });
+});
+
+test("a compaction that overtakes a reply ends it, and a client that goes leaves nothing behind", async () => {
+  const store = storeWith(5000, 700);
+  const long = new LongRanges({ ...roomy, heldBytesMax: 1 << 20 });
+  const overtaken = send(store, all, long);
+  overtaken.onPart = () => {
+    overtaken.onPart = undefined;
+    put(store, "other", 1);
+    store.compact(store.currentRevision);
+    store.compactionStep();
+  };
+  await expect(overtaken.whole).rejects.toThrow("aborted: etcdserver: mvcc: required revision");
+  const leaving = send(store, all, long);
+  expect(long.count).toBe(1);
+  await new Promise<void>((resolve) => {
+    leaving.onPart = resolve;
+  });
+  leaving.cancel();
+  expect([long.heldBytes, long.count]).toEqual([0, 0]);
+});
+
+test("a client within this process, which keeps all it gets, is refused what there is no memory for", async () => {
+  const store = storeWith(4000, 1000);
+  const within = (long: LongRanges): Client => {
+    const client = new Client();
+    client.isPaced = false;
+    sendRange(store, header, 7, all, new ReplyWriter(), client, long);
+    return client;
+  };
+  const long = new LongRanges({ ...roomy, heldBytesMax: 6 << 20 });
+  const outcomes = await Promise.allSettled([within(long).whole, within(long).whole]);
+  const refusals = outcomes.filter((one) => one.status === "rejected");
+  expect(refusals.map(({ reason }) => String(reason))).toEqual([
+    "Error: portal: a long reply that is kept whole finds no memory: more are refused (see --limit-range-bytes)",
+  ]);
+  expect([long.heldBytes, long.count]).toEqual([0, 0]);
+});
+
+test("ranges that come all at once do not run all at once", async () => {
+  const store = storeWith(1000, 4000);
+  const long = new LongRanges(roomy);
+  const clients = Array.from({ length: 20 }, () => send(store, all, long));
+  // Four megabytes were read, a page each; the others wait for their turn.
+  expect(long.count).toBeLessThanOrEqual(6);
+  const small = await send(store, { key: Buffer.from("key-000001") }, long).whole;
+  expect(RangeResponse.decode(small).kvs.length).toBe(1);
+  const replies = await Promise.all(clients.map(({ whole }) => whole));
+  expect(replies.every((reply) => reply.equals(replies[0] as Buffer))).toBe(true);
+});
+
+test("too many long ranges of one client, or of all, are refused in clear words; short ones are not", async () => {
+  const store = storeWith(3000, 500);
+  const few = new LongRanges({ ...roomy, perClientMax: 2 });
+  const running = [send(store, all, few), send(store, all, few)];
+  await expect(send(store, all, few).whole).rejects.toThrow(
+    "portal: this client has 2 long ranges at work: more are refused (see --limit-client-ranges)",
+  );
+  await send(store, { ...all, limit: 10 }, few).whole;
+  await Promise.all(running.map(({ whole }) => whole));
+  await send(store, all, few).whole;
+  const total = new LongRanges({ ...roomy, totalMax: 1 });
+  const one = send(store, all, total);
+  await expect(send(store, all, total).whole).rejects.toThrow("(see --limit-ranges)");
+  await one.whole;
+});
+
+test("only a range that is sorted without a limit needs memory for all its keys", async () => {
+  const store = storeWith(12_000, 1);
+  const none = new LongRanges({ ...roomy, heldBytesMax: 0 });
+  await expect(send(store, { ...all, sortOrder: 2, sortTarget: 3 }, none).whole).rejects.toThrow(
+    "sorted without a limit",
+  );
+  for (const more of [
+    { sortOrder: 2 },
+    { minModRevision: 5 },
+    { sortOrder: 2, sortTarget: 4, limit: 9 },
+  ]) {
+    expect(RangeResponse.decode(await send(store, { ...all, ...more }, none).whole).count).toBe(
+      12_000,
+    );
+  }
+  expect([none.heldBytes, none.count]).toEqual([0, 0]);
+});
+
+test("a compaction waits for a range that is being read", async () => {
+  const store = storeWith(5000, 10);
+  const reply = ask(store, all);
+  put(store, "key-004999", 1);
+  store.compact(store.currentRevision);
+  await store.flush(1);
+  while (store.compactionStep()) await new Promise((resolve) => setImmediate(resolve));
+  expect((await reply).kvs.at(-1)?.value).toHaveLength(10);
+});

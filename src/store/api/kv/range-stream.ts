@@ -1,0 +1,178 @@
+// RangeStream: a range in pieces. The first piece is small, later ones aim at the size of a request;
+// all are read at the revision that stood when the call began, and the last one carries the header.
+
+import { Wakeup } from "../../../base/async/wakeup.ts";
+import { Status, StatusError } from "../../../base/status.ts";
+import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/types.ts";
+import { decodeRequest } from "../../../wire/decode-request.ts";
+import { toStatusError } from "../../../wire/errors.ts";
+import { RangeRequest } from "../../../wire/generated/rpc.ts";
+import {
+  bytesFieldSize,
+  type HeaderEncoder,
+  ReplyWriter,
+  rangeBodySize,
+  writeRangeBody,
+} from "../../../wire/reply-writer.ts";
+import { rangeErrorOf, rangeOptionsOf } from "../../member/apply/range-options.ts";
+import type { Replica } from "../../member/replica-types.ts";
+import type { RangeScan } from "../../mvcc/range/range-scan.ts";
+import { type CallerSource, refuseStale } from "../auth/callers.ts";
+import type { Turns } from "../limits/turns.ts";
+import { checkRange } from "./txn-check.ts";
+
+const firstPieceKeys = 10;
+
+export interface RangeStreamDependencies {
+  readonly replica: Replica;
+  readonly header: HeaderEncoder;
+  readonly callers: CallerSource;
+  /** The size that pieces come near. */
+  readonly pieceBytes: number;
+  readonly turns: Turns;
+}
+
+export class RangeStream implements RawStreamHandler {
+  readonly #call: RawStreamCall;
+  readonly #replica: Replica;
+  readonly #header: HeaderEncoder;
+  readonly #callers: CallerSource;
+  readonly #pieceBytes: number;
+  readonly #writer = new ReplyWriter();
+  readonly #turns: Turns;
+  /** The piece that is being gathered, and how many keys it is to have. */
+  #kvs: Uint8Array[] = [];
+  #bytes = 0;
+  #pieceKeys = firstPieceKeys;
+  #isFull = false;
+  #request: RangeRequest | undefined;
+  readonly #wakeup = new Wakeup();
+  #cancelled = false;
+
+  constructor(
+    call: RawStreamCall,
+    { replica, header, callers, pieceBytes, turns }: RangeStreamDependencies,
+  ) {
+    this.#call = call;
+    this.#replica = replica;
+    this.#header = header;
+    this.#callers = callers;
+    this.#pieceBytes = pieceBytes;
+    this.#turns = turns;
+  }
+
+  onMessage(message: Buffer, start: number, end: number): void {
+    try {
+      this.#request = decodeRequest(RangeRequest, message, start, end);
+    } catch (error) {
+      this.#call.end(Status.INTERNAL, `grpc: error unmarshalling request: ${String(error)}`);
+    }
+  }
+
+  onHalfClose(): void {
+    if (!this.#request) return;
+    this.#runPermitted(this.#request).then(
+      () => this.#call.end(Status.OK, ""),
+      (error: unknown) => {
+        if (error instanceof StatusError) this.#call.end(error.code, error.message);
+        else this.#call.end(Status.INTERNAL, "internal error");
+      },
+    );
+  }
+
+  onCancel(): void {
+    this.#cancelled = true;
+    this.#wakeup.wake();
+  }
+
+  onDrain(): void {
+    this.#isFull = false;
+    this.#wakeup.wake();
+  }
+
+  async #runPermitted(request: RangeRequest): Promise<void> {
+    checkRequest(request);
+    if (!request.serializable) await this.#replica.readIndexAsync();
+    const { auth } = this.#replica;
+    const asker = this.#callers.of(this.#call);
+    const refusal = auth.checkRange(asker, request.key, request.rangeEnd);
+    if (refusal) throw toStatusError(refusal);
+    await this.#run(request);
+    const stale = refuseStale(auth, asker);
+    if (stale) throw toStatusError(stale);
+  }
+
+  async #run(request: RangeRequest): Promise<void> {
+    const { store } = this.#replica;
+    const revision = store.currentRevision;
+    const scan = store.scan(rangeOptionsOf(request));
+    if ("error" in scan) throw toStatusError(rangeErrorOf(scan));
+    const steps = scan.read((source, start, end) => this.#add(source, start, end));
+    for (let step = steps.next(); !this.#cancelled; step = steps.next()) {
+      if (step.value) throw toStatusError(rangeErrorOf(step.value));
+      if (step.done) return this.#sendLast(revision, scan);
+      if (this.#isFull) await this.#drained();
+      await new Promise<void>((resolve) => this.#turns.add(resolve));
+    }
+  }
+
+  /** A full piece goes out when it is known not to be the last. */
+  #add(source: Buffer, start: number, end: number): void {
+    if (this.#kvs.length === this.#pieceKeys || this.#bytes > 4 * this.#pieceBytes) {
+      const body = { kvs: this.#kvs, more: false, count: 0 };
+      this.#send(this.#bytes, () => writeRangeBody(this.#writer, body));
+      this.#pieceKeys = this.#nextPieceKeys();
+      this.#kvs = [];
+      this.#bytes = 0;
+    }
+    this.#kvs.push(Buffer.from(source.subarray(start, end)));
+    this.#bytes += bytesFieldSize(end - start);
+  }
+
+  #sendLast(revision: number, { more, count }: RangeScan): void {
+    const term = this.#replica.raftTerm;
+    const body = { kvs: this.#kvs, more, count };
+    this.#send(this.#header.size(revision, term) + rangeBodySize(body), () => {
+      this.#header.write(this.#writer, revision, term);
+      writeRangeBody(this.#writer, body);
+    });
+  }
+
+  /** One RangeStreamResponse: a RangeResponse as field 1. */
+  #send(sizeBytes: number, write: () => void): void {
+    const writer = this.#writer;
+    writer.begin(bytesFieldSize(sizeBytes));
+    writer.byte(0x0a);
+    writer.varint(sizeBytes);
+    write();
+    this.#isFull = !this.#call.write(writer.buffer, writer.start, writer.end);
+  }
+
+  /** Doubles or halves the keys of a piece until it comes near the size wanted. */
+  #nextPieceKeys(): number {
+    const keys = this.#kvs.length;
+    if (this.#bytes < this.#pieceBytes / 2) return keys * 2;
+    return this.#bytes > this.#pieceBytes * 2 ? Math.max(1, Math.floor(keys / 2)) : keys;
+  }
+
+  #drained(): Promise<void> {
+    return this.#wakeup.wait();
+  }
+}
+
+function checkRequest(request: RangeRequest): void {
+  const error = checkRange(request.key.length, request.sortOrder, request.sortTarget);
+  if (error) throw toStatusError(error);
+  const isByKeyAscending = request.sortTarget === 0 && request.sortOrder === 1;
+  if (request.sortOrder !== 0 && !isByKeyAscending) {
+    throw new StatusError(Status.UNIMPLEMENTED, "RangeStream does not support custom sort orders");
+  }
+  if (
+    request.minModRevision !== 0 ||
+    request.maxModRevision !== 0 ||
+    request.minCreateRevision !== 0 ||
+    request.maxCreateRevision !== 0
+  ) {
+    throw new StatusError(Status.UNIMPLEMENTED, "RangeStream does not support revision filters");
+  }
+}

@@ -1,0 +1,95 @@
+// Serves transactions that only read. Most are answered at once; a long one takes turns with the long ranges, and sees
+// the state at its start. Its reply is kept whole: when the shared memory is used up, one at a time goes on without.
+
+import type { Steps } from "../../../base/async/steps.ts";
+import { Status, StatusError } from "../../../base/status.ts";
+import type { RawUnaryCall } from "../../../rpc/grpc/types.ts";
+import type { TxnRequest } from "../../../wire/generated/rpc.ts";
+import { type HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
+import { type ReplyOverflow, TxnRun } from "../../member/apply/txn.ts";
+import { writeResponse } from "../../member/apply/txn-result.ts";
+import type { Replica } from "../../member/replica-types.ts";
+import { failWith } from "../failed-calls.ts";
+import { clientOf } from "../limits/client-of.ts";
+import { type LongRanges, stepsPerPiece } from "../limits/long-ranges.ts";
+
+type ReadReplica = Pick<Replica, "store" | "lessor" | "raftTerm">;
+
+const overflowMessages: Readonly<Record<ReplyOverflow, string>> = {
+  size: "portal: the reply of this transaction is over 2 GiB: give its ranges a limit",
+  sort: "portal: a range of this transaction is too large to sort; give that range a limit",
+};
+
+export class TxnReads {
+  readonly #replica: ReadReplica;
+  readonly #header: HeaderEncoder;
+  readonly #long: LongRanges;
+  readonly #writer = new ReplyWriter();
+  /** The one that goes on although it has found no memory. */
+  #overdrawn: TxnRun | undefined;
+
+  constructor(replica: ReadReplica, header: HeaderEncoder, long: LongRanges) {
+    this.#replica = replica;
+    this.#header = header;
+    this.#long = long;
+  }
+
+  serve(call: RawUnaryCall, request: TxnRequest): void {
+    const { store, lessor } = this.#replica;
+    const run = new TxnRun(store, lessor);
+    const steps = this.#answer(call, run, request);
+    if (!runPiece(call, steps)) return;
+    this.#long.noteRead(stepsPerPiece, 0, run.replyBytes);
+    const client = clientOf(call.peer.address);
+    const refusal = this.#long.enter(client);
+    if (refusal) return call.fail(refusal.code, refusal.message);
+    // Its ranges may name any revision that can be read now.
+    const releaseHistory = store.hold(store.compactRevision);
+    this.#goOn(call, run, steps, () => {
+      releaseHistory();
+      this.#long.leave(client);
+    });
+  }
+
+  #goOn(call: RawUnaryCall, run: TxnRun, steps: Steps, onEnd: () => void): void {
+    const long = this.#long;
+    let heldBytes = 0;
+    const piece = (): void => {
+      if (run.overflow) call.fail(Status.RESOURCE_EXHAUSTED, overflowMessages[run.overflow]);
+      else if (!call.cancelled) {
+        if (long.hold(run.heldBytes - heldBytes)) heldBytes = run.heldBytes;
+        else if ((this.#overdrawn ?? run) === run) this.#overdrawn = run;
+        else return long.turns.addLater(piece);
+        if (runPiece(call, steps)) return long.turns.add(piece);
+      }
+      if (this.#overdrawn === run) this.#overdrawn = undefined;
+      long.release(heldBytes);
+      onEnd();
+    };
+    long.turns.add(piece);
+  }
+
+  *#answer(call: RawUnaryCall, run: TxnRun, request: TxnRequest): Steps {
+    const { store, raftTerm } = this.#replica;
+    const revision = store.currentRevision;
+    const result = yield* run.run(request);
+    if (!("kind" in result)) return call.fail(result.code, result.message);
+    if (run.overflow) return call.fail(Status.RESOURCE_EXHAUSTED, overflowMessages[run.overflow]);
+    const copying = writeResponse(this.#writer, this.#header, revision, raftTerm, result);
+    const writer = copying ? this.#writer.split() : this.#writer;
+    if (copying) yield* copying;
+    call.reply(writer.buffer, writer.start, writer.end);
+  }
+}
+
+/** False when the call has its answer. */
+function runPiece(call: RawUnaryCall, steps: Steps): boolean {
+  try {
+    for (let step = 0; step < stepsPerPiece; step++) if (steps.next().done) return false;
+    return true;
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+    failWith(call, error);
+    return false;
+  }
+}

@@ -1,0 +1,48 @@
+// Encodes the keys of a LeaseTimeToLiveResponse. A lease can have millions of keys, so they are encoded in pieces outside
+// the V8 heap, and other calls are served between the pieces.
+
+import { writeLatin1 } from "../../../base/bytes.ts";
+import { writeVarint } from "../../../base/encoding/varint.ts";
+import { Status, StatusError } from "../../../base/status.ts";
+import { bytesFieldSize } from "../../../wire/reply-writer.ts";
+import { maxReplyBytes } from "../../member/apply/packed-key-values.ts";
+
+const keysTag = 0x2a;
+const keysPerPiece = 512;
+const bytesPerPiece = 256 * 1024;
+
+/**
+ * Returns the repeated field `keys` in pieces, to be appended to the rest of the response. Rejects with
+ * RESOURCE_EXHAUSTED if the response would be too long for gRPC.
+ */
+export async function encodeLeaseKeys(keys: Iterable<string>): Promise<Buffer[]> {
+  const pieces: Buffer[] = [];
+  let pending: string[] = [];
+  let [pendingBytes, totalBytes] = [0, 0];
+  for (const key of keys) {
+    pendingBytes += bytesFieldSize(key.length);
+    if (totalBytes + pendingBytes > maxReplyBytes) {
+      throw new StatusError(
+        Status.RESOURCE_EXHAUSTED,
+        "portal: the keys of this lease take over 2 GiB; ask for its time to live without the keys",
+      );
+    }
+    if (pending.push(key) < keysPerPiece && pendingBytes < bytesPerPiece) continue;
+    pieces.push(encodePiece(pending, pendingBytes));
+    totalBytes += pendingBytes;
+    [pending, pendingBytes] = [[], 0];
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  pieces.push(encodePiece(pending, pendingBytes));
+  return pieces;
+}
+
+function encodePiece(keys: readonly string[], bytes: number): Buffer {
+  const piece = Buffer.allocUnsafe(bytes);
+  let at = 0;
+  for (const key of keys) {
+    piece[at] = keysTag;
+    at = writeLatin1(piece, writeVarint(piece, at + 1, key.length), key);
+  }
+  return piece;
+}

@@ -1,0 +1,216 @@
+// The Lease service: grants and revokes go through the log, the other calls are answered from the lessor.
+// An id that the client leaves open is chosen here, before proposing, so that every member applies the same.
+
+import { FieldReader, varintSizeBig, writeVarintBig } from "../../../base/encoding/varint.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { TimeSlicer } from "../../../io/time/time-slicer.ts";
+import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
+import type { RawStreamCall, RawUnaryCall } from "../../../rpc/grpc/types.ts";
+import { decodeRequest } from "../../../wire/decode-request.ts";
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import {
+  LeaseDefinition,
+  LeaseLeasesResponse,
+  LeaseTimeToLiveRequest,
+  LeaseTimeToLiveResponse,
+} from "../../../wire/generated/rpc.ts";
+import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
+import type { AuthInfo } from "../../auth/auth-info.ts";
+import { LeaseIdGenerator } from "../../lease/lease-id.ts";
+import type { LeaseTimes } from "../../lease/lessor.ts";
+import { CommandField, type Replica } from "../../member/replica-types.ts";
+import type { CallerSource } from "../auth/callers.ts";
+import { checkLeasesReadable } from "../auth/lease-keys.ts";
+import { failWith } from "../failed-calls.ts";
+import { TurnQuota } from "../limits/turn-quota.ts";
+import { addRawService } from "../service-handlers.ts";
+import { type KeepAliveShared, KeepAliveStream } from "./keep-alive-stream.ts";
+import { encodeLeaseKeys } from "./lease-key-list.ts";
+
+const grantIdField = 2;
+const renewalsPerTurn = 256;
+const itemsPerStep = 512;
+
+/** What the service needs of the member. */
+export type LeaseReplica = Pick<
+  Replica,
+  | "clusterId"
+  | "memberId"
+  | "store"
+  | "lessor"
+  | "auth"
+  | "raftTerm"
+  | "header"
+  | "propose"
+  | "proposeAsync"
+  | "readIndexAsync"
+  | "canReadNow"
+  | "leaseCalls"
+>;
+
+export class LeaseService {
+  readonly #replica: LeaseReplica;
+  readonly #clock: Clock;
+  readonly #ids: LeaseIdGenerator;
+  readonly #reader = new FieldReader(new Uint8Array(0));
+  readonly #shared: KeepAliveShared;
+  readonly #streams = new Set<KeepAliveStream>();
+  readonly #callers: CallerSource;
+
+  constructor(replica: LeaseReplica, clock: Clock, callers: CallerSource) {
+    this.#replica = replica;
+    this.#callers = callers;
+    this.#clock = clock;
+    this.#ids = new LeaseIdGenerator(replica.memberId, clock.wallNow());
+    this.#shared = {
+      callers,
+      header: new HeaderEncoder(replica.clusterId, replica.memberId),
+      quota: new TurnQuota(renewalsPerTurn),
+      writer: new ReplyWriter(),
+      reader: new FieldReader(new Uint8Array(0)),
+    };
+  }
+
+  register(server: GrpcServer): void {
+    const callers = this.#callers;
+    addRawService(server, LeaseDefinition, {
+      leaseGrant: (call, message, start, end) => this.#onGrant(call, message, start, end),
+      leaseRevoke: (call, message, start, end) => {
+        const asker = callers.known(call);
+        this.#replica.propose(CommandField.leaseRevoke, call, message, start, end, asker);
+      },
+      leaseTimeToLive: (call, message, start, end) => this.#onTimeToLive(call, message, start, end),
+      leaseLeases: (call) => this.#onLeases(call),
+      leaseKeepAlive: (call) => this.openKeepAlive(call),
+    });
+  }
+
+  openKeepAlive(call: RawStreamCall): KeepAliveStream {
+    const close = () => void this.#streams.delete(stream);
+    const stream = new KeepAliveStream(this.#replica, this.#clock, call, this.#shared, close);
+    this.#streams.add(stream);
+    return stream;
+  }
+
+  /** Ends the keepalive streams, which clients would hold open for ever. */
+  close(): void {
+    for (const stream of [...this.#streams]) stream.endStopped();
+  }
+
+  #onGrant(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
+    const reader = this.#reader.reset(message, start, end);
+    let hasId = false;
+    while (reader.next()) {
+      if (reader.field === grantIdField) hasId = reader.low !== 0 || reader.high !== 0;
+    }
+    const asker = this.#callers.known(call);
+    const named = hasId
+      ? message.subarray(start, end)
+      : withId(message, start, end, this.#ids.next());
+    const stamped = this.#replica.lessor.stamp(named);
+    this.#replica.propose(CommandField.leaseGrant, call, stamped, 0, stamped.length, asker);
+  }
+
+  #onTimeToLive(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
+    const request = decodeRequest(LeaseTimeToLiveRequest, message, start, end);
+    const { lessor, auth } = this.#replica;
+    if (auth.enabled) {
+      this.#timeToLivePermitted(call, request).catch((error: unknown) => failWith(call, error));
+      return;
+    }
+    if (!request.keys && lessor.isPrimary && this.#replica.canReadNow()) {
+      const times = lessor.timeToLive(request.ID, this.#clock.now());
+      this.#replyTimeToLive(call, request, times);
+      return;
+    }
+    this.#replica.leaseCalls.times(request.ID, request.keys).then(
+      (times) => this.#replyTimeToLive(call, request, times),
+      (error: unknown) => failWith(call, error),
+    );
+  }
+
+  /** What keys hang on a lease is for those who may read them. */
+  async #timeToLivePermitted(call: RawUnaryCall, request: LeaseTimeToLiveRequest): Promise<void> {
+    const { auth, lessor, leaseCalls } = this.#replica;
+    const asker = this.#callers.known(call);
+    const { revision } = auth;
+    if (request.keys) await checkLeasesReadable(auth, lessor, asker, [request.ID]);
+    const times = await leaseCalls.times(request.ID, request.keys);
+    if (request.keys && auth.enabled && auth.revision !== revision) {
+      throw toStatusError(EtcdErrors.authOldRevision);
+    }
+    this.#replyTimeToLive(call, request, times);
+  }
+
+  #replyTimeToLive(
+    call: RawUnaryCall,
+    request: LeaseTimeToLiveRequest,
+    times: LeaseTimes | undefined,
+  ): void {
+    const response = LeaseTimeToLiveResponse.fromPartial({
+      header: this.#replica.header(),
+      ID: request.ID,
+      TTL: times?.ttl ?? -1,
+      grantedTTL: times?.grantedTtl ?? 0,
+    });
+    const head = LeaseTimeToLiveResponse.encode(response).finish();
+    const reply = (keys: readonly Buffer[]) => {
+      const bytes = Buffer.concat([head, ...keys]);
+      call.reply(bytes, 0, bytes.length);
+    };
+    if (!times || !request.keys) reply([]);
+    else
+      encodeLeaseKeys(times.keys)
+        .then(reply)
+        .catch((error: unknown) => failWith(call, error));
+  }
+
+  #onLeases(call: RawUnaryCall): void {
+    const asker = this.#callers.known(call);
+    this.#listLeases(call, asker).catch((error: unknown) => failWith(call, error));
+  }
+
+  async #listLeases(call: RawUnaryCall, asker: AuthInfo | undefined): Promise<void> {
+    const { auth, lessor } = this.#replica;
+    const head = LeaseLeasesResponse.encode({
+      header: this.#replica.header(),
+      leases: [],
+    }).finish();
+    const ids = await new TimeSlicer(this.#clock).run(lessor.leasesInOrder());
+    if (auth.enabled) await checkLeasesReadable(auth, lessor, asker, ids);
+    this.#replyList(call, head, ids, (some) =>
+      LeaseLeasesResponse.encode({
+        header: undefined,
+        leases: some.map((ID) => ({ ID })),
+      }).finish(),
+    );
+  }
+
+  /** A reply that ends in a list, encoded some items at a time: messages one after another are one message. */
+  #replyList<Item>(
+    call: RawUnaryCall,
+    head: Uint8Array,
+    items: readonly Item[],
+    encode: (some: Item[]) => Uint8Array,
+  ): void {
+    const parts = [head];
+    const goOn = (at: number): void => {
+      if (call.cancelled) return;
+      if (at < items.length) parts.push(encode(items.slice(at, at + itemsPerStep)));
+      if (at + itemsPerStep < items.length) return void setImmediate(goOn, at + itemsPerStep);
+      const bytes = Buffer.concat(parts);
+      call.reply(bytes, 0, bytes.length);
+    };
+    goOn(0);
+  }
+}
+
+/** The request with the id behind it: the last value of a field counts. */
+function withId(message: Buffer, start: number, end: number, id: bigint): Buffer {
+  const length = end - start;
+  const named = Buffer.allocUnsafe(length + 1 + varintSizeBig(id));
+  message.copy(named, 0, start, end);
+  named[length] = grantIdField << 3;
+  writeVarintBig(named, length + 1, id);
+  return named;
+}

@@ -1,0 +1,138 @@
+// How long unary calls take, for etcd's metrics: by kind of request, and by method as every gRPC server shows it.
+// Times are taken once per turn of the event loop; what is answered within the turn counts as no time at all.
+
+import { exponentialBounds, Histogram } from "../../../base/metrics/instruments.ts";
+import { Status, type StatusCode } from "../../../base/status.ts";
+import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
+import type { MethodInfo, ServerCall } from "../../../rpc/grpc/types.ts";
+import { rulesOf } from "../rpc-methods.ts";
+import { labelsOf } from "./grpc-metrics.ts";
+import type { HistogramSample, MetricRegistry, Sample } from "./metric-registry.ts";
+
+const secondsBounds = exponentialBounds(0.001, 2, 14);
+const rangeBounds = exponentialBounds(0.0001, 2, 20);
+const hashBounds = exponentialBounds(0.01, 2, 15);
+const handlingBounds = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+
+interface Times {
+  readonly succeeded: Histogram;
+  readonly failed: Histogram;
+}
+
+interface MethodTimes {
+  readonly handling: Histogram;
+  readonly request: Times | undefined;
+  /** Of the family that this method has to itself. */
+  readonly own: Times | undefined;
+}
+
+export class CallTimes {
+  readonly #isExtensive: boolean;
+  readonly #byMethod = new Map<MethodInfo, MethodTimes>();
+  readonly #own = {
+    range: timesWith(rangeBounds),
+    hash: timesWith(hashBounds),
+    hashKv: timesWith(hashBounds),
+  };
+
+  /** `isExtensive`: rare methods are shown before their first call, too. */
+  constructor(isExtensive: boolean) {
+    this.#isExtensive = isExtensive;
+  }
+
+  readonly observe = (call: ServerCall, tookMs: number, code: StatusCode): void => {
+    const seconds = tookMs / 1000;
+    const { handling, request, own } = this.#timesOf(call.method);
+    handling.observe(seconds);
+    (code === Status.OK ? request?.succeeded : request?.failed)?.observe(seconds);
+    (code === Status.OK ? own?.succeeded : own?.failed)?.observe(seconds);
+  };
+
+  /** When the server has all its methods. */
+  register(registry: MetricRegistry, server: Pick<GrpcServer, "methodStats">): void {
+    for (const { method } of server.methodStats()) {
+      const isShown = this.#isExtensive
+        ? method.kind === "unary"
+        : rulesOf(method.path).metrics.requestType !== undefined;
+      if (isShown) this.#timesOf(method);
+    }
+    const { range, hash, hashKv } = this.#own;
+    registry.labelledHistogram(
+      "etcd_server_request_duration_seconds",
+      "Time from a request until its answer.",
+      () => this.#requestSamples(),
+    );
+    registry.labelledHistogram(
+      "etcd_server_range_duration_seconds",
+      "Time from a range until its answer.",
+      () => samplesOf(range, {}),
+    );
+    registry.histogram("etcd_mvcc_hash_duration_seconds", "Time of Hash.", hash.succeeded);
+    registry.histogram("etcd_mvcc_hash_rev_duration_seconds", "Time of HashKV.", hashKv.succeeded);
+    registry.labelledHistogram("grpc_server_handling_seconds", "Time that unary calls take.", () =>
+      Array.from(this.#byMethod, ([method, { handling }]) => [labelsOf(method), handling]),
+    );
+  }
+
+  #timesOf(method: MethodInfo): MethodTimes {
+    let times = this.#byMethod.get(method);
+    if (times === undefined) {
+      const { requestType, histogram } = rulesOf(method.path).metrics;
+      times = {
+        handling: new Histogram(handlingBounds),
+        request: requestType === undefined ? undefined : timesWith(secondsBounds),
+        own: histogram === undefined ? undefined : this.#own[histogram],
+      };
+      this.#byMethod.set(method, times);
+    }
+    return times;
+  }
+
+  *#requestSamples(): Iterable<HistogramSample> {
+    for (const [{ path }, { request }] of this.#byMethod) {
+      const type = rulesOf(path).metrics.requestType ?? "";
+      if (request !== undefined) yield* samplesOf(request, { type });
+    }
+  }
+}
+
+/** What the server itself counts of its clients. */
+export function registerClientMetrics(
+  registry: MetricRegistry,
+  server: Pick<GrpcServer, "clientCalls" | "methodStats">,
+): void {
+  registry.labelled("counter", "etcd_server_client_requests_total", "Calls by clients.", () =>
+    [...server.clientCalls()].flatMap(([version, calls]): Sample[] => {
+      const labels = (type: string) => ({ client_api_version: version, type });
+      const samples: Sample[] = [
+        [labels("unary"), calls.unary],
+        [labels("stream"), calls.stream],
+      ];
+      return samples.filter(([, count]) => count > 0);
+    }),
+  );
+  const bytes = (field: "bytesReceived" | "bytesSent") => () => {
+    let sum = 0;
+    for (const { stats } of server.methodStats()) sum += stats[field];
+    return sum;
+  };
+  registry.counter(
+    "etcd_network_client_grpc_received_bytes_total",
+    "Bytes of the messages of clients.",
+    bytes("bytesReceived"),
+  );
+  registry.counter(
+    "etcd_network_client_grpc_sent_bytes_total",
+    "Bytes of the messages to clients.",
+    bytes("bytesSent"),
+  );
+}
+
+function timesWith(bounds: readonly number[]): Times {
+  return { succeeded: new Histogram(bounds), failed: new Histogram(bounds) };
+}
+
+function* samplesOf(times: Times, labels: Readonly<Record<string, string>>) {
+  yield [{ success: "false", ...labels }, times.failed] as const;
+  yield [{ success: "true", ...labels }, times.succeeded] as const;
+}

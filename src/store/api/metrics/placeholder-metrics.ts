@@ -1,0 +1,62 @@
+// Names that etcd's dashboards and alerts ask for, of machinery that Portal does not have: they stay at zero, and
+// say why. A panel then shows nothing instead of "no data", and an alert on absence stays quiet.
+
+import { exponentialBounds, Histogram } from "../../../base/metrics/instruments.ts";
+import type { MetricRegistry } from "./metric-registry.ts";
+
+type Absent = readonly [name: string, type: "counter" | "gauge", help: string];
+
+const bbolt = "Always zero: there are no B-tree pages to balance or spill here.";
+const v2 = "Always zero: there is no v2 store.";
+const proxy = "Always zero: this is no gRPC proxy.";
+
+const absent: readonly Absent[] = [
+  ["etcd_debugging_store_expires_total", "counter", v2],
+  ["etcd_debugging_store_watch_requests_total", "counter", v2],
+  ["etcd_debugging_store_watchers", "gauge", v2],
+  ["etcd_grpc_proxy_cache_hits_total", "gauge", proxy],
+  ["etcd_grpc_proxy_cache_keys_total", "gauge", proxy],
+  ["etcd_grpc_proxy_cache_misses_total", "gauge", proxy],
+  ["etcd_grpc_proxy_events_coalescing_total", "counter", proxy],
+  ["etcd_grpc_proxy_watchers_coalescing_total", "gauge", proxy],
+  [
+    "etcd_debugging_mvcc_pending_events_total",
+    "gauge",
+    "Always zero: no watcher has a queue; who is slow reads from history.",
+  ],
+  ["etcd_mvcc_db_open_read_transactions", "gauge", "Always zero: reads hold no transaction open."],
+];
+
+type AbsentHistogram = readonly [name: string, bounds: readonly number[], help: string];
+
+const seconds = exponentialBounds(0.001, 2, 14);
+const loop = "Always empty: watch responses are sent by no loop of their own.";
+
+const absentHistograms: readonly AbsentHistogram[] = [
+  ["etcd_debugging_disk_backend_commit_rebalance_duration_seconds", seconds, bbolt],
+  ["etcd_debugging_disk_backend_commit_spill_duration_seconds", seconds, bbolt],
+  [
+    "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
+    exponentialBounds(0.5, 2, 14),
+    "Always empty: there is no index of keys to compact.",
+  ],
+  ["etcd_debugging_server_watch_send_loop_control_stream_duration_seconds", seconds, loop],
+  ["etcd_debugging_server_watch_send_loop_progress_duration_seconds", seconds, loop],
+  ["etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds", seconds, loop],
+  ["etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds", seconds, loop],
+  [
+    "etcd_debugging_snap_save_marshalling_duration_seconds",
+    seconds,
+    "Always empty: a snapshot mark is one record of the log.",
+  ],
+];
+
+export function registerAbsentMetrics(registry: MetricRegistry): void {
+  for (const [name, type, help] of absent) {
+    if (type === "counter") registry.counter(name, help, () => 0);
+    else registry.gauge(name, help, () => 0);
+  }
+  for (const [name, bounds, help] of absentHistograms) {
+    registry.histogram(name, help, new Histogram(bounds));
+  }
+}

@@ -1,0 +1,81 @@
+// What stands under the names go_*, which etcd's dashboards show: the nearest that Node.js knows of itself. What has
+// no counterpart here is zero, and its help says so.
+
+import { getHeapStatistics } from "node:v8";
+import type { MetricRegistry } from "./metric-registry.ts";
+
+const none = "Always zero: Node.js has no such thing.";
+
+/** Gauges whose names end so have no counterpart. */
+const withoutCounterpart = [
+  "go_memstats_buck_hash_sys_bytes",
+  "go_memstats_gc_sys_bytes",
+  "go_memstats_last_gc_time_seconds",
+  "go_memstats_mcache_inuse_bytes",
+  "go_memstats_mcache_sys_bytes",
+  "go_memstats_mspan_inuse_bytes",
+  "go_memstats_mspan_sys_bytes",
+  "go_memstats_stack_inuse_bytes",
+  "go_memstats_stack_sys_bytes",
+  "go_memstats_heap_objects",
+];
+
+export function registerRuntimeMetrics(registry: MetricRegistry): void {
+  const heap = (name: string, help: string, read: (facts: Facts) => number) =>
+    registry.gauge(`go_memstats_${name}`, help, () => read(readFacts()));
+  heap("alloc_bytes", "JavaScript objects and buffers in use.", (f) => f.used + f.external);
+  heap("heap_alloc_bytes", "JavaScript objects in use.", (f) => f.used);
+  heap("heap_inuse_bytes", "JavaScript objects in use.", (f) => f.used);
+  heap("heap_idle_bytes", "JavaScript heap that is free.", (f) => f.total - f.used);
+  heap("heap_released_bytes", "JavaScript heap that is not backed.", (f) => f.total - f.physical);
+  heap("heap_sys_bytes", "JavaScript heap.", (f) => f.total);
+  heap("next_gc_bytes", "The limit of the JavaScript heap.", (f) => f.limit);
+  heap("other_sys_bytes", "Buffers outside the JavaScript heap.", (f) => f.external);
+  heap("sys_bytes", "Resident memory.", (f) => f.resident);
+  for (const name of withoutCounterpart) registry.gauge(name, none, () => 0);
+  for (const name of ["alloc_bytes_total", "frees_total", "mallocs_total"]) {
+    registry.counter(`go_memstats_${name}`, none, () => 0);
+  }
+  registry.gauge("go_gc_gogc_percent", none, () => 0);
+  registry.gauge("go_gc_gomemlimit_bytes", "The limit of the JavaScript heap.", () => {
+    return readFacts().limit;
+  });
+  registry.summary("go_gc_duration_seconds", "Always zero: it is not measured.", () => ({
+    quantiles: [0, 0.25, 0.5, 0.75, 1].map((share) => [share, 0] as const),
+    sum: 0,
+    count: 0,
+  }));
+  registry.gauge("go_goroutines", "Handles and requests that are active.", () => {
+    return process.getActiveResourcesInfo().length;
+  });
+  registry.gauge("go_threads", "Threads: the main one, and libuv's.", () => {
+    return 1 + Number(process.env.UV_THREADPOOL_SIZE ?? 4);
+  });
+  registry.gauge("go_sched_gomaxprocs_threads", "Threads that run JavaScript.", () => 1);
+  const { version } = process;
+  registry.labelled("gauge", "go_info", "Which Node.js runs it.", () => [[{ version }, 1]]);
+  registry.labelled("gauge", "etcd_server_go_version", "Which Node.js runs it.", () => [
+    [{ server_go_version: version }, 1],
+  ]);
+}
+
+interface Facts {
+  readonly used: number;
+  readonly total: number;
+  readonly physical: number;
+  readonly limit: number;
+  readonly external: number;
+  readonly resident: number;
+}
+
+function readFacts(): Facts {
+  const heap = getHeapStatistics();
+  return {
+    used: heap.used_heap_size,
+    total: heap.total_heap_size,
+    physical: Math.min(heap.total_physical_size, heap.total_heap_size),
+    limit: heap.heap_size_limit,
+    external: heap.external_memory,
+    resident: process.memoryUsage.rss(),
+  };
+}

@@ -1,0 +1,139 @@
+// One watcher of a Watch stream: turns what the hub delivers into responses, whole or in fragments.
+
+import {
+  varintSize,
+  varintSizeBig,
+  writeVarint,
+  writeVarintBig,
+} from "../../../base/encoding/varint.ts";
+import { tooLargeRevisionText } from "../../../wire/watch-limits.ts";
+import type { EventRun } from "../../mvcc/watch/event-run.ts";
+import type { Watcher, WatchSink } from "../../mvcc/watch/watcher.ts";
+import type { WatchId } from "./watch-request.ts";
+
+/** Room for the header and the watch id in a response. */
+const responseHeadBytes = 64;
+const lostWhileSending = "a revision was compacted while its watch response was being sent";
+
+/** The part of WatchStream that a subscription uses. */
+export interface SubscriptionStream {
+  readonly isFull: boolean;
+  readonly responseLimit: ResponseLimit;
+  takes(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean;
+  holdBack(subscription: Subscription): false;
+  reserve(subscription: Subscription | undefined): void;
+  writeEvents(
+    idField: Buffer,
+    run: EventRun,
+    start: number,
+    end: number,
+    isFragment: boolean,
+  ): void;
+  writeFragments(idField: Buffer, run: EventRun, from: number, to: number, hasMore: boolean): void;
+  beginResponse(idField: Buffer, eventBytes: number): void;
+  continueResponse(run: EventRun, start: number, end: number): void;
+  abort(reason: string): void;
+  onLost(subscription: Subscription, compactRevision: number, reason: string): void;
+  onCaughtUp(): void;
+}
+
+export interface ResponseLimit {
+  readonly bytesMax: number;
+  /** A watcher that did not ask for fragments gets this instead of a larger response. */
+  readonly beyond: "cancellation" | "fragments";
+}
+
+export class Subscription implements WatchSink {
+  readonly id: WatchId;
+  /** The encoded watch_id field; empty for id 0. */
+  readonly idField: Buffer;
+  readonly progressNotify: boolean;
+  /** No event was sent since the last periodic progress notification was due. As in etcd, a new watcher is quiet. */
+  isQuiet = true;
+  watcher: Watcher | undefined;
+  readonly #stream: SubscriptionStream;
+  readonly #fragment: boolean;
+  /** How the large revision that is in flight is being sent. */
+  #sending: "whole" | "fragments" | undefined;
+  #unsentBytes = 0;
+
+  constructor(stream: SubscriptionStream, id: WatchId, progressNotify: boolean, fragment: boolean) {
+    this.#stream = stream;
+    this.id = id;
+    this.idField = encodeIdField(id);
+    this.progressNotify = progressNotify;
+    this.#fragment = fragment;
+  }
+
+  get measuredBytesMax(): number {
+    return this.#fragment ? 0 : this.#stream.responseLimit.bytesMax - responseHeadBytes;
+  }
+
+  deliver(run: EventRun, from: number, to: number, isLive: boolean): boolean {
+    const stream = this.#stream;
+    if (!stream.takes(this, run, from, isLive)) return stream.holdBack(this);
+    if (this.#fragment) stream.writeFragments(this.idField, run, from, to, false);
+    else stream.writeEvents(this.idField, run, run.startOf(from), run.startOf(to), false);
+    this.isQuiet = false;
+    return true;
+  }
+
+  deliverPart(run: EventRun, totalBytes: number, isLast: boolean): boolean {
+    const stream = this.#stream;
+    if (!stream.takes(this, run, 0, false)) return stream.holdBack(this);
+    if (this.#sending === undefined) {
+      const fits = totalBytes <= this.measuredBytesMax;
+      const { bytesMax, beyond } = stream.responseLimit;
+      if (!fits && !this.#fragment && beyond === "cancellation") {
+        this.watcher?.cancel();
+        stream.onLost(this, run.lastRevision + 1, tooLargeRevisionText(run.lastRevision, bytesMax));
+        return true;
+      }
+      this.#sending = fits ? "whole" : "fragments";
+      this.#unsentBytes = totalBytes;
+      stream.reserve(this);
+      if (fits) stream.beginResponse(this.idField, totalBytes);
+    }
+    this.#unsentBytes -= run.sizeBytes;
+    if (this.#sending === "fragments")
+      stream.writeFragments(this.idField, run, 0, run.count, !isLast);
+    else if (isLast ? this.#unsentBytes === 0 : this.#unsentBytes > 0)
+      stream.continueResponse(run, 0, run.sizeBytes);
+    else stream.abort(lostWhileSending);
+    this.isQuiet = false;
+    if (isLast) this.#release();
+    return true;
+  }
+
+  compacted(compactRevision: number): boolean {
+    const stream = this.#stream;
+    if (this.#sending === "whole") {
+      // Nothing can follow half a message. The client resumes on a new stream and learns of the compaction there.
+      stream.abort(lostWhileSending);
+      return true;
+    }
+    if (this.#sending === "fragments") this.#release();
+    else if (stream.isFull) return stream.holdBack(this);
+    stream.onLost(this, compactRevision, "");
+    return true;
+  }
+
+  caughtUp(): void {
+    this.#stream.onCaughtUp();
+  }
+
+  #release(): void {
+    this.#sending = undefined;
+    this.#stream.reserve(undefined);
+  }
+}
+
+export function encodeIdField(id: WatchId): Buffer {
+  if (id === 0) return Buffer.alloc(0);
+  const isBig = typeof id === "bigint";
+  const field = Buffer.alloc(1 + (isBig ? varintSizeBig(id) : varintSize(id)));
+  field[0] = 0x10;
+  if (isBig) writeVarintBig(field, 1, id);
+  else writeVarint(field, 1, id);
+  return field;
+}

@@ -1,0 +1,234 @@
+// The Watch service: streams of bytes around the member's watch hub. What a stream has to say is gathered until
+// the work at hand is done, so that everything delivered in one round leaves in one write per stream.
+// Behaviour is etcd's, to the fields of each answer.
+
+import type { Clock, Timer } from "../../../io/time/clock.ts";
+import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
+import type { RawStreamCall } from "../../../rpc/grpc/types.ts";
+import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
+import { WatchDefinition } from "../../../wire/generated/rpc.ts";
+import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
+import type { Replica } from "../../member/replica-types.ts";
+import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
+import { CallerRefusedError, type CallerSource, type StreamCaller } from "../auth/callers.ts";
+import { TurnQuota } from "../limits/turn-quota.ts";
+import { addRawService } from "../service-handlers.ts";
+import { OutputPool } from "./output-pool.ts";
+import type { ResponseLimit } from "./subscription.ts";
+import { UnreadResponses, unreadBytesMaxDefault } from "./unread-responses.ts";
+import { WatchStream } from "./watch-stream.ts";
+
+/** Metadata for callers that must hold a response whole: revisions above so many bytes are always sent in fragments. */
+export const fragmentAboveName = "portal-fragment-above-bytes";
+
+/** The length prefix of a gRPC message has 32 bits, and gRPC libraries read it as a signed number. */
+const maxMessageBytes = 0x7fff_ffff;
+const minProgressIntervalMs = 100;
+const minStreamBytes = 64 * 1024;
+const streamBytesMax = 1024 * 1024;
+const maxAllStreamsBytes = 256 * 1024 * 1024;
+/** A few milliseconds each, for all streams together. */
+const requestsPerTurn = 256;
+const largeBytesPerTurn = 2 * 1024 * 1024;
+
+export interface WatchServiceOptions {
+  /** How often quiet watchers that asked for it are told the revision. Default 10 minutes; at least 100 ms. */
+  readonly progressIntervalMs?: number;
+  /** Responses of this size and more are split for watchers that allow it. Default 2 MiB. */
+  readonly fragmentBytes?: number;
+  /** Largest response to a watcher that does not allow fragments. Default and maximum 2 GiB - 1. */
+  readonly responseBytesMax?: number;
+  /** What large responses may hold together while they wait for their readers. */
+  readonly unreadBytesMax?: number;
+}
+
+export interface WatchServiceDependencies {
+  readonly replica: Pick<Replica, "clusterId" | "memberId" | "header" | "watchHub" | "auth">;
+  readonly callers: CallerSource;
+  readonly clock: Clock;
+}
+
+interface ProgressTicker {
+  readonly openedMs: number;
+  readonly intervalMs: number;
+  /** Set once a watcher of the stream has asked for progress notifications. */
+  timer: Timer | undefined;
+}
+
+export class WatchService {
+  readonly hub: WatchHub;
+  readonly outputs = new OutputPool();
+  readonly requestQuota = new TurnQuota(requestsPerTurn);
+  readonly largeQuota = new TurnQuota(largeBytesPerTurn);
+  readonly unread: UnreadResponses;
+  readonly fragmentBytes: number;
+  readonly #parts: WatchServiceDependencies;
+  readonly #progressIntervalMs: number;
+  readonly #maxResponseBytes: number;
+  readonly #encoder: HeaderEncoder;
+  readonly #writer = new ReplyWriter();
+  readonly #streams = new Map<WatchStream, ProgressTicker>();
+  readonly #withOutput: WatchStream[] = [];
+  readonly #wantProgress = new Set<WatchStream>();
+  #openedStreams = 0;
+  #header: Buffer | undefined;
+  #headerRevision = -1;
+  #headerTerm = -1;
+  #term = 0;
+  #sendQueued = false;
+
+  constructor(options: WatchServiceOptions, parts: WatchServiceDependencies) {
+    this.#parts = parts;
+    this.hub = parts.replica.watchHub;
+    this.fragmentBytes = options.fragmentBytes ?? 2 * 1024 * 1024;
+    this.unread = new UnreadResponses(options.unreadBytesMax ?? unreadBytesMaxDefault, parts.clock);
+    this.#maxResponseBytes = Math.min(options.responseBytesMax ?? maxMessageBytes, maxMessageBytes);
+    const intervalMs = options.progressIntervalMs ?? 600_000;
+    this.#progressIntervalMs = Math.max(intervalMs, minProgressIntervalMs);
+    this.#encoder = new HeaderEncoder(parts.replica.clusterId, parts.replica.memberId);
+  }
+
+  register(server: GrpcServer): void {
+    addRawService(server, WatchDefinition, { watch: (call) => this.open(call) });
+  }
+
+  open(call: RawStreamCall): WatchStream {
+    const stream = new WatchStream(this, call);
+    // As in etcd, each stream's interval is up to 10% longer, so that streams opened together do not tick together.
+    const jitter = ((++this.#openedStreams * 0.618_033_988_75) % 1) * 0.1;
+    const intervalMs = this.#progressIntervalMs * (1 + jitter);
+    this.#streams.set(stream, { openedMs: this.#parts.clock.now(), intervalMs, timer: undefined });
+    return stream;
+  }
+
+  get streamCount(): number {
+    return this.#streams.size;
+  }
+
+  /** Whether users have to show that they may watch. */
+  get isGuarded(): boolean {
+    return this.#parts.replica.auth.enabled;
+  }
+
+  responseLimitOf(call: RawStreamCall): ResponseLimit {
+    const bytes = Number(call.metadata.get(fragmentAboveName));
+    if (bytes > 0)
+      return { bytesMax: Math.min(bytes, this.#maxResponseBytes), beyond: "fragments" };
+    return { bytesMax: this.#maxResponseBytes, beyond: "cancellation" };
+  }
+
+  callerOf(call: RawStreamCall): StreamCaller {
+    return this.#parts.callers.stream(call);
+  }
+
+  /** Why who asks may not watch these keys; undefined when it may. */
+  refusal(caller: StreamCaller, key: Buffer, rangeEnd: Buffer): EtcdError | undefined {
+    try {
+      return this.#parts.replica.auth.checkRange(caller.known(), key, rangeEnd);
+    } catch (error) {
+      if (error instanceof CallerRefusedError) return error;
+      throw error;
+    }
+  }
+
+  /** Output of one stream, in bytes, beyond which it takes no more; the more streams, the less each. */
+  get streamBytesMax(): number {
+    const share = Math.floor(maxAllStreamsBytes / Math.max(1, this.#streams.size));
+    return Math.min(streamBytesMax, Math.max(minStreamBytes, share));
+  }
+
+  /** Ends every stream; the service is of no use afterwards. */
+  close(): void {
+    for (const stream of [...this.#streams.keys()]) {
+      stream.end(EtcdErrors.stopped.code, EtcdErrors.stopped.message);
+    }
+  }
+
+  /** Field 1 of a response that is made now, with this revision. */
+  headerField(revision: number): Buffer {
+    const header = this.#header;
+    if (
+      header !== undefined &&
+      revision === this.#headerRevision &&
+      this.#term === this.#headerTerm
+    ) {
+      return header;
+    }
+    this.#term = this.#parts.replica.header().raftTerm;
+    const writer = this.#writer;
+    writer.begin(this.#encoder.size(revision, this.#term));
+    this.#encoder.write(writer, revision, this.#term);
+    const made = Buffer.from(writer.buffer.subarray(writer.start, writer.end));
+    this.#header = made;
+    this.#headerRevision = revision;
+    this.#headerTerm = this.#term;
+    return made;
+  }
+
+  /** The stream has something to send. */
+  onOutput(stream: WatchStream): void {
+    this.#withOutput.push(stream);
+    this.#queueSend();
+  }
+
+  onClosed(stream: WatchStream): void {
+    this.#streams.get(stream)?.timer?.cancel();
+    this.#streams.delete(stream);
+    this.unread.release(stream);
+    this.#wantProgress.delete(stream);
+  }
+
+  /** Looks again, soon, whether a progress request of this stream can be answered. */
+  retryProgress(stream: WatchStream): void {
+    this.#wantProgress.add(stream);
+    this.#queueSend();
+  }
+
+  /** Starts the stream's periodic progress notifications. As in etcd, they tick at a fixed rate from its opening. */
+  scheduleProgress(stream: WatchStream): void {
+    const ticker = this.#streams.get(stream);
+    if (ticker === undefined || ticker.timer !== undefined) return;
+    const { clock } = this.#parts;
+    const { openedMs, intervalMs } = ticker;
+    let ticks = 0;
+    const wait = () => {
+      const openMs = clock.now() - openedMs;
+      // A timer may fire slightly early, and ticks that were missed are dropped.
+      ticks = Math.max(ticks, Math.floor(openMs / intervalMs)) + 1;
+      ticker.timer = clock.setTimer(ticks * intervalMs - openMs, tick, { unref: true });
+    };
+    const tick = () => {
+      stream.notifyProgress();
+      if (!stream.isClosed) wait();
+    };
+    wait();
+  }
+
+  /** Sends what all streams have gathered. Happens by itself at the end of the turn. */
+  send(): void {
+    this.#term = this.#parts.replica.header().raftTerm;
+    this.#answerProgress();
+    this.#sendOutputs();
+    this.#sendQueued = false;
+    if (this.#wantProgress.size > 0) this.#queueSend();
+  }
+
+  #queueSend(): void {
+    if (this.#sendQueued) return;
+    this.#sendQueued = true;
+    process.nextTick(() => this.send());
+  }
+
+  #answerProgress(): void {
+    if (this.#wantProgress.size === 0) return;
+    const streams = [...this.#wantProgress];
+    this.#wantProgress.clear();
+    for (const stream of streams) stream.tryProgress();
+  }
+
+  #sendOutputs(): void {
+    const streams = this.#withOutput;
+    for (let i = 0; i < streams.length; i++) (streams[i] as WatchStream).send();
+    streams.length = 0;
+  }
+}

@@ -1,0 +1,454 @@
+// One Watch stream: its watchers by id, requests in, responses out as bytes. Responses are gathered and sent
+// in one write when the service says so. A stream whose output is over its bound takes no events and reads no
+// requests until it has drained, so that what it holds is bounded whatever the client does.
+
+import { Status, type StatusCode } from "../../../base/status.ts";
+import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/types.ts";
+import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
+import { WatchResponse } from "../../../wire/generated/rpc.ts";
+import type { EventRun } from "../../mvcc/watch/event-run.ts";
+import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
+import type { Watcher } from "../../mvcc/watch/watcher.ts";
+import type { StreamCaller } from "../auth/callers.ts";
+import { watchRefusalText } from "../auth/watch-refusal.ts";
+import { ClientAccount } from "../limits/in-flight.ts";
+import type { TurnQuota } from "../limits/turn-quota.ts";
+import type { OutputPool } from "./output-pool.ts";
+import { encodeIdField, type ResponseLimit, Subscription } from "./subscription.ts";
+import type { UnreadResponses } from "./unread-responses.ts";
+import { type WatchId, WatchRequestView } from "./watch-request.ts";
+import { type SenderLimits, WatchSender } from "./watch-sender.ts";
+
+/** The id in answers that concern no watcher, or all of the stream. */
+const noWatchId = -1;
+const framePrefixBytes = 5;
+/** What is gathered beyond this is sent at once. Events of this size are sent from their run, without a copy. */
+const maxGatherBytes = 64 * 1024;
+
+const emptyRange = "mvcc: watcher range is empty";
+const duplicateId = "mvcc: duplicate watch ID provided on the WatchStream";
+
+const request = new WatchRequestView();
+const empty = Buffer.alloc(0);
+
+/** What a stream needs of the WatchService. */
+interface WatchStreamHost extends SenderLimits {
+  readonly hub: WatchHub;
+  readonly outputs: OutputPool;
+  readonly unread: UnreadResponses;
+  readonly fragmentBytes: number;
+  readonly requestQuota: TurnQuota;
+  readonly isGuarded: boolean;
+  responseLimitOf(call: RawStreamCall): ResponseLimit;
+  callerOf(call: RawStreamCall): StreamCaller;
+  refusal(caller: StreamCaller, key: Buffer, rangeEnd: Buffer): EtcdError | undefined;
+  headerField(revision: number): Buffer;
+  onOutput(stream: WatchStream): void;
+  onClosed(stream: WatchStream): void;
+  retryProgress(stream: WatchStream): void;
+  scheduleProgress(stream: WatchStream): void;
+}
+
+export class WatchStream implements RawStreamHandler {
+  readonly #sender: WatchSender;
+  readonly #service: WatchStreamHost;
+  readonly #call: RawStreamCall;
+  /** Where its watchers are counted. */
+  readonly #account: ClientAccount | undefined;
+  readonly #subscriptions = new Map<WatchId, Subscription>();
+  /** Those that were refused something, and wait to be resumed. */
+  readonly #heldBack = new Set<Subscription>();
+  /** See `reserve`. */
+  #reservedFor: Subscription | undefined;
+  #nextId = 0;
+  #isHalfClosed = false;
+  /** Responses gathered: #gathered[0, #gatheredEnd). */
+  #gathered: Buffer | undefined;
+  #gatheredEnd = 0;
+  #gatheredMessages = 0;
+  #progressAsked = false;
+  #closed = false;
+  #caller: StreamCaller | undefined;
+
+  constructor(service: WatchStreamHost, call: RawStreamCall) {
+    this.#service = service;
+    this.#call = call;
+    this.#sender = new WatchSender(call, service, () => this.#onRoom());
+    this.#account = call.account instanceof ClientAccount ? call.account : undefined;
+  }
+
+  get isFull(): boolean {
+    return this.#sender.isFull || this.#reservedFor !== undefined;
+  }
+
+  get responseLimit(): ResponseLimit {
+    return this.#service.responseLimitOf(this.#call);
+  }
+
+  get isClosed(): boolean {
+    return this.#closed;
+  }
+
+  get watcherCount(): number {
+    return this.#subscriptions.size;
+  }
+
+  onMessage(message: Buffer, start: number, end: number): void {
+    request.read(message, start, end);
+    if (request.kind === "create") this.#create();
+    else if (request.kind === "cancel") this.#cancel(request.watchId);
+    else if (request.kind === "progress") this.#requestProgress();
+    const quota = this.#service.requestQuota;
+    if (quota.take(1)) return;
+    this.#call.pause();
+    quota.later(() => {
+      if (!this.isFull) this.#call.resume();
+    });
+  }
+
+  /** A client that sends nothing more still wants its events. */
+  onHalfClose(): void {
+    this.#isHalfClosed = true;
+    this.#endIfOver();
+  }
+
+  onCancel(): void {
+    this.#close();
+  }
+
+  onDrain(): void {
+    this.#sender.onDrain();
+  }
+
+  #onRoom(): void {
+    this.#service.unread.release(this);
+    this.#continue();
+  }
+
+  #continue(): void {
+    if (this.#closed || this.#sender.isFull) return;
+    if (!this.#reservedFor) this.#call.resume();
+    this.resumeWatchers();
+    if (this.#progressAsked) this.#service.retryProgress(this);
+    this.#endIfOver();
+  }
+
+  get unreadBytes(): number | undefined {
+    return this.#sender.unreadBytes;
+  }
+
+  /** Whether there is room for the events of `run` from `from` on. */
+  takes(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean {
+    if (this.#reservedFor !== undefined && this.#reservedFor !== subscription) return false;
+    if (isLive ? this.#sender.isCongested : this.#sender.isFull) return false;
+    const isShared = run.sizeBytes - run.startOf(from) > maxGatherBytes;
+    return !isShared || this.#service.unread.admits(this, run.buffer);
+  }
+
+  holdBack(subscription: Subscription): false {
+    this.#heldBack.add(subscription);
+    return false;
+  }
+
+  /**
+   * Gives the stream to one watcher for the parts of a large revision, or takes it back. Nothing else may be sent in
+   * between: the parts are one gRPC message, or fragments, which etcd's client joins only if they are adjacent.
+   */
+  reserve(subscription: Subscription | undefined): void {
+    this.#reservedFor = subscription;
+    if (subscription) this.#call.pause();
+    // The hub is delivering now, and requests would call it back.
+    else process.nextTick(() => this.#continue());
+  }
+
+  resumeWatchers(): void {
+    if (this.#reservedFor) return this.#reservedFor.watcher?.resume();
+    for (const { watcher } of this.#heldBack) watcher?.resume();
+    this.#heldBack.clear();
+  }
+
+  cutOff(): void {
+    this.abort("the client reads no watch responses, and others wait for the memory");
+  }
+
+  /** Drops what is not sent yet and resets the stream. */
+  abort(reason: string): void {
+    this.#close();
+    this.#call.abort(reason);
+  }
+
+  /** Ends the stream with a status. */
+  end(code: StatusCode, message: string): void {
+    if (this.#closed) return;
+    this.send();
+    this.#sender.flush();
+    this.#close();
+    this.#call.end(code, message);
+  }
+
+  /** Tells the client that the watcher has ended, and cannot have the events before `compactRevision`. */
+  onLost(subscription: Subscription, compactRevision: number, reason: string): void {
+    if (this.#subscriptions.delete(subscription.id)) this.#account?.removeWatchers(1);
+    const lost = { canceled: true, compactRevision, cancelReason: reason };
+    const fields = encodeFields(lost);
+    // etcd leaves the revision of this header 0.
+    this.#writeFields(this.#service.headerField(0), subscription.idField, fields);
+    this.#endIfOver();
+  }
+
+  onCaughtUp(): void {
+    if (this.#progressAsked) this.#service.retryProgress(this);
+  }
+
+  /** Answers a progress request once all watchers have seen everything. */
+  tryProgress(): void {
+    if (!this.#progressAsked || this.isFull || this.#closed) return;
+    const revision = this.#service.hub.progressRevision(this.#watchers());
+    if (revision !== undefined && !this.isFull) {
+      this.#progressAsked = false;
+      this.#writeFields(this.#service.headerField(revision), encodeIdField(noWatchId), empty);
+      return;
+    }
+    // Only those that are behind end in `onCaughtUp`; one that has not begun gets no answer.
+    for (const watcher of this.#watchers()) {
+      if (watcher.state === "ready" || watcher.state === "blocked") return;
+    }
+    this.#progressAsked = false;
+  }
+
+  /** The scheduled time has come: every watcher that asked for it and got no event meanwhile is answered. */
+  notifyProgress(): void {
+    const hub = this.#service.hub;
+    for (const subscription of this.#subscriptions.values()) {
+      if (!subscription.progressNotify) continue;
+      if (subscription.isQuiet && !this.isFull) {
+        const revision = hub.progressRevision([subscription.watcher as Watcher]);
+        if (revision !== undefined && subscription.isQuiet) {
+          this.#writeFields(this.#service.headerField(revision), subscription.idField, empty);
+        }
+      }
+      subscription.isQuiet = true;
+    }
+  }
+
+  /** Gathers one response with events: run.buffer[start, end). */
+  writeEvents(
+    idField: Buffer,
+    run: EventRun,
+    start: number,
+    end: number,
+    isFragment: boolean,
+  ): void {
+    const header = this.#service.headerField(this.#service.hub.revision);
+    const size = header.length + idField.length + (isFragment ? 2 : 0) + end - start;
+    const sharedBytes = run.isLarge && end - start > maxGatherBytes ? end - start : 0;
+    let at = this.#begin(header, idField, size, sharedBytes);
+    const out = this.#gathered as Buffer;
+    if (isFragment) {
+      out[at++] = 0x38; // fragment
+      out[at++] = 1;
+    }
+    if (sharedBytes === 0) return this.#finish(at + run.buffer.copy(out, at, start, end));
+    this.#finish(at);
+    this.continueResponse(run, start, end);
+  }
+
+  /** Begins a response whose events, `eventBytes` in all, follow through `continueResponse`. */
+  beginResponse(idField: Buffer, eventBytes: number): void {
+    const header = this.#service.headerField(this.#service.hub.revision);
+    this.#finish(
+      this.#begin(header, idField, header.length + idField.length + eventBytes, eventBytes),
+    );
+  }
+
+  /** Sends run.buffer[start, end), without a copy, as the next bytes of the last response. */
+  continueResponse(run: EventRun, start: number, end: number): void {
+    this.send();
+    this.#sender.writeLarge(run.buffer, start, end);
+    if (this.#sender.isCongested && !this.#closed) this.#service.unread.hold(this, run.buffer);
+  }
+
+  /** Splits the events into responses below the fragment size. The last one is marked as a fragment only if `hasMore`. */
+  writeFragments(idField: Buffer, run: EventRun, from: number, to: number, hasMore: boolean): void {
+    const header = this.#service.headerField(this.#service.hub.revision);
+    const maxBytes = this.#service.fragmentBytes - header.length - idField.length - 2;
+    let first = from;
+    while (first < to) {
+      const start = run.startOf(first);
+      let next = first + 1;
+      while (next < to && run.startOf(next + 1) - start < maxBytes) next++;
+      this.writeEvents(idField, run, start, run.startOf(next), next < to || hasMore);
+      first = next;
+    }
+  }
+
+  /** Hands what is gathered to the call. */
+  send(): void {
+    const gathered = this.#gathered;
+    if (gathered === undefined) return;
+    const pool = this.#service.outputs;
+    const bytes = pool.finish(gathered, this.#gatheredEnd);
+    const messages = this.#gatheredMessages;
+    this.#gathered = undefined;
+    this.#gatheredEnd = this.#gatheredMessages = 0;
+    if (!this.#closed) this.#sender.write(bytes.source, bytes.start, bytes.end, messages);
+  }
+
+  /** No watcher is left and none can come. What is unread stays counted until it is read. */
+  #endIfOver(): void {
+    if (this.#isHalfClosed && this.#subscriptions.size === 0 && !this.#sender.isCongested)
+      this.end(Status.OK, "");
+  }
+
+  *#watchers(): Iterable<Watcher> {
+    for (const { watcher } of this.#subscriptions.values()) yield watcher as Watcher;
+  }
+
+  #create(): void {
+    if (request.startRevision < 0) {
+      this.#refuse(EtcdErrors.compacted.message);
+      return;
+    }
+    const key = request.key.length === 0 ? Buffer.alloc(1) : request.key;
+    if (this.#service.isGuarded && !this.#mayWatch(key, request.rangeEnd)) return;
+    const rangeEnd = rangeEndOf(request.rangeEnd);
+    if (this.#service.hub.isEmptyRange(key, rangeEnd)) {
+      this.#refuse(emptyRange);
+      return;
+    }
+    if (request.watchId !== 0 && this.#subscriptions.has(request.watchId)) {
+      this.#refuse(duplicateId);
+      return;
+    }
+    const tooMany = this.#account?.addWatcher();
+    if (tooMany !== undefined) {
+      this.#refuse(tooMany);
+      return;
+    }
+    const id = request.watchId === 0 ? this.#takeId() : request.watchId;
+    const subscription = new Subscription(this, id, request.progressNotify, request.fragment);
+    this.#subscriptions.set(id, subscription);
+    const spec = {
+      key,
+      rangeEnd,
+      startRevision: request.startRevision,
+      prevKv: request.prevKv,
+      noPut: request.noPut,
+      noDelete: request.noDelete,
+    };
+    subscription.watcher = this.#service.hub.watch(spec, subscription);
+    this.#writeFields(this.#currentHeader(), subscription.idField, createdFields);
+    if (request.progressNotify) this.#service.scheduleProgress(this);
+  }
+
+  /** Whether who asks may read the keys; else it was told. */
+  #mayWatch(key: Buffer, rangeEnd: Buffer): boolean {
+    this.#caller ??= this.#service.callerOf(this.#call);
+    const refusal = this.#service.refusal(this.#caller, key, rangeEnd);
+    if (refusal !== undefined) this.#refuse(watchRefusalText(refusal));
+    return refusal === undefined;
+  }
+
+  #takeId(): number {
+    while (this.#subscriptions.has(this.#nextId)) this.#nextId++;
+    return this.#nextId++;
+  }
+
+  /** The answer to a watch that can not be: created and canceled at once, with the reason. */
+  #refuse(reason: string): void {
+    const fields = encodeFields({ created: true, canceled: true, cancelReason: reason });
+    this.#writeFields(this.#currentHeader(), encodeIdField(noWatchId), fields);
+  }
+
+  #cancel(id: WatchId): void {
+    const subscription = this.#subscriptions.get(id);
+    if (subscription === undefined) return;
+    this.#subscriptions.delete(id);
+    this.#heldBack.delete(subscription);
+    this.#account?.removeWatchers(1);
+    subscription.watcher?.cancel();
+    this.#writeFields(this.#currentHeader(), subscription.idField, canceledFields);
+    if (this.#progressAsked) this.#service.retryProgress(this);
+  }
+
+  #requestProgress(): void {
+    if (this.#subscriptions.size === 0) return;
+    this.#progressAsked = true;
+    this.tryProgress();
+  }
+
+  #close(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    for (const { watcher } of this.#subscriptions.values()) watcher?.cancel();
+    this.#account?.removeWatchers(this.#subscriptions.size);
+    this.#subscriptions.clear();
+    if (this.#gathered !== undefined) this.#service.outputs.giveBack(this.#gathered);
+    this.#gathered = undefined;
+    this.#service.onClosed(this);
+  }
+
+  #currentHeader(): Buffer {
+    return this.#service.headerField(this.#service.hub.currentRevision);
+  }
+
+  /** Gathers a response without events; `fields` follow the watch id. */
+  #writeFields(header: Buffer, idField: Buffer, fields: Uint8Array): void {
+    if (this.#closed) return;
+    const at = this.#begin(header, idField, header.length + idField.length + fields.length);
+    (this.#gathered as Buffer).set(fields, at);
+    this.#finish(at + fields.length);
+  }
+
+  /** Makes room for a message of `size` bytes, but for those that are not copied, and writes prefix, header and id. Returns where to go on. */
+  #begin(header: Buffer, idField: Buffer, size: number, sharedBytes = 0): number {
+    const out = this.#makeRoom(framePrefixBytes + size - sharedBytes);
+    let at = this.#gatheredEnd;
+    out[at] = 0;
+    out[at + 1] = size >>> 24;
+    out[at + 2] = size >>> 16;
+    out[at + 3] = size >>> 8;
+    out[at + 4] = size;
+    at += framePrefixBytes;
+    out.set(header, at);
+    at += header.length;
+    if (idField.length > 0) out.set(idField, at);
+    return at + idField.length;
+  }
+
+  #finish(end: number): void {
+    this.#gatheredEnd = end;
+    this.#gatheredMessages++;
+    if (end >= maxGatherBytes) this.send();
+  }
+
+  #makeRoom(sizeBytes: number): Buffer {
+    const pool = this.#service.outputs;
+    const gathered = this.#gathered;
+    if (gathered === undefined) {
+      this.#service.onOutput(this);
+      this.#gathered = pool.take(sizeBytes);
+      return this.#gathered;
+    }
+    const needed = this.#gatheredEnd + sizeBytes;
+    if (needed <= gathered.length) return gathered;
+    const grown = pool.take(Math.max(needed, gathered.length * 2));
+    gathered.copy(grown, 0, 0, this.#gatheredEnd);
+    pool.giveBack(gathered);
+    this.#gathered = grown;
+    return grown;
+  }
+}
+
+const createdFields = encodeFields({ created: true });
+const canceledFields = encodeFields({ canceled: true });
+
+function encodeFields(fields: Partial<WatchResponse>): Uint8Array {
+  return WatchResponse.encode(WatchResponse.fromPartial(fields)).finish();
+}
+
+/** As requests mean it: empty is the one key, a single zero byte has no end. */
+function rangeEndOf(rangeEnd: Buffer): Buffer | undefined {
+  if (rangeEnd.length === 0) return undefined;
+  return rangeEnd.length === 1 && rangeEnd[0] === 0 ? empty : rangeEnd;
+}

@@ -1,0 +1,98 @@
+// The pages of the proxy: /health of the cluster behind it, /proxy/health of the way through it, /metrics of a member,
+// /proxy/metrics of its own.
+
+import { errorText } from "../../base/error-text.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import { RangeRequest, WatchRequest } from "../../wire/generated/rpc.ts";
+import { getOnly, type Page, reply, textReply } from "../api/http/endpoint.ts";
+import { type MetricRegistry, metricsContentType } from "../api/metrics/metric-registry.ts";
+import type { Upstream } from "./upstream.ts";
+
+export interface ProxyPagesDependencies {
+  readonly upstream: Upstream;
+  /** A client of this proxy itself; undefined when it advertises no address. */
+  readonly self: Upstream | undefined;
+  readonly registry: MetricRegistry;
+  readonly fetchMetrics: (endpoint: string) => Promise<string>;
+}
+
+const readTimeoutMs = 1_000;
+const watchTimeoutMs = 3_000;
+
+export function proxyPages(dependencies: ProxyPagesDependencies): ReadonlyMap<string, Page> {
+  const { upstream, self, registry } = dependencies;
+  return new Map<string, Page>([
+    ["/health", getOnly(() => health(() => read(upstream)))],
+    [
+      "/proxy/health",
+      getOnly(() =>
+        health(async () => {
+          if (self === undefined) throw new Error("no connection to proxy");
+          await read(self);
+          await watch(self);
+        }),
+      ),
+    ],
+    ["/proxy/metrics", getOnly(() => reply(200, registry.expose(), metricsContentType))],
+    ["/metrics", getOnly(() => memberMetrics(dependencies))],
+  ]);
+}
+
+/** Of the first member that answers, so that counters come from the same one while it is up. */
+async function memberMetrics({ upstream, fetchMetrics }: ProxyPagesDependencies) {
+  const failures: string[] = [];
+  for (const endpoint of upstream.endpoints) {
+    try {
+      return reply(200, await fetchMetrics(endpoint), metricsContentType);
+    } catch (error) {
+      failures.push(`${endpoint}: ${errorText(error)}`);
+    }
+  }
+  return textReply(500, ["Cannot get the metrics of any member.", ...failures].join("\n"));
+}
+
+async function health(check: () => Promise<void>) {
+  try {
+    await check();
+    return reply(200, JSON.stringify({ health: "true", reason: "" }), "application/json");
+  } catch (error) {
+    const reason = errorText(error);
+    return reply(503, JSON.stringify({ health: "false", reason }), "application/json");
+  }
+}
+
+/** A linearizable read. That it is not allowed says that all is well. */
+async function read(upstream: Upstream): Promise<void> {
+  const request = RangeRequest.fromPartial({ key: Buffer.from("a") });
+  const bytes = RangeRequest.encode(request).finish();
+  const options = { timeoutMs: readTimeoutMs, isRead: true };
+  try {
+    await upstream.unary("/etcdserverpb.KV/Range", bytes, options);
+  } catch (error) {
+    const { code, message } = error as StatusError;
+    if (error instanceof StatusError && code === Status.PERMISSION_DENIED) return;
+    throw new Error(`GET ERROR:${message}`, { cause: error });
+  }
+}
+
+function watch(upstream: Upstream): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const finish = (error?: Error) => {
+      timer.cancel();
+      if (error === undefined) resolve();
+      else reject(error);
+      call.cancel();
+    };
+    const timer = upstream.clock.setTimer(watchTimeoutMs, () => finish(new Error("WATCH TIMEOUT")));
+    const call = upstream.stream("/etcdserverpb.Watch/Watch", {
+      onHeaders() {},
+      onMessage: () => finish(),
+      onDrain() {},
+      onEnd: (_code, message) => finish(new Error(`WATCH ERROR:${message}`)),
+    });
+    const key = Buffer.from("a");
+    const create = { requestUnion: { $case: "createRequest" as const, value: { key } } };
+    const bytes = WatchRequest.encode(WatchRequest.fromPartial(create)).finish();
+    call.write(bytes, 0, bytes.length);
+  });
+}
