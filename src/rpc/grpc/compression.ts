@@ -1,27 +1,28 @@
-// gzip and deflate on single messages. Both directions are synchronous, so that messages keep their order without
-// a queue; what a message may expand to is bounded before it is expanded.
+// Compresses and decompresses individual messages with gzip or deflate. Both directions are
+// synchronous, so messages stay in order without a queue. The decompressed size is limited during
+// decompression.
 
 import { Status } from "../../base/status.ts";
 import { nodeZlib } from "../../io/node-modules.ts";
 import { frameHeaderBytes, type ReadFailure, writeFrameHeader } from "./message-reader.ts";
 import type { Encoding } from "./types.ts";
 
-/** Value of grpc-accept-encoding. */
+/** The value of the grpc-accept-encoding header that this library sends. */
 export const acceptEncoding = "gzip,deflate";
 
-/** The encoding by its header value; undefined for one that is not known here. */
+/** Parses a grpc-encoding header. Returns undefined for an unsupported encoding. */
 export function parseEncoding(text: string | undefined): Encoding | undefined {
   if (text === undefined || text === "" || text === "identity") return "identity";
   return text === "gzip" || text === "deflate" ? text : undefined;
 }
 
-/** True when a grpc-accept-encoding value names the encoding. */
+/** Returns true if a grpc-accept-encoding header lists the encoding. */
 export function acceptsEncoding(text: string | undefined, encoding: Encoding): boolean {
   if (text === undefined) return false;
   return text.split(",").some((name) => name.trim().toLowerCase() === encoding);
 }
 
-/** The compressed message behind its prefix. */
+/** Compresses a message and prepends the 5-byte message prefix. */
 export function compressedFrame(
   encoding: Exclude<Encoding, "identity">,
   message: Uint8Array,
@@ -35,7 +36,10 @@ export function compressedFrame(
   return frame;
 }
 
-/** The expanded message, or why there is none. Never allocates more than `limitBytes` for it. */
+/**
+ * Returns the decompressed message, or the reason why decompression failed. The output never
+ * exceeds `limitBytes`.
+ */
 export function expandMessage(
   encoding: Encoding,
   source: Buffer,
@@ -49,7 +53,7 @@ export function expandMessage(
   }
   if (start === end) return Buffer.alloc(0);
   try {
-    // It tells the two formats by their first bytes.
+    // unzipSync detects gzip or deflate from the first bytes.
     return nodeZlib().unzipSync(source.subarray(start, end), {
       maxOutputLength: Math.max(1, Math.min(limitBytes, 0x7fffffff)),
     });

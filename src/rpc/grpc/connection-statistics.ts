@@ -1,34 +1,34 @@
-// What there is to tell about one connection, at either end.
+// Statistics of one connection, on either the client or the server.
 
 import type { Clock } from "../../io/time/clock.ts";
 import type { Http2Session } from "../http2/types.ts";
 import type { Keepalive } from "./keepalive.ts";
 
 export interface ConnectionStatistics {
-  /** Counts from 1 in each server, and in each subchannel of a channel. */
+  /** Identifies the connection within its server or subchannel, starting from 1. */
   readonly id: number;
-  /** "address:port"; "unix:" for a unix socket. */
+  /** The peer's address as "address:port", or "unix:" for a Unix socket. */
   readonly remoteAddress: string;
   readonly localAddress: string;
-  /** With TLS. */
+  /** True if the connection uses TLS. */
   readonly secure: boolean;
   readonly openCalls: number;
-  /** Streams of HTTP/2: a call that is sent again has another one. */
+  /** Number of HTTP/2 streams opened. Each attempt of a retried call uses its own stream. */
   readonly streamsStarted: number;
-  /** Their response went to its end, whatever its status. */
+  /** Number of streams whose response was completed, regardless of its gRPC status. */
   readonly streamsSucceeded: number;
   readonly streamsFailed: number;
   readonly messagesSent: number;
   readonly messagesReceived: number;
   readonly keepalivesSent: number;
-  /** When the last stream was opened; undefined before the first. */
+  /** When the last stream was opened. Undefined before the first stream. */
   readonly lastStreamAt: Date | undefined;
   readonly openedAt: Date;
-  /** When bytes last came. */
+  /** When data was last received. */
   readonly lastReceivedAt: Date;
 }
 
-/** What its owner knows of a connection. */
+/** The details that a server or subchannel records for each connection. */
 export interface ConnectionMark {
   readonly id: number;
   readonly openedMs: number;

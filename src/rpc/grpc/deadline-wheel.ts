@@ -1,6 +1,6 @@
-// Deadlines of many calls on one timer: a wheel of slots, each a linked list, so that adding and
-// removing cost the same however many calls there are. A deadline fires up to one slot late and never
-// early; the timer stands still while no call has a deadline.
+// A timing wheel that serves the deadlines of many calls with one timer. Each slot is a linked
+// list, so adding and removing a deadline take constant time. A deadline fires up to one slot late
+// and never early. The timer is not rearmed while the wheel is empty.
 
 import { inRootContext } from "../../base/async/call-context.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
@@ -8,7 +8,7 @@ import type { Clock, Timer } from "../../io/time/clock.ts";
 const slotMs = 4;
 const slotCount = 512;
 
-/** One pending deadline. Kept by its owner to take it off again. */
+/** A pending deadline. The caller keeps the entry in order to remove it later. */
 export interface DeadlineEntry {
   readonly deadlineMs: number;
   readonly onDeadline: () => void;
@@ -22,9 +22,9 @@ export class DeadlineWheel {
   readonly #slots: (DeadlineEntry | undefined)[] = new Array(slotCount).fill(undefined);
   #count = 0;
   #timer: Timer | undefined;
-  /** The tick (in slots since the clock's zero) that the timer waits for. */
+  /** The tick that the timer is set for. Ticks count slots since the clock's origin. */
   #timerTick = 0;
-  /** All ticks up to and including this one have been worked off. */
+  /** The last tick that has been processed. */
   #doneTick = 0;
 
   constructor(clock: Clock) {
@@ -49,7 +49,7 @@ export class DeadlineWheel {
     return entry;
   }
 
-  /** Takes an entry off; does nothing when it is off already. */
+  /** Removes an entry. Does nothing if it was already removed. */
   remove(entry: DeadlineEntry): void {
     if (entry.slot < 0) return;
     if (entry.previous !== undefined) entry.previous.next = entry.next;
@@ -72,7 +72,7 @@ export class DeadlineWheel {
     this.#timer = undefined;
     const nowMs = this.#clock.now();
     const nowTick = Math.floor(nowMs / slotMs);
-    // After a long stall each slot needs one visit only.
+    // Even after a long stall, each slot needs to be visited only once.
     const first = Math.max(this.#doneTick + 1, nowTick - slotCount + 1);
     const due: DeadlineEntry[] = [];
     for (let tick = first; tick <= nowTick; tick++) this.#collect(tick % slotCount, nowMs, due);
@@ -93,7 +93,10 @@ export class DeadlineWheel {
     }
   }
 
-  /** The next tick whose slot holds an entry, which may belong to a later turn of the wheel. */
+  /**
+   * Returns the next tick whose slot has an entry. That entry may be due in a later revolution of
+   * the wheel.
+   */
   #nextTick(): number {
     for (let tick = this.#doneTick + 1; tick < this.#doneTick + slotCount; tick++) {
       if (this.#slots[tick % slotCount] !== undefined) return tick;

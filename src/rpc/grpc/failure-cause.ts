@@ -1,11 +1,11 @@
-// Where a status message is fixed, since clients compare it, the cause of a failure goes beside it in a trailer.
-// Clients that do not know the trailer pass over it.
+// Some status messages cannot change, because clients compare them. The cause of such a failure is
+// sent in a separate trailer, which other clients ignore.
 
 import { RpcError } from "./rpc-error.ts";
 
 export const causeTrailer = "portal-cause";
 
-/** What the server said beside the message of this error, if anything. */
+/** Returns the cause that the server sent in the error's trailers, if any. */
 export function causeOf(error: unknown): string | undefined {
   return error instanceof RpcError ? error.metadata.get(causeTrailer) : undefined;
 }

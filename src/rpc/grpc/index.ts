@@ -1,7 +1,7 @@
-// What programs import from "portal-kv/grpc": gRPC servers and clients, code out of .proto files, and the services that
-// tools expect of a server. docs/grpc.md shows it.
+// The entry point "portal-kv/grpc". It exports gRPC servers and clients, .proto loading, and the
+// standard health, reflection and channelz services. See docs/grpc.md.
 
-// For users
+// For applications
 
 export { Status, type StatusCode, StatusError } from "../../base/status.ts";
 export type { Listener } from "../http2/listener.ts";
@@ -74,7 +74,8 @@ export type {
   WriteOptions,
 } from "./types.ts";
 
-// For those who build on it: balancers, resolvers, calls on bytes, HTTP/2, and the parts of the types above
+// For libraries: custom balancers and resolvers, raw calls, HTTP/2, and types that the exports
+// above refer to
 
 export type { RejectedConnection, TlsRules } from "../../io/net/tls-accept.ts";
 export type { FileInit } from "../../wire/file-descriptors.ts";

@@ -1,6 +1,6 @@
-// Keepalive on one connection, for either end: when nothing has come for a while, a PING goes out, and
-// without an answer in time the connection is destroyed. And its enforcement on the server: a client
-// that pings too often is told to calm down.
+// Keepalive for either end of a connection. After a period without incoming data it sends a PING,
+// and it destroys the connection if nothing arrives in time. This file also enforces the server's
+// ping policy, which disconnects clients that ping too often.
 
 import { Kind, withoutNullish } from "../../base/options/option-rules.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
@@ -8,11 +8,11 @@ import { ErrorCode, type Http2Session } from "../http2/types.ts";
 import { GrpcRules } from "./option-kinds.ts";
 
 export interface KeepaliveOptions {
-  /** Silence after which a PING is sent. */
+  /** How long the connection may go without incoming data before a PING is sent. */
   readonly timeMs: number;
-  /** How long its answer may take. */
+  /** How long to wait for the PING's acknowledgement before closing the connection. */
   readonly timeoutMs: number;
-  /** Also while no stream is open. */
+  /** Whether to send pings while no stream is open. */
   readonly permitWithoutStream: boolean;
 }
 
@@ -22,7 +22,7 @@ export const keepaliveRules = new GrpcRules<KeepaliveOptions>("keepalive", {
   permitWithoutStream: Kind.boolean,
 });
 
-/** For what a program without types leaves out. */
+/** Defaults for the fields that a plain JavaScript caller may omit. */
 const defaults: KeepaliveOptions = {
   timeMs: 2 * 60 * 60 * 1000,
   timeoutMs: 20_000,
@@ -33,7 +33,7 @@ export function completeKeepalive(options: Partial<KeepaliveOptions>): Keepalive
   return { ...defaults, ...withoutNullish(options) };
 }
 
-/** Watches one session until it is closed. */
+/** Sends keepalive pings on one session until the session closes. */
 export class Keepalive {
   pingsSent = 0;
   readonly #session: Http2Session;
@@ -81,7 +81,10 @@ export class Keepalive {
     );
   }
 
-  /** The answer may stand behind a long message: as long as anything comes, the peer is there. */
+  /**
+   * Waits for the PING's acknowledgement. It may be queued behind a large message, so any incoming
+   * data restarts the timeout.
+   */
   #awaitAnswer(sentMs: number, delayMs: number): void {
     const session = this.#session;
     const { timeoutMs } = this.#options;
@@ -96,16 +99,19 @@ export class Keepalive {
 }
 
 export interface PingPolicy {
-  /** A client may ping this often while it has streams. */
+  /** Minimum interval between a client's pings. */
   readonly minTimeMs: number;
-  /** Whether it may at all while it has none; otherwise only every two hours. */
+  /**
+   * Whether `minTimeMs` also applies while the client has no open streams. If false, such a client
+   * may ping only every two hours.
+   */
   readonly permitWithoutStream: boolean;
 }
 
 const maxStrikes = 2;
 const minTimeWithoutStreamMs = 2 * 60 * 60 * 1000;
 
-/** Counts the pings of one client. */
+/** Enforces the ping policy for one connection. */
 export class PingEnforcement {
   readonly #policy: PingPolicy;
   #lastPingMs = Number.NEGATIVE_INFINITY;
@@ -116,11 +122,11 @@ export class PingEnforcement {
     this.#policy = policy;
   }
 
-  /** A PING came. Closes the session after the third that came too early. */
+  /** Records a PING. Sends GOAWAY after the third one that arrives too early. */
   onPing(session: Http2Session, nowMs: number): void {
     const sincePingMs = nowMs - this.#lastPingMs;
     this.#lastPingMs = nowMs;
-    // Whoever was sent something since may ask whether we are there.
+    // A ping is always allowed if the server has sent headers or data since the previous one.
     if (session.framesSent !== this.#framesSent) {
       this.#framesSent = session.framesSent;
       this.#strikes = 0;

@@ -1,19 +1,20 @@
-// Messages between a call and the one async iteration that takes them. Bounded: over its limits the
-// queue asks its source to pause, and to resume once the reader has caught up.
+// A queue of messages between a call and the single async iterator that consumes them. When the
+// queue exceeds its limits it pauses its source, and it resumes the source once the reader has
+// caught up.
 
 import { markHandled } from "../../base/async/mark-handled.ts";
 
 export interface QueueSource {
   pause(): void;
   resume(): void;
-  /** The reader left before the end. */
+  /** Called when the reader stops iterating before the end of the stream. */
   onAbandoned(): void;
 }
 
 const maxItems = 16;
 const maxBytes = 65_536;
 
-/** A reader that waits; several are a list. */
+/** A pending `next()` call, as a node of a linked list. */
 interface Waiter<Message> {
   promise: Promise<IteratorResult<Message, undefined>> | undefined;
   readonly resolve: (result: IteratorResult<Message, undefined>) => void;
@@ -22,14 +23,17 @@ interface Waiter<Message> {
 }
 
 export class MessageQueue<Message> implements AsyncIterableIterator<Message, undefined> {
-  /** The reader has been told of the end, or has left. */
+  /** True once the reader has seen the end of the stream or has stopped iterating. */
   isExhausted = false;
   readonly #source: QueueSource;
   readonly #items: { readonly message: Message; readonly bytes: number }[] = [];
   #bytes = 0;
   #first: Waiter<Message> | undefined;
   #last: Waiter<Message> | undefined;
-  /** Made once: a message costs no closure. */
+  /**
+   * The executor for the promises of `next()`. It is shared to avoid allocating a closure per
+   * message.
+   */
   readonly #addWaiter = (
     resolve: Waiter<Message>["resolve"],
     reject: Waiter<Message>["reject"],
@@ -62,7 +66,7 @@ export class MessageQueue<Message> implements AsyncIterableIterator<Message, und
     }
   }
 
-  /** No more messages. With an error, the reader gets it after what is queued. */
+  /** Ends the stream. If `error` is given, the reader receives it after the queued messages. */
   finish(error?: unknown): void {
     if (this.#ended) return;
     this.#ended = true;
@@ -114,7 +118,10 @@ export class MessageQueue<Message> implements AsyncIterableIterator<Message, und
     for (let waiter = this.#takeWaiter(); waiter; waiter = this.#takeWaiter()) this.#settle(waiter);
   }
 
-  /** An error is thrown once; after it the iteration is over. */
+  /**
+   * Settles a waiter after the stream has ended. The error is thrown only once, and later waiters
+   * get `done`.
+   */
   #settle(waiter: Waiter<Message>): void {
     this.isExhausted = true;
     const error = this.#error;
@@ -123,7 +130,8 @@ export class MessageQueue<Message> implements AsyncIterableIterator<Message, und
       waiter.resolve({ done: true, value: undefined });
       return;
     }
-    // Who takes messages one by one may have turned to something else meanwhile.
+    // A caller that uses `next()` directly may no longer await this promise, so prevent an
+    // unhandled rejection.
     if (waiter.promise !== undefined) markHandled(waiter.promise);
     waiter.reject(error);
   }

@@ -1,49 +1,61 @@
-// Which connection a call goes to. A balancer sees the subchannels, one for each endpoint, and says which
-// of them connect and which takes the next call; its state is the channel's. Most strategies connect to
-// all endpoints and only choose: those are a `Picker` for `SpreadBalancer`.
+// The interface of load-balancing policies. A balancer manages one subchannel per endpoint. It
+// decides which subchannels connect and which one takes each call, and its state becomes the
+// channel's state. Most policies connect to every endpoint and differ only in how they pick, so
+// they are written as a `Picker` for `SpreadBalancer`.
 
 import type { Clock } from "../../../io/time/clock.ts";
 import type { Subchannel } from "../client/subchannel.ts";
 import type { CallOptions, ChannelState, MethodInfo } from "../types.ts";
 
-/** What there is to know of a call that wants a connection. */
+/** The call for which a balancer picks a subchannel. */
 export interface PickedCall {
   readonly method: MethodInfo;
   readonly options: CallOptions;
 }
 
-/** Its methods are called while connections are being read: they must neither throw nor block. */
+/**
+ * A load-balancing policy. Its methods run while the channel handles socket events, so they must
+ * not throw or block.
+ */
 export interface Balancer {
   readonly state: Exclude<ChannelState, "SHUTDOWN">;
   /**
-   * The subchannels from now on, in the resolver's order. One that was there before is the same object; one
-   * that is missing must not be picked any more. Does not leave IDLE.
+   * Replaces the list of subchannels, which is in the resolver's order. An endpoint that stays in
+   * the list keeps its Subchannel object. A subchannel that is no longer listed must not be picked
+   * again. An IDLE balancer stays IDLE.
    */
   update(subchannels: readonly Subchannel[]): void;
-  /** Leaves IDLE. */
+  /** Starts connecting if the balancer is IDLE. */
   connect(): void;
   /**
-   * A subchannel that `isUsable`; undefined when the call has to wait or, in TRANSIENT_FAILURE, to fail. It is on every
-   * call's way.
+   * Returns a subchannel whose `isUsable` is true. Returning undefined queues the call, or fails it
+   * if the state is TRANSIENT_FAILURE and the call does not wait for ready. This runs for every
+   * call, so keep it fast.
    */
   pick(call: PickedCall): Subchannel | undefined;
-  /** Tells of every change of a subchannel's state. */
+  /** Called whenever a subchannel changes state. */
   onSubchannelChange(subchannel: Subchannel): void;
-  /** Back to IDLE: the channel closes the connections. */
+  /**
+   * Returns the balancer to IDLE. The balancer need not close connections, because the channel does
+   * that.
+   */
   stop(): void;
 }
 
 export interface BalancerWorld {
   readonly clock: Clock;
-  /** Numbers from 0 to 1. */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
 }
 
-/** `config` is what stands behind the balancer's name; a StatusError refuses it. */
+/**
+ * Creates a balancer. `config` is the object that follows the balancer's name in a load-balancing
+ * config. Throw a StatusError to reject it.
+ */
 export type BalancerFactory = (
   config: Readonly<Record<string, unknown>>,
   world: BalancerWorld,
 ) => Balancer;
 
-/** By name. */
+/** Balancer factories, keyed by policy name. */
 export type Balancers = Readonly<Record<string, BalancerFactory>>;

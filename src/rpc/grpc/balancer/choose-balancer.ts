@@ -1,5 +1,5 @@
-// Makes the balancer that an option or a service config names, out of those that are built in and the
-// channel's own.
+// Creates the balancer that a channel option or a service config names. It is either built in or
+// one of the channel's custom balancers.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import type { LoadBalancingConfig } from "../client/service-config.ts";
@@ -19,7 +19,10 @@ export type BuiltInBalancer =
   | "least_request"
   | "ring_hash";
 
-/** A name, or a name with what the balancer is told: `{ ring_hash: { requestHashHeader: "x-user" } }`. */
+/**
+ * A balancer's name, or an object that maps the name to its config: `{ ring_hash: {
+ * requestHashHeader: "x-user" } }`.
+ */
 export type BalancerChoice = BuiltInBalancer | (string & {}) | LoadBalancingConfig;
 
 const builtIn: Readonly<Record<BuiltInBalancer, BalancerFactory>> = {
@@ -43,8 +46,8 @@ const builtIn: Readonly<Record<BuiltInBalancer, BalancerFactory>> = {
 };
 
 /**
- * Of several choices the first that is known counts. Throws a StatusError INVALID_ARGUMENT when none is, or when the
- * balancer refuses its config.
+ * Creates the balancer for the first choice whose name is known. Throws a StatusError
+ * INVALID_ARGUMENT if no name is known or the balancer rejects its config.
  */
 export function chooseBalancer(
   choices: readonly BalancerChoice[],

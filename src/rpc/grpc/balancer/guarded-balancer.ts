@@ -1,5 +1,6 @@
-// A balancer of the user's own, kept from harming the channel: it is called while connections are being read. When it
-// throws, calls fail with the reason until it works again, instead of waiting for what nobody does any more.
+// Wraps a custom balancer so that its exceptions cannot break the channel, which calls it while
+// handling socket events. After the balancer throws, calls fail with that error until an update
+// succeeds. They would otherwise wait for a connection that the balancer no longer attempts.
 
 import { AsyncResource } from "node:async_hooks";
 import type { Subchannel } from "../client/subchannel.ts";
@@ -12,7 +13,10 @@ const caller = Symbol("caller");
 
 type MarkedOptions = CallOptions & { readonly [caller]?: AsyncResource };
 
-/** Has such a balancer pick in the current asynchronous context, also when the call has waited or is made again. */
+/**
+ * Records the current async context in the options. A custom balancer's `pick` then runs in that
+ * context, even if the call is queued or retried.
+ */
 export function pickedInCallersContext(options: CallOptions): MarkedOptions {
   return { ...options, [caller]: new AsyncResource("PortalCall", { requireManualDestroy: true }) };
 }
@@ -43,7 +47,9 @@ export class GuardedBalancer implements Balancer {
     this.#guard(() => this.#balancer.connect());
   }
 
-  /** Throws what the balancer has thrown, now or before. */
+  /**
+   * Picks a subchannel. Throws if the balancer throws now, or threw earlier and has not recovered.
+   */
   pick(call: PickedCall): Subchannel | undefined {
     if (this.#failure !== undefined) throw this.#failure;
     const context = (call.options as MarkedOptions)[caller];
@@ -59,7 +65,9 @@ export class GuardedBalancer implements Balancer {
     this.#guard(() => this.#balancer.stop());
   }
 
-  /** Something has changed: when that goes well, the balancer works again. */
+  /**
+   * Delivers an update to the balancer. If the update succeeds, the balancer counts as recovered.
+   */
   #takeNews(step: () => void): void {
     this.#failure = undefined;
     this.#guard(step);

@@ -1,6 +1,7 @@
-// Looks at two connections (or more) by chance and takes the one with fewer calls under way. That avoids
-// slow and busy endpoints nearly as well as looking at all of them, and many clients do not run after the
-// same one.
+// The least_request picker, also known as "power of two choices". It samples two or more
+// subchannels at random and picks the one with the fewest calls in flight. This avoids slow and
+// busy endpoints almost as well as comparing all of them, and it keeps many clients from converging
+// on the same endpoint.
 
 import type { Subchannel } from "../client/subchannel.ts";
 import type { Picker } from "./spread-balancer.ts";
@@ -32,7 +33,7 @@ export class LeastRequest implements Picker {
         best = subchannel;
         fewest = calls;
       }
-      // Any but the one just seen.
+      // Sample any subchannel except the previous one.
       at = (at + 1 + Math.floor(this.#random() * (count - 1))) % count;
     }
     return best ?? ready.find((one) => one.isUsable);

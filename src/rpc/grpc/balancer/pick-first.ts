@@ -1,11 +1,12 @@
-// Stays with one endpoint. It tries them in order, starting the next before the last attempt has failed
-// when that takes long, and begins again when the one that it has is lost or not in the list any more.
+// The pick_first balancer, which sends all calls to one endpoint. It tries the endpoints in order,
+// and starts the next attempt in parallel if the current one is slow (Happy Eyeballs). It starts
+// over when the selected endpoint loses its connection or leaves the resolver's list.
 
 import type { Timer } from "../../../io/time/clock.ts";
 import type { Subchannel } from "../client/subchannel.ts";
 import type { Balancer, BalancerWorld } from "./balancer.ts";
 
-/** How long one attempt may take before the next endpoint is tried beside it. */
+/** How long a connection attempt may take before the next endpoint is tried in parallel. */
 const attemptDelayMs = 250;
 
 export class PickFirst implements Balancer {
@@ -14,11 +15,14 @@ export class PickFirst implements Balancer {
   #subchannels: readonly Subchannel[] = [];
   #state: Balancer["state"] = "IDLE";
   #selected: Subchannel | undefined;
-  /** The next to try in this pass. */
+  /** Index of the next subchannel to try in this pass. */
   #next = 0;
   #timer: Timer | undefined;
 
-  /** `isShuffled`: in an order by chance, so that many clients spread over the endpoints. */
+  /**
+   * If `isShuffled` is true, the endpoints are tried in random order, which spreads many clients
+   * across them.
+   */
   constructor(isShuffled: boolean, world: BalancerWorld) {
     this.#isShuffled = isShuffled;
     this.#world = world;
@@ -62,7 +66,7 @@ export class PickFirst implements Balancer {
         break;
       case "IDLE":
         if (subchannel === this.#selected) this.#onSelectedLost();
-        // Its backoff is over: as long as nothing works, all are tried again and again.
+        // The subchannel's backoff has ended. Keep retrying every endpoint until one connects.
         else if (this.#state === "TRANSIENT_FAILURE") subchannel.connect();
         break;
       default:
@@ -77,10 +81,10 @@ export class PickFirst implements Balancer {
 
   #begin(): void {
     this.#next = 0;
-    // Another balancer may have connected it.
+    // The channel's previous balancer may have left a subchannel connected.
     const ready = this.#subchannels.find((one) => one.isUsable);
     if (ready !== undefined) return this.#onReady(ready);
-    // After a failure all that can be tried are tried at once.
+    // After a failed pass, all idle subchannels connect in parallel.
     if (this.#state === "TRANSIENT_FAILURE") for (const one of this.#subchannels) one.connect();
     else this.#tryNext();
   }
@@ -101,7 +105,8 @@ export class PickFirst implements Balancer {
     const isTrying = this.#subchannels.some((one) => one.state === "CONNECTING");
     if (isTrying) return;
     this.#state = "TRANSIENT_FAILURE";
-    // Those whose backoff ended while another was being tried will not say so again.
+    // A subchannel whose backoff ended during the pass will not report IDLE again, so connect it
+    // now.
     for (const one of this.#subchannels) one.connect();
   }
 

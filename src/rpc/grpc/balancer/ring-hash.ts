@@ -1,6 +1,7 @@
-// The same endpoint for the same key, as long as it is there: for servers that remember something. The key
-// is the call's `hashKey`, or a metadata header that the config names; calls without one go anywhere. When
-// an endpoint can not be reached, its keys are spread over the others.
+// The ring_hash picker, which uses consistent hashing to send calls with the same key to the same
+// endpoint. It suits servers that keep state per key. The key is the call's `hashKey`, or else the
+// metadata header that the config names. Calls without a key go to a random endpoint. The keys of
+// an unreachable endpoint are spread over the others.
 
 import { HashRing } from "../../../base/collections/hash-ring.ts";
 import { hashText } from "../../../base/text/hash-text.ts";
@@ -13,11 +14,14 @@ export class RingHash implements Picker {
   readonly #header: string;
   readonly #random: () => number;
   #subchannels: readonly Subchannel[] = [];
-  /** What the ring was made of. */
+  /**
+   * The endpoints and weights that the ring was built from, as JSON. The ring is rebuilt only when
+   * they change.
+   */
   #plan = "";
   #ring = new HashRing([]);
 
-  /** `header` "" stands for none. */
+  /** `header` names the metadata header that holds the key, or is "" if there is none. */
   constructor(header: string, random: () => number) {
     this.#header = header;
     this.#random = random;
@@ -44,7 +48,8 @@ export class RingHash implements Picker {
     for (let i = 0; i < ring.size; i++) {
       const subchannel = this.#subchannels[ring.ownerAt((first + i) % ring.size)] as Subchannel;
       if (subchannel.isUsable) return subchannel;
-      // Its first connection is under way: whoever goes elsewhere now would have to come back at once.
+      // This endpoint is still connecting. Wait for it, because a key sent elsewhere now would move
+      // back moments later.
       if (!subchannel.isFailing) return undefined;
     }
     return undefined;

@@ -1,4 +1,4 @@
-// Each connection in its turn.
+// The round_robin picker, which picks each ready subchannel in turn.
 
 import type { Subchannel } from "../client/subchannel.ts";
 import type { Picker } from "./spread-balancer.ts";
@@ -7,7 +7,10 @@ export class RoundRobin implements Picker {
   #ready: readonly Subchannel[] = [];
   #turn: number;
 
-  /** Many clients that start together should not all begin with the same endpoint. */
+  /**
+   * Starts at a random position, so that clients that start together do not all pick the same
+   * endpoint first.
+   */
   constructor(random: () => number) {
     this.#turn = Math.floor(random() * 0x1_0000);
   }

@@ -1,13 +1,17 @@
-// Connects to all endpoints, again whenever one is lost, and leaves the choice to a picker. It is READY
-// with the first connection, and in TRANSIENT_FAILURE from when all have failed until one works.
+// A balancer that connects to every endpoint, reconnects whenever a connection is lost, and lets a
+// picker choose among the connections. It is READY as soon as one subchannel is. Once all
+// subchannels have failed, it stays in TRANSIENT_FAILURE until one connects.
 
 import type { Subchannel } from "../client/subchannel.ts";
 import type { Balancer, PickedCall } from "./balancer.ts";
 
 export interface Picker {
-  /** Comes before the first `pick` and whenever one of the lists or a weight has changed. */
+  /** Called before the first `pick`, and whenever either list or a weight changes. */
   update(ready: readonly Subchannel[], all: readonly Subchannel[]): void;
-  /** A subchannel that `isUsable`, or undefined when the call has to wait. Only called while one is ready. */
+  /**
+   * Returns a subchannel whose `isUsable` is true, or undefined to queue the call. Called only
+   * while at least one subchannel is ready.
+   */
   pick(call: PickedCall): Subchannel | undefined;
 }
 
@@ -43,7 +47,10 @@ export class SpreadBalancer implements Balancer {
     return this.#readyCount === 0 ? undefined : this.#picker.pick(call);
   }
 
-  /** @deprecated Use `update` of a Picker to hear of changes, or call this through the type Balancer. */
+  /**
+   * @deprecated Use a Picker's `update` to observe changes, or call this method through the
+   * Balancer type.
+   */
   onSubchannelChange(subchannel: Subchannel): void {
     if (this.#state === "IDLE") return;
     this.#refresh();

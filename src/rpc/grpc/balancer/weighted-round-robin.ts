@@ -1,6 +1,7 @@
-// Each connection in its turn, as often as its endpoint's weight says. A visit adds the weight to what an
-// endpoint has saved; whoever has saved the heaviest one's weight takes the call and pays with it. So the
-// calls of one endpoint are spread evenly among the others', and with equal weights each visit is a pick.
+// The weighted_round_robin picker, which picks each ready subchannel in proportion to its weight.
+// Each visit adds a subchannel's weight to its credit. Once the credit reaches the largest weight,
+// the subchannel takes the call and that amount is deducted. This interleaves the endpoints evenly,
+// and with equal weights every visit is a pick.
 
 import type { Subchannel } from "../client/subchannel.ts";
 import type { Picker } from "./spread-balancer.ts";
@@ -24,7 +25,8 @@ export class WeightedRoundRobin implements Picker {
   update(ready: readonly Subchannel[]): void {
     const before = new Map(this.#accounts.map((account) => [account.subchannel, account]));
     this.#heaviest = ready.reduce((most, one) => Math.max(most, one.traits.weight), 0);
-    // Below a thousandth of the heaviest nobody falls: a pick would visit the others too often.
+    // Raise tiny weights to a thousandth of the largest. Otherwise one pick could need too many
+    // visits.
     const least = this.#heaviest / 1_000;
     this.#accounts = ready.map((subchannel) => {
       const weight = Math.max(least, subchannel.traits.weight);

@@ -1,4 +1,4 @@
-// The statistics of servers, channels and connections as messages of grpc.channelz.v1.
+// Converts the statistics of servers, channels and connections to grpc.channelz.v1 messages.
 
 import { parseAddress } from "../../../base/text/address.ts";
 import {
@@ -57,7 +57,10 @@ export function subchannelMessage(
   };
 }
 
-/** `isServer`: it is a server's end, whose streams are opened by the other one. */
+/**
+ * Builds a Socket message. `isServer` is true for the server's end of a connection, where the peer
+ * opens the streams.
+ */
 export function socketMessage(
   id: number,
   connection: ConnectionStatistics,
@@ -108,7 +111,7 @@ function dataMessage(target: string, statistics: ChannelStatistics | SubchannelS
 
 function traceMessage({ createdAt, stateChanges, lastStates }: StateHistoryStatistics) {
   return {
-    // To be created is an event as well.
+    // The creation counts as an event too.
     numEventsLogged: stateChanges + 1,
     creationTimestamp: createdAt,
     events: [
@@ -129,7 +132,7 @@ function severityOf(state: ChannelState): ChannelTraceEvent_Severity {
   return state === "TRANSIENT_FAILURE" ? CT_WARNING : CT_INFO;
 }
 
-/** "127.0.0.1:80", "[::1]:80" or "unix:". */
+/** Converts an address such as "127.0.0.1:80", "[::1]:80" or "unix:" to an Address message. */
 function addressMessage(text: string): SocketMessage["local"] {
   const parsed = parseAddress(text);
   if (typeof parsed === "string") {
@@ -146,7 +149,7 @@ function v4Bytes(text: string): Uint8Array {
 
 function v6Bytes(text: string): Uint8Array {
   const lastPart = text.slice(text.lastIndexOf(":") + 1);
-  // An address of version 4 within version 6.
+  // An IPv4-mapped IPv6 address is reported as IPv4.
   if (lastPart.includes(".")) return v4Bytes(lastPart);
   const [head = "", tail] = text.replace(/%.*$/, "").split("::");
   const words = (part: string) =>

@@ -1,5 +1,6 @@
-// Statistics of servers and channels for gRPC's own tools (grpc.channelz.v1). The same as their `statistics()`; nothing is
-// counted for it. Whoever reaches the server can read who is connected to it, and where the channels lead.
+// The channelz service (grpc.channelz.v1), which exposes the `statistics()` of servers and channels
+// to gRPC's debugging tools. It adds no counters of its own. Any client that can reach the server
+// can see the server's connections and the channels' targets.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import { ChannelzDefinition } from "../../../wire/generated/channelz.ts";
@@ -20,7 +21,7 @@ import {
 } from "./channelz-messages.ts";
 import { PartIds } from "./part-ids.ts";
 
-/** What one answer names at most. */
+/** Maximum number of entries in one response. */
 const maxPage = 100;
 
 type Sockets = readonly (readonly [id: number, ConnectionStatistics])[];
@@ -33,16 +34,19 @@ interface NumberedSubchannel {
 
 export class ChannelzService {
   readonly #ids = new PartIds();
-  /** Both in the order of their ids. */
+  /** The servers and channels by id. Both maps iterate in id order. */
   readonly #servers = new Map<number, GrpcServer>();
   readonly #channels = new Map<number, Channel>();
 
-  /** `servers`: those to tell about besides the one that it is registered with. */
+  /**
+   * `servers` lists additional servers to report. The server passed to `register` is always
+   * reported.
+   */
   constructor(servers: readonly GrpcServer[] = []) {
     for (const server of servers) this.#addServer(server);
   }
 
-  /** Tells about this channel too, until it is closed. */
+  /** Reports this channel until it is closed. */
   addChannel(channel: Channel): void {
     if ([...this.#channels.values()].includes(channel)) return;
     const id = this.#ids.next();
@@ -83,7 +87,10 @@ export class ChannelzService {
     };
   }
 
-  /** @internal For who keeps the lists. Those that stay keep their ids. */
+  /**
+   * @internal Replaces the reported servers and channels, for a caller that tracks them itself.
+   * Those that remain keep their ids.
+   */
   tellOnlyOf(servers: ReadonlySet<GrpcServer>, channels: ReadonlySet<Channel>): void {
     const follow = <Part>(known: Map<number, Part>, parts: ReadonlySet<Part>) => {
       const added = new Set(parts);
@@ -157,7 +164,10 @@ export class ChannelzService {
   }
 }
 
-/** Those from `startId` on, which is in order; `end` when there are no more. */
+/**
+ * Returns one page of `all`, which is sorted by id, starting at `startId`. `end` is true on the
+ * last page.
+ */
 function pageOf<One>(
   all: readonly (readonly [number, One])[],
   startId: number,

@@ -1,5 +1,6 @@
-// Channelz wants ids that are unique in the whole process; servers, channels and their parts count for themselves.
-// An id is made when somebody first asks, and forgotten when its part is gone: calls know nothing of them.
+// Assigns channelz ids. Channelz requires ids that are unique across all entities, but each server
+// and channel numbers its own subchannels and sockets. An id is assigned when a query first sees
+// the entity and dropped once the entity is gone, so calls do no work for it.
 
 export class PartIds {
   readonly #byOwner = new WeakMap<object, ReadonlyMap<string, number>>();
@@ -9,7 +10,10 @@ export class PartIds {
     return ++this.#lastId;
   }
 
-  /** Those of all parts that `owner` has now, in their order. Names are unique within the owner. */
+  /**
+   * Returns an id for each name, in order. `names` must list all current entities of `owner`,
+   * without duplicates.
+   */
   of(owner: object, names: readonly string[]): number[] {
     const known = this.#byOwner.get(owner);
     const ids = new Map(names.map((name) => [name, known?.get(name) ?? this.next()]));

@@ -1,14 +1,14 @@
-// The pauses between attempts to connect, as users of a channel set them.
+// The backoff between a channel's connection attempts.
 
 export interface BackoffOptions {
   readonly initialMs: number;
   readonly factor: number;
   readonly maxMs: number;
-  /** Up to this share is added or taken away by chance. */
+  /** Maximum fraction of the delay that is randomly added or subtracted. */
   readonly jitter: number;
 }
 
-/** What gRPC's specification says of connections. */
+/** The defaults from gRPC's connection backoff specification. */
 export const connectionBackoff: BackoffOptions = {
   initialMs: 1_000,
   factor: 1.6,

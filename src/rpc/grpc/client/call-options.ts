@@ -1,5 +1,5 @@
-// What callers give with a call, made sure of before anything is begun: what is wrong is told to the caller at once, and never
-// meets the connection that all share.
+// Validates call options before the call starts. An invalid option fails that call immediately and
+// never reaches the connection, which other calls share.
 
 import { hint, insteadOf } from "../../../base/options/lenient-rules.ts";
 import { Kind, type OptionKind, withoutNullish } from "../../../base/options/option-rules.ts";
@@ -10,13 +10,17 @@ import { byteLimitKind, GrpcRules, headerTextKind } from "../option-kinds.ts";
 import { RpcError, UnsentTrailers } from "../rpc-error.ts";
 import type { CallContext, CallInit, CallOptions, WriteOptions } from "../types.ts";
 
-/** The year 2001. No process has run so long, so a larger number counts from 1970. */
+/**
+ * A Unix time in 2001. No process runs this long, so a larger value is a wall-clock time and not a
+ * monotonic one.
+ */
 const wallTimeFromMs = 1e12;
 const yearMs = 365 * 24 * 3_600_000;
 
 export const timeoutKind: OptionKind = {
   wanted: "a number of milliseconds from now (a point in time is a deadline)",
-  // Other huge numbers are people's way to say "never".
+  // Reject a value within a year of the current Unix time. Other huge values are a common way to
+  // say "never".
   accepts: (value) =>
     typeof value === "number" && (value < wallTimeFromMs || Math.abs(value - Date.now()) > yearMs),
 };
@@ -66,17 +70,19 @@ export const writeRules = new GrpcRules<WriteOptions>("write()", { compress: Kin
 
 export const noOptions: CallOptions = Object.freeze({});
 
-/** Throws an RpcError that says what can not be used. */
+/** Validates and normalizes call options. Throws an RpcError that names the invalid option. */
 export function checkedOptions(given: CallInit | undefined): CallOptions {
   if (given === noOptions) return noOptions;
   let options = withoutNullish(rules.read<CallInit>(given ?? noOptions));
-  // Named and left empty, they turn those of the channel off.
+  // An explicit `credentials: undefined` disables the channel's credentials, so the key must be
+  // kept.
   if (options !== given && "credentials" in Object(given)) {
     options = { ...options, credentials: options.credentials } as CallInit;
   }
   const { metadata } = options;
   if (metadata === undefined) return options as CallOptions;
-  // The caller may change it for the next call while this one waits for a connection.
+  // Copy the metadata, because the caller may modify it for another call while this one waits for a
+  // connection.
   if (metadata instanceof Metadata) return { ...options, metadata: metadata.clone() };
   try {
     return { ...options, metadata: Metadata.from(metadata) };
@@ -86,7 +92,10 @@ export function checkedOptions(given: CallInit | undefined): CallOptions {
   }
 }
 
-/** A handler's context may be handed on as it is: it stands for its metadata, signal and deadline. */
+/**
+ * Returns the options for a call. If a server handler's context is passed instead, its metadata,
+ * signal and deadline are propagated.
+ */
 export function optionsOf(given: CallOptions | undefined): CallOptions {
   if (given === undefined || given === null) return noOptions;
   if (typeof (given as Partial<CallContext>).setTrailers !== "function") return given;
@@ -94,7 +103,10 @@ export function optionsOf(given: CallOptions | undefined): CallOptions {
   return { metadata, signal, deadlineMs };
 }
 
-/** The same where the program has interceptors or balancers: other names may be notes for those. */
+/**
+ * Validates options like `checkedOptions`, but keeps unknown properties, which may be meant for an
+ * interceptor or a custom balancer.
+ */
 export function checkedWithNotes(given: CallInit | undefined): CallOptions {
   if (rules.accepts(given) || !Kind.object.accepts(given) || given instanceof Metadata)
     return checkedOptions(given);
@@ -104,7 +116,10 @@ export function checkedWithNotes(given: CallInit | undefined): CallOptions {
   return { ...notes, ...checkedOptions(Object.fromEntries(known)) } as CallOptions;
 }
 
-/** The soonest of the limits, on the clock, whose time is `nowMs`. */
+/**
+ * Returns the earliest of the options' time limits as a time on `clock`. `nowMs` is that clock's
+ * current time.
+ */
 export function deadlineOf(
   options: Pick<CallOptions, "timeoutMs" | "deadline" | "deadlineMs">,
   clock: Clock,
@@ -120,7 +135,10 @@ export function deadlineOf(
   return Math.min(soonestMs, deadlineMs - startMs);
 }
 
-/** For a call that is made later, or again: the time that has passed counts. */
+/**
+ * Replaces the options' time limits with a fixed deadline, so that a delayed or retried call does
+ * not restart its timeout.
+ */
 export function withDeadline(options: CallOptions, deadlineMs: number): CallOptions {
   const { timeoutMs: _timeoutMs, deadline: _deadline, ...rest } = options;
   return {

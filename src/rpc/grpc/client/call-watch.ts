@@ -1,5 +1,6 @@
-// What ends a call from outside: its deadline and its signal. The error says what the call was waiting for, since
-// "deadline exceeded" alone sends people looking at a server that was never reached.
+// Ends a call when its deadline passes or its signal aborts. The error says what the call was
+// waiting for, because a bare "deadline exceeded" suggests a slow server even when the call never
+// reached one.
 
 import { listenForAbort } from "../../../base/async/listen-for-abort.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
@@ -10,7 +11,7 @@ export const expiredText = "context deadline exceeded";
 export const closingText = "grpc: the client connection is closing";
 
 export interface WatchedCall {
-  /** What keeps it from a server; "" when nothing does. */
+  /** Why the call has not reached a server yet, or "" if nothing is holding it back. */
   readonly obstacle: string;
   abort(code: StatusCode, message: string): void;
 }
@@ -22,7 +23,10 @@ export class CallWatch {
   readonly #entry: DeadlineEntry | undefined;
   readonly #onAbort = () => this.#end(Status.CANCELLED, cancelledText);
 
-  /** Never ends the call at once: its caller does not hold it yet. */
+  /**
+   * Starts watching. It never ends the call synchronously, because the caller does not have the
+   * call's handle yet.
+   */
   constructor(
     call: WatchedCall,
     deadlineMs: number,

@@ -1,5 +1,6 @@
-// Tells a call's listener what comes for it, in the asynchronous context of who made the call: it comes from a connection, a
-// resolver or a timer that others may have begun. What the listener throws ends its own call, and nothing else.
+// Invokes a call's listener in the caller's async context. The events come from a connection,
+// resolver or timer that another call may have created. An exception from the listener fails only
+// its own call.
 
 import { AsyncResource } from "node:async_hooks";
 import { emitAsWarning, invokeCallback } from "../../../base/async/invoke-callback.ts";
@@ -8,23 +9,29 @@ import { Metadata } from "../metadata.ts";
 import { textOf } from "../rpc-error.ts";
 import type { CallCredentials, ClientCallHandle, ClientCallListener } from "../types.ts";
 
-/** One of the library's own. */
+/** A listener that this library implements. */
 export interface OwnListener extends ClientCallListener {
-  /** It calls nothing that a user gave: it needs no context. */
+  /**
+   * True if the listener runs no user code, so that the caller's async context need not be
+   * restored.
+   */
   readonly isQuiet: boolean;
 }
 
 const contextOptions = { requireManualDestroy: true };
 
 export class CallerListener implements ClientCallListener {
-  /** Set as soon as it has begun. */
+  /** The call, set as soon as it has started. */
   call: ClientCallHandle | undefined;
   readonly #context = new AsyncResource("PortalCall", contextOptions);
   readonly #listener: ClientCallListener;
   readonly #outermost: ClientCallListener | undefined;
   #failure: string | undefined;
 
-  /** `outermost`: who waits for the end, where the listener is an interceptor's. It hears of the end once more. */
+  /**
+   * `outermost` is the caller's own listener when `listener` may belong to an interceptor. If
+   * `listener` fails, `outermost` is notified of the end directly.
+   */
   constructor(listener: ClientCallListener, outermost: ClientCallListener | undefined) {
     this.#listener = listener;
     this.#outermost = outermost;
@@ -64,7 +71,10 @@ export class CallerListener implements ClientCallListener {
     return this.#failure;
   }
 
-  /** The call may have ended meanwhile, without anybody's hearing of it. */
+  /**
+   * Handles the rejection of an async listener. The call may already have ended without the caller
+   * being notified.
+   */
   #failLate(error: unknown): void {
     const failure = this.#fail(error);
     this.#tellOutermost(failure, new Metadata());
@@ -80,7 +90,10 @@ export function isQuiet(listener: ClientCallListener): boolean {
   return (listener as Partial<OwnListener>).isQuiet === true;
 }
 
-/** They may be asked later, by whatever begins the call then. */
+/**
+ * Binds call credentials to the current async context, because they may be invoked later from
+ * another one.
+ */
 export function inCallersContext(credentials: CallCredentials): CallCredentials {
   const context = new AsyncResource("PortalCall", contextOptions);
   return (method) => context.runInAsyncScope(credentials, undefined, method);

@@ -1,5 +1,6 @@
-// The calls of a channel: begins each one by its options and its method's rules, gives it headers and a
-// connection, and counts how they end. A call that asks for nothing special takes the short way.
+// Starts a channel's calls and counts their results. It combines each call's options with the
+// method config, and gives the call its headers and a connection. A call without credentials,
+// callbacks or a service config takes a fast path.
 
 import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
@@ -44,7 +45,7 @@ export class ChannelCalls implements CallOwner {
   started = 0;
   succeeded = 0;
   failed = 0;
-  /** On the clock. */
+  /** When the last call started, on the monotonic clock. */
   lastStartedMs = 0;
   readonly #options: ChannelOptions;
   readonly #clock: Clock;
@@ -52,14 +53,17 @@ export class ChannelCalls implements CallOwner {
   readonly #connections: Connections;
   readonly #headers: RequestHeaders;
   readonly #keptBytes: ByteBudget;
-  /** The same for single attempts of a call, which are not counted as calls. */
+  /**
+   * The owner of the individual attempts of a retried call. Unlike this object, it does not count
+   * them as calls.
+   */
   readonly #attemptOwner: CallOwner;
   #throttle: RetryThrottle | undefined;
-  /** Their credentials are being asked for. */
+  /** Calls that are waiting for their credentials. */
   readonly #unauthorized = new Set<ClientCall>();
-  /** By a policy that may make them again. */
+  /** Calls that have a retry or hedging policy. */
   readonly #repeated = new Set<RepeatedCall>();
-  /** They wait for the first word of the resolver. */
+  /** Calls that are waiting for the resolver's first result. */
   readonly #unresolved = new Set<UnresolvedCall>();
 
   constructor(options: ChannelOptions, dependencies: ChannelCallsDependencies) {
@@ -90,7 +94,10 @@ export class ChannelCalls implements CallOwner {
     };
   }
 
-  /** The options are checked ones. `outermost`: who waits for the call, where the listener may be an interceptor's. */
+  /**
+   * Starts a call whose options are already validated. `outermost` is the caller's own listener
+   * when `listener` may belong to an interceptor.
+   */
   start(
     method: MethodInfo,
     given: CallOptions,
@@ -113,12 +120,15 @@ export class ChannelCalls implements CallOwner {
     return call;
   }
 
-  /** Of those under way, how many have no connection yet. */
+  /** Number of calls that are still waiting for a connection. */
   get waiting(): number {
     return this.#connections.pendingCalls + this.#unresolved.size;
   }
 
-  /** The resolver has said something, or failed: then those who wait for ready go on waiting. */
+  /**
+   * Starts the calls that were waiting for the resolver. If resolution failed, wait-for-ready calls
+   * keep waiting.
+   */
   onResolverNews(): void {
     const { isResolved } = this.#connections;
     for (const call of [...this.#unresolved]) {
@@ -129,7 +139,10 @@ export class ChannelCalls implements CallOwner {
     }
   }
 
-  /** The channel is being closed: calls end that wait for something else than an answer. */
+  /**
+   * Cancels the calls that are waiting for the resolver, for credentials or for a retry. Called
+   * when the channel closes.
+   */
   stopWaiting(): void {
     for (const call of [...this.#unresolved]) call.abort(Status.CANCELLED, closingText);
     for (const call of [...this.#unauthorized]) call.finish(Status.CANCELLED, closingText);
@@ -204,7 +217,7 @@ export class ChannelCalls implements CallOwner {
     listener: ClientCallListener,
   ): StartedCall {
     const connections = this.#connections;
-    // Addresses that need no resolver are there at once.
+    // Literal addresses resolve synchronously.
     if (!connections.isResolved) connections.connect();
     const { isResolved, state, serviceConfig } = connections;
     const isPatient =
@@ -268,7 +281,10 @@ export class ChannelCalls implements CallOwner {
     return call;
   }
 
-  /** The call's own options count, and the method's rules where they are stricter or the call says nothing. */
+  /**
+   * Merges the method config into the call's options. The stricter limit wins, and the call's own
+   * `waitForReady` takes precedence.
+   */
   #withRules(own: CallOptions, rules: MethodRules): CallOptions {
     const { timeoutMs, waitForReady, maxSendBytes, maxReceiveBytes } = rules;
     const channel = this.#options;
@@ -293,7 +309,10 @@ export class ChannelCalls implements CallOwner {
     };
   }
 
-  /** One for the channel, with what has been counted, until the config has another. */
+  /**
+   * Returns the channel's retry throttle. It keeps its token count until the service config changes
+   * its parameters.
+   */
   #throttleOf(config: ServiceConfig["retryThrottling"]): RetryThrottle | undefined {
     const { maxTokens, tokenRatio } = this.#throttle ?? {};
     if (config?.maxTokens !== maxTokens || config?.tokenRatio !== tokenRatio) {

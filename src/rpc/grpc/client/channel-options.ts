@@ -1,4 +1,4 @@
-// What a channel can be told, and the world that tests put in its place.
+// The options of a channel, and the dependencies that tests can replace.
 
 import { hint, insteadOf } from "../../../base/options/lenient-rules.ts";
 import { Kind } from "../../../base/options/option-rules.ts";
@@ -27,49 +27,75 @@ import type { ServiceConfig } from "./service-config.ts";
 import type { Connector } from "./subchannel.ts";
 
 export interface ChannelOptions extends ConnectorOptions {
-  /** Default: what the service config says, else pick_first. */
+  /** The load-balancing policy. Defaults to the service config's choice, or else pick_first. */
   readonly balancer?: BalancerChoice;
-  /** Of one's own, by the names that `balancer` and service configs use. */
+  /**
+   * Custom balancers, keyed by the name that `balancer` or a service config uses to select them.
+   */
   readonly balancers?: Balancers;
-  /** Of one's own, by the scheme of the targets that they resolve. */
+  /** Custom resolvers, keyed by the URI scheme of the targets that they resolve. */
   readonly resolvers?: Resolvers;
-  /** For targets that are a host's name. */
+  /** Options of the DNS resolver, which is used when the target is a host name. */
   readonly dns?: DnsResolverOptions;
-  /** How calls are made, method by method; an object or JSON. A resolver may replace it. */
+  /**
+   * The default gRPC service config, as an object or as JSON text. A config from the resolver
+   * replaces it.
+   */
   readonly serviceConfig?: ServiceConfig | string;
-  /** Replaces :authority, and with TLS the name that the server's certificate must bear. */
+  /**
+   * Overrides the :authority header and, with TLS, the name that the server's certificate must
+   * match.
+   */
   readonly authority?: string;
   readonly userAgent?: string;
   /**
-   * An HTTP proxy to connect through, "http://user:password@host:port", or false for none. Default: what the variables
-   * grpc_proxy, https_proxy, http_proxy and no_proxy say.
+   * The HTTP proxy to connect through, as "http://user:password@host:port", or false to connect
+   * directly. By default, the environment variables grpc_proxy, https_proxy, http_proxy and
+   * no_proxy decide.
    */
   readonly proxy?: string | false;
-  /** Keeps the process alive also while no call is under way, from the first one until the channel rests. Default false. */
+  /**
+   * Keeps the process alive between calls, from the first call until the channel becomes idle.
+   * Default false.
+   */
   readonly holdsProcess?: boolean;
   readonly keepalive?: KeepaliveOptions;
-  /** After a failed attempt to connect. Default 1 s, times 1.6 each time, at most 120 s, 20 % by chance. */
+  /**
+   * The backoff after a failed connection attempt. By default it starts at 1 s and grows by a
+   * factor of 1.6 up to 120 s, with 20% jitter.
+   */
   readonly backoff?: Partial<BackoffOptions>;
-  /** Default 20 s. */
+  /** Time limit for one connection attempt. Default 20 s. */
   readonly connectTimeoutMs?: number;
-  /** Without a call for this long, the connections are closed. Default 30 min. */
+  /** The channel closes its connections after this long without a call. Default 30 minutes. */
   readonly idleTimeoutMs?: number;
-  /** Default 4 MiB. */
+  /** Maximum size of a response message. Default 4 MiB. */
   readonly maxReceiveMessageBytes?: number;
   readonly maxSendMessageBytes?: number;
-  /** Calls that may wait for a connection. Default 10,000. */
+  /**
+   * Maximum number of calls that wait for a connection. Further calls fail with RESOURCE_EXHAUSTED.
+   * Default 10,000.
+   */
   readonly pendingCallsMax?: number;
-  /** What a call may keep for another attempt, by its retry or hedging policy. Default 1 MiB. */
+  /**
+   * Maximum request bytes that one call buffers for retries or hedging. A call that exceeds it is
+   * not retried again. Default 1 MiB.
+   */
   readonly retryBytesPerCallMax?: number;
-  /** The same for all calls together. Default 16 MiB. */
+  /**
+   * Maximum request bytes that all calls together buffer for retries or hedging. Default 16 MiB.
+   */
   readonly retryBytesMax?: number;
-  /** For calls that bring none of their own. */
+  /** Call credentials for calls that do not specify their own. */
   readonly credentials?: CallCredentials;
-  /** Lets credentials of calls go over connections without TLS, where everybody on the way can read them. */
+  /**
+   * Allows call credentials on connections without TLS, where anyone on the network path can read
+   * them.
+   */
   readonly allowPlainCredentials?: boolean;
-  /** The first is the outermost. */
+  /** Interceptors that wrap every call. The first one is the outermost. */
   readonly interceptors?: readonly ClientInterceptor[];
-  /** Told of every change of state. */
+  /** Called whenever the channel's connectivity state changes. */
   readonly onStateChange?: (state: ChannelState) => void;
 }
 
@@ -97,7 +123,7 @@ const factories = {
 export const channelRules = new GrpcRules<ChannelOptions>(
   "a channel",
   {
-    // `true` and `false` say whether.
+    // A boolean turns TLS on or off with the default settings.
     tls: Kind.either(Kind.object, Kind.boolean),
     http2Options: http2OptionRules,
     streamHighWaterBytes: byteLimitKind,

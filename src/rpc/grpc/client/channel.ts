@@ -1,6 +1,6 @@
-// A channel: one logical connection to a service behind one or more endpoints. It connects when the
-// first call needs it, again when the connection is lost, and holds calls (a bounded number) while it
-// does. Without a connection to be had, calls that do not wait fail with UNAVAILABLE.
+// A channel is one logical connection to a service that has one or more endpoints. It connects on
+// the first call, reconnects after a lost connection, and queues a bounded number of calls
+// meanwhile. If no endpoint is reachable, calls fail with UNAVAILABLE unless they wait for ready.
 
 import { AsyncResource } from "node:async_hooks";
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
@@ -39,27 +39,32 @@ import { UnaryListener } from "./unary-listener.ts";
 
 export type { ChannelDependencies, ChannelOptions } from "./channel-options.ts";
 
-/** What a channel has done so far, and how its connections are. */
+/** A channel's call counters and the state of its connections. */
 export interface ChannelStatistics extends StateHistoryStatistics {
   readonly target: string;
   readonly state: ChannelState;
   readonly callsStarted: number;
   readonly callsSucceeded: number;
   readonly callsFailed: number;
-  /** Of those under way, how many have no connection yet. */
+  /** Number of calls that are still waiting for a connection. */
   readonly callsWaiting: number;
-  /** Since 1970; undefined before the first. */
+  /**
+   * When the last call started, in milliseconds since the Unix epoch. Undefined before the first
+   * call.
+   */
   readonly lastCallStartedMs: number | undefined;
-  /** Why the last answer about addresses or service config could not be used; "" when it could. */
+  /**
+   * Why the last name resolution failed or its service config was rejected, or "" if it succeeded.
+   */
   readonly resolutionError: string;
-  /** Of messages that have come in part. */
+  /** Bytes held for partially received messages. */
   readonly bufferedBytes: number;
   readonly subchannels: readonly SubchannelStatistics[];
 }
 
 export interface WaitOptions {
   readonly timeoutMs?: number;
-  /** A Date, or milliseconds since 1970. */
+  /** When to stop waiting, as a Date or in milliseconds since the Unix epoch. */
   readonly deadline?: Date | number;
   readonly signal?: AbortSignal;
 }
@@ -79,14 +84,18 @@ export class Channel {
   readonly #calls: ChannelCalls;
   readonly #start: StartCall;
   readonly #tellState: (state: ChannelState) => void;
-  /** Who waits for a change of state. */
+  /** Callbacks that are waiting for the next state change. */
   readonly #watchers = new Set<() => void>();
 
   /**
-   * `target` is an address or the name of a service, by its scheme: `host:port` and `dns:///host:port` (all addresses of the
-   * host), `ipv4:`, `ipv6:`, `unix:`, `unix-abstract:`, or one of the option `resolvers`. Without a port it is 443. Several
-   * addresses, all with their port, may be given as a list. Throws a StatusError INVALID_ARGUMENT when it or an option can
-   * not be used. Connects with the first call.
+   * Creates a channel, which connects on its first call.
+   *
+   * `target` is an address or a service name. It can be `host:port` or `dns:///host:port` (all
+   * addresses of the host), or use the scheme `ipv4:`, `ipv6:`, `unix:` or `unix-abstract:`, or a
+   * scheme from the `resolvers` option. The default port is 443. It can also be an array of
+   * addresses, each with a port.
+   *
+   * Throws a StatusError INVALID_ARGUMENT if the target or an option is invalid.
    */
   constructor(
     target: string | readonly string[],
@@ -148,14 +157,15 @@ export class Channel {
     return this.#connections.state;
   }
 
-  /** Connects without waiting for a call. */
+  /** Starts connecting now instead of on the first call. */
   connect(): void {
     this.#connections.connect();
   }
 
   /**
-   * Resolves with the state as soon as it is another than `known`. Does not connect. Rejects with an RpcError: DEADLINE_EXCEEDED
-   * after `timeoutMs`, CANCELLED when `signal` aborts.
+   * Resolves with the channel's state as soon as it differs from `known`. This does not start a
+   * connection. Rejects with an RpcError, whose code is DEADLINE_EXCEEDED when the time limit
+   * passes and CANCELLED when `signal` aborts.
    */
   watchState(known: ChannelState, options: WaitOptions = {}): Promise<ChannelState> {
     return markHandled(this.#watchState(known, options));
@@ -173,13 +183,17 @@ export class Channel {
         throw new RpcError(Status.DEADLINE_EXCEEDED, `the channel is still ${known}${why}`);
       }
       const change = this.#nextChange(deadlineMs, signal);
-      // Out of the other states nothing leads but the program itself.
+      // Only the program itself can move a channel out of IDLE, and SHUTDOWN is final, so those
+      // waits do not keep the process alive.
       await (isTrying || known === "READY" ? this.#connections.hold.during(change) : change);
     }
     return this.state;
   }
 
-  /** Connects, and resolves when a call could begin at once. Rejects as `watchState` does, and when the channel is closed. */
+  /**
+   * Connects, and resolves when the channel is READY. Rejects like `watchState`, and with CANCELLED
+   * if the channel is closed.
+   */
   waitForReady(options: WaitOptions = {}): Promise<void> {
     return markHandled(this.#waitForReady(options));
   }
@@ -197,12 +211,18 @@ export class Channel {
     }
   }
 
-  /** Begins a call on bytes, through the interceptors. */
+  /**
+   * Starts a call that sends and receives serialized messages. The call passes through the
+   * interceptors.
+   */
   start(method: MethodInfo, options: CallOptions, listener: ClientCallListener): ClientCallHandle {
     return this.#start(method, optionsOf(options), listener);
   }
 
-  /** A unary call on bytes. Rejects with an RpcError. */
+  /**
+   * Makes a unary call with a serialized request, and resolves with the serialized response.
+   * Rejects with an RpcError.
+   */
   rawUnary(path: string, message: Uint8Array, given?: CallOptions): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       checkArgument("The message", bytesKind, message);
@@ -217,12 +237,14 @@ export class Channel {
     });
   }
 
-  /** A streaming call on bytes. */
+  /** Starts a bidirectional streaming call that sends and receives serialized messages. */
   rawStream(path: string, listener: ClientCallListener, given?: CallOptions): ClientCallHandle {
     return this.#start(methodInfoOf(path, "bidi"), optionsOf(given), listener);
   }
 
-  /** The time that `deadlineMs` of a call is on. */
+  /**
+   * Returns the current time on the monotonic clock that the call option `deadlineMs` refers to.
+   */
   nowMs(): number {
     return this.#clock.now();
   }
@@ -244,8 +266,9 @@ export class Channel {
   }
 
   /**
-   * Refuses new calls; those that a server has may finish within `graceMs`, all others end with CANCELLED. Called again
-   * meanwhile, it can only shorten that.
+   * Closes the channel and rejects new calls. Calls that have reached a server get `graceMs` to
+   * finish, and all others end with CANCELLED. Calling `close` again can shorten the grace period
+   * but not extend it.
    */
   async close(graceMs = 0): Promise<void> {
     const limitMs = graceMsOf(graceMs);
@@ -263,7 +286,7 @@ export class Channel {
     this.#tellState(state);
   }
 
-  /** Resolves with the next change of state, at the deadline, or when `signal` aborts. */
+  /** Resolves on the next state change, at the deadline, or when `signal` aborts. */
   #nextChange(deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const done = () => {
@@ -282,7 +305,10 @@ export class Channel {
   }
 }
 
-/** A bare number would be a limit that never ends. */
+/**
+ * Validates wait options. A bare number is rejected, because ignoring it would silently wait
+ * without a limit.
+ */
 function waitOptionsOf(given: WaitOptions): WaitOptions {
   checkArgument("The options of waiting for a channel", Kind.object, given || {});
   return withoutNullish(waitRules.read(given));

@@ -1,6 +1,6 @@
-// One call on the client. It lives through waiting for a connection, a stream, and perhaps a second
-// stream when a server refused the first unseen; it ends once. Everything that was written is kept
-// for such a repeat until the server answers, but only up to a bound.
+// One client call. It waits for a connection, runs on an HTTP/2 stream and ends exactly once. If
+// the server refuses the stream without processing it, the call is retried transparently on a new
+// stream. For that purpose, written messages are buffered up to a limit until the server responds.
 
 import type { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
@@ -43,21 +43,24 @@ import {
 } from "./outcome.ts";
 import type { Subchannel } from "./subchannel.ts";
 
-/** What a call needs of its channel. */
+/** The services that a call needs from its channel. */
 export interface CallOwner {
   readonly deadlines: DeadlineWheel;
   readonly budget: ByteBudget;
   readonly streamHighWaterBytes: number;
   nowMs(): number;
-  /** The request headers of this call as they are now. */
+  /** Builds the call's request headers, with the timeout that remains now. */
   headersFor(call: ClientCall, session: ClientHttp2Session): HeaderList | PreparedHeaders;
-  /** Finds a session for the call: calls `begin` or `finish`, now or later. */
+  /** Finds a session for the call. Calls its `begin` or `finish` method, now or later. */
   place(call: ClientCall): void;
-  /** What keeps a call without a session from having one. */
+  /** Returns why the call has no session yet. */
   obstacleOf(call: ClientCall): string;
-  /** The channel has been closed, and the time that calls had is over. */
+  /** Returns true if the channel is closed and its grace period has expired. */
   isCutOff(): boolean;
-  /** Once: the call needs no session any more. Its listener may still have messages to take. */
+  /**
+   * Called once, when the call no longer needs a session. Its listener may still have messages to
+   * read.
+   */
   onFinished(call: ClientCall, code: StatusCode): void;
 }
 
@@ -65,23 +68,32 @@ interface Output {
   readonly frame: Uint8Array;
   readonly start: number;
   readonly end: number;
-  /** The frame already begins with the five bytes of the prefix. */
+  /** True if `frame` already starts with the 5-byte message prefix. */
   readonly prefixed: boolean;
 }
 
-/** What is kept for repeating a refused call, beyond one message, and how many refusals in a row end it. */
+/**
+ * Limits for transparent retries: the bytes buffered (a single message may be larger) and the
+ * number of consecutive refusals that fail the call.
+ */
 const maxKeptBytes = 262_144;
 const maxRefusals = 4;
-/** Most servers take less, and some end the connection over it without having named a limit. */
+/**
+ * Most servers reject headers above this size. Some close the connection instead, without having
+ * advertised a limit.
+ */
 const largeHeaderBytes = 16_384;
 
 export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall {
   readonly method: MethodInfo;
   readonly options: CallOptions;
   readonly deadlineMs: number;
-  /** What the call's credentials gave, once they were asked. */
+  /** The metadata that the call credentials returned, once they have been invoked. */
   authorization: Metadata | undefined;
-  /** Who counts it: set by the channel with each session that it is given. */
+  /**
+   * The subchannel whose counters include this call. The channel sets it whenever it assigns a
+   * session.
+   */
   subchannel: Subchannel | undefined = undefined;
   readonly #owner: CallOwner;
   readonly #listener: ClientCallListener;
@@ -94,7 +106,9 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
   #headerBytes = 0;
   #refusals = 0;
   readonly #reader: MessageReader;
-  /** Written and not known to have been seen by the server; undefined once a repeat is out of the question. */
+  /**
+   * Messages buffered for a transparent retry. Undefined once such a retry is no longer possible.
+   */
   #kept: Output[] | undefined = [];
   #keptBytes = 0;
   #attempts = 0;
@@ -103,7 +117,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
   #reading = false;
   #drainOwed = false;
   #responseHeaders: HeaderList | undefined;
-  /** The status that came, while messages before it are still to be delivered. */
+  /** The received status, held until the messages that precede it have been delivered. */
   #outcome: Outcome | undefined;
   #watch: CallWatch | undefined;
 
@@ -125,7 +139,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     this.#reader = new MessageReader(limits.maxReceiveBytes, owner.budget);
   }
 
-  /** Starts deadline and cancellation, and looks for a session. */
+  /** Starts watching the deadline and the signal, and asks the channel for a session. */
   start(nowMs: number): void {
     const { signal } = this.options;
     if (signal?.aborted) return this.finishLater(Status.CANCELLED, cancelledText);
@@ -151,12 +165,12 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     return this.#ended;
   }
 
-  /** How often it was sent. */
+  /** Number of times that the call has been sent. */
   get attempts(): number {
     return this.#attempts;
   }
 
-  /** The channel found a session. */
+  /** Sends the call on the session that the channel picked. */
   begin(session: ClientHttp2Session): void {
     if (this.#ended) return;
     const headers = this.#owner.headersFor(this, session);
@@ -167,7 +181,8 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
       this.finishLater(Status.RESOURCE_EXHAUSTED, text);
       return;
     }
-    // A server that renews its connections works: with many calls under way, some are passed on many times.
+    // A server that rotates its connections is healthy, so reset the count. Under load, one call
+    // can be refused by many rotations in a row.
     if (this.#session?.farewell?.isRenewal) this.#refusals = 0;
     this.#session = session;
     this.#attempts++;
@@ -186,7 +201,8 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
 
   write(source: Uint8Array, start: number, end: number, options?: WriteOptions): boolean {
     if (this.#isReleased && !this.#ended) {
-      // Dropped, at a pace that leaves the listener a turn to read the answer.
+      // The server has finished, so drop the message. Signal backpressure until the next event loop
+      // turn, so that the caller can read the response.
       if (!this.#drainOwed) setImmediate(() => this.onWritable());
       this.#drainOwed = true;
       return false;
@@ -256,14 +272,15 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     const { closed, farewell } = this.#session as ClientHttp2Session;
     const isUnanswered = wasSent && this.#responseHeaders === undefined;
     if (farewell?.errorCode && isUnanswered && this.#headerBytes > largeHeaderBytes) {
-      // Made again, it would end the next connection too.
+      // The metadata probably caused the GOAWAY, so a retry would take down the next connection
+      // too.
       const text = `${reason} after ${this.#headerBytes} bytes of metadata: send less`;
       return this.#onOutcome(ownOutcome(Status.RESOURCE_EXHAUSTED, text));
     }
     if (errorCode === ErrorCode.REFUSED_STREAM && this.#repeat()) return;
     if (this.#owner.isCutOff()) return this.#onOutcome(ownOutcome(Status.CANCELLED, closingText));
     const outcome = outcomeOfReset(errorCode, reason, closed);
-    // The server's clock may ring before our timer does.
+    // The server may notice the deadline and cancel the stream before the local timer fires.
     const isLate = outcome.code === Status.CANCELLED && this.#owner.nowMs() >= this.deadlineMs;
     this.#onOutcome(isLate ? ownOutcome(Status.DEADLINE_EXCEEDED, expiredText) : outcome);
   }
@@ -274,12 +291,15 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     this.#listener.onDrain();
   }
 
-  /** Ends the call from the channel's side, without a stream. */
+  /** Ends a call that no server has started to process. */
   finish(code: StatusCode, message: string): void {
     this.#finish(code, message, new UnsentTrailers());
   }
 
-  /** The same, but not at once: the caller may not hold the call yet. */
+  /**
+   * Like `finish`, but deferred to a microtask, because the caller may not have the call's handle
+   * yet.
+   */
   finishLater(code: StatusCode, message: string): void {
     queueMicrotask(() => this.finish(code, message));
   }
@@ -290,7 +310,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     this.#finish(code, message, new Metadata());
   }
 
-  /** Sends a message or keeps it, or both. False when it is dropped. */
+  /** Sends a message, buffers it, or does both. Returns false if the message is dropped. */
   #put(
     source: Uint8Array,
     start: number,
@@ -302,14 +322,14 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     if (end - start > this.#maxSendBytes) {
       const text = tooLongToSendText(end - start, this.#maxSendBytes);
       this.#resetStream(ErrorCode.CANCEL);
-      // The writer is not ready to hear of it.
+      // Defer the failure, so that the listener is not invoked from inside `write`.
       queueMicrotask(() => this.abort(Status.RESOURCE_EXHAUSTED, text));
       return false;
     }
     this.#halfClosed = isLast;
     const output = this.#frame(source, start, end, compress);
     if (this.#kept !== undefined) {
-      // A push makes room for seventeen, and most calls have one.
+      // V8 allocates 17 slots on the first push, and most calls send only one message.
       if (this.#kept.length === 0) this.#kept = [output];
       else this.#kept.push(output);
       this.#keptBytes += frameHeaderBytes + output.end - output.start;
@@ -338,7 +358,10 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     if (this.#keptBytes > maxKeptBytes && this.#kept?.length !== 1) this.#kept = undefined;
   }
 
-  /** Begins again on another session, when nothing has been lost. */
+  /**
+   * Retries the call transparently on another session. Returns false if its messages are no longer
+   * buffered or it was refused too often.
+   */
   #repeat(): boolean {
     if (this.#kept === undefined) return false;
     if (!this.#session?.farewell?.isRenewal && ++this.#refusals >= maxRefusals) return false;
@@ -346,7 +369,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     return true;
   }
 
-  /** Delivers messages, and the outcome behind them. Not entered twice. */
+  /** Delivers the received messages and then the status. Reentrant calls return immediately. */
   #read(): void {
     if (this.#reading) return;
     this.#reading = true;
@@ -391,7 +414,8 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     this.#outcome = outcome;
     this.#read();
     if (this.#ended) return;
-    // The listener has paused, and may mean to read only when it has written all; or never.
+    // The listener is paused, and it may resume only after writing everything, or never. Release
+    // the stream and unblock the writer now.
     this.#release(outcome.code);
     this.onWritable();
   }
@@ -402,12 +426,12 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     stream?.reset(errorCode);
   }
 
-  /** Lets go of stream and channel. */
+  /** Releases the stream and notifies the channel that the call no longer needs it. */
   #release(code: StatusCode): void {
     if (this.#isReleased) return;
     this.#isReleased = true;
     this.#kept = undefined;
-    // The server has ended; what we still had to say is of no use to it.
+    // The server has finished the call, so any unsent request data is useless.
     if (!this.#halfClosed || this.#stream?.bufferedBytes) this.#resetStream(ErrorCode.NO_ERROR);
     this.#stream = undefined;
     this.#owner.onFinished(this, code);

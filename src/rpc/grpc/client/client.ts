@@ -1,4 +1,5 @@
-// Typed clients: the methods of a generated definition as functions on a channel.
+// Creates typed clients, which expose each method of a service definition as a function on a
+// channel.
 
 import { describeMethod } from "../method-info.ts";
 import { checkArgument, serviceKind } from "../option-kinds.ts";
@@ -15,7 +16,10 @@ import type { Channel } from "./channel.ts";
 import { TypedClientStream } from "./typed-stream.ts";
 import { UnaryListener } from "./unary-listener.ts";
 
-/** One function for each method of `service`. Failed calls reject with an RpcError. */
+/**
+ * Returns a client with one function for each method of `service`. Failed calls reject with an
+ * RpcError.
+ */
 export function createClient<Service extends ServiceDefinition>(
   service: Service,
   channel: Channel,
@@ -41,7 +45,7 @@ function clientMethod(channel: Channel, definition: MethodDefinition, info: Meth
     new TypedClientStream(channel, definition, encoder, info, optionsOf(options));
   if (definition.requestStream) return open;
   return (request: unknown, options?: CallOptions) => {
-    // First: what can not be encoded must not leave a call behind that nobody ends.
+    // Encode before opening the stream, so that an encoding error does not leak an open call.
     const message = encoder.encode(request);
     const stream = open(options);
     stream.writeOnly(message);
@@ -55,7 +59,8 @@ function unaryMethod(channel: Channel, definition: MethodDefinition, info: Metho
     decodeMessage(definition.responseType, source, start, end);
   return (request: unknown, given?: CallOptions, list?: unknown) =>
     new Promise((resolve, reject) => {
-      // `requests.map(client.method)` gives the index and the list.
+      // `requests.map(client.method)` passes the index and the array as extra arguments, which are
+      // not options.
       const options = Array.isArray(list) ? noOptions : optionsOf(given);
       const message = encoder.encode(request);
       const listener = new UnaryListener(decode, options, resolve, reject);

@@ -1,5 +1,5 @@
-// Reads an object of unknown shape field by field, and refuses what does not fit with its full name:
-// "methodConfig[0].timeout is 5, and must be seconds like "1.5s"".
+// Reads an untyped service config field by field. An invalid field is reported with its full path,
+// such as `methodConfig[0].timeout`, its value and the expected form.
 
 import { Status, StatusError } from "../../../base/status.ts";
 
@@ -7,7 +7,7 @@ export class ConfigReader {
   readonly value: Readonly<Record<string, unknown>>;
   readonly #path: string;
 
-  /** `path` names the object in messages; "" is the root. */
+  /** `path` identifies the object in error messages. It is "" for the root. */
   constructor(value: unknown, path: string) {
     this.#path = path;
     const isObject = typeof value === "object" && value !== null && !Array.isArray(value);
@@ -15,7 +15,10 @@ export class ConfigReader {
     if (!isObject) this.fail("", "must be an object");
   }
 
-  /** Throws a StatusError INVALID_ARGUMENT. `name` "" is this object itself. */
+  /**
+   * Throws a StatusError INVALID_ARGUMENT about the field `name`, or about this object if `name` is
+   * "".
+   */
   fail(name: string, why: string): never {
     const path = this.#path + (this.#path !== "" && name !== "" ? "." : "") + name;
     const text = `Cannot use the service config: ${path === "" ? "it" : path} ${why}`;
@@ -31,7 +34,7 @@ export class ConfigReader {
     return Array.isArray(list) ? list : this.#refuse(name, "a list");
   }
 
-  /** The objects of a list; none when it is not there. */
+  /** Returns a reader for each object in a list field. A missing field counts as an empty list. */
   list(name: string): ConfigReader[] {
     return this.values(name).map((one, i) => new ConfigReader(one, `${this.#join(name)}[${i}]`));
   }
@@ -66,7 +69,10 @@ export class ConfigReader {
     return this.#refuse(name, `a whole number from ${min}`);
   }
 
-  /** JSON writes 64-bit numbers as texts too. */
+  /**
+   * Reads a byte count. It may be a string, because protobuf's JSON mapping writes 64-bit integers
+   * as strings.
+   */
   bytes(name: string): number | undefined {
     const value = this.#get(name);
     if (value === undefined) return undefined;
@@ -83,13 +89,13 @@ export class ConfigReader {
     return Number.isNaN(seconds) ? this.#refuse(name, 'seconds like "1.5s"') : seconds * 1_000;
   }
 
-  /** A duration that must be there and be longer than nothing. */
+  /** Reads a required duration that must be greater than zero. */
   delayMs(name: string): number {
     return this.durationMs(name) || this.#refuse(name, 'seconds like "1.5s", more than none');
   }
 
   #get(name: string): unknown {
-    // null stands for "not set" in JSON that programs write.
+    // Generated JSON often uses null for an unset field.
     return Object.hasOwn(this.value, name) ? (this.value[name] ?? undefined) : undefined;
   }
 

@@ -1,6 +1,7 @@
-// The connections of a channel: what its resolver says becomes subchannels, its balancer chooses among
-// them, and calls wait here (a bounded number) while there is none. Endpoints that stay in the list keep
-// their connection; calls on one that is removed finish. Without calls for long enough all of it rests.
+// Manages a channel's connections. It turns the resolver's endpoints into subchannels, lets the
+// balancer pick among them, and queues a bounded number of calls while none is ready. An endpoint
+// that stays in the list keeps its connection, and calls on a removed endpoint may finish. After
+// the idle timeout, the resolver and all connections are closed.
 
 import { inRootContext } from "../../../base/async/call-context.ts";
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
@@ -27,13 +28,15 @@ export interface ConnectionsOptions {
   readonly balancers: Balancers;
   readonly serviceConfig: ServiceConfig | string | undefined;
   readonly idleTimeoutMs: number;
-  /** Also without calls, as long as there is a connection or an attempt at one. */
+  /**
+   * Keeps the process alive even without calls, as long as the channel is neither idle nor closed.
+   */
   readonly holdsProcess: boolean;
   readonly pendingCallsMax: number;
-  /** Credentials of calls may go over connections without TLS. */
+  /** Allows call credentials on connections without TLS. */
   readonly allowsPlainCredentials: boolean;
   readonly onStateChange: (state: ChannelState) => void;
-  /** The resolver gave a list, or failed. */
+  /** Called after the resolver reports a result or a failure. */
   readonly onResolverNews: () => void;
 }
 
@@ -47,13 +50,16 @@ export interface ConnectionsDependencies {
 export const tooManyText = "too many calls wait for a connection";
 
 export class Connections {
-  /** What the resolver says, else what the channel was given. */
+  /** The resolver's service config, or else the channel's default. */
   serviceConfig: CheckedServiceConfig | undefined;
-  /** There is a list of endpoints, and with it the last word on `serviceConfig` for now. */
+  /** True once the resolver has reported endpoints, which also determines `serviceConfig`. */
   isResolved = false;
-  /** Closed, and the time that calls had is over. */
+  /** True if the channel is closed and its grace period has expired. */
   isCutOff = false;
-  /** Neither sockets nor timers of a channel keep the process alive: who waits does. */
+  /**
+   * Keeps the process alive while a call or a wait is pending. The channel's sockets and timers are
+   * unreferenced and do not.
+   */
   readonly hold = new ProcessKeepAlive();
   readonly #options: ConnectionsOptions;
   readonly #dependencies: ConnectionsDependencies;
@@ -61,12 +67,18 @@ export class Connections {
   readonly #pending = new Set<ClientCall>();
   readonly #subchannels: Subchannels;
   #balancer: Balancer;
-  /** What the balancer was chosen by. */
+  /**
+   * The choices that selected the current balancer, as JSON. The balancer is replaced only when
+   * they change.
+   */
   #balancerPlan: string;
   #resolver: Resolver | undefined;
-  /** Events of a resolver that was closed have another one. */
+  /**
+   * The current resolver's listener. Events for any other listener come from a closed resolver and
+   * are ignored.
+   */
   #listener: ResolverListener | undefined;
-  /** Somebody asked for a connection before there was a list. */
+  /** True if a connection was requested before the first resolution. */
   #isWanted = false;
   #failure = "";
   #state: ChannelState = "IDLE";
@@ -75,7 +87,9 @@ export class Connections {
   #lastUseMs: number;
   #idleTimer: Timer | undefined;
 
-  /** Throws a StatusError INVALID_ARGUMENT when balancer or service config can not be used. */
+  /**
+   * Throws a StatusError INVALID_ARGUMENT if the balancer choice or the service config is invalid.
+   */
   constructor(options: ConnectionsOptions, dependencies: ConnectionsDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
@@ -101,12 +115,12 @@ export class Connections {
     return this.#pending.size;
   }
 
-  /** Why there is no connection, as far as that is known. */
+  /** The best known reason why there is no connection. */
   get lastError(): string {
     return this.#subchannels.lastError || this.#failure || "connection error";
   }
 
-  /** What keeps calls waiting. */
+  /** Why calls are waiting, for use in deadline and cancellation errors. */
   get obstacle(): string {
     const known = this.#subchannels.lastError || this.#failure;
     if (known !== "") return known;
@@ -125,7 +139,7 @@ export class Connections {
     this.#update();
   }
 
-  /** A call begins: until `leave` the connections do not rest. */
+  /** Registers an active call. The channel does not become idle until the matching `leave`. */
   enter(nowMs: number): void {
     if (this.#activeCalls++ === 0) this.hold.acquire();
     this.#lastUseMs = nowMs;
@@ -137,14 +151,14 @@ export class Connections {
     this.#lastUseMs = this.#dependencies.clock.now();
   }
 
-  /** The same for a call that was placed, or would have been. */
+  /** Like `leave`, but also counts the call's result and removes the call from the queue. */
   onCallEnded(call: ClientCall, code: StatusCode): void {
     call.subchannel?.countEnded(code);
     if (this.#pending.size > 0) this.#pending.delete(call);
     this.leave();
   }
 
-  /** Gives the call a session, now or later, or ends it. */
+  /** Assigns a session to the call, queues the call until one is ready, or fails it. */
   place(call: ClientCall): void {
     if (this.#state === "SHUTDOWN") {
       call.finishLater(Status.CANCELLED, closingText);
@@ -153,7 +167,7 @@ export class Connections {
     if (this.#begin(call)) return;
     if (this.#state === "TRANSIENT_FAILURE" && !call.options.waitForReady) {
       call.finishLater(Status.UNAVAILABLE, this.lastError);
-      // It could not even start: perhaps it can for the next call.
+      // The resolver failed to start. Try again, so that the next call may succeed.
       if (this.#resolver === undefined) this.connect();
       return;
     }
@@ -162,14 +176,15 @@ export class Connections {
       return;
     }
     this.#pending.add(call);
-    // Another call has set everything going, and each look at all that wait would make the next one dearer.
+    // An earlier call has already started the reconnection. Rescanning the queue for every new call
+    // would take quadratic time.
     const isUnderWay = this.#pending.size > 1 && this.#resolver !== undefined;
     if (isUnderWay && this.#state === "TRANSIENT_FAILURE") return;
     for (const subchannel of this.#subchannels) subchannel.checkUsable();
     this.connect();
   }
 
-  /** Ends calls that wait at once, and all others after `graceMs`. */
+  /** Cancels queued calls immediately, and calls in flight after `graceMs`. */
   async close(graceMs: number): Promise<void> {
     if (this.#state !== "SHUTDOWN") {
       this.#changeState("SHUTDOWN");
@@ -195,9 +210,12 @@ export class Connections {
     };
   }
 
-  /** False when the call has to wait for a connection. */
+  /**
+   * Picks a subchannel and starts the call on it, or fails the call. Returns false if the call must
+   * wait for a connection.
+   */
   #begin(call: ClientCall): boolean {
-    // By what somebody did who was told of another call's end.
+    // The listener of another call may have cancelled this one.
     if (call.ended) return true;
     let subchannel: Subchannel | undefined;
     try {
@@ -217,18 +235,19 @@ export class Connections {
         return true;
       }
     }
-    // Refused there, and begun again here.
+    // If the call already has a subchannel, that one refused it and this is a transparent retry.
     call.subchannel?.countEnded(Status.UNAVAILABLE);
     call.subchannel = subchannel;
     subchannel.callsStarted++;
-    // The time that the call has brought: to ask for it again would cost more than all counters.
+    // Reuse the call's start time. Reading the clock again would cost more than updating all the
+    // counters.
     subchannel.lastCallStartedMs = this.#lastUseMs;
     session.lastStreamMs = this.#lastUseMs;
     call.begin(session);
     return true;
   }
 
-  // ---- what the resolver says ----
+  // ---- Resolver events ----
 
   #startResolver(): void {
     const listener: ResolverListener = {
@@ -242,7 +261,8 @@ export class Connections {
     this.#listener = listener;
     try {
       const resolver = this.#dependencies.startResolver(listener, this.#dependencies);
-      // One that nobody can close: that of a program without types.
+      // A factory written in plain JavaScript may return a promise, or an object that has no
+      // `close`.
       if (resolver instanceof Promise) resolver.catch((error) => listener.onFailed(textOf(error)));
       const own = typeof resolver?.close === "function" ? resolver : deafResolver;
       if (this.#listener === listener) this.#resolver = own;
@@ -276,7 +296,7 @@ export class Connections {
     try {
       this.#useConfig(serviceConfig);
     } catch (error) {
-      // The last good one goes on.
+      // The last valid service config stays in effect.
       this.#failure = textOf(error);
     }
     const removed = this.#subchannels.update(endpoints);
@@ -309,13 +329,14 @@ export class Connections {
     return choices.length > 0 ? choices : ["pick_first"];
   }
 
-  // ---- what the connections do ----
+  // ---- Subchannel events ----
 
   #onSubchannelChange(subchannel: Subchannel): void {
     if (this.#state === "SHUTDOWN") return;
     const { state } = subchannel;
     this.#balancer.onSubchannelChange(subchannel);
-    // Lost, or not to be had: perhaps the endpoints are others by now.
+    // A connection was lost or failed, so the endpoints may have changed. Ask the resolver to
+    // refresh them.
     const resolver = this.#resolver;
     if (state === "IDLE" || state === "TRANSIENT_FAILURE")
       invokeCallback(() => resolver?.resolveNow());
@@ -328,7 +349,10 @@ export class Connections {
     return this.#resolver === undefined ? "IDLE" : "CONNECTING";
   }
 
-  /** Acts on what resolver and balancer have come to. */
+  /**
+   * Updates the channel's state from the resolver and the balancer, and starts or fails queued
+   * calls.
+   */
   #update(): void {
     if (this.#state === "SHUTDOWN") return;
     if (this.#pending.size > 0 && this.isResolved) this.#balancer.connect();

@@ -1,5 +1,5 @@
-// How a channel's connections are made: a socket, TLS when asked for, and HTTP/2 on it. A connection
-// counts once the server's SETTINGS have come.
+// Opens a channel's connections: a socket, optional TLS, and an HTTP/2 session. A connection is
+// ready once the server's SETTINGS frame arrives.
 
 import type { ConnectionOptions } from "node:tls";
 import { hostOf, isHostName } from "../../../base/text/address.ts";
@@ -12,14 +12,23 @@ import type { Endpoint } from "../target.ts";
 import type { Connector } from "./subchannel.ts";
 
 export interface ConnectorOptions {
-  /** TLS settings; an "https://" target uses TLS without any too, an "http://" target never. */
+  /**
+   * TLS options. An "https://" target uses TLS even without them, and an "http://" target never
+   * uses TLS.
+   */
   readonly tls?: ConnectionOptions | undefined;
   readonly http2Options?: Http2Options;
-  /** Buffered output of one call above which its writer should wait. Default 64 KiB. */
+  /**
+   * Number of buffered output bytes above which a call applies backpressure to its writer. Default
+   * 64 KiB.
+   */
   readonly streamHighWaterBytes?: number;
 }
 
-/** Servers put long texts and details into their trailers: a client takes as much there as in a message. */
+/**
+ * Servers put long messages and error details in trailers, so the client allows a header list to be
+ * as large as a message.
+ */
 const answerLimits: Http2Options = { headerListBytesMax: 4 << 20, continuationsMax: 1_024 };
 
 export function createConnector(
@@ -28,7 +37,7 @@ export function createConnector(
   networkFor: (endpoint: Endpoint) => Network,
 ): Connector {
   const { http2Options, streamHighWaterBytes = 65_536 } = options;
-  // Buffers and timers that all of the channel's connections share.
+  // All of the channel's connections share these buffers and timers.
   const host = new SessionHost();
   return async (endpoint, handler, signal) => {
     let onReady: (session: ClientHttp2Session) => void = () => {};
@@ -37,7 +46,7 @@ export function createConnector(
       onReady = resolve;
       onLost = reject;
     });
-    // Nobody waits for it when `connect` itself fails.
+    // Nothing awaits `ready` if `connect` itself fails, so prevent an unhandled rejection.
     ready.catch(() => undefined);
     const wrapped: ClientHandler = {
       onReady: (session) => onReady(session),
@@ -81,7 +90,7 @@ function tlsFor(
   if (endpoint.secure === false || (endpoint.secure === undefined && !options.tls))
     return undefined;
   const name = hostOf(authority ?? endpoint.serverName);
-  // A name indication may not be an address; the certificate is checked against the host all the same.
+  // SNI does not allow IP addresses. Without it, the certificate is still checked against the host.
   const servername = isHostName(name) ? { servername: name } : {};
   return { ...servername, ...options.tls };
 }

@@ -1,4 +1,5 @@
-// Tells a call's `onFinish` how the call went, and passes everything on to whom it belongs.
+// Forwards a call's events to its listener, and then reports the result to the call's `onFinish`
+// callback.
 
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import type { StatusCode } from "../../../base/status.ts";
@@ -8,7 +9,7 @@ import type { CallReport, ClientCallListener, MethodInfo } from "../types.ts";
 import { PassingListener } from "./passing-listener.ts";
 
 export class FinishListener extends PassingListener {
-  /** Set as soon as it has begun. */
+  /** The call, set as soon as it has started. */
   call: { readonly attempts: number } = { attempts: 0 };
   readonly #method: MethodInfo;
   readonly #onFinish: (report: CallReport) => void;

@@ -1,5 +1,5 @@
-// The interceptors of a channel, around the start of each call. Whoever waits for a call hears of its end once, also when an
-// interceptor's listener fails instead of passing it on.
+// Chains a channel's interceptors around the start of each call. The caller is notified of the
+// call's end exactly once, even if an interceptor's listener throws instead of forwarding it.
 
 import { markHandled } from "../../../base/async/mark-handled.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
@@ -16,12 +16,18 @@ import { checkedOptions, checkedWithNotes } from "./call-options.ts";
 import { isQuiet, type OwnListener } from "./caller-listener.ts";
 import { PassingListener } from "./passing-listener.ts";
 
-/** In the options that interceptors pass on: who waits for the call. */
+/**
+ * The key under which the caller's own listener travels through the interceptors in the call
+ * options.
+ */
 const waits = Symbol("waits");
 
 type MarkedOptions = CallOptions & { readonly [waits]?: FirstEnd };
 
-/** Begins a call; `outermost` is who waits for it, where the listener may be an interceptor's. */
+/**
+ * Starts a call. `outermost` is the caller's own listener when `listener` may belong to an
+ * interceptor.
+ */
 export type StartInnermost = (
   method: MethodInfo,
   options: CallOptions,
@@ -29,7 +35,10 @@ export type StartInnermost = (
   outermost?: ClientCallListener,
 ) => ReturnType<StartCall>;
 
-/** The first is the outermost. Throws a StatusError INVALID_ARGUMENT for one that can not be used. */
+/**
+ * Wraps `innermost` in the interceptors, with the first one outermost. Throws a StatusError
+ * INVALID_ARGUMENT if an interceptor does not return a function.
+ */
 export function intercepted(
   interceptors: readonly ClientInterceptor[],
   innermost: StartInnermost,
@@ -63,17 +72,18 @@ export function intercepted(
         "an interceptor returned no call: return what next() gave",
       );
     } catch (error) {
-      // Nobody holds it, and it would stay open for ever. Later: the caller is to hear of the error, not of this.
+      // The caller has no handle to the call, so it would stay open forever. Defer the
+      // cancellation, so that the caller sees the original error instead.
       queueMicrotask(() => outermost.begun?.cancel());
       throw error;
     }
   };
 }
 
-/** Passes everything on, and of several ends the first. */
+/** Forwards all events, but only the first `onEnd`. */
 class FirstEnd extends PassingListener implements OwnListener {
   readonly isQuiet: boolean;
-  /** What the interceptors have begun last. */
+  /** The call that the interceptors started most recently. */
   begun: ReturnType<StartCall> | undefined;
   #hasEnded = false;
 

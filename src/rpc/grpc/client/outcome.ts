@@ -1,4 +1,5 @@
-// How a call has ended, read from what came: trailers, a response that is not gRPC, or the end of its stream.
+// Derives a call's final status from its trailers, from a non-gRPC response, or from a stream
+// reset.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { findHeader } from "../../http2/header-rules.ts";
@@ -19,7 +20,10 @@ export interface Outcome {
   readonly trailers: Metadata;
 }
 
-/** Those of a call whose status is UNKNOWN because the server's number is none of gRPC's. */
+/**
+ * The trailers of a call whose status is reported as UNKNOWN because the server sent a nonstandard
+ * code. `code` holds that code.
+ */
 export class OddStatusTrailers extends Metadata {
   readonly code: number;
 
@@ -30,19 +34,22 @@ export class OddStatusTrailers extends Metadata {
   }
 }
 
-/** One that no server has told. */
+/** Returns an outcome that the client decided itself, without trailers from a server. */
 export function ownOutcome(code: StatusCode, message: string): Outcome {
   return { code, message, trailers: new Metadata() };
 }
 
-/** Undefined for the response headers of a gRPC server that has more to say. */
+/**
+ * Returns the outcome that the response headers imply, or undefined if they start a normal gRPC
+ * response.
+ */
 export function outcomeOfHeaders(headers: HeaderList, isLast: boolean): Outcome | undefined {
   const httpStatus = headers[1];
   const contentType = findHeader(headers, "content-type") ?? "";
   if (httpStatus === "200" && isGrpcContentType(contentType)) {
     return isLast ? outcomeOfTrailers(headers) : undefined;
   }
-  // Proxies put a status beside their error page.
+  // Some proxies add a grpc-status header to their error page.
   const status = findHeader(headers, "grpc-status");
   if (status !== undefined && (isLast || status !== "0")) return outcomeOfTrailers(headers);
   const message =
@@ -71,9 +78,10 @@ export function outcomeOfTrailers(headers: HeaderList): Outcome {
   };
 }
 
-/** `isLost`: the whole connection has ended. */
+/** Returns the outcome of a reset stream. `isLost` is true if the whole connection has closed. */
 export function outcomeOfReset(errorCode: number, reason: string, isLost: boolean): Outcome {
-  // Too long to be kept for a repeat, or repeated too often; no server has begun it all the same.
+  // A refused call gets here if it was too large to buffer or was refused too often. Either way, no
+  // server processed it.
   const trailers = errorCode === ErrorCode.REFUSED_STREAM ? new UnsentTrailers() : new Metadata();
   if (isLost) {
     return { code: Status.UNAVAILABLE, message: `error reading from server: ${reason}`, trailers };

@@ -1,4 +1,5 @@
-// Stands between a call and its listener, and passes everything on. Who extends it does more about some of that.
+// A listener that forwards every event to another listener. Subclasses override the events that
+// they need to observe.
 
 import type { StatusCode } from "../../../base/status.ts";
 import type { Metadata } from "../metadata.ts";

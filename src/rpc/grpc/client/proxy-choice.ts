@@ -1,5 +1,6 @@
-// Which endpoints of a channel are reached through an HTTP proxy, and through which: by the channel's option, else by the
-// variables that other gRPC libraries read.
+// Decides which of a channel's endpoints are reached through an HTTP proxy, and through which one.
+// The channel's `proxy` option takes precedence over the environment variables that other gRPC
+// libraries also read.
 
 import { unescape as percentDecoded } from "node:querystring";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -11,23 +12,35 @@ import type { Endpoint } from "../target.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** The first that is set counts. HTTP_PROXY does not: under CGI a request's header sets it. */
+/**
+ * The first variable that is set wins. HTTP_PROXY is ignored, because under CGI a request header
+ * can set it (httpoxy).
+ */
 const grpcVariables = ["grpc_proxy", "GRPC_PROXY"];
 const generalVariables = ["https_proxy", "HTTPS_PROXY", "http_proxy"];
 const exceptionVariables = ["no_grpc_proxy", "no_proxy", "NO_PROXY"];
 
-/** Options for channels within a site, which a proxy for the way out is not meant for: only grpc_proxy counts. */
+/**
+ * Returns options for a channel to an internal service. Only grpc_proxy applies to it, because a
+ * general proxy is meant for outbound traffic.
+ */
 export function onlyGrpcProxy(): { readonly proxy?: false } {
   return grpcVariables.some((name) => process.env[name]) ? {} : { proxy: false };
 }
 
 export class ProxyChoice {
   readonly #proxy: HttpProxy | undefined;
-  /** It was named for all programs, with no thought of gRPC servers on this machine. */
+  /**
+   * True if the proxy comes from a general variable such as https_proxy, which was probably not
+   * meant for local gRPC servers.
+   */
   readonly #isGeneral: boolean = false;
   readonly #exceptions: readonly string[] = [];
 
-  /** Throws a StatusError INVALID_ARGUMENT when what was given for gRPC is no HTTP proxy. */
+  /**
+   * Throws a StatusError INVALID_ARGUMENT if the option or grpc_proxy is not the URL of an HTTP
+   * proxy.
+   */
   constructor(option: string | false | undefined, environment: Environment) {
     const firstSet = (names: readonly string[]) => names.find((name) => environment[name]) ?? "";
     const variable = firstSet([...grpcVariables, ...generalVariables]);
@@ -40,16 +53,17 @@ export class ProxyChoice {
     }
     const source = option === undefined ? variable : "the option proxy";
     this.#proxy = parseProxy(text.trim(), source);
-    // A general one may be of a kind for other programs, such as SOCKS.
+    // A general variable may name a kind of proxy that only other programs support, such as SOCKS.
+    // Ignore it.
     if (this.#proxy !== undefined || this.#isGeneral) return;
-    // Without the text itself, which may hold a password.
+    // Do not quote the value, because it may contain a password.
     const fault = `Cannot use ${source}: it must be http://host:port or https://host:port`;
     throw new StatusError(Status.INVALID_ARGUMENT, fault);
   }
 
   covers({ host, port, path, serverName }: Endpoint): boolean {
     if (this.#proxy === undefined || path !== undefined) return false;
-    // A proxy elsewhere would connect to itself.
+    // A remote proxy would interpret a local address as its own machine.
     if (this.#isGeneral && isLocalHost(host) && !isLocalHost(this.#proxy.host)) return false;
     return !this.#exceptions.some(
       (entry) => matches(entry, host, port) || matches(entry, serverName, port),
@@ -60,7 +74,8 @@ export class ProxyChoice {
     if (this.#proxy === undefined || !this.covers(endpoint)) return direct;
     const tunnelled = tunnelledNetwork(this.#proxy, direct);
     if (!this.#isGeneral || !isLocalHost(endpoint.host)) return tunnelled;
-    // Most proxies refuse the way back to this machine, which needs none.
+    // Most proxies refuse to connect to a local address. Fall back to a direct connection in that
+    // case.
     const connect: Network["connect"] = (options) =>
       tunnelled
         .connect(options)
@@ -76,12 +91,15 @@ function parseProxy(text: string, source: string): HttpProxy | undefined {
   const secure = protocol === "https:";
   const address = parseAddress(host, secure ? 443 : 80);
   if (typeof address === "string" || (!secure && protocol !== "http:")) return undefined;
-  // A percent sign that begins no escape stands for itself.
+  // A percent sign that does not start an escape is taken literally.
   const login = username && percentDecoded(`${username}:${password}`);
   return { ...address, secure, login, source };
 }
 
-/** An entry is "*", an address or a network, or a name with all names under it; with a port it is for that port only. */
+/**
+ * Returns true if a no_proxy entry covers the host. An entry is "*", an IP address, a CIDR range,
+ * or a domain including its subdomains. An entry with a port matches only that port.
+ */
 function matches(entry: string, host: string, port: number): boolean {
   if (entry === "*" || isInNetwork(host, entry)) return true;
   const address = parseAddress(entry, port);

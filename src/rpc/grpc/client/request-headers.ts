@@ -1,5 +1,6 @@
-// The headers of requests. What all calls of a method have in common is prepared once per connection, so
-// that HPACK encodes it once; only what a call adds makes a list of its own.
+// Builds request headers. The headers that all calls of a method share are prepared once per
+// connection, so that HPACK encodes them only once. A call gets its own list only if it adds
+// headers.
 
 import type { Clock } from "../../../io/time/clock.ts";
 import { prepareHeaders } from "../../http2/prepared-headers.ts";
@@ -9,23 +10,25 @@ import type { Endpoint } from "../target.ts";
 import { formatTimeout } from "../timeout.ts";
 import type { ClientCall } from "./client-call.ts";
 
-/** What is kept for a connection: lists for so many methods, each with so many timeouts. */
+/** Cache limits: the methods per connection, and the distinct timeouts per method. */
 const maxMethods = 256;
 const maxTimeouts = 4;
-/** From here on a timeout is sent in whole milliseconds. */
+/** Timeouts above this are rounded up to whole milliseconds. */
 const coarseFromMs = 100;
 
-/** Of one method on one connection. */
+/** The cached headers of one method on one connection. */
 interface MethodHeaders {
   readonly plain: PreparedHeaders;
-  /** With a grpc-timeout that has come twice in a row. */
+  /**
+   * Header lists that include a grpc-timeout. A timeout is cached after it occurs twice in a row.
+   */
   readonly timed: Map<string, PreparedHeaders>;
   lastTimeout: string;
 }
 
 export class RequestHeaders {
   readonly #clock: Clock;
-  /** Instead of what the endpoint says. */
+  /** Overrides the endpoint's authority, if set. */
   readonly #authority: string | undefined;
   readonly #userAgent: string;
   readonly #bySession = new WeakMap<ClientHttp2Session, Map<string, MethodHeaders>>();
@@ -36,7 +39,10 @@ export class RequestHeaders {
     this.#userAgent = userAgent;
   }
 
-  /** As they are now: the timeout is what is left of it. */
+  /**
+   * Returns the headers for a call. grpc-timeout is the time that remains until the call's
+   * deadline.
+   */
   for(call: ClientCall, session: ClientHttp2Session): HeaderList | PreparedHeaders {
     const common = this.#common(call.method.path, session);
     const { authorization } = call;
@@ -56,7 +62,10 @@ export class RequestHeaders {
     return list;
   }
 
-  /** Coarse, so that calls with the same timeout have the same headers: both ends know those again. */
+  /**
+   * Formats the remaining time coarsely, so that calls with the same timeout have identical
+   * headers, which both ends can cache.
+   */
   #timeoutOf(deadlineMs: number): string {
     const leftMs = deadlineMs - this.#clock.now();
     return formatTimeout(leftMs > coarseFromMs ? Math.ceil(leftMs) : leftMs);

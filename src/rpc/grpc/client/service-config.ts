@@ -1,6 +1,6 @@
-// gRPC's service config: how the calls of a service are made, method by method, with the JSON names of the
-// specification. It is checked as a whole before any of it is used; what is not known here is ignored, as
-// the specification asks, and what is known must be right.
+// The gRPC service config, which sets per-method call behaviour and uses the specification's JSON
+// field names. The whole config is validated before any of it takes effect. Unknown fields are
+// ignored, as the specification requires, but known fields must be valid.
 
 import { errorText } from "../../../base/error-text.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
@@ -8,37 +8,46 @@ import type { MethodInfo } from "../types.ts";
 import type { BackoffOptions } from "./backoff.ts";
 import { ConfigReader } from "./config-reader.ts";
 
-/** Seconds with an "s" behind them: "0.25s". */
+/** A duration in seconds with an "s" suffix, such as "0.25s". */
 export type ConfigDuration = `${number}s`;
 export type StatusName = keyof typeof Status;
 
 export interface ServiceConfig {
-  /** The first whose name is known is taken: `[{ round_robin: {} }]`. */
+  /**
+   * Load-balancing policies in order of preference, such as `[{ round_robin: {} }]`. The first
+   * known one is used.
+   */
   readonly loadBalancingConfig?: readonly LoadBalancingConfig[];
   readonly methodConfig?: readonly MethodConfig[];
   readonly retryThrottling?: { readonly maxTokens: number; readonly tokenRatio: number };
 }
 
-/** One entry: a balancer's name and what it is told. */
+/** An object with a single property, which maps a balancer's name to its config. */
 export type LoadBalancingConfig = Readonly<Record<string, Readonly<Record<string, unknown>>>>;
 
 export interface MethodConfig {
-  /** `{}` is every method, `{ service }` all of one service. The closest name counts. */
+  /**
+   * The methods that this entry applies to. `{}` matches every method, and `{ service }` matches
+   * all methods of a service. The most specific match wins.
+   */
   readonly name: readonly { readonly service?: string; readonly method?: string }[];
   readonly timeout?: ConfigDuration;
   readonly waitForReady?: boolean;
   readonly maxRequestMessageBytes?: number;
   readonly maxResponseMessageBytes?: number;
-  /** Tries again after a failure. */
+  /** Retries a call that fails with one of the listed status codes. */
   readonly retryPolicy?: {
-    /** The first one included; more than five count as five. */
+    /** Maximum number of attempts, including the first. Values above 5 are treated as 5. */
     readonly maxAttempts: number;
     readonly initialBackoff: ConfigDuration;
     readonly maxBackoff: ConfigDuration;
     readonly backoffMultiplier: number;
     readonly retryableStatusCodes: readonly (StatusName | StatusCode)[];
   };
-  /** Sends the same call again before the first has failed. Only for methods that may run twice. */
+  /**
+   * Sends further copies of a call without waiting for the first to fail. Use this only for methods
+   * that are safe to run more than once.
+   */
   readonly hedgingPolicy?: {
     readonly maxAttempts: number;
     readonly hedgingDelay?: ConfigDuration;
@@ -46,18 +55,18 @@ export interface MethodConfig {
   };
 }
 
-/** When and how often a call is made again. */
+/** A validated retry or hedging policy. */
 export interface RepeatPolicy {
   readonly attemptsMax: number;
-  /** After these, another attempt may follow. */
+  /** Status codes after which another attempt is allowed. */
   readonly codes: ReadonlySet<StatusCode>;
-  /** Between failures; undefined for hedging. */
+  /** The backoff between retries. Undefined for a hedging policy. */
   readonly backoff: BackoffOptions | undefined;
-  /** Between the starts of attempts, when hedging. */
+  /** The delay between the starts of hedged attempts. */
   readonly hedgingDelayMs: number;
 }
 
-/** What one method's calls are held to. */
+/** The validated config of one method. */
 export interface MethodRules {
   readonly timeoutMs: number | undefined;
   readonly waitForReady: boolean | undefined;
@@ -66,14 +75,17 @@ export interface MethodRules {
   readonly repeat: RepeatPolicy | undefined;
 }
 
-/** A service config that has been checked. */
+/** A validated service config. */
 export class CheckedServiceConfig {
   readonly loadBalancing: readonly LoadBalancingConfig[];
   readonly retryThrottling: ServiceConfig["retryThrottling"];
-  /** By "/service/method" or "service"; "" is for all. */
+  /** Method configs, keyed by "/service/method", by "service", or by "" for the default. */
   readonly #rules = new Map<string, MethodRules>();
 
-  /** Throws a StatusError INVALID_ARGUMENT that names what is wrong, and where. Also takes JSON. */
+  /**
+   * Validates a config, which is an object or JSON text. Throws a StatusError INVALID_ARGUMENT that
+   * names the invalid field.
+   */
   constructor(config: ServiceConfig | string) {
     const root = new ConfigReader(typeof config === "string" ? parseJson(config) : config, "");
     this.loadBalancing = root.list("loadBalancingConfig").map(readBalancer);
@@ -85,7 +97,7 @@ export class CheckedServiceConfig {
     for (const method of root.list("methodConfig")) this.#add(method);
   }
 
-  /** Undefined where nothing is said about the method. */
+  /** Returns the most specific config for a method, or undefined if no entry matches. */
   rulesFor(method: MethodInfo): MethodRules | undefined {
     const rules = this.#rules;
     return rules.get(method.path) ?? rules.get(method.service) ?? rules.get("");
@@ -104,7 +116,7 @@ export class CheckedServiceConfig {
   }
 }
 
-/** The specification's limit for what a config may ask. */
+/** The specification's upper limit on `maxAttempts`. */
 const attemptsMax = 5;
 
 function readRules(config: ConfigReader): MethodRules {

@@ -1,5 +1,5 @@
-// What a channel, or one of its subchannels, has been through lately: for people who ask why calls fail. The list is
-// short, and nothing is written to it while a state lasts.
+// Records the recent state changes of a channel or subchannel, to help diagnose failing calls. The
+// history is bounded and is written only when the state changes.
 
 import type { Clock } from "../../../io/time/clock.ts";
 import type { ChannelState } from "../types.ts";
@@ -7,15 +7,15 @@ import type { ChannelState } from "../types.ts";
 export interface StateChange {
   readonly state: ChannelState;
   readonly at: Date;
-  /** What had gone wrong; "" when nothing had. */
+  /** The error that caused the change, or "" if there was none. */
   readonly error: string;
 }
 
 export interface StateHistoryStatistics {
   readonly createdAt: Date;
-  /** Since then, also those that `lastStates` has no more. */
+  /** Total number of state changes since `createdAt`, including those no longer in `lastStates`. */
   readonly stateChanges: number;
-  /** The latest at the end. */
+  /** The most recent state changes, oldest first. */
   readonly lastStates: readonly StateChange[];
 }
 

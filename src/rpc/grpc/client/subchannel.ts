@@ -1,6 +1,7 @@
-// One endpoint of a channel and its connection: IDLE until asked, CONNECTING, READY, and after a
-// failure TRANSIENT_FAILURE until its backoff is over. It never connects on its own. Only an attempt to
-// connect can fail: a connection that stood and ends is no failure, however soon.
+// A subchannel manages the connection to one endpoint. It is IDLE until `connect` is called, and
+// then moves through CONNECTING to READY. After a failed attempt it stays in TRANSIENT_FAILURE
+// until its backoff ends. It never connects on its own. Losing an established connection does not
+// count as a failure, however soon it happens.
 
 import { backoffDelayMs } from "../../../base/async/backoff.ts";
 import { inRootContext } from "../../../base/async/call-context.ts";
@@ -20,7 +21,7 @@ import type { ChannelState } from "../types.ts";
 import type { BackoffOptions } from "./backoff.ts";
 import { StateHistory } from "./state-history.ts";
 
-/** Opens a connection and starts HTTP/2 on it; rejects when either fails. */
+/** Opens a connection and starts an HTTP/2 session on it. Rejects if either step fails. */
 export type Connector = (
   endpoint: Endpoint,
   handler: ClientHandler,
@@ -39,11 +40,17 @@ export interface SubchannelOptions {
   readonly keepalive: KeepaliveOptions | undefined;
 }
 
-/** After so many connections in a row that ended sooner than this and answered nothing, one is made in this time. */
+/**
+ * After `maxQuickLosses` consecutive connections that closed within `stableMs` without serving a
+ * call, reconnects are limited to one per `stableMs`.
+ */
 const stableMs = 1_000;
 const maxQuickLosses = 8;
 
-/** What a resolver says of an endpoint beside its address. It may change while the connection stays. */
+/**
+ * The properties that a resolver reports for an endpoint in addition to its address. They can
+ * change without affecting the connection.
+ */
 export interface EndpointTraits {
   readonly weight: number;
   readonly attributes: Readonly<Record<string, unknown>>;
@@ -53,13 +60,13 @@ export class Subchannel {
   readonly id: number;
   readonly endpoint: Endpoint;
   traits: EndpointTraits = { weight: 1, attributes: {} };
-  /** Calls that were given to it. */
+  /** Number of calls assigned to this subchannel. */
   callsStarted = 0;
   callsSucceeded = 0;
   callsFailed = 0;
-  /** On the clock. */
+  /** When the last call started, on the channel's monotonic clock. */
   lastCallStartedMs = 0;
-  /** @deprecated Use `lastStates` of `channel.statistics()`. */
+  /** @deprecated Use `lastStates` from `channel.statistics()`. */
   readonly history: StateHistory;
   readonly #options: SubchannelOptions;
   readonly #dependencies: SubchannelDependencies;
@@ -67,7 +74,7 @@ export class Subchannel {
   #state: ChannelState = "IDLE";
   #session: ClientHttp2Session | undefined;
   #connectedMs = 0;
-  /** Also those that only finish their calls. */
+  /** All open sessions, including those that are draining. */
   readonly #sessions = new Map<ClientHttp2Session, ConnectionMark>();
   #lastConnectionId = 0;
   #keepaliveTimeMs: number;
@@ -99,30 +106,33 @@ export class Subchannel {
     return this.#state;
   }
 
-  /** @deprecated Use `isUsable` and `connections`: the session is the channel's. */
+  /** @deprecated Use `isUsable` and `connections`. The session is internal to the channel. */
   get session(): ClientHttp2Session | undefined {
     return this.#session;
   }
 
-  /** It is READY, and its connection takes calls. */
+  /** True if the subchannel is READY and its connection accepts new calls. */
   get isUsable(): boolean {
     const session = this.#session;
     return session !== undefined && !session.closed && !session.draining;
   }
 
-  /** Calls under way, also on connections that take no new ones. */
+  /** Number of calls in flight, including those on draining connections. */
   get activeCalls(): number {
     let count = 0;
     for (const session of this.#sessions.keys()) count += session.activeStreams;
     return count;
   }
 
-  /** The last attempt to connect failed; stays true while the next one is under way. */
+  /**
+   * True if the last connection attempt failed. It stays true while the next attempt is in
+   * progress.
+   */
   get isFailing(): boolean {
     return this.#isFailing;
   }
 
-  /** Why the last attempt failed; "" when it did not. */
+  /** Why the last connection attempt failed, or "" if it succeeded. */
   get lastError(): string {
     return this.#lastError;
   }
@@ -133,15 +143,16 @@ export class Subchannel {
   }
 
   /**
-   * A call that was given to it has ended, or goes elsewhere.
-   * @deprecated Not for balancers: the channel calls it.
+   * Counts a call that has ended or has moved to another subchannel.
+   *
+   * @deprecated Balancers must not call this. The channel does.
    */
   countEnded(code: StatusCode): void {
     if (code === Status.OK) this.callsSucceeded++;
     else this.callsFailed++;
   }
 
-  /** Starts an attempt when IDLE; in any other state it does nothing. */
+  /** Starts a connection attempt if the subchannel is IDLE. Does nothing in any other state. */
   connect(): void {
     if (this.#state !== "IDLE") return;
     const { clock } = this.#dependencies;
@@ -152,7 +163,10 @@ export class Subchannel {
     this.#change("CONNECTING");
   }
 
-  /** Back to IDLE without a connection; calls under way finish on the old one. */
+  /**
+   * Returns the subchannel to IDLE and closes its connection gracefully, so that calls in flight
+   * can finish.
+   */
   disconnect(): void {
     this.#attempt?.abort();
     this.#attempt = undefined;
@@ -163,19 +177,25 @@ export class Subchannel {
     if (this.#state !== "SHUTDOWN") this.#enter("IDLE");
   }
 
-  /** Takes no more calls. Resolves when those under way have ended, however long that takes. */
+  /**
+   * Stops accepting calls permanently. Resolves when the calls in flight have ended, with no time
+   * limit.
+   */
   async retire(): Promise<void> {
     this.disconnect();
     this.#enter("SHUTDOWN");
     await Promise.all([...this.#sessions.keys()].map((session) => session.whenClosed));
   }
 
-  /** @internal Ends its connections now, without waiting for a server that may never close its side. */
+  /**
+   * @internal Destroys the connections immediately, without waiting for a server that may never
+   * close its side.
+   */
   cutOff(): void {
     for (const session of [...this.#sessions.keys()]) session.destroy();
   }
 
-  /** @deprecated The channel ends its subchannels; a balancer has `disconnect`. */
+  /** @deprecated The channel shuts down its subchannels. A balancer should use `disconnect`. */
   async shutdown(graceMs: number): Promise<void> {
     const timer = this.#dependencies.clock.setTimer(graceMs, () => this.cutOff());
     await this.retire();
@@ -183,8 +203,10 @@ export class Subchannel {
   }
 
   /**
-   * A connection that has used up its streams is READY and takes no calls: another one is needed.
-   * @deprecated Not for balancers: the channel calls it.
+   * Drops a connection that is READY but has run out of stream ids, so that a new one can be
+   * opened.
+   *
+   * @deprecated Balancers must not call this. The channel does.
    */
   checkUsable(): void {
     const session = this.#session;
@@ -193,7 +215,7 @@ export class Subchannel {
     session.goAway(ErrorCode.NO_ERROR);
   }
 
-  /** Ends the backoff, so that the next `connect` tries at once. */
+  /** Resets the backoff, so that the next `connect` starts an attempt immediately. */
   resetBackoff(): void {
     this.#failures = 0;
     if (this.#state !== "TRANSIENT_FAILURE") return;
@@ -208,7 +230,7 @@ export class Subchannel {
     this.#change("CONNECTING");
     const giveUp = () => attempt.abort(new Error("timeout"));
     const timer = clock.setTimer(this.#options.connectTimeoutMs, giveUp, { unref: true });
-    // The handler may be called before the connector has returned the session.
+    // The handler may be called before the connector returns the session.
     let lostBecause: string | undefined;
     const onLost = (session: unknown, reason: string) => {
       lostBecause ??= reason;
@@ -250,7 +272,8 @@ export class Subchannel {
     this.#isFailing = false;
     this.#lastError = "";
     this.#session = session;
-    // Also while it only finishes its calls: who waits for them must learn that the server is gone.
+    // Keepalive continues while the connection drains, so that its remaining calls fail if the
+    // server disappears.
     const keepalive = this.#watch(session);
     const id = ++this.#lastConnectionId;
     this.#sessions.set(session, { id, openedMs: this.#connectedMs, keepalive });

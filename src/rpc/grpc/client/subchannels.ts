@@ -1,5 +1,6 @@
-// The subchannels of a channel, one for each endpoint that the resolver names. Who is still in a new list
-// stays the same object, with its connection; who is not takes no more calls and finishes those it has.
+// A channel's subchannels, one for each resolved endpoint. An endpoint that stays in the resolver's
+// list keeps its subchannel and connection. A removed subchannel accepts no new calls but finishes
+// those in flight.
 
 import type { ConnectionStatistics } from "../connection-statistics.ts";
 import type { ResolvedEndpoint } from "../resolver/resolver.ts";
@@ -10,7 +11,7 @@ import type { StateHistoryStatistics } from "./state-history.ts";
 import { Subchannel, type SubchannelDependencies, type SubchannelOptions } from "./subchannel.ts";
 
 export interface SubchannelStatistics extends StateHistoryStatistics {
-  /** Counts from 1 in each channel. */
+  /** Identifies the subchannel within its channel, starting from 1. */
   readonly id: number;
   readonly address: string;
   readonly state: ChannelState;
@@ -18,16 +19,19 @@ export interface SubchannelStatistics extends StateHistoryStatistics {
   readonly callsStarted: number;
   readonly callsSucceeded: number;
   readonly callsFailed: number;
-  /** Since 1970; undefined before the first. */
+  /**
+   * When the last call started, in milliseconds since the Unix epoch. Undefined before the first
+   * call.
+   */
   readonly lastCallStartedMs: number | undefined;
   readonly activeCalls: number;
-  /** "" when nothing has failed. */
+  /** Why the last connection attempt failed, or "" if it succeeded. */
   readonly lastError: string;
-  /** Also those that only finish their calls. */
+  /** All open connections, including those that are draining. */
   readonly connections: readonly ConnectionStatistics[];
 }
 
-/** Of a longer list the rest is left out. */
+/** Maximum number of endpoints. The rest of a longer list is ignored. */
 const maxEndpoints = 10_000;
 
 export class Subchannels {
@@ -35,7 +39,7 @@ export class Subchannels {
   readonly #dependencies: SubchannelDependencies;
   readonly #onChange: (subchannel: Subchannel) => void;
   #byAddress: ReadonlyMap<string, Subchannel> = new Map();
-  /** No longer in the list, with calls under way. */
+  /** Subchannels that were removed from the list but still have calls in flight. */
   readonly #retired = new Set<Subchannel>();
   #unreadable = "";
   #lastId = 0;
@@ -50,18 +54,20 @@ export class Subchannels {
     this.#onChange = onChange;
   }
 
-  /** In the resolver's order. */
+  /** Iterates over the subchannels in the resolver's order. */
   [Symbol.iterator](): IterableIterator<Subchannel> {
     return this.#byAddress.values();
   }
 
-  /** Why one of them can not be used; "" when nothing is known. */
+  /** A subchannel's connection error, or else the error for an invalid address, or else "". */
   get lastError(): string {
     const errors = [...this].map((one) => one.lastError);
     return errors.findLast((text) => text !== "") ?? this.#unreadable;
   }
 
-  /** Replaces the list. Those who are not in it any more are handed to `retire` afterwards. */
+  /**
+   * Replaces the list and returns the removed subchannels, which the caller must pass to `retire`.
+   */
   update(endpoints: readonly ResolvedEndpoint[]): Subchannel[] {
     const next = new Map<string, Subchannel>();
     this.#unreadable = "";
@@ -78,7 +84,7 @@ export class Subchannels {
     }
   }
 
-  /** Resolves when the calls under way have ended. */
+  /** Retires every subchannel, and resolves when the calls in flight have ended. */
   async retireAll(): Promise<void> {
     await Promise.all([...this, ...this.#retired].map((one) => one.retire()));
   }
@@ -114,7 +120,7 @@ export class Subchannels {
     try {
       subchannel ??= this.#open(address, authority);
     } catch (error) {
-      // One bad entry in a registry must not take the others with it.
+      // One invalid entry in a service registry must not make the other endpoints unusable.
       this.#unreadable = textOf(error);
       return;
     }

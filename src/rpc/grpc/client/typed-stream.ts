@@ -1,5 +1,6 @@
-// A streaming call with messages, promises and async iteration. The answer counts, however early it comes: a write that
-// the server no longer wants is no failure while the answer is still to be read.
+// A typed streaming call, with promises for writing and async iteration for reading. The server may
+// respond before the client has finished writing. Later writes are then dropped instead of failing,
+// so that the caller can still read the response.
 
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { markHandled } from "../../../base/async/mark-handled.ts";
@@ -23,10 +24,16 @@ import type { Channel } from "./channel.ts";
 import { writeOnly } from "./unary-listener.ts";
 
 const written = Promise.resolve();
-/** Who writes until a write fails comes to an end too. */
+/**
+ * Writes fail after this many have been dropped, so that a loop that writes until an error still
+ * terminates.
+ */
 const maxDroppedWrites = 1_000_000;
 
-/** All three kinds of stream; the types say which methods each one offers. */
+/**
+ * Implements all three kinds of streaming call. The public types limit which methods each kind
+ * exposes.
+ */
 export class TypedClientStream
   implements BidiStream<unknown, unknown>, ClientStream<unknown, unknown>
 {
@@ -81,7 +88,7 @@ export class TypedClientStream
     this.#call = channel.start(info, options, listener);
   }
 
-  /** The one reply of a client-streaming call. */
+  /** The single response of a client-streaming call. */
   get response(): Promise<unknown> {
     this.#responsePromise ??= markHandled(this.#takeSingle());
     return this.#responsePromise;
@@ -102,7 +109,7 @@ export class TypedClientStream
     return markHandled(new Promise((resolve, reject) => this.#drains.push({ resolve, reject })));
   }
 
-  /** The only request of a server-streaming call. */
+  /** Sends the single request of a server-streaming call. */
   writeOnly(message: Uint8Array): void {
     writeOnly(this.#call, message);
   }
@@ -122,7 +129,7 @@ export class TypedClientStream
     if (isRead || ++this.#droppedWrites > maxDroppedWrites) {
       return refused(new RpcError(Status.CANCELLED, "the call has ended"));
     }
-    // Not at once: nothing else would slow down a loop of writes, and the process would stand still.
+    // Resolve on the next event loop turn. Otherwise a loop of writes would starve the event loop.
     return new Promise((resolve) => setImmediate(resolve));
   }
 
@@ -134,7 +141,8 @@ export class TypedClientStream
   #onMessage(message: Buffer, start: number, end: number): void {
     try {
       const response = decodeMessage(this.#definition.responseType, message, start, end);
-      // A single reply is no reason to pause, however long: the status stands behind it.
+      // A single response counts as zero bytes. Pausing for it would hold back the status that
+      // follows it.
       this.#responses.push(response, this.#definition.responseStream ? end - start : 0);
     } catch (error) {
       const status = statusOfError(error);
@@ -153,7 +161,8 @@ export class TypedClientStream
     if (code !== Status.OK) this.#error ??= new RpcError(code, message, trailers);
     if (this.#error === undefined) this.#onDrain();
     else for (const drain of this.#drains.splice(0)) drain.reject(this.#error);
-    // A server that has nothing to say may leave them out. Does nothing where they came.
+    // A trailers-only response has no headers. If headers did arrive, the promise is already
+    // settled and this does nothing.
     if (this.#error === undefined) this.#resolveHeaders(new Metadata());
     else this.#rejectHeaders(this.#error);
     this.#resolveTrailers(trailers);

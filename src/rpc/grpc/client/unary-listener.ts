@@ -1,4 +1,4 @@
-// The client's side of a call with one reply: settles a promise's two functions.
+// The listener for a call with a single response. It resolves or rejects the caller's promise.
 
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
@@ -34,13 +34,13 @@ export class UnaryListener<Response> implements OwnListener {
     return this.#options.onHeaders === undefined && this.#options.onTrailers === undefined;
   }
 
-  /** Sends the one request of a unary call. */
+  /** Attaches the call and sends its single request. */
   begin(call: ClientCallHandle, message: Uint8Array): void {
     this.#call = call;
     writeOnly(call, message);
   }
 
-  /** For calls whose requests are written elsewhere. */
+  /** Attaches a call whose requests are written elsewhere. */
   attach(call: ClientCallHandle): void {
     this.#call = call;
   }
@@ -84,7 +84,7 @@ export class UnaryListener<Response> implements OwnListener {
   }
 }
 
-/** Sends the request of a call that has only one. */
+/** Sends a call's single request and half-closes the call. */
 export function writeOnly(call: ClientCallHandle, message: Uint8Array): void {
   if (call.writeLast !== undefined) return call.writeLast(message, 0, message.length);
   call.write(message, 0, message.length);

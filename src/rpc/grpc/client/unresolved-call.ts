@@ -1,6 +1,7 @@
-// A call that began before the channel's name was resolved: what comes with the addresses may say how it is to be made.
-// It keeps what is written, as any call without a connection does, and deadline and cancellation hold. `begin` makes it a
-// call like all others; from then on everything goes to that one.
+// A placeholder for a call that starts before the channel's target is resolved. The real call
+// cannot start yet, because the resolver may supply a service config that affects it. The
+// placeholder buffers writes and honours the deadline and cancellation. `begin` starts the real
+// call, and all methods delegate to that call from then on.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { DeadlineWheel } from "../deadline-wheel.ts";
@@ -20,9 +21,11 @@ export interface UnresolvedCallDependencies {
   readonly deadlines: DeadlineWheel;
   readonly streamHighWaterBytes: number;
   obstacle(): string;
-  /** Makes the call itself, once it is known how. */
+  /** Starts the real call. */
   start(options: CallOptions): StartedCall;
-  /** It ended before it could begin. Called once, before the listener hears of it. */
+  /**
+   * Called once if the call ends before the real call starts, just before the listener is notified.
+   */
   onGivenUp(code: StatusCode): void;
 }
 
@@ -50,7 +53,10 @@ export class UnresolvedCall implements ClientCallHandle, WatchedCall {
   #isDrainOwed = false;
   #ended = false;
 
-  /** `deadlineMs` is the call's own. `isPatient`: it waits for ready, also while the name can not be resolved. */
+  /**
+   * `deadlineMs` comes from the call's own options. If `waitsForReady` is true, the call keeps
+   * waiting while resolution fails.
+   */
   constructor(
     options: CallOptions,
     deadlineMs: number,
@@ -90,7 +96,7 @@ export class UnresolvedCall implements ClientCallHandle, WatchedCall {
     }
     this.#written = [];
     if (this.#halfClosed) call.halfClose();
-    // If it is full, it will say itself when it is not.
+    // If the real call is applying backpressure, it will call `onDrain` itself.
     if (this.#isDrainOwed && !isFull) this.#listener.onDrain();
   }
 
@@ -123,7 +129,7 @@ export class UnresolvedCall implements ClientCallHandle, WatchedCall {
     this.#call?.resume();
   }
 
-  /** Ends it, unless it has begun. */
+  /** Ends the call, unless the real call has already started. */
   abort(code: StatusCode, message: string): void {
     if (this.#ended || this.#call !== undefined) return;
     this.#ended = true;
