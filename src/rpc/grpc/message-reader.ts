@@ -1,7 +1,7 @@
-// Cuts the DATA chunks of one stream into gRPC messages: flag byte, 32-bit length, payload. A message
-// that lies whole in one chunk is handed over in place; any other is assembled in a buffer of its own,
-// which grows with what has arrived and never with what was only announced. Everything buffered counts
-// against a budget that many streams share.
+// Splits a stream's DATA chunks into length-prefixed gRPC messages (a flag byte, a 32-bit length
+// and the payload). A message contained in one chunk is delivered without copying. Any other
+// message is assembled in its own buffer, which grows with the bytes received and not with the
+// announced length. Assembly buffers count against a budget that many streams share.
 
 import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
@@ -13,7 +13,10 @@ export interface ReadFailure {
   readonly message: string;
 }
 
-/** A list, since a window of small messages is tens of thousands: taking from an array's front would move them all. */
+/**
+ * A node in the linked list of unread chunks. One window can hold tens of thousands of small
+ * chunks, so shifting an array would be too slow.
+ */
 interface QueuedChunk {
   readonly chunk: Buffer;
   readonly start: number;
@@ -21,47 +24,51 @@ interface QueuedChunk {
   next: QueuedChunk | undefined;
 }
 
-/** Up to this length the assembly buffer is allocated at once. */
+/** Maximum initial size of an assembly buffer. */
 const assemblyBytesAtOnce = 16_384;
 
 /**
- * `push` chunks in; `next` until it is false. When it is true, `message[start, end)` is the payload
- * and `compressed` its flag. When `failure` is set, the stream is beyond repair.
+ * Call `push` with each chunk, and then call `next` until it returns false. After it returns true,
+ * `message[start, end)` is the payload and `compressed` is its flag. Once `failure` is set, no
+ * further messages can be read.
  */
 export class MessageReader {
   message: Buffer = emptyBuffer;
   start = 0;
   end = 0;
   compressed = false;
-  /** The flag byte of the message. */
+  /** The flag byte of the current message. */
   flag = 0;
   failure: ReadFailure | undefined;
-  /** Bytes that were read from chunks since the last `takeCredit`. */
+  /** Bytes consumed since the last `takeCredit`. */
   #creditBytes = 0;
   readonly #limitBytes: number;
   readonly #budget: ByteBudget;
   readonly #maxFlag: number;
-  /** What has not been read: the current chunk from #offset to #chunkEnd, then the queue behind it. */
+  /** The unread input is this chunk from #offset to #chunkEnd, followed by the queued chunks. */
   #chunk: Buffer | undefined;
   #offset = 0;
   #chunkEnd = 0;
   #first: QueuedChunk | undefined;
   #last: QueuedChunk | undefined;
-  /** The header of a message, while its bytes come in several chunks. */
+  /** Collects a message prefix that is split across chunks. */
   #header: Buffer | undefined;
   #headerBytes = 0;
   #assembly: Buffer | undefined;
   #assembledBytes = 0;
   #assemblyLength = 0;
 
-  /** `maxFlag`: gRPC knows 0 and 1; protocols with the same frames know more. */
+  /**
+   * `maxFlag` is the largest valid flag byte. gRPC uses 0 and 1, but other protocols with the same
+   * framing use more.
+   */
   constructor(limitBytes: number, budget: ByteBudget, maxFlag = 1) {
     this.#limitBytes = limitBytes;
     this.#budget = budget;
     this.#maxFlag = maxFlag;
   }
 
-  /** Takes chunk[start, end), which must not change afterwards. */
+  /** Appends chunk[start, end) to the input. The caller must not modify those bytes afterwards. */
   push(chunk: Buffer, start: number, end: number): void {
     if (start === end) return;
     if (this.#chunk !== undefined) {
@@ -76,12 +83,15 @@ export class MessageReader {
     this.#chunkEnd = end;
   }
 
-  /** True while a message has begun and is not complete, or unread chunks are left. */
+  /** True if a message is incomplete or unread chunks remain. */
   get isMidMessage(): boolean {
     return this.#headerBytes > 0 || this.#assembly !== undefined || this.#chunk !== undefined;
   }
 
-  /** What has been read since the last call, to be given back to the peer as window. */
+  /**
+   * Returns the bytes consumed since the last call, which should be returned to the peer's
+   * flow-control window.
+   */
   takeCredit(): number {
     const bytes = this.#creditBytes;
     this.#creditBytes = 0;
@@ -99,7 +109,10 @@ export class MessageReader {
     return false;
   }
 
-  /** Drops everything. Call it when the stream ends early. */
+  /**
+   * Discards all buffered input and returns its bytes to the budget. Call this when the stream ends
+   * early.
+   */
   release(): void {
     if (this.#assembly !== undefined) this.#budget.release(this.#assembly.length);
     this.#assembly = undefined;
@@ -109,7 +122,10 @@ export class MessageReader {
     this.message = emptyBuffer;
   }
 
-  /** Reads a header, and the payload too when the chunk holds all of it: then true. */
+  /**
+   * Reads a message prefix. Returns true if the whole payload is also available in the current
+   * chunk.
+   */
   #readHeader(chunk: Buffer): boolean {
     let flag: number;
     let length: number;
@@ -217,7 +233,7 @@ export class MessageReader {
 
 const emptyBuffer = Buffer.alloc(0);
 
-/** The 32-bit big-endian length at `offset`. */
+/** Reads the 32-bit big-endian length at `offset`. */
 export function readLength(source: Uint8Array, offset: number): number {
   return (
     ((source[offset] as number) * 0x1000000 +
@@ -228,7 +244,7 @@ export function readLength(source: Uint8Array, offset: number): number {
   );
 }
 
-/** Writes flag and length at the start of `target`. */
+/** Writes the 5-byte message prefix at the start of `target`. */
 export function writeFrameHeader(target: Uint8Array, compressed: boolean, length: number): void {
   target[0] = compressed ? 1 : 0;
   target[1] = length >>> 24;

@@ -1,16 +1,19 @@
-// Metadata: the headers and trailers of a call that belong to the application. It refuses names and
-// values that HTTP/2 can not carry and the names that gRPC keeps for itself. Values of names ending in
-// "-bin" are bytes, all others printable ASCII. Order within a name is kept.
+// Metadata holds the application's headers and trailers of a call. It rejects names and values that
+// HTTP/2 cannot carry, and names that gRPC reserves. A name that ends in "-bin" has binary values,
+// and all other values are printable ASCII. The values of one name keep their order.
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { HeaderList } from "../http2/types.ts";
 
 export type MetadataValue = string | Uint8Array;
 
-/** Plain form: `{ "x-id": "1", "trace-bin": bytes, "x-many": ["a", "b"] }`. */
+/** Metadata as a plain object: `{ "x-id": "1", "trace-bin": bytes, "x-many": ["a", "b"] }`. */
 export type MetadataInit = Readonly<Record<string, MetadataValue | readonly MetadataValue[]>>;
 
-/** Whatever can be sent as metadata: also a Map, the `Headers` of fetch, or a list of pairs. */
+/**
+ * Any accepted form of metadata. The iterable form covers a Map, fetch's `Headers` and an array of
+ * pairs.
+ */
 export type MetadataLike =
   | Metadata
   | MetadataInit
@@ -19,7 +22,9 @@ export type MetadataLike =
 const nameForm = /^[0-9a-z_.-]+$/;
 const valueForm = /^[\x20-\x7e]*$/;
 
-/** Headers of the transport. They are neither shown as metadata nor may they be set. */
+/**
+ * Headers that belong to the transport. They are hidden from received metadata and cannot be set.
+ */
 const transportNames: ReadonlySet<string> = new Set([
   "connection",
   "content-length",
@@ -38,10 +43,10 @@ const transportNames: ReadonlySet<string> = new Set([
 ]);
 
 export class Metadata {
-  /** name, value, name, value ... */
+  /** Alternating names and values. */
   #entries: MetadataValue[] = [];
 
-  /** Throws a StatusError INTERNAL that names what can not be sent. */
+  /** Throws a StatusError INTERNAL if a name or value is invalid. */
   constructor(init?: MetadataLike) {
     if (init === undefined) return;
     for (const [name, value] of entriesOf(init)) {
@@ -50,12 +55,18 @@ export class Metadata {
     }
   }
 
-  /** `given` itself where it is one, else a new one. Throws as the constructor does. */
+  /**
+   * Returns the argument if it is already a Metadata, and converts it otherwise. Throws like the
+   * constructor.
+   */
   static from(given: MetadataLike): Metadata {
     return given instanceof Metadata ? given : new Metadata(given);
   }
 
-  /** Metadata of a received header list. Entries that are not metadata are left out. */
+  /**
+   * Extracts the metadata from a received header list, omitting pseudo-headers and transport
+   * headers.
+   */
   static fromHeaders(headers: HeaderList): Metadata {
     const metadata = new Metadata();
     const entries = metadata.#entries;
@@ -67,13 +78,13 @@ export class Metadata {
         entries.push(name, value);
         continue;
       }
-      // Several values of one binary name may arrive joined by commas.
+      // Several values of one binary header may arrive joined by commas.
       for (const part of value.split(",")) entries.push(name, decodeBinary(part));
     }
     return metadata;
   }
 
-  /** The first value of `name`, or undefined. */
+  /** Returns the first value of `name`, or undefined if there is none. */
   get(name: `${string}-bin`): Uint8Array | undefined;
   get(name: string): string | undefined;
   get(name: string): MetadataValue | undefined {
@@ -101,7 +112,7 @@ export class Metadata {
     this.append(name, value);
   }
 
-  /** Adds one value. Throws a StatusError INTERNAL when name or value can not be sent. */
+  /** Adds a value. Throws a StatusError INTERNAL if the name or value is invalid. */
   append(name: string, value: MetadataValue): void {
     const lower = name.toLowerCase();
     checkEntry(lower, value);
@@ -120,9 +131,9 @@ export class Metadata {
     entries.length = kept;
   }
 
-  /** Appends everything in `other`. */
+  /** Appends all entries of `other`. */
   merge(other: Metadata): void {
-    // A copy, since it may be this one.
+    // Iterate over a copy, because `other` may be this object.
     for (const value of [...other.#entries]) this.#entries.push(value);
   }
 
@@ -142,7 +153,7 @@ export class Metadata {
     }
   }
 
-  /** Appends the wire form to `headers`. */
+  /** Appends the entries to a header list, with binary values encoded as base64. */
   appendTo(headers: string[]): void {
     for (let i = 0; i < this.#entries.length; i += 2) {
       const value = this.#entries[i + 1] as MetadataValue;
@@ -155,7 +166,7 @@ export class Metadata {
 }
 
 function entriesOf(init: MetadataLike): Iterable<readonly [string, unknown]> {
-  // Programs without types give all sorts of things.
+  // Plain JavaScript callers can pass a value of any type.
   if (typeof init !== "object" || init === null || init instanceof Promise) {
     throw refused(`metadata can not be ${nameOf(init)}: give a plain object or a Metadata`);
   }
@@ -190,7 +201,7 @@ function refused(text: string): StatusError {
   return new StatusError(Status.INTERNAL, text);
 }
 
-/** What somebody gave, in a message. */
+/** Describes a value's type for an error message. */
 function nameOf(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   return typeof value === "object"
@@ -204,7 +215,7 @@ function encodeBinary(value: Uint8Array): string {
   return padding === 0 ? text : text.slice(0, -padding);
 }
 
-/** Takes padded and bare base64; what is no base64 is skipped over. */
+/** Decodes base64 with or without padding. Invalid characters are skipped. */
 function decodeBinary(text: string): Uint8Array {
   return Buffer.from(text, "base64");
 }

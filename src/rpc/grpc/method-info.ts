@@ -1,8 +1,8 @@
-// A method's path, its parts and its kind, as both ends name them.
+// Builds the MethodInfo that describes a method on both the client and the server.
 
 import type { MethodDefinition, MethodInfo, MethodKind, ServiceDefinition } from "./types.ts";
 
-/** Of "/package.Service/Method". */
+/** Parses a path of the form "/package.Service/Method". */
 export function methodInfoOf(path: string, kind: MethodKind): MethodInfo {
   const slash = path.lastIndexOf("/");
   return { path, service: path.slice(1, slash), name: path.slice(slash + 1), kind };

@@ -1,11 +1,14 @@
-// What the options of channels, calls and servers have in common.
+// Validation shared by the options of channels, calls and servers.
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { type Advice, insteadOf, LenientRules } from "../../base/options/lenient-rules.ts";
 import { Kind, type OptionKind, suggestName } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
-/** Also refuse another spelling of an option that is missing: with `timeout` or `interceptor`, a limit or a check would not hold. */
+/**
+ * Option rules that also reject a misspelling of an option that is not set. Ignoring `timeout` or
+ * `interceptor` would silently disable a limit or a check.
+ */
 export class GrpcRules<Options extends object> extends LenientRules<Options> {
   protected override adviceFor(name: string, known: Iterable<string>): Advice | undefined {
     const meant = suggestName(name, known);
@@ -30,7 +33,10 @@ export const grpcJsAdvice = {
   "grpc.keepalive_timeout_ms": insteadOf("keepalive", "give keepalive: { timeoutMs }"),
 };
 
-/** Passed over, these would leave a connection in the clear. */
+/**
+ * Misplaced TLS options. They are rejected, because ignoring them would leave the connection
+ * unencrypted.
+ */
 export const tlsAdvice = Object.fromEntries(
   ["ssl", "secure", "ca", "cert", "key", "pfx"].map((name) => [
     name,
@@ -38,14 +44,20 @@ export const tlsAdvice = Object.fromEntries(
   ]),
 );
 
-/** Throws a StatusError INVALID_ARGUMENT. `name` goes before "must be". */
+/**
+ * Throws a StatusError INVALID_ARGUMENT unless `value` is of the given kind. `name` is the subject
+ * of the error message.
+ */
 export function checkArgument(name: string, kind: OptionKind, value: unknown): void {
   if (value !== undefined && value !== null && kind.accepts(value)) return;
   const text = `${name} must be ${kind.wanted}, not ${typeName(value)}`;
   throw new StatusError(Status.INVALID_ARGUMENT, text);
 }
 
-/** Digits stand for their number. A signal's name, which `process.on("SIGTERM", close)` gives, is no time. */
+/**
+ * Converts a grace period argument to milliseconds, accepting numeric strings. A signal name, which
+ * `process.on("SIGTERM", close)` passes, counts as zero.
+ */
 export function graceMsOf(given: unknown): number {
   if (!given || String(given).startsWith("SIG")) return 0;
   const graceMs = Number(given);

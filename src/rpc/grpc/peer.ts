@@ -1,4 +1,4 @@
-// Who is at the other end of a connection, as calls on both sides tell it.
+// Describes the remote end of a connection, for both client and server calls.
 
 import type { Http2Session } from "../http2/types.ts";
 import type { Peer } from "./types.ts";

@@ -1,5 +1,5 @@
-// A StatusError that also carries metadata: on the server what goes into the trailers, on the client
-// the trailers that came.
+// RpcError is a StatusError with metadata. A server sends the metadata as trailers, and on a client
+// it holds the received trailers.
 
 import {
   Status,
@@ -23,15 +23,18 @@ export class RpcError extends StatusError {
   }
 }
 
-/** Stand in for the trailers of a call that no server began: they carry `notExecuted` past all listeners to its error. */
+/**
+ * Empty trailers that mark a call that no server started to process. They carry that fact through
+ * any listeners, so that the resulting RpcError has `notExecuted` set.
+ */
 export class UnsentTrailers extends Metadata {}
 
-/** What a peer is told about an unknown exception. */
+/** The status message that a peer receives for an unexpected exception. */
 export const unexpectedErrorMessage = "internal error";
 
 /**
- * What an exception out of a handler means to the caller. Anything but a StatusError is our own
- * affair and leaves as INTERNAL with a generic text; then `unexpected` is true.
+ * Converts an exception to the status that the caller receives. Anything other than a StatusError
+ * becomes INTERNAL with a generic message, so that no details leak, and `unexpected` is then true.
  */
 export function statusOfError(error: unknown): {
   readonly code: StatusCode;
@@ -51,7 +54,10 @@ export function statusOfError(error: unknown): {
   };
 }
 
-/** The words of whatever was thrown. Node gives none of its own when all addresses of a name have failed. */
+/**
+ * Returns the message of a thrown value. When all addresses of a host fail, Node throws an
+ * AggregateError with an empty message, so the inner messages are joined instead.
+ */
 export function textOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error.message !== "" || !(error instanceof AggregateError)) return error.message;

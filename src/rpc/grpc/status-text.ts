@@ -1,18 +1,21 @@
-// How a status travels: percent-encoded messages, and what HTTP's and HTTP/2's own failures mean as
-// gRPC codes.
+// The wire encoding of a status. This covers the percent-encoding of status messages and the
+// mapping of HTTP statuses and HTTP/2 error codes to gRPC codes.
 
 import { Status, type StatusCode } from "../../base/status.ts";
 
-/** Percent-encodes what a header value may not hold, which is also a space at either end; the result is printable ASCII. */
+/**
+ * Percent-encodes the characters that a header value cannot contain, including a leading or
+ * trailing space. The result is printable ASCII.
+ */
 export function encodeStatusMessage(message: string): string {
   return message.replace(/^ | $|[^\x20-\x24\x26-\x7e]+/g, (text) =>
     Buffer.from(text).toString("hex").toUpperCase().replace(/../g, "%$&"),
   );
 }
 
-/** Undoes `encodeStatusMessage`; a malformed escape stays as it is. Never throws. */
+/** Reverses `encodeStatusMessage`. It never throws, and leaves a malformed escape unchanged. */
 export function decodeStatusMessage(text: string): string {
-  // Some servers send UTF-8 as it is.
+  // Some servers send UTF-8 without percent-encoding it, so non-ASCII bytes need decoding too.
   if (!/[%\x80-\xff]/.test(text)) return text;
   const bytes = Buffer.alloc(text.length);
   let length = 0;
@@ -29,7 +32,7 @@ export function decodeStatusMessage(text: string): string {
   return bytes.toString("utf8", 0, length);
 }
 
-/** The code for a response that is not gRPC, by its HTTP status. */
+/** Maps the HTTP status of a non-gRPC response to a gRPC code. */
 export function codeOfHttpStatus(status: number): StatusCode {
   switch (status) {
     case 400:
@@ -50,7 +53,7 @@ export function codeOfHttpStatus(status: number): StatusCode {
   }
 }
 
-/** The code for a stream that ended by RST_STREAM with this HTTP/2 error code. */
+/** Maps the HTTP/2 error code of a RST_STREAM frame to a gRPC code. */
 export function codeOfReset(http2Code: number): StatusCode {
   switch (http2Code) {
     case 0x7: // REFUSED_STREAM
@@ -66,13 +69,13 @@ export function codeOfReset(http2Code: number): StatusCode {
   }
 }
 
-/** A received grpc-status value; UNKNOWN when it is no code. */
+/** Parses a grpc-status header. Returns UNKNOWN if the value is not a valid code. */
 export function parseStatusCode(text: string): StatusCode {
   const code = /^[0-9]{1,2}$/.test(text) ? Number(text) : Number.NaN;
   return code >= 0 && code <= 16 ? (code as StatusCode) : Status.UNKNOWN;
 }
 
-/** True for the content types whose messages are protobuf over gRPC. */
+/** Returns true if the content type denotes gRPC with protobuf messages. */
 export function isGrpcContentType(contentType: string): boolean {
   return (
     contentType === "application/grpc" || /^application\/grpc(\+proto)?(;|$)/i.test(contentType)

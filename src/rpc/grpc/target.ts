@@ -1,38 +1,43 @@
-// What a channel connects to: the forms of an address that gRPC and etcd clients accept, and the URIs
-// whose scheme says who knows the addresses.
+// Parses channel targets. These are the address forms that gRPC and etcd clients accept, and URIs
+// whose scheme selects a resolver.
 
 import { Status, StatusError } from "../../base/status.ts";
 import { formatAddress, hostOf, parseAddress } from "../../base/text/address.ts";
 
 export interface Endpoint {
-  /** Host and port, or the path of a unix socket. */
+  /** The host of a TCP endpoint. It is "" for a Unix socket, which has a `path` instead. */
   readonly host: string;
   readonly port: number;
-  /** One that begins with a zero byte is in Linux's abstract namespace. */
+  /** The path of a Unix socket. A leading NUL byte denotes Linux's abstract namespace. */
   readonly path: string | undefined;
-  /** What goes into :authority unless the channel names another. */
+  /** The :authority header, unless the channel overrides it. */
   readonly authority: string;
-  /** The host that its certificate must bear; "" for a unix socket that nobody gave a name. */
+  /**
+   * The host name that the server's certificate must match. It is "" for a Unix socket without an
+   * explicit authority.
+   */
   readonly serverName: string;
-  /** From "https://" or "http://"; undefined when the target does not say. */
+  /** True for an "https://" target, false for "http://", and undefined for any other. */
   readonly secure: boolean | undefined;
 }
 
-/** A target whose scheme is one of the channel's own resolvers: `scheme://authority/path` or `scheme:path`. */
+/**
+ * A parsed target for a custom resolver, in the form `scheme://authority/path` or `scheme:path`.
+ */
 export interface TargetUri {
-  /** As it was written. */
+  /** The original target string. */
   readonly text: string;
   readonly scheme: string;
-  /** "" when there is none. */
+  /** The URI's authority, or "" if it has none. */
   readonly authority: string;
-  /** Without the slash that leads it. */
+  /** The URI's path, without the leading slash. */
   readonly path: string;
 }
 
 /**
- * Reads `host:port`, `[v6]:port`, `http://…`, `https://…`, `dns:///…`, `ipv4:a,b`, `ipv6:a,b`, `unix:path`,
- * `unix:///path` and `unix-abstract:name`. Throws a StatusError INVALID_ARGUMENT on anything else, also where the port is
- * missing, unless there is a `defaultPort`.
+ * Parses `host:port`, `[v6]:port`, `http://…`, `https://…`, `dns:///…`, `ipv4:a,b`, `ipv6:a,b`,
+ * `unix:path`, `unix:///path` and `unix-abstract:name`. Throws a StatusError INVALID_ARGUMENT for
+ * any other form, or if the port is missing and there is no `defaultPort`.
  */
 export function parseTargets(
   targets: string | readonly string[],
@@ -44,7 +49,7 @@ export function parseTargets(
   return endpoints;
 }
 
-/** Undefined when the text has no scheme. */
+/** Splits a target URI into its components. Returns undefined if the text has no scheme. */
 export function parseTargetUri(text: string): TargetUri | undefined {
   const match = /^([a-z][a-z0-9+.-]*):(?:\/\/([^/]*)\/?)?(.*)$/is.exec(text);
   if (match === null) return undefined;
@@ -52,18 +57,21 @@ export function parseTargetUri(text: string): TargetUri | undefined {
   return { text, scheme: scheme.toLowerCase(), authority, path: path.replace(/^\//, "") };
 }
 
-/** The same address under another name: with TLS its certificate must bear that one. */
+/**
+ * Returns the endpoint with a different authority. With TLS, the server's certificate must match
+ * that name.
+ */
 export function namedEndpoint(endpoint: Endpoint, authority: string): Endpoint {
   return { ...endpoint, authority, serverName: hostOf(authority) };
 }
 
-/** `host:port`, `[v6]:port` or `unix:path`, for people. */
+/** Formats an endpoint for display, as `host:port`, `[v6]:port` or `unix:path`. */
 export function endpointText({ host, port, path }: Endpoint): string {
   if (path !== undefined) return `unix:${path.replace("\0", "@")}`;
   return formatAddress(host, port);
 }
 
-/** The endpoint as a target of its own. */
+/** Formats an endpoint as a target that `parseTargets` accepts. */
 export function targetText(endpoint: Endpoint): string {
   const { path, secure } = endpoint;
   if (path !== undefined)
@@ -107,7 +115,7 @@ function parseTarget(target: string, defaultPort: number | undefined): Endpoint[
     case "ipv6":
       return rest.split(",").map((one) => parseHostPort(one, target, undefined, defaultPort));
     default:
-      // "localhost:http" and the like have no scheme but no port either.
+      // This also rejects targets such as "localhost:http", whose port is not a number.
       throw invalidTarget(target, "the scheme is not known");
   }
 }

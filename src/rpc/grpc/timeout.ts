@@ -1,4 +1,4 @@
-// The grpc-timeout header: at most eight digits and a unit.
+// Parses and formats the grpc-timeout header, which consists of at most eight digits and a unit.
 
 const unitMs: Readonly<Record<string, number>> = {
   H: 3_600_000,
@@ -9,14 +9,17 @@ const unitMs: Readonly<Record<string, number>> = {
   n: 0.000001,
 };
 
-/** Milliseconds, or undefined when the value is malformed. */
+/** Returns the timeout in milliseconds, or undefined if the value is malformed. */
 export function parseTimeout(text: string): number | undefined {
   if (!/^[0-9]{1,8}[HMSmun]$/.test(text)) return undefined;
   const unit = unitMs[text.charAt(text.length - 1)] as number;
   return Number(text.slice(0, -1)) * unit;
 }
 
-/** The finest form that fits; rounds up, and a deadline that has passed becomes one nanosecond. */
+/**
+ * Formats a timeout in the finest unit that fits, rounding up. An expired timeout becomes one
+ * nanosecond.
+ */
 export function formatTimeout(timeoutMs: number): string {
   if (timeoutMs <= 0) return "1n";
   for (const unit of ["u", "m", "S", "M", "H"]) {

@@ -1,11 +1,12 @@
-// Messages to bytes and back, by the codecs of a method's definition, for both ends.
+// Encodes and decodes messages with the codecs of a method definition, for both clients and
+// servers.
 
 import { Status } from "../../base/status.ts";
 import { SpareWriter } from "../../wire/spare-writer.ts";
 import { RpcError, textOf } from "./rpc-error.ts";
 import type { MessageType } from "./types.ts";
 
-/** Throws a StatusError INTERNAL on malformed bytes. */
+/** Decodes a message. Throws a StatusError INTERNAL if the bytes are malformed. */
 export function decodeMessage<Message>(
   type: MessageType<Message>,
   source: Uint8Array,
@@ -24,7 +25,7 @@ export function decodeMessage<Message>(
   }
 }
 
-/** For one side of one method. */
+/** Encodes the requests or the responses of one method. */
 export class MessageEncoder {
   readonly #type: MessageType<unknown>;
   readonly #writer = new SpareWriter();
@@ -33,7 +34,10 @@ export class MessageEncoder {
     this.#type = type;
   }
 
-  /** Throws for a promise or a stream, of which codecs make an empty message. */
+  /**
+   * Encodes a message. Throws for a promise or a stream, which a codec would silently encode as an
+   * empty message.
+   */
   encode(partial: unknown): Uint8Array {
     if (isPromise(partial))
       throw new TypeError("A message can not be a promise: wait for it first");

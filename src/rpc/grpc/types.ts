@@ -1,5 +1,5 @@
-// The words that both ends of a gRPC call share, and what a handler sees of a call. Raw calls are
-// bytes in and bytes out without a promise (the hot path); typed calls are built on top of them.
+// The public types of gRPC calls, for both clients and servers. Raw calls exchange serialized
+// messages through callbacks and are the hot path. Typed calls are built on top of them.
 
 import type { StatusCode } from "../../base/status.ts";
 import type { FileInit } from "../../wire/file-descriptors.ts";
@@ -28,26 +28,29 @@ export interface MethodDefinition {
   readonly responseStream: boolean;
 }
 
-/** What code generation writes for a service, e.g. `KVDefinition`. */
+/** A service as described by generated code, such as `KVDefinition`. */
 export interface ServiceDefinition {
   readonly fullName: string;
   readonly methods: Readonly<Record<string, MethodDefinition>>;
-  /** The descriptors of its file and of what that imports, for reflection. Code from ts-proto has none. */
+  /**
+   * Returns the descriptors of the service's file and its imports, for reflection. Code from
+   * ts-proto does not provide them.
+   */
   readonly files?: () => readonly FileInit[];
 }
 
-/** The decoded message of a codec. */
+/** The message type that a codec decodes. */
 export type MessageOf<Type> = Type extends { decode(bytes: Uint8Array): infer Message }
   ? Message
   : never;
 
-/** What may be given where a message is sent: fields that are left out have their default. */
+/** The type accepted for an outgoing message. Omitted fields take their default values. */
 export type MessageInit<Type> = Type extends { fromPartial(partial: infer Partial): unknown }
   ? Partial
   : never;
 
 export interface MethodInfo {
-  /** "/package.Service/Method". */
+  /** The method's path, in the form "/package.Service/Method". */
   readonly path: string;
   readonly service: string;
   readonly name: string;
@@ -56,82 +59,119 @@ export interface MethodInfo {
 
 export interface Peer {
   readonly address: string;
-  /** Our own end of the connection. */
+  /** The address of the local end of the connection. */
   readonly localAddress?: string;
   /** True when the connection is encrypted. */
   readonly secure: boolean;
-  /** The peer's certificate as node:tls gives it; undefined without TLS or without a certificate. */
+  /**
+   * The peer's certificate as returned by node:tls. Undefined without TLS or if the peer sent none.
+   */
   readonly certificate: unknown;
 }
 
-/** Decides which calls are let in. It is on every call's way. */
+/**
+ * Admission control for a server. Its accounts are consulted for every call, so they must be fast.
+ */
 export interface CallAdmission {
-  /** Asked once per connection. */
+  /** Returns the account that a connection's calls are charged to. Called once per connection. */
   accountOf(session: Http2Session): CallAccount;
 }
 
-/** What calls of one client are counted with. A text refuses with RESOURCE_EXHAUSTED. */
+/**
+ * Tracks the calls of one client. If a method returns a string, the call fails with
+ * RESOURCE_EXHAUSTED and that message.
+ */
 export interface CallAccount {
-  /** A call begins. */
+  /** Called when a call starts. */
   enter(): string | undefined;
-  /** The message of a unary call came. */
+  /** Called when the request message of a unary call has arrived. */
   receive(bytes: number): string | undefined;
-  /** A call that had entered has ended; `bytes` are those it had received. */
+  /** Called when an admitted call ends. `bytes` is the amount that `receive` accepted for it. */
   leave(bytes: number): void;
 }
 
-/** What every call on the server offers, raw or typed. */
+/** The members common to all server calls, raw and typed. */
 export interface ServerCall {
-  /** Undefined where calls are not counted. */
+  /** The account that the call is charged to. Undefined if the server has no admission control. */
   readonly account?: CallAccount | undefined;
   readonly method: MethodInfo;
-  /** As received: the same object for calls of a connection whose header blocks are equal, mostly. */
+  /**
+   * The raw request headers. Calls on one connection usually share the same object if their header
+   * blocks are equal.
+   */
   readonly headers: HeaderList;
-  /** Request metadata; parsed when first read. */
+  /** The request metadata, parsed on first access. */
   readonly metadata: Metadata;
-  /** On the clock of the server; Infinity without a deadline. */
+  /** The deadline on the server's monotonic clock, or Infinity if the call has none. */
   readonly deadlineMs: number;
-  /** True once the peer, the deadline or the connection ended the call. */
+  /**
+   * True once the call has been ended by the client, its deadline, a lost connection or a failure
+   * outside the handler.
+   */
   readonly cancelled: boolean;
   readonly peer: Peer;
-  /** Response headers. At most once and before the first reply or message. */
+  /** Sends the response headers. Call this at most once, before the first response message. */
   sendHeaders(metadata: MetadataLike): void;
-  /** Metadata added to the trailers that end the call. Replaces what was set before. */
+  /** Sets the metadata that is sent in the call's trailers, replacing any that was set before. */
   setTrailers(metadata: MetadataLike): void;
   /**
-   * The encoding declared in the response headers; identity unless set before they are sent. It
-   * stays identity when the client does not accept the encoding.
+   * The compression of response messages. The default is identity. Set it before the response
+   * headers are sent. It stays identity if the client does not accept the encoding.
    */
   responseEncoding: Encoding;
-  /** Whether the request message that was delivered last came compressed. */
+  /** Whether the most recently delivered request message was compressed. */
   readonly messageCompressed: boolean;
-  /** Whether messages sent from now on are compressed, where `responseEncoding` is not identity. */
+  /**
+   * Whether subsequent messages are compressed. It has no effect if `responseEncoding` is identity.
+   */
   compress: boolean;
 }
 
-/** One unary call on bytes. Answer it exactly once, now or later, with `reply` or `fail`. */
+/**
+ * A unary call with serialized messages. Answer it exactly once, now or later, with `reply` or
+ * `fail`.
+ */
 export interface RawUnaryCall extends ServerCall {
-  /** Ends the call with OK and this message. Ignored when the call was cancelled. The bytes must not change afterwards. */
+  /**
+   * Sends the response and ends the call with OK. Does nothing if the call was cancelled. The
+   * caller must not modify the bytes afterwards.
+   */
   reply(source: Uint8Array, start: number, end: number): void;
-  /** As `reply`, with a message that is the parts one after another; for large ones. */
+  /**
+   * Like `reply`, but the response is the concatenation of `parts`. This avoids copying a large
+   * message.
+   */
   replyParts(parts: readonly Uint8Array[]): void;
   /**
-   * As `reply`, with a message of `length` bytes that follow by `replyPart`, as the client takes them, and `endReply`; or
-   * `fail`, if the rest can not come. False: the call has ended.
+   * Starts a response of `length` bytes that is sent incrementally. Send the bytes with
+   * `replyPart`, and then call `endReply`, or `fail` if the rest cannot be produced. Returns false
+   * if the call has already ended.
    */
   beginReply(length: number): boolean;
-  /** False: the client has enough for now; `onDrain` is called when it wants more. */
+  /**
+   * Sends the next part of the response. Returns false if the caller should wait for `onDrain`
+   * before sending more.
+   */
   replyPart(source: Uint8Array, start: number, end: number): boolean;
   endReply(): void;
   onDrain: (() => void) | undefined;
-  /** False where parts of a reply are kept until it is whole, within this process. */
+  /**
+   * True if response parts are sent as the client reads them. False for an in-process call, which
+   * buffers the whole response.
+   */
   readonly isPaced: boolean;
-  /** What the connection holds for all calls is much: who can wait with more output should. */
+  /**
+   * True if the connection has a large backlog of output. A handler that can delay further output
+   * should do so.
+   */
   readonly isCongested: boolean;
   fail(code: StatusCode, message: string, trailers?: MetadataLike): void;
-  /** Called at most once, and never after an answer. */
+  /**
+   * Called if the call is cancelled. It is called at most once, and never after the call is
+   * answered.
+   */
   onCancel: (() => void) | undefined;
-  /** Free for the handler's use. */
+  /** A number that the handler may use for its own bookkeeping. */
   ticket: number;
 }
 
@@ -142,56 +182,73 @@ export type RawUnaryHandler = (
   end: number,
 ) => void;
 
-/** One streaming call on bytes. */
+/** A streaming call with serialized messages. */
 export interface RawStreamCall extends ServerCall {
   /**
-   * Queues one message. Returns false when the output is over its bound: the caller should wait for
-   * `onDrain`; what it writes regardless is still queued. Bytes must not change afterwards.
+   * Queues one message. Returns false if the output is above its high-water mark, in which case the
+   * caller should wait for `onDrain`. Further writes are still queued. The caller must not modify
+   * the bytes afterwards.
    */
   write(source: Uint8Array, start: number, end: number): boolean;
-  /** One message out of several parts, copied before the call returns. */
+  /**
+   * Like `write`, but the message is the concatenation of `parts`, which are copied before this
+   * returns.
+   */
   writeParts(parts: readonly Uint8Array[]): boolean;
   /**
-   * Several messages back to back, each behind its 5-byte prefix (0, length): what a stream with many small
-   * messages gathers and hands over at once. Sent as they are, without compression or a size check. The last one may
-   * be completed by the next call, with 0 `messages`.
+   * Queues a batch of messages that already have their 5-byte prefixes (a zero flag and the
+   * length). This suits streams with many small messages. The bytes are sent without compression or
+   * a size check. The last message may be incomplete, in which case the next call supplies the rest
+   * with `messages` set to 0.
    */
   writeFramed(source: Uint8Array, start: number, end: number, messages: number): boolean;
-  /** Ends the call; nothing is written or received afterwards. */
+  /** Ends the call with a status. Nothing is sent or received afterwards. */
   end(code: StatusCode, message: string, trailers?: MetadataLike): void;
-  /** As `end`, for a client that does not read: what waits for it is dropped, and it sees INTERNAL. */
+  /**
+   * Ends the call by resetting the stream, for a client that has stopped reading. Queued output is
+   * discarded, and the client sees INTERNAL.
+   */
   abort(reason: string): void;
-  /** Stops messages from being delivered, and in the end the peer from sending. */
+  /** Stops delivering messages. Flow control then stops the client from sending. */
   pause(): void;
   resume(): void;
   readonly bufferedBytes: number;
 }
 
-/** What a streaming call tells its handler. Nothing comes after `end()` or `onCancel`. */
+/** Receives the events of a streaming call. No event follows `end()` or `onCancel`. */
 export interface RawStreamHandler {
-  /** @internal `onMessage` and `onHalfClose` call nothing that a user gave: they need no asynchronous context. */
+  /**
+   * @internal True if `onMessage` and `onHalfClose` run no user code, so that they do not need the
+   * call's async context.
+   */
   readonly isQuiet?: boolean;
   onMessage(message: Buffer, start: number, end: number): void;
-  /** The client will send no more messages. */
+  /** Called when the client has finished sending messages. */
   onHalfClose(): void;
   onCancel(): void;
-  /** Output fell under its bound after a `write` returned false. */
+  /** Called when the output falls below its high-water mark after a `write` returned false. */
   onDrain(): void;
 }
 
 export type RawStreamOpener = (call: RawStreamCall) => RawStreamHandler;
 
-/** What a typed handler sees of its call. */
+/** The call as seen by a typed handler. */
 export interface CallContext extends ServerCall {
   /** Aborts when the call is cancelled, its deadline passes or the connection is lost. */
   readonly signal: AbortSignal;
 }
 
-/** Message in, message or stream of messages out; what a typed handler looks like to `wrap`. */
+/**
+ * A typed handler of any kind, as an interceptor's `wrap` sees it. Its input and its result are
+ * each a message or a stream of messages.
+ */
 // biome-ignore lint/suspicious/noExplicitAny: an interceptor sees messages of every type
 export type AnyHandler = (request: any, context: CallContext) => any;
 
-/** The typed handler of a method, from its generated definition. What is loaded at run time takes any. */
+/**
+ * The handler type for a method, derived from its generated definition. A method loaded at run time
+ * accepts any handler.
+ */
 export type MethodHandler<Method extends MethodDefinition> = boolean extends Method["requestStream"]
   ? AnyHandler
   : KnownHandler<Method>;
@@ -216,102 +273,128 @@ export type KnownHandler<Method extends MethodDefinition> = Method["requestStrea
         context: CallContext,
       ) => MessageInit<Method["responseType"]> | Promise<MessageInit<Method["responseType"]>>;
 
-/** Handlers by the names of the definition; methods left out answer UNIMPLEMENTED. */
+/**
+ * A service's handlers, keyed by the method names in its definition. Omitted methods return
+ * UNIMPLEMENTED.
+ */
 export type ServiceHandlers<Service extends ServiceDefinition> = {
   readonly [Name in keyof Service["methods"]]?: MethodHandler<Service["methods"][Name]>;
 };
 
-/** Told how a call ended; a client's cancel counts as CANCELLED. */
+/** Receives the final status of a call. A cancellation by the client is reported as CANCELLED. */
 export interface CallObserver {
   onEnd(code: StatusCode, message: string): void;
 }
 
 export interface ServerInterceptor {
   /**
-   * Runs for every call, raw or typed, before its handler. Throw a StatusError to refuse the call.
-   * May return an observer.
+   * Runs before the handler of every call, raw or typed. Throw a StatusError to reject the call. It
+   * may return an observer, but not a promise.
    */
   begin?(call: ServerCall): CallObserver | undefined;
-  /** Wraps the handler of a typed method, once, when it is registered. */
+  /** Wraps the handler of a typed method. Called once, when the method is registered. */
   wrap?(method: MethodInfo, handler: AnyHandler): AnyHandler;
-  /** Wraps the handler of every unary method, typed ones too, in its raw form, once, when it is registered. */
+  /**
+   * Wraps the raw handler of every unary method, including typed ones. Called once, when the method
+   * is registered.
+   */
   wrapUnary?(method: MethodInfo, handler: RawUnaryHandler): RawUnaryHandler;
-  /** The same for streams. */
+  /** Like `wrapUnary`, but for streaming methods. */
   wrapStream?(method: MethodInfo, opener: RawStreamOpener): RawStreamOpener;
 }
 
 export interface CallOptions {
   readonly metadata?: Metadata;
   readonly signal?: AbortSignal;
-  /** From now. Default: no limit, as with Infinity. Of several limits the soonest counts. */
+  /**
+   * Time limit for the call, measured from now. The default is Infinity. If several limits are set,
+   * the earliest applies.
+   */
   readonly timeoutMs?: number;
-  /** A point in time: a Date, or milliseconds since 1970. */
+  /** The call's deadline, as a Date or in milliseconds since the Unix epoch. */
   readonly deadline?: Date | number;
-  /** To hand on a handler's `context.deadlineMs`: on the clock of `channel.nowMs()`. Milliseconds since 1970 do as well. */
+  /**
+   * A deadline on the clock of `channel.nowMs()`. Use it to propagate a handler's
+   * `context.deadlineMs`. Milliseconds since the Unix epoch are also accepted.
+   */
   readonly deadlineMs?: number;
-  /** Waits for a connection instead of failing with UNAVAILABLE when there is none to be had. */
+  /**
+   * If true, the call waits for a connection instead of failing with UNAVAILABLE while no endpoint
+   * is reachable.
+   */
   readonly waitForReady?: boolean;
-  /** How request messages are compressed. */
+  /** The compression of request messages. */
   readonly encoding?: Encoding;
   readonly maxReceiveMessageBytes?: number;
   readonly maxSendMessageBytes?: number;
-  /** Asked with each attempt; instead of the channel's. */
+  /** Call credentials that replace the channel's. They are invoked for each attempt. */
   readonly credentials?: CallCredentials;
-  /** Replaces :authority for this call. The connection, and the name that its certificate bears, stay. */
+  /**
+   * Overrides the :authority header for this call. It does not affect the choice of connection or
+   * the certificate check.
+   */
   readonly authority?: string;
-  /** For the balancer ring_hash: calls with the same key go to the same endpoint. */
+  /** The key for the ring_hash balancer. Calls with the same key go to the same endpoint. */
   readonly hashKey?: string;
-  /** Called once, when all is over: also for calls that never left. */
+  /** Called once after the call has ended, even if it was never sent. */
   readonly onFinish?: (report: CallReport) => void;
   readonly onHeaders?: (headers: Metadata) => void;
-  /** Called before the call settles, also when it fails. */
+  /** Called with the trailers before the call settles, even if the call fails. */
   readonly onTrailers?: (trailers: Metadata) => void;
 }
 
 /**
- * What may come with a call: programs without types also give metadata in any other form that can be sent. Typed clients
- * ask for CallOptions, or else functions written in their place would no longer fit.
+ * Call options as accepted at run time, where plain JavaScript callers may pass metadata in any
+ * form. Typed clients declare CallOptions instead, because a wider parameter type would break
+ * existing functions that stand in for their methods.
  */
 export type CallInit = Omit<CallOptions, "metadata"> & { readonly metadata?: MetadataLike };
 
 /**
- * Gives what proves who calls, as `authorization` does, now or later. A StatusError that it throws ends the call; any
- * other failure does so with UNAUTHENTICATED.
+ * Returns the metadata that authenticates a call, such as an `authorization` header, or a promise
+ * of it. If it throws a StatusError, the call fails with that code. Any other error fails the call
+ * with UNAUTHENTICATED.
  */
 export type CallCredentials = (method: MethodInfo) => MetadataLike | Promise<MetadataLike>;
 
-/** How a call went. */
+/** The result and timing of a finished call. */
 export interface CallReport {
   readonly method: MethodInfo;
   readonly code: StatusCode;
   readonly message: string;
   readonly trailers: Metadata;
-  /** Since 1970. */
+  /** When the call started, in milliseconds since the Unix epoch. */
   readonly startedMs: number;
   readonly durationMs: number;
-  /** How often it was sent; 0 when there was no connection. With a retry policy, how often that was tried. */
+  /**
+   * Number of times that the call was sent, which is 0 if it never got a connection. With a retry
+   * or hedging policy, it is the number of attempts started.
+   */
   readonly attempts: number;
 }
 
 export interface WriteOptions {
-  /** False sends this message as it is although the call has an encoding. */
+  /** Set to false to send this message uncompressed even though the call has an encoding. */
   readonly compress?: boolean;
 }
 
-/** A stream of replies. Leaving the loop early cancels the call. Iterate once. */
+/**
+ * A stream of responses. It can be iterated only once, and leaving the loop early cancels the call.
+ */
 export interface ServerStream<Response> extends AsyncIterable<Response> {
-  /** Resolves with the response headers; rejects when the call fails before they came. */
+  /** Resolves with the response headers. Rejects if the call fails before they arrive. */
   readonly headers: Promise<Metadata>;
-  /** Resolves when the call has ended, however it ended. */
+  /** Resolves with the trailers when the call ends, whatever its status. */
   readonly trailers: Promise<Metadata>;
   cancel(): void;
 }
 
-/** A stream of requests with one reply. */
+/** A stream of requests with a single response. */
 export interface ClientStream<Request, Response> {
   /**
-   * Resolves when the message may be followed by another; rejects when the call has failed, and after `end`. Once the
-   * server has answered, messages are dropped: `trailers` tells who wants to stop then.
+   * Sends a request, and resolves when the stream is ready for the next one. Rejects if the call
+   * has failed or `end` was called. Once the server has responded, further requests are dropped.
+   * Use `trailers` to detect that and stop writing.
    */
   write(request: Request, options?: WriteOptions): Promise<void>;
   end(): void;
@@ -322,12 +405,15 @@ export interface ClientStream<Request, Response> {
 }
 
 export interface BidiStream<Request, Response> extends ServerStream<Response> {
-  /** As on a ClientStream; it also rejects once the replies have been read to their end. */
+  /** Like `ClientStream.write`, but it also rejects once all responses have been read. */
   write(request: Request, options?: WriteOptions): Promise<void>;
   end(): void;
 }
 
-/** The client's form of a method. Of what is loaded at run time it is one function for all kinds. */
+/**
+ * The client function type for a method. A method loaded at run time has one untyped signature for
+ * all kinds.
+ */
 export type ClientMethod<Method extends MethodDefinition> = boolean extends Method["requestStream"]
   ? AnyClientMethod
   : KnownClientMethod<Method>;
@@ -360,39 +446,48 @@ export type Client<Service extends ServiceDefinition> = {
 
 export type ChannelState = "IDLE" | "CONNECTING" | "READY" | "TRANSIENT_FAILURE" | "SHUTDOWN";
 
-/** What a call on the client tells its owner. `onEnd` comes exactly once and last. */
+/** Receives the events of a client call. `onEnd` is called exactly once, as the last event. */
 export interface ClientCallListener {
   onHeaders(headers: Metadata): void;
-  /** `compressed` tells how it came; the message itself is expanded. */
+  /** Receives a decompressed message. `compressed` is true if it was compressed on the wire. */
   onMessage(message: Buffer, start: number, end: number, compressed: boolean): void;
-  /** Output fell under its bound after a `write` returned false. */
+  /** Called when the output falls below its high-water mark after a `write` returned false. */
   onDrain(): void;
   onEnd(code: StatusCode, message: string, trailers: Metadata): void;
 }
 
-/** One call on the client, on bytes. Nothing has an effect after `onEnd`. */
+/** A client call with serialized messages. Its methods have no effect after `onEnd`. */
 export interface ClientCallHandle {
-  /** Queues one message; false when the caller should wait for `onDrain`. Bytes must not change afterwards. */
+  /**
+   * Queues one message. Returns false if the caller should wait for `onDrain`. The caller must not
+   * modify the bytes afterwards.
+   */
   write(source: Uint8Array, start: number, end: number, options?: WriteOptions): boolean;
-  /** `write` and `halfClose` in one frame. What an interceptor returns may lack it. */
+  /**
+   * Combines `write` and `halfClose` in one frame. A handle returned by an interceptor may not have
+   * this method.
+   */
   writeLast?(source: Uint8Array, start: number, end: number): void;
-  /** Whom it was sent to last, also after its end. */
+  /** The server that the call was last sent to. It remains available after the call ends. */
   readonly peer?: Peer | undefined;
-  /** No more messages will be written. */
+  /** Signals to the server that no more messages will be written. */
   halfClose(): void;
-  /** Ends the call with CANCELLED, here and at the server. */
+  /** Ends the call with CANCELLED on both the client and the server. */
   cancel(reason?: string): void;
-  /** Stops `onMessage` (and `onEnd`), and in the end the server from sending. */
+  /** Suspends `onMessage` and `onEnd`. Flow control then stops the server from sending. */
   pause(): void;
   resume(): void;
 }
 
-/** Begins a call. */
+/** Starts a call with serialized messages. */
 export type StartCall = (
   method: MethodInfo,
   options: CallOptions,
   listener: ClientCallListener,
 ) => ClientCallHandle;
 
-/** Wraps every call of a channel: change options, watch or replace the listener, start again. */
+/**
+ * Wraps every call of a channel. An interceptor can change the options, wrap or replace the
+ * listener, or start the call again.
+ */
 export type ClientInterceptor = (next: StartCall) => StartCall;

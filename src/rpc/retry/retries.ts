@@ -1,5 +1,6 @@
-// The rules of repeating a call, for the client, the proxy, services and gRPC's policies alike. They say only what may be
-// repeated. Invariant: a call that may have been executed is made again only when its maker says that this does no harm.
+// The retry rules shared by the client, the proxy, micro services and gRPC retry policies. Each
+// caller supplies its own rule and makes the attempts itself. Invariant: a call that may have been
+// executed is retried only if the caller declares it idempotent.
 
 import { Backoff, type BackoffRule } from "../../base/async/backoff.ts";
 import type { StatusCode, StatusError } from "../../base/status.ts";
@@ -8,28 +9,31 @@ import { delay } from "../../io/time/delay.ts";
 import type { RetryThrottle } from "./retry-throttle.ts";
 
 export interface RetryRule {
-  /** The first one included. */
+  /** Maximum number of attempts, including the first. */
   readonly attemptsMax: number;
-  /** Failures that may pass. */
+  /** Status codes of failures that may be transient. */
   readonly codes: ReadonlySet<StatusCode>;
-  /** Undefined: no pauses. */
+  /** The backoff between attempts, or undefined to retry immediately. */
   readonly backoff: BackoffRule | undefined;
 }
 
 export interface RetryDependencies {
   readonly clock: Clock;
   readonly random?: () => number;
-  /** Shared by all calls to one server. */
+  /** A throttle shared by all calls to the same server. */
   readonly throttle?: RetryThrottle | undefined;
 }
 
 export interface RetryLimits {
-  /** On the clock of the dependencies. */
+  /** The deadline on `dependencies.clock`. */
   readonly deadlineMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The attempts of one call. The first is counted already, so a call that does not fail needs none of these. */
+/**
+ * Tracks the attempts of one call. The count starts at 1, so a caller can create this object after
+ * the first failure.
+ */
 export class Retries {
   readonly #rule: RetryRule;
   readonly #dependencies: RetryDependencies;
@@ -52,14 +56,18 @@ export class Retries {
     return !this.#isStopped && !isThrottled && this.#attempts < this.#rule.attemptsMax;
   }
 
-  /** Whether another attempt may help, and does no harm. `isRepeatable`: doing the call twice is the same as once. */
+  /**
+   * Returns true if a retry may succeed and is safe. `isIdempotent` means that executing the call
+   * twice has the same effect as executing it once.
+   */
   allows(failure: Pick<StatusError, "code" | "notExecuted">, isRepeatable: boolean): boolean {
     return this.#rule.codes.has(failure.code) && (isRepeatable || failure.notExecuted);
   }
 
   /**
-   * Waits for the next attempt and counts it. False when there is none: they are used up, the signal has aborted, or the
-   * time would be over by then, and the last failure tells more than a deadline would.
+   * Waits for the backoff and counts the next attempt. Returns false if no attempts remain, the
+   * signal has aborted, or the deadline would pass during the wait. In the last case it returns
+   * immediately, because the last failure is more informative than a deadline error.
    */
   async pause({
     deadlineMs = Number.POSITIVE_INFINITY,
@@ -73,18 +81,21 @@ export class Retries {
     return !signal?.aborted;
   }
 
-  /** For who sets the timer itself, and then calls `count`. When the server has asked for a delay, ours begin anew. */
+  /**
+   * Returns the delay before the next attempt, for a caller that sets its own timer and then calls
+   * `count`. A server's pushback takes precedence and resets the backoff.
+   */
   nextDelayMs(askedMs?: number): number {
     if (askedMs !== undefined) this.#backoff?.reset();
     return askedMs ?? this.#backoff?.nextDelayMs() ?? 0;
   }
 
-  /** Another attempt begins. */
+  /** Records the start of another attempt. */
   count(): void {
     this.#attempts++;
   }
 
-  /** There are no more after those that are under way. */
+  /** Prevents any further attempts. */
   stop(): void {
     this.#isStopped = true;
   }

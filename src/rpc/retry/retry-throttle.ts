@@ -1,5 +1,6 @@
-// Keeps repeated calls from burying a server that fails: a failure costs a token, a success gives back a
-// part of one, and while half of them or more are gone nothing is repeated.
+// The token bucket of gRPC retry throttling, which keeps retries from overloading a failing server.
+// A failure costs one token, and a success returns `tokenRatio` tokens. Retries are allowed only
+// while more than half of the tokens remain.
 
 export class RetryThrottle {
   readonly maxTokens: number;

@@ -1,5 +1,5 @@
-// The files that a server can tell about, found by name, by anything that is declared in them, or by an
-// extension's number. Where two things have one name, the first counts.
+// The file descriptors that server reflection serves, indexed by file name, symbol and extension
+// number. If a symbol is declared twice, the first declaration wins.
 
 import {
   decodeFileSet,
@@ -17,23 +17,27 @@ type Extension = FileDescriptorProto["extension"][number];
 export class DescriptorPool {
   readonly #files = new Map<string, FileDescriptorProto>();
   readonly #encoded = new Map<string, Uint8Array>();
-  /** Full names of messages, fields, enums, their values, services and methods. */
+  /**
+   * Maps the full name of each message, field, enum, enum value, service and method to its file.
+   */
   readonly #symbols = new Map<string, FileDescriptorProto>();
-  /** Message -> number of the extension -> its file. */
+  /** Maps a message name and then an extension number to the file that declares the extension. */
   readonly #extensions = new Map<string, Map<number, FileDescriptorProto>>();
 
   constructor() {
     for (const file of standardFiles()) this.#add(file);
   }
 
-  /** Takes a google.protobuf.FileDescriptorSet. */
+  /** Adds the files of a serialized google.protobuf.FileDescriptorSet. */
   addSet(bytes: Uint8Array): void {
     this.addAll(decodeFileSet(bytes));
   }
 
   /**
-   * Files that belong together. Their names mean something among them only: users/service.proto and orders/service.proto,
-   * loaded one by one, are both "service.proto", and what they share may have two names.
+   * Adds files that were loaded together. File names are meaningful only within such a group. For
+   * example, users/service.proto and orders/service.proto are both "service.proto" if loaded
+   * separately, and a shared import may have two names. The pool therefore renames and deduplicates
+   * files.
    */
   addAll(inits: readonly FileInit[]): void {
     const names = new Map<string, string>();
@@ -43,7 +47,7 @@ export class DescriptorPool {
       const name = known?.name ?? unusedName(given.name, (one) => this.#files.has(one));
       names.set(given.name, name);
       if (known !== undefined) continue;
-      // Generated code goes on using its own.
+      // Rename a copy, because the generated code still uses the original descriptor.
       const file = Object.assign(Object.create(Object.getPrototypeOf(given)), given, { name });
       this.#add(file);
       added.push(file);
@@ -52,7 +56,11 @@ export class DescriptorPool {
       file.dependency = file.dependency.map((name) => names.get(name) ?? name);
   }
 
-  /** The known file that declares all that this one does; or of its name, and with all its services and some of the rest. */
+  /**
+   * Returns the known file that is equivalent to `file`, if any. That is either a file that
+   * declares all of its symbols, or a file of the same name that shares some symbols, provided that
+   * all of its services are known.
+   */
   #sameAs(file: FileDescriptorProto): FileDescriptorProto | undefined {
     const homeOf = ({ name }: { name: string }) =>
       this.#symbols.get(file.package === "" ? name : `${file.package}.${name}`);
@@ -92,14 +100,17 @@ export class DescriptorPool {
     return this.#extensions.get(message)?.get(number);
   }
 
-  /** Undefined when there is no such message. */
+  /** Returns the extension numbers of a message, or undefined if the message is unknown. */
   extensionsOf(message: string): readonly number[] | undefined {
     const known = this.#extensions.get(message);
     if (known === undefined && !this.#symbols.has(message)) return undefined;
     return [...(known?.keys() ?? [])].sort((a, b) => a - b);
   }
 
-  /** The file, and those that it needs and that are not in `sent`, to which they are added. */
+  /**
+   * Serializes a file and those of its transitive imports that are not in `sent`. Adds their names
+   * to `sent`.
+   */
   encodeWithImports(file: FileDescriptorProto, sent: Set<string>): Uint8Array[] {
     const found = [this.#encode(file)];
     sent.add(file.name);
@@ -132,7 +143,7 @@ export class DescriptorPool {
     for (const nested of message.nestedType) this.#addMessage(`${name}.`, nested, file);
   }
 
-  /** Its values stand beside it, not in it. */
+  /** Indexes an enum. In protobuf, its values belong to the enclosing scope and not to the enum. */
   #addEnum(
     prefix: string,
     one: FileDescriptorProto["enumType"][number],

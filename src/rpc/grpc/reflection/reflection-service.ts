@@ -1,5 +1,6 @@
-// Server reflection, v1 and v1alpha: tells tools such as grpcurl which services there are and what their messages look
-// like. Whoever reaches the server can ask, so leave it out where the API is a secret.
+// Server reflection (v1 and v1alpha), which describes a server's services and messages to tools
+// such as grpcurl. Any client that can reach the server can query it, so do not register it if the
+// API is confidential.
 
 import { Kind } from "../../../base/options/option-rules.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
@@ -16,8 +17,9 @@ import type { DescriptorPool } from "./descriptor-pool.ts";
 
 export interface ReflectionOptions {
   /**
-   * Files as `buf build -o FILE` or `protoc --include_imports --descriptor_set_out=FILE` write them, for services whose
-   * code has no descriptors: that from ts-proto.
+   * Serialized descriptor sets, as written by `buf build -o FILE` or `protoc --include_imports
+   * --descriptor_set_out=FILE`. They are needed for services whose generated code has no
+   * descriptors, such as code from ts-proto.
    */
   readonly descriptors?: Uint8Array | readonly Uint8Array[];
 }
@@ -36,7 +38,10 @@ const olderDefinition = {
 
 export class ReflectionService {
   readonly #options: ReflectionOptions;
-  /** Services, and the lists of files that several of them may share. */
+  /**
+   * The services and file lists already added to the pool. Several services may share one file
+   * list.
+   */
   readonly #known = new Set<object>();
   #server: GrpcServer | undefined;
   #pool: Promise<DescriptorPool> | undefined;
@@ -45,7 +50,7 @@ export class ReflectionService {
     this.#options = optionRules.read(options);
   }
 
-  /** Services that are added later are told about as well. */
+  /** Adds the reflection service to a server. It also describes services that are added later. */
   register(server: GrpcServer): void {
     this.#server = server;
     const handlers: ServiceHandlers<typeof ServerReflectionDefinition> = {
@@ -56,7 +61,7 @@ export class ReflectionService {
   }
 
   async *#answerAll(requests: AsyncIterable<ServerReflectionRequest>) {
-    /** Files that this client has by now. */
+    /** Names of the files already sent on this stream. */
     const sent = new Set<string>();
     for await (const request of requests) {
       const pool = await this.#currentPool();
@@ -65,7 +70,10 @@ export class ReflectionService {
     }
   }
 
-  /** Made at the first question, since most servers are never asked. */
+  /**
+   * Returns the pool with all current services in it. The pool is built on the first request,
+   * because most servers never receive one.
+   */
   async #currentPool(): Promise<DescriptorPool> {
     this.#pool ??= this.#makePool();
     const pool = await this.#pool;

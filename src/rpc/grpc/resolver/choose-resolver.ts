@@ -1,5 +1,6 @@
-// Which resolver a target needs. A list of targets is taken as it is: names in it are looked up with each
-// connection. A single target is resolved by its scheme; without one it is a host name, or an address.
+// Chooses the resolver for a target. An array of addresses is used as it is, and its host names are
+// looked up on each connection attempt. A single target is resolved according to its scheme.
+// Without a scheme, it is a host name or an IP address.
 
 import { isHostName } from "../../../base/text/address.ts";
 import { type HostNames, systemHostNames } from "../../../io/dns/host-names.ts";
@@ -14,23 +15,29 @@ import {
 import { DnsResolver, type DnsResolverOptions } from "./dns-resolver.ts";
 import type { Resolver, ResolverListener, Resolvers, ResolverWorld } from "./resolver.ts";
 
-/** Starts a resolver. */
+/** Starts a resolver that reports to `listener`. */
 export type StartResolver = (listener: ResolverListener, world: ResolverWorld) => Resolver;
 
 export interface ChooseResolverOptions {
-  /** Of one's own; they go before the schemes that are built in. */
+  /** Custom resolvers, which take precedence over the built-in schemes. */
   readonly resolvers?: Resolvers | undefined;
   readonly dns?: DnsResolverOptions | undefined;
-  /** Names that a proxy looks up: this machine may not know them. */
+  /**
+   * Returns true if the endpoint is reached through a proxy. The proxy then resolves the name,
+   * which local DNS may not know.
+   */
   readonly isProxied?: (endpoint: Endpoint) => boolean;
   readonly hostNames?: HostNames | undefined;
   readonly textRecords?: TextRecords | undefined;
 }
 
-/** gRPC's, whether there is TLS or not. */
+/** gRPC's default port, with or without TLS. */
 const defaultPort = 443;
 
-/** Throws a StatusError INVALID_ARGUMENT when the target can not be read. */
+/**
+ * Returns a function that starts the target's resolver. Throws a StatusError INVALID_ARGUMENT if
+ * the target is invalid.
+ */
 export function chooseResolver(
   target: string | readonly string[],
   options: ChooseResolverOptions = {},
@@ -73,7 +80,7 @@ function parseTargetsOr(target: string, resolvers: Resolvers | undefined) {
   }
 }
 
-/** Addresses that do not change. */
+/** Returns a resolver for a fixed list of addresses. */
 function fixed(addresses: readonly string[]): StartResolver {
   return (listener) => {
     listener.onResolved({ endpoints: addresses.map((address) => ({ address })) });

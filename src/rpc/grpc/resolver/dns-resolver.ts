@@ -1,6 +1,6 @@
-// The addresses of a host name, as the machine's resolver gives them. It asks again from time to time,
-// and soon after a connection was lost, but never in quick succession; after a failure it tries again
-// at growing intervals.
+// Resolves a host name with the system resolver. It repeats the lookup periodically and after a
+// lost connection, subject to a minimum interval. A failed lookup is retried with exponential
+// backoff.
 
 import { backoffDelayMs } from "../../../base/async/backoff.ts";
 import { errorText } from "../../../base/error-text.ts";
@@ -13,11 +13,14 @@ import { DnsServiceConfig } from "./dns-service-config.ts";
 import type { Resolver, ResolverListener } from "./resolver.ts";
 
 export interface DnsResolverOptions {
-  /** How often the name is looked up although nothing is wrong. Default 60 s. */
+  /** Interval between periodic lookups. Default 60 s. */
   readonly refreshMs?: number;
-  /** The least time between two lookups. Default 30 s. */
+  /** Minimum time after a lookup before a lost connection triggers another one. Default 30 s. */
   readonly minIntervalMs?: number;
-  /** Also takes the service config that the name's owner keeps in DNS: the TXT record of _grpc_config.HOST. Default false. */
+  /**
+   * Whether to also read the service config from the TXT record of _grpc_config.HOST. Default
+   * false.
+   */
   readonly serviceConfig?: boolean;
 }
 
@@ -28,7 +31,7 @@ export interface DnsResolverDependencies {
   readonly textRecords: TextRecords;
 }
 
-/** More addresses than these are not used. */
+/** Maximum number of addresses used from one lookup. */
 const maxAddresses = 1_000;
 
 export class DnsResolver implements Resolver {
@@ -44,7 +47,10 @@ export class DnsResolver implements Resolver {
   #isAsking = false;
   #isClosed = false;
 
-  /** `endpoint`: its host is the name, all else is kept for each address. */
+  /**
+   * The host of `endpoint` is the name to resolve. Its other fields apply to every resolved
+   * address.
+   */
   constructor(
     endpoint: Endpoint,
     options: DnsResolverOptions,
@@ -60,7 +66,7 @@ export class DnsResolver implements Resolver {
   }
 
   resolveNow(): void {
-    // While the name can not be looked up, the backoff has the say.
+    // While lookups are failing, the backoff decides when to try again.
     if (this.#isAsking || this.#failures > 0) return;
     const minIntervalMs = this.#options.minIntervalMs ?? 30_000;
     const earliestMs = this.#askedMs + minIntervalMs;

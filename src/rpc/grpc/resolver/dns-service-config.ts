@@ -1,5 +1,5 @@
-// The service config that a service keeps in DNS beside its name, as gRPC's proposal A2 says: the TXT record of
-// _grpc_config.HOST is a list of choices, and the first that fits this client counts.
+// Reads a service config from DNS, as specified in gRFC A2. The TXT record of _grpc_config.HOST
+// holds a list of choices, and the first one that matches this client is used.
 
 import { hostname } from "node:os";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -8,10 +8,13 @@ import type { Clock } from "../../../io/time/clock.ts";
 import { ConfigReader } from "../client/config-reader.ts";
 import type { ServiceConfig } from "../client/service-config.ts";
 
-/** Who asks, as far as choices may depend on it. */
+/** The client properties that a choice can select on. */
 export interface ConfigClient {
   readonly hostName: string;
-  /** From 0 to 100, and the same as long as it asks: a choice for 10 percent is for those under 10. */
+  /**
+   * A random number in [0, 100) that is fixed for the resolver's lifetime. A choice with percentage
+   * 10 matches values below 10.
+   */
   readonly percentile: number;
 }
 
@@ -21,14 +24,17 @@ export interface DnsServiceConfigDependencies {
   readonly textRecords: TextRecords;
 }
 
-/** Addresses wait for the config, but not for longer than this. */
+/** Maximum time that resolved addresses wait for the TXT lookup. */
 const patienceMs = 5_000;
 const attribute = "grpc_config=";
-/** gRPC's name for clients that run on Node. */
+/** The `clientLanguage` value for Node.js clients. */
 const language = "node";
 
 export class DnsServiceConfig {
-  /** As last read; an error when it can not be used, undefined when there is none for this client. */
+  /**
+   * The config that was read last. It is an error if the record is invalid, and undefined if no
+   * choice matches this client.
+   */
   value: ServiceConfig | StatusError | undefined;
   readonly #name: string;
   readonly #dependencies: DnsServiceConfigDependencies;
@@ -41,7 +47,10 @@ export class DnsServiceConfig {
     this.#client = { hostName: hostname(), percentile: dependencies.random() * 100 };
   }
 
-  /** Asks again. Resolves when `value` is new, or stays what it was since nobody answers. */
+  /**
+   * Looks up the record again and updates `value`. If the lookup fails or times out, `value` is
+   * unchanged.
+   */
   async refresh(): Promise<void> {
     const { clock, textRecords } = this.#dependencies;
     const attempt = new AbortController();
@@ -62,7 +71,10 @@ export class DnsServiceConfig {
   }
 }
 
-/** Throws a StatusError INVALID_ARGUMENT when the record is no list of choices. */
+/**
+ * Returns the config of the first matching choice. Throws a StatusError INVALID_ARGUMENT if the
+ * record is not a list of choices.
+ */
 export function chooseServiceConfig(
   records: readonly string[],
   client: ConfigClient,
@@ -83,7 +95,7 @@ function readChoice(value: unknown, index: number) {
   const config = choice.object("serviceConfig");
   if (config === undefined) choice.fail("serviceConfig", "is missing");
   return {
-    // What is wrong in it is found where it is used.
+    // The channel validates the config when it applies it.
     serviceConfig: config?.value as ServiceConfig,
     fits: (client: ConfigClient) =>
       (languages.length === 0 || languages.some((one) => String(one).toLowerCase() === language)) &&
@@ -97,7 +109,7 @@ function parseList(text: string): readonly unknown[] {
   try {
     value = JSON.parse(text);
   } catch {
-    // Told below.
+    // Invalid JSON is reported by the error below.
   }
   if (Array.isArray(value)) return value;
   throw new StatusError(

@@ -1,6 +1,7 @@
-// Who knows the addresses behind a channel's name. A resolver is started when the channel is used, tells
-// the whole list whenever it changes, and is closed when the channel rests or ends. Resolvers of one's
-// own are given to a channel by the scheme of their targets: `resolvers: { consul: ... }`.
+// The interface of name resolvers, which map a channel's target to endpoints. A resolver starts
+// when the channel is first used and reports the full list whenever it changes. It is closed when
+// the channel becomes idle or closes. Custom resolvers are registered by URI scheme: `resolvers: {
+// consul: ... }`.
 
 import type { StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -8,52 +9,69 @@ import type { ServiceConfig } from "../client/service-config.ts";
 import type { TargetUri } from "../target.ts";
 
 export interface ResolvedEndpoint {
-  /** In any form of a target that is one address: `host:port`, `https://host:port`, `unix:/path`. */
+  /**
+   * A single address in any target form, such as `host:port`, `https://host:port` or `unix:/path`.
+   */
   readonly address: string;
-  /** Its share of the calls, for balancers that weigh. Default 1; 0 stands for 1 as well. */
+  /**
+   * The endpoint's relative share of calls, for weighted balancers. Default 1. A weight of 0 is
+   * treated as 1.
+   */
   readonly weight?: number;
-  /** What goes into :authority, and with TLS the name that its certificate must bear. Default: the address. */
+  /**
+   * The :authority header and, with TLS, the name that the server's certificate must match.
+   * Defaults to the address.
+   */
   readonly authority?: string;
-  /** Whatever a balancer of one's own wants to know. */
+  /** Arbitrary data for a custom balancer. */
   readonly attributes?: Readonly<Record<string, unknown>>;
 }
 
 export interface Resolution {
-  /** All of them, in order of preference. */
+  /** The complete list of endpoints, in order of preference. */
   readonly endpoints: readonly ResolvedEndpoint[];
   /**
-   * Replaces the channel's, for calls that begin after this; those from before the first resolution have waited for it. With
-   * one that can not be used, the last good one goes on.
+   * Replaces the channel's service config for new calls, and for calls that were waiting for the
+   * first resolution. If it is invalid or an error, the last valid config stays in effect.
    */
   readonly serviceConfig?: ServiceConfig | StatusError;
 }
 
 export interface ResolverListener {
-  /** Replaces the whole list. Connections to endpoints that are still in it stay. */
+  /** Replaces the whole list of endpoints. Endpoints that remain in it keep their connections. */
   onResolved(resolution: Resolution): void;
-  /** The last list stays in use; without one, calls that do not wait fail with this reason. */
+  /**
+   * Reports that resolution failed. The previous list stays in use. If there is none, calls fail
+   * with `reason` unless they wait for ready.
+   */
   onFailed(reason: string): void;
 }
 
 export interface Resolver {
-  /** A connection was lost or could not be had. The resolver decides when it asks again. */
+  /**
+   * Called when a connection is lost or an attempt fails. This is a hint, and the resolver decides
+   * when to resolve again.
+   */
   resolveNow(): void;
-  /** The listener must not be called afterwards. */
+  /** Stops the resolver, which must not call its listener afterwards. */
   close(): void;
 }
 
 export interface ResolverWorld {
   readonly clock: Clock;
-  /** Numbers from 0 to 1. */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
 }
 
-/** Makes and starts a resolver. Throws a StatusError INVALID_ARGUMENT when the target is none for it. */
+/**
+ * Creates and starts a resolver. It should throw a StatusError INVALID_ARGUMENT if the target is
+ * invalid.
+ */
 export type ResolverFactory = (
   target: TargetUri,
   listener: ResolverListener,
   world: ResolverWorld,
 ) => Resolver;
 
-/** By scheme, in lower case. */
+/** Resolver factories, keyed by lowercase URI scheme. */
 export type Resolvers = Readonly<Record<string, ResolverFactory>>;

@@ -1,5 +1,5 @@
-// One of the attempts that a repeated call makes. It passes on what it hears until it is dropped; after
-// that nobody wants to know of it.
+// One attempt of a retried or hedged call. It forwards events to its owner until it is dropped, and
+// ignores them afterwards.
 
 import type { StatusCode } from "../../../base/status.ts";
 import type { ClientCall } from "../client/client-call.ts";
@@ -7,7 +7,7 @@ import type { Metadata } from "../metadata.ts";
 import type { ClientCallListener } from "../types.ts";
 
 export interface AttemptOwner {
-  /** The first sign of an answer: comes before any message. */
+  /** Called when an attempt receives response headers, which precede any message. */
   onAttemptHeaders(attempt: Attempt, headers: Metadata): void;
   onAttemptMessage(message: Buffer, start: number, end: number, compressed: boolean): void;
   onAttemptDrain(): void;
@@ -15,9 +15,9 @@ export interface AttemptOwner {
 }
 
 export class Attempt implements ClientCallListener {
-  /** Set as soon as it has begun. */
+  /** The underlying call, set as soon as it has started. */
   call!: ClientCall;
-  /** A write returned false, and no drain came since. */
+  /** True from when a write returns false until the next drain. */
   isFull = false;
   #isDropped = false;
   readonly #owner: AttemptOwner;

@@ -1,7 +1,7 @@
-// A call that is made more than once, by its method's policy: again after a failure (retry), or beside the
-// first when that takes long (hedging). What is written is kept, so that each attempt can send all of it.
-// With the first response headers, or when more would have to be kept than is allowed, the call commits: one
-// attempt is the call from then on, and nothing is repeated any more.
+// A call with a retry or hedging policy (gRFC A6). A retry starts after an attempt fails, and a
+// hedged attempt starts in parallel when earlier ones are slow. Written messages are buffered, so
+// that every attempt can send all of them. The call commits to one attempt when response headers
+// arrive or the buffer limit is exceeded. No further attempts start after that.
 
 import type { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
@@ -28,13 +28,13 @@ export interface RepeatWorld {
   readonly clock: Clock;
   readonly random: () => number;
   readonly deadlines: DeadlineWheel;
-  /** For what all calls of the channel keep. */
+  /** The retry buffer budget that all of the channel's calls share. */
   readonly keptBytes: ByteBudget;
   readonly keptBytesPerCallMax: number;
   readonly throttle: RetryThrottle | undefined;
-  /** Begins an attempt. */
+  /** Starts an attempt. */
   start(options: CallOptions, listener: ClientCallListener): ClientCall;
-  /** Called once, before the listener hears of the end. */
+  /** Called once, just before the listener's `onEnd`. */
   onFinished(code: StatusCode): void;
 }
 
@@ -53,17 +53,20 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
   readonly #world: RepeatWorld;
   readonly #live = new Set<Attempt>();
   #committed: Attempt | undefined;
-  /** Until the call commits. */
+  /** Messages buffered for further attempts, until the call commits. */
   #kept: KeptMessage[] = [];
   #keptBytes = 0;
   readonly #retries: Retries;
-  /** More was written than may be kept: the call commits to the attempt that has it all. */
+  /**
+   * True once the retry buffer limit is exceeded. The call then commits to a running attempt, or to
+   * the next one.
+   */
   #isOverfull = false;
   #halfClosed = false;
   #isPaused = false;
   #isDrainOwed = false;
   #ended = false;
-  /** The status that came while the owner had paused the call. */
+  /** The final status, if it arrived while the call was paused. */
   #outcome: Outcome | undefined;
   #timer: Timer | undefined;
   #watch: CallWatch | undefined;
@@ -85,7 +88,7 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
     this.#retries = new Retries(policy, world);
   }
 
-  /** How many were begun. */
+  /** Number of attempts started. */
   get attempts(): number {
     return this.#retries.attempts;
   }
@@ -133,7 +136,10 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
     this.#finish(ownOutcome(code, message));
   }
 
-  /** What is under way may still finish. */
+  /**
+   * Prevents further attempts. Attempts in flight may still finish, and if there are none, the call
+   * is cancelled.
+   */
   stopRepeating(reason: string): void {
     this.#retries.stop();
     if (this.#live.size === 0) this.cancel(reason);
@@ -198,7 +204,8 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
   }
 
   #attemptOptions(): CallOptions {
-    // The signal is ours; the deadline is theirs as well, since it goes into their headers.
+    // This object handles the signal. Attempts need only the deadline, which they send as
+    // grpc-timeout.
     const { signal: _signal, ...options } = withDeadline(this.#options, this.#deadlineMs);
     if (this.attempts === 1) return options;
     const metadata = this.#options.metadata?.clone() ?? new Metadata();
@@ -213,7 +220,8 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
   #repeatAfter(delayMs: number): void {
     this.#timer?.cancel();
     this.#timer = this.#world.clock.setTimer(delayMs, () => {
-      // Beside others that are under way it may have become too much; alone it was promised.
+      // A hedged attempt may have been throttled or stopped since it was scheduled. If no attempt
+      // is running, this one must start, or the call would never end.
       if (this.#live.size > 0 && !this.#mayRepeat()) return;
       this.#retries.count();
       this.#startAttempt();
@@ -232,7 +240,7 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
     this.#isOverfull = true;
   }
 
-  /** This attempt is the call from now on. */
+  /** Commits the call to `attempt`, cancels the other attempts and frees the retry buffer. */
   #commit(attempt: Attempt): void {
     if (this.#committed !== undefined) return;
     this.#committed = attempt;
@@ -264,7 +272,10 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
     this.#listener.onDrain();
   }
 
-  /** The last attempt has ended. Who has paused the call hears of it later. */
+  /**
+   * Ends the call after its last attempt. If the call is paused, the listener is notified when it
+   * resumes.
+   */
   #end(outcome: Outcome): void {
     if (this.#isPaused && this.#committed === undefined) {
       this.#timer?.cancel();
@@ -287,7 +298,10 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
   }
 }
 
-/** What the server says of another attempt: after so long, or never; undefined when it says nothing. */
+/**
+ * Parses the server's pushback trailer. Returns the delay before the next attempt, "never" if the
+ * server forbids retries, or undefined if the trailer is absent.
+ */
 function readPushback(trailers: Metadata): number | "never" | undefined {
   const text = trailers.get("grpc-retry-pushback-ms");
   if (text === undefined) return undefined;

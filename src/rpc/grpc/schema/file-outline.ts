@@ -1,19 +1,22 @@
-// What a .proto file says that the parser of protobufjs does not keep, and reflection has to tell.
+// Extracts the details of a .proto file that reflection needs but the protobufjs parser discards.
 
 import type protobuf from "protobufjs";
 
 export interface FileOutline {
   /** "proto2", "proto3", or an edition such as "2023". */
   syntax: string;
-  /** As written. They count as imported by whoever imports this file. */
+  /**
+   * The paths of `import public` statements, as written. A file that imports this one also imports
+   * them.
+   */
   readonly publicImports: Set<string>;
-  /** Those of the whole file: `{ field_presence: "IMPLICIT" }`. */
+  /** File-level features, such as `{ field_presence: "IMPLICIT" }`. */
   readonly features: Record<string, string>;
-  /** As written, by their camel case. */
+  /** Maps the camelCase name of each oneof to its name as written. */
   readonly oneofNames: Map<string, string>;
 }
 
-/** Of a text that has been parsed. */
+/** Returns the outline of a file. The text must already have been parsed successfully. */
 export function outlineOf(text: string, library: typeof protobuf): FileOutline {
   const outline: FileOutline = {
     syntax: "proto2",

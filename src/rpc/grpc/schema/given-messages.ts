@@ -1,5 +1,6 @@
-// From what a program gives to a message that protobufjs can write. Every value of a field arrives, or is refused with its
-// path. A field goes by its name as written, in camel case, or in JSON.
+// Validates an outgoing message and converts it to a form that protobufjs can encode. Every field
+// value is either encoded or rejected with its path. A field can be referred to by its declared
+// name, its camelCase name or its JSON name.
 
 import { types } from "node:util";
 import type protobuf from "protobufjs";
@@ -18,28 +19,34 @@ import {
 
 export interface GivenSettings {
   readonly unknownFields: "warn" | "refuse" | "ignore";
-  /** An object for a Struct or Value is data, whatever it looks like. */
+  /**
+   * If true, an object for a Struct or Value is always treated as plain data, even if it looks like
+   * that message's fields.
+   */
   readonly isAlwaysPlain: boolean;
 }
 
-/** Throws a Misfit. */
+/** Converts the value of one field. Throws a FieldMismatch if the value is invalid. */
 type Reader = (value: unknown, depth: number) => unknown;
 
 interface FieldPlan {
   readonly name: string;
   readonly read: Reader;
-  /** Elsewhere null means that it is not set. */
+  /**
+   * True for a google.protobuf.Value field, where null is a value. For other fields, null means
+   * unset.
+   */
   readonly takesNull: boolean;
 }
 
-/** What there is to do for one type of message; worked out once. */
+/** The conversion steps for one message type, computed once. */
 interface Plan {
   readonly type: protobuf.Type;
   readonly Message: new () => LoadedMessage;
   readonly fields: ReadonlyMap<string, FieldPlan>;
-  /** Other properties that it may have. */
+  /** Properties that are not fields but are allowed and ignored. */
   readonly passed: ReadonlySet<string>;
-  /** With their members in the order of the wire. */
+  /** The oneofs that have several members, with the members sorted by field number. */
   readonly oneofs: readonly { readonly name: string; readonly members: readonly string[] }[];
   readonly requiredMessages: readonly string[];
   readonly plainForm: PlainForm | undefined;
@@ -57,7 +64,10 @@ export class GivenMessages {
     this.#protobuf = library;
   }
 
-  /** Throws a TypeError that names the first value that does not fit. What it has returned passes as it is. */
+  /**
+   * Converts a value to a message of `type`. A message that was already converted is returned
+   * unchanged. Throws a TypeError that names the first invalid field.
+   */
   read(type: protobuf.Type, given: unknown): LoadedMessage {
     try {
       return this.#message(this.#planOf(type), given, 0);
@@ -75,7 +85,8 @@ export class GivenMessages {
     const isPlain = isPlainObject(given);
     if (!isPlain && !isRecord(given)) throw misfit(type.name, value);
     const message: LoadedMessage = new Message();
-    // An instance of a class may have getters, and properties of its own.
+    // A class instance may have getters and unrelated properties, so look up only the known field
+    // names on it.
     for (const key of isPlain ? Object.keys(given) : namesIn(given, plan)) {
       const inner = given[key];
       const field = plan.fields.get(key);
@@ -106,7 +117,10 @@ export class GivenMessages {
     return fields instanceof MadeFields ? fields.fields : fields;
   }
 
-  /** As in protobuf's JSON: the fields stand beside "@type", and a plain value under `value`. */
+  /**
+   * Packs an Any from its protobuf JSON form. The fields are siblings of "@type", except that a
+   * well-known type's plain value is under `value`.
+   */
   #packed(
     any: protobuf.Type,
     { "@type": url, ...fields }: LoadedMessage,
@@ -161,7 +175,8 @@ export class GivenMessages {
       requiredMessages: type.fieldsArray
         .filter((one) => one.required && one.resolvedType instanceof this.#protobuf.Type)
         .map(({ name }) => name),
-      // There it is no property on the side, but the value in a form that is not understood.
+      // In an Any or a well-known type, an unknown property means that the value itself is in an
+      // unsupported form. Ignoring it would lose the value.
       unknownFields: isAny || plainForm ? "refuse" : this.#settings.unknownFields,
     };
     this.#plans.set(type, plan);
@@ -213,7 +228,8 @@ function checkWhole(plan: Plan, message: LoadedMessage, given: LoadedMessage): v
           `.${name}`,
           new Misfit(`is a oneof and can not be both ${earlier} and ${member}`),
         );
-      // The last one counts. No loss are an empty one, and the one that a received message had before it was changed.
+      // The last member wins. An earlier one may be dropped if it is empty, or if it is the member
+      // that a received message had before the caller modified it.
       if (message[member] && given[name] !== member) earlier = member;
     }
   }
@@ -231,7 +247,7 @@ function checked(type: string, read: (value: unknown) => unknown): Reader {
 function listReader(read: Reader): Reader {
   return (value, depth) => {
     const list: unknown[] = [];
-    // What `isWanted && items` leaves.
+    // Treat false as an empty list, so that `condition && items` works.
     if (value === false) return list;
     if (typeof value !== "object" || !(Symbol.iterator in (value as object)))
       throw misfit("repeated", value, "give an array");
@@ -244,7 +260,10 @@ function listReader(read: Reader): Reader {
   };
 }
 
-/** Any text can be a key above it, and such objects are quicker than those without a prototype. */
+/**
+ * An empty prototype for map objects. It makes any string a safe key, and such objects are faster
+ * than those with a null prototype.
+ */
 const noProperties = Object.create(null);
 
 function mapReader(keyType: string, read: Reader): Reader {
@@ -266,7 +285,10 @@ function mapReader(keyType: string, read: Reader): Reader {
   };
 }
 
-/** protobufjs wants all keys as text. Of two that differ, none may become the other. */
+/**
+ * Returns a reader that converts map keys to strings, as protobufjs requires. It rejects keys such
+ * as 1.5 that could collide with another key after conversion.
+ */
 function keyReader(type: string): (key: unknown) => unknown {
   const read = scalarReader(type);
   if (type === "string") return read;

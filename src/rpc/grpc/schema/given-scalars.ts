@@ -1,10 +1,14 @@
-// Numbers, texts and bytes as programs give them, in the form that protobufjs writes. By itself it makes something of
-// everything: 0 of "abc", 4294967295 of -1. What can only be meant one way, such as "5" for 5, is taken.
+// Validates scalar values and converts them to the form that protobufjs encodes. On its own,
+// protobufjs coerces anything, so "abc" becomes 0 and an unsigned -1 becomes 4294967295.
+// Unambiguous conversions, such as "5" to 5, are accepted.
 
 import { types } from "node:util";
 import type protobuf from "protobufjs";
 
-/** Undefined for what does not fit. Not asked about null and undefined. */
+/**
+ * Returns the converted value, or undefined if the value is invalid. It is never called with null
+ * or undefined.
+ */
 export type ScalarReader = (value: unknown) => unknown;
 
 export function scalarReader(type: string): ScalarReader {
@@ -14,9 +18,12 @@ export function scalarReader(type: string): ScalarReader {
   return { string: textOf, bytes: bytesOf, bool: truthOf, float: floatOf }[type] ?? numberOf;
 }
 
-/** An open enum also takes numbers that only a later version has names for. */
+/**
+ * Returns a reader for enum names and numbers. An open enum also accepts unknown numbers, which a
+ * newer schema may define.
+ */
 export function enumReader(type: protobuf.Enum): ScalarReader {
-  // Its types do not mention what it has worked out of syntax and options.
+  // protobufjs's type declarations omit the features that it resolves from the syntax and options.
   const isOpen = (type as { _features?: { enum_type?: string } })._features?.enum_type !== "CLOSED";
   return (given) => {
     const value = typeof given === "string" && /^-?\d+$/.test(given) ? Number(given) : given;
@@ -43,7 +50,10 @@ function floatOf(value: unknown): number | undefined {
     : number;
 }
 
-/** A fraction is cut off here and below, as programs expect of `Date.now() / 1000`. */
+/**
+ * Returns a reader for 32-bit integers. Like the 64-bit reader, it truncates fractions, so that
+ * `Date.now() / 1000` works.
+ */
 function smallInteger(least: number): ScalarReader {
   return (value) => {
     const whole = Math.trunc(numberOf(value) ?? Number.NaN);
@@ -76,19 +86,22 @@ function bigintOf(value: unknown): bigint | undefined {
   if (typeof value === "bigint") return value;
   const number = numberOf(value);
   if (number === undefined || !Number.isFinite(number)) return undefined;
-  // The digits of a text, or of a library's decimal, are exact.
+  // Parse the digits of a string or a decimal object directly, to avoid losing precision.
   const digits =
     typeof value === "number" ? null : /^\s*([-+]?\d+)(\.\d*)?\s*$/.exec(String(value));
   return BigInt(digits?.[1] ?? Math.trunc(number));
 }
 
-/** As the package `long` and protobufjs have them. */
+/** Returns true for a Long, as used by the `long` package and protobufjs. */
 function isLong(value: unknown): boolean {
   const { low, high } = value as Partial<protobuf.Long>;
   return Number.isInteger(low) && Number.isInteger(high);
 }
 
-/** Also of what has a text, as a URL does and an ordinary object does not. */
+/**
+ * Converts a value to a string if it has a meaningful string form. A URL has one, but a plain
+ * object does not.
+ */
 function textOf(value: unknown): string | undefined {
   if (typeof value === "string") return value;
   if (typeof value === "function" || typeof (value as object).toString !== "function")
@@ -97,10 +110,10 @@ function textOf(value: unknown): string | undefined {
   return text.startsWith("[object ") ? undefined : text;
 }
 
-/** A text is base64, as in protobuf's JSON. */
+/** Converts a value to bytes. A string is decoded as base64, as in protobuf's JSON mapping. */
 function bytesOf(value: unknown): Uint8Array | undefined {
   if (types.isUint8Array(value)) return value;
-  // What JSON.stringify makes of a Buffer.
+  // Accept the form that JSON.stringify produces for a Buffer.
   const { type, data } = value as { type?: unknown; data?: unknown };
   if (type === "Buffer" && Array.isArray(data)) return bytesOf(data);
   if (Array.isArray(value)) {

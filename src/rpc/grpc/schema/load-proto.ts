@@ -1,5 +1,5 @@
-// Services out of .proto files at run time, without generated code: for scripts, tools and tests, and for who wants
-// to begin at once. Messages are plain objects; what types they have is known at run time only.
+// Loads services from .proto files at run time, without code generation. This suits scripts, tools,
+// tests and prototypes. Messages are plain objects without static types.
 
 import { fileURLToPath } from "node:url";
 import type protobuf from "protobufjs";
@@ -20,19 +20,38 @@ import type { LoadedMessage } from "./well-known.ts";
 export type { LoadedMessage };
 
 export interface LoadProtoOptions {
-  /** Where imports are looked for, in this order, before the importing file's folder. Default: those of the files, and all above. */
+  /**
+   * Directories to search for imports, in order, before the importing file's own directory.
+   * Defaults to the directories of the loaded files and their ancestors.
+   */
   readonly includeFolders?: readonly string[];
-  /** What 64-bit integers become. Numbers lose digits beyond 2^53. Either form, and a string, can be sent. Default "bigint". */
+  /**
+   * How received 64-bit integers are represented. "number" loses precision above 2^53. Any of the
+   * three forms can be sent. Default "bigint".
+   */
   readonly longs?: "bigint" | "number" | "string";
-  /** What enum values become. Either form can be sent. Default "name". */
+  /** How received enum values are represented. Either form can be sent. Default "name". */
   readonly enums?: "name" | "number";
-  /** Fields are called `first_name`, as written, instead of `firstName`. */
+  /**
+   * Keeps field names as declared (`first_name`) instead of converting them to camelCase
+   * (`firstName`).
+   */
   readonly keepCase?: boolean;
-  /** With "plain" a Timestamp arrives as a Date, a Struct as an object, and so on. Those can always be sent. Default "message". */
+  /**
+   * How received well-known types are represented. With "plain", a Timestamp becomes a Date, a
+   * Struct becomes an object, and so on. Plain values can be sent with either setting. Default
+   * "message".
+   */
   readonly wellKnown?: "message" | "plain";
-  /** For a property that is no field of its message. Default "warn": it is not sent, with one warning for each type. */
+  /**
+   * How to handle a property of an outgoing message that is not one of its fields. The default,
+   * "warn", omits the property and emits one warning per message type.
+   */
   readonly unknownFields?: "warn" | "refuse" | "ignore";
-  /** The texts of files by their paths, for a program that carries them in its bundle. They go before the disk. */
+  /**
+   * File contents keyed by path, for programs that bundle their .proto files. They take precedence
+   * over files on disk.
+   */
   readonly sources?: Readonly<Record<string, string>>;
 }
 
@@ -41,7 +60,7 @@ const optionRules = new GrpcRules<LoadProtoOptions>(
   {
     includeFolders: Kind.listOf(Kind.text),
     longs: Kind.oneOf("bigint", "number", "string"),
-    // String is how @grpc/proto-loader asks for names.
+    // @grpc/proto-loader uses `enums: String` to request names.
     enums: { ...Kind.oneOf("name", "number", String), wanted: '"name" or "number"' },
     keepCase: Kind.boolean,
     wellKnown: Kind.oneOf("message", "plain"),
@@ -51,7 +70,7 @@ const optionRules = new GrpcRules<LoadProtoOptions>(
       accepts: (value) =>
         Kind.object.accepts(value) && Object.values(value as object).every(Kind.text.accepts),
     },
-    // Its options for what is always so here.
+    // Accept the @grpc/proto-loader options for behaviour that is always enabled here.
     ...Object.fromEntries(
       ["arrays", "defaults", "objects", "oneofs"].map((name) => [
         name,
@@ -72,20 +91,29 @@ export interface LoadedService extends ServiceDefinition {
 }
 
 export interface LoadedProto {
-  /** All services, by their full names. */
+  /** All services, keyed by full name. */
   readonly services: ReadonlyMap<string, LoadedService>;
-  /** By its full name, or the last part of it where that is enough. Throws when there is none. */
+  /**
+   * Returns a service by its full name, or by an unambiguous suffix of it. Throws a StatusError
+   * NOT_FOUND if there is no such service.
+   */
   service(name: string): LoadedService;
-  /** The codec of a message, by its full name. Throws when there is none. */
+  /**
+   * Returns the codec of a message by its full name. Throws a StatusError NOT_FOUND if there is no
+   * such message.
+   */
   message(name: string): MessageType<LoadedMessage>;
 }
 
-/** Rejects with a StatusError that names the file when one is missing or is not protobuf. */
+/**
+ * Loads .proto files and their imports. Rejects with a StatusError that names the file if one is
+ * missing or cannot be parsed.
+ */
 export function loadProto(
   files: string | URL | readonly (string | URL)[],
   options?: LoadProtoOptions,
 ): Promise<LoadedProto>;
-/** @deprecated Give files that are not on the disk as the option `sources`. */
+/** @deprecated Use the `sources` option for files that are not on disk. */
 export function loadProto(
   files: string | readonly string[],
   options?: LoadProtoOptions,
@@ -98,7 +126,7 @@ export async function loadProto(
 ): Promise<LoadedProto> {
   const options = optionRules.read(given);
   const paths = [files].flat().map(pathOf);
-  // Loaded here, since most programs have generated code and never need it.
+  // Import protobufjs lazily, because most programs use generated code and never need it.
   const { default: library } = await import("protobufjs");
   const { includeFolders, sources, keepCase } = options;
   const finder = new ProtoFinder(paths, { includeFolders, sources: sources ?? {} }, disk);

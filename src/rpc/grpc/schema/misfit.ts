@@ -1,9 +1,10 @@
-// A value that does not fit its field. The path is put together on the way out, so that values that fit pay nothing for it.
+// The error for a value that is invalid for its field. The field path is built while the error
+// propagates, so valid values pay nothing for it.
 
 import { typeName } from "../../../base/encoding/to-bytes.ts";
 
 export class Misfit extends Error {
-  /** From the outermost message that it has left so far: `.lines[0].count`. */
+  /** The path to the value from the outermost message unwound so far, such as `.lines[0].count`. */
   path = "";
 }
 
@@ -11,13 +12,16 @@ export function misfit(type: string, value: unknown, advice?: string): Misfit {
   return new Misfit(`is ${type} and can not be ${shown(value)}${advice ? `: ${advice}` : ""}`);
 }
 
-/** For a `catch`: the same error, one step further out. */
+/**
+ * Prepends `step` to the path if the error is a FieldMismatch, and returns the error for
+ * rethrowing.
+ */
 export function within(step: string, error: unknown): unknown {
   if (error instanceof Misfit) error.path = step + error.path;
   return error;
 }
 
-/** As deep as protobuf's libraries read. */
+/** Maximum nesting depth of messages. It matches the recursion limit of the protobuf libraries. */
 export const maxDepth = 100;
 
 export function checkDepth(depth: number): void {

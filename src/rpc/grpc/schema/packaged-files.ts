@@ -1,4 +1,5 @@
-// Those of protobuf's own files that protobufjs does not load by itself. Imported, so that bundlers take them along.
+// The standard protobuf files that protobufjs does not load automatically. They are imported
+// statically so that bundlers include them.
 
 import api from "protobufjs/google/protobuf/api.json" with { type: "json" };
 import descriptor from "protobufjs/google/protobuf/descriptor.json" with { type: "json" };

@@ -1,5 +1,5 @@
-// The descriptors of parsed .proto files, for server reflection: what protoc would have written, without
-// comments and without options that only other tools read.
+// Builds file descriptors from parsed .proto files, for server reflection. They match protoc's
+// output, except that they omit comments and options that only other tools read.
 
 import type protobuf from "protobufjs";
 import type { FileInit } from "../../../wire/file-descriptors.ts";
@@ -11,7 +11,7 @@ type FieldInit = NonNullable<FileInit["extension"]>[number];
 type EnumInit = NonNullable<FileInit["enumType"]>[number];
 type ServiceInit = NonNullable<FileInit["service"]>[number];
 
-/** google.protobuf.FieldDescriptorProto.Type. */
+/** The values of google.protobuf.FieldDescriptorProto.Type. */
 const fieldTypes: Readonly<Record<string, number>> = {
   double: 1,
   float: 2,
@@ -33,9 +33,12 @@ const fieldTypes: Readonly<Record<string, number>> = {
   sint64: 18,
 };
 const label = { optional: 1, required: 2, repeated: 3 } as const;
-/** google.protobuf.Edition. */
+/** The values of google.protobuf.Edition. */
 const editions: Readonly<Record<string, number>> = { 2023: 1000, 2024: 1001, 2026: 1002 };
-/** google.protobuf.FeatureSet: what files with an edition can say, and proto2 and proto3 say by their syntax. */
+/**
+ * The enum values of google.protobuf.FeatureSet. Files with an edition set these features
+ * explicitly, while proto2 and proto3 imply them.
+ */
 const featureValues: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   field_presence: { EXPLICIT: 1, IMPLICIT: 2, LEGACY_REQUIRED: 3 },
   enum_type: { OPEN: 1, CLOSED: 2 },
@@ -46,7 +49,7 @@ const featureValues: Readonly<Record<string, Readonly<Record<string, number>>>> 
   enforce_naming_style: { STYLE2024: 1, STYLE_LEGACY: 2 },
   default_symbol_visibility: { EXPORT_ALL: 1, EXPORT_TOP_LEVEL: 2, LOCAL_ALL: 3, STRICT: 4 },
 };
-/** google.protobuf.SymbolVisibility. */
+/** The values of google.protobuf.SymbolVisibility. */
 const visibilities: Readonly<Record<string, number>> = { local: 1, export: 2 };
 const keptOptions = ["allow_alias", "deprecated", "packed"];
 
@@ -114,7 +117,7 @@ class FileWriter {
       else if (one instanceof Enum) enumType.push(this.#enum(one));
       else if (one instanceof Field) extension.push(this.#field(one));
     }
-    // Extensions from elsewhere appear as fields too.
+    // protobufjs also lists extensions that are declared elsewhere as fields. Skip those.
     const fields = type.fieldsArray.filter((field) => field.declaringField === null);
     for (const field of fields) {
       if (field instanceof MapField) nestedType.push(this.#mapEntry(field));
@@ -170,7 +173,10 @@ class FileWriter {
       : (this.#outline.oneofNames.get(name) ?? name);
   }
 
-  /** protobufjs copies the features of a file to all at its top, where most of them may not stand. */
+  /**
+   * Returns a declaration's own options. protobufjs copies file-level features to every top-level
+   * declaration, where most are not allowed, so they are removed again.
+   */
   #optionsOf({ options = {}, parent }: protobuf.ReflectionObject) {
     const ofFile = parent instanceof this.#protobuf.Type ? {} : this.#outline.features;
     const own = Object.entries(options.features ?? {}).filter(
@@ -197,7 +203,10 @@ class FileWriter {
     return { type: fieldTypes[isEnum ? "enum" : "message"] as number, typeName: resolved.fullName };
   }
 
-  /** On the wire a map is a list of messages with key and value. */
+  /**
+   * Builds the entry message of a map field. On the wire, a map is a repeated message with a key
+   * and a value.
+   */
   #mapEntry(field: protobuf.MapField): MessageInit {
     const key = { name: "key", jsonName: "key", number: 1, label: label.optional };
     const value = this.#typeOf(field.type, field.resolvedType);
@@ -244,7 +253,9 @@ function visibilityOf(type: protobuf.Type | protobuf.Enum) {
   return visibility === undefined ? {} : { visibility };
 }
 
-/** As descriptors spell it: infinity as in C, and bytes with its escapes. */
+/**
+ * Formats a default value for a descriptor, using C notation for infinity, NaN and byte escapes.
+ */
 function defaultText({ options, long, bytes, typeDefault }: protobuf.Field): string {
   const value = options?.default;
   if (long) return String(typeDefault);
@@ -257,7 +268,10 @@ function defaultText({ options, long, bytes, typeDefault }: protobuf.Field): str
     .replace(/[^ -~]|\\/g, escaped);
 }
 
-/** `beyond`: how far after the last reserved number a range ends; messages and enums differ. */
+/**
+ * Converts reserved names and ranges. `endOffset` is 1 for messages, whose ranges have an exclusive
+ * end, and 0 for enums.
+ */
 function reservedOf(reserved: readonly (number[] | string)[] | undefined, beyond: number) {
   const reservedName = (reserved ?? []).filter((one) => typeof one === "string");
   const ranges = (reserved ?? []).filter((one) => typeof one !== "string");
@@ -268,7 +282,7 @@ function reservedOf(reserved: readonly (number[] | string)[] | undefined, beyond
   return { reservedName, reservedRange };
 }
 
-/** Those that the compiler makes for optional fields come last. */
+/** Returns a message's oneofs, with the synthetic oneofs of proto3 optional fields last. */
 function oneofsOf(type: protobuf.Type): protobuf.OneOf[] {
   const { oneofsArray } = type;
   return [
@@ -277,7 +291,9 @@ function oneofsOf(type: protobuf.Type): protobuf.OneOf[] {
   ];
 }
 
-/** first_name -> FirstNameEntry. */
+/**
+ * Returns the name of a map field's entry message. For example, first_name becomes FirstNameEntry.
+ */
 function entryName(field: string): string {
   return `${field.replace(/(?:^|_+)([a-z0-9])/gi, (_, letter: string) => letter.toUpperCase())}Entry`;
 }

@@ -1,5 +1,6 @@
-// Where .proto files are, and their bytes. An import is looked for as protoc does it, in the include folders; then beside
-// the file that imports it; and, where nobody has named folders, above that file.
+// Finds and reads .proto files. An import is searched for in the include directories, as protoc
+// does, and then next to the importing file. If no include directories were specified, that file's
+// ancestor directories are searched too.
 
 import { basename, dirname, isAbsolute, join, relative, resolve } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -8,13 +9,13 @@ import { readAt, withFile } from "../../../io/disk/with-file.ts";
 
 export interface FinderSettings {
   readonly includeFolders: readonly string[] | undefined;
-  /** Texts by path, which go before the disk. */
+  /** File contents keyed by path. They take precedence over files on disk. */
   readonly sources: Readonly<Record<string, string>>;
 }
 
 export interface FoundFile {
   readonly path: string;
-  /** What others would import it as. */
+  /** The name by which other files would import this one. */
   readonly name: string;
 }
 
@@ -26,7 +27,7 @@ export class ProtoFinder {
   readonly #sources: ReadonlyMap<string, string>;
   readonly #disk: Disk;
 
-  /** `paths`: the files that were asked for. */
+  /** `paths` lists the files passed to `loadProto`. */
   constructor(paths: readonly string[], { includeFolders, sources }: FinderSettings, disk: Disk) {
     this.#folders = includeFolders ?? [...new Set(paths.map((path) => dirname(path)))];
     this.#areFoldersGuessed = includeFolders === undefined;
@@ -34,7 +35,10 @@ export class ProtoFinder {
     this.#disk = disk;
   }
 
-  /** `importer` is a path; undefined for a file that was asked for. */
+  /**
+   * Finds a file. `importer` is the path of the importing file, or undefined for a file passed to
+   * `loadProto`.
+   */
   async find(wanted: string, importer: string | undefined): Promise<FoundFile | undefined> {
     for (const [folder, path] of this.#places(wanted, importer)) {
       if (!(await this.#has(path))) continue;
@@ -44,7 +48,7 @@ export class ProtoFinder {
     return undefined;
   }
 
-  /** The error for what `find` has not found. */
+  /** Builds the error for a file that `find` did not find. */
   async notFound(wanted: string, importer: string | undefined): Promise<StatusError> {
     const what = importer === undefined ? wanted : `${wanted} (imported by ${importer})`;
     for (const [, path] of this.#places(wanted, importer)) {
@@ -93,7 +97,8 @@ export class ProtoFinder {
     const beside = dirname(importer);
     if (/^\.\.?\//.test(wanted)) return [beside, ...folders];
     if (!this.#areFoldersGuessed) return [...folders, beside];
-    // Of files from several places, each means the neighbours in its own.
+    // When files come from several directory trees, each file's imports resolve in its own tree
+    // first.
     const own = folders.filter((folder) => isInside([folder], importer));
     return [...new Set([...own, ...folders, ...upFrom(beside)])];
   }

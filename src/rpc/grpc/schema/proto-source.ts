@@ -1,5 +1,5 @@
-// Parses .proto files with all that they import. A file is parsed once, by whatever names, links or copies it is reached,
-// and has one name that no other has.
+// Parses .proto files and their transitive imports. Each file is parsed once, even if it is reached
+// through different names, links or copies, and it gets a unique name.
 
 import { resolve } from "node:path";
 import type protobuf from "protobufjs";
@@ -7,21 +7,21 @@ import { parseTextFile } from "../../../base/text/decode-text-file.ts";
 import { cannotLoad, type FoundFile, type ProtoFinder } from "./proto-finder.ts";
 import { addDeclarations, isForGenerators, standardFile } from "./standard-files.ts";
 
-/** One file as it was parsed. */
+/** A parsed file. */
 export interface ParsedFile extends FoundFile {
   readonly text: string;
   readonly packageName: string;
-  /** From what it has written to the name of the file that was meant. */
+  /** Maps each import path, as written, to the name of the file that it resolved to. */
   readonly imports: Map<string, string>;
 }
 
 export interface ParsedProto {
   readonly root: protobuf.Root;
-  /** Without those that come with protobuf. */
+  /** The parsed files, excluding the standard protobuf files. */
   readonly files: readonly ParsedFile[];
 }
 
-/** Imports that lead on and on must end somewhere. */
+/** Maximum number of files, which bounds an endless chain of imports. */
 const maxFiles = 20_000;
 
 export class ProtoSource {
@@ -41,10 +41,14 @@ export class ProtoSource {
     this.#root = new library.Root();
   }
 
-  /** Throws a StatusError that names the file when one is missing or is not protobuf. */
+  /**
+   * Parses the files and their imports. Throws a StatusError that names the file if one is missing
+   * or cannot be parsed.
+   */
   async parse(paths: readonly string[]): Promise<ParsedProto> {
     for (const path of paths) await this.#add(path, undefined);
-    // A Map also visits what is added meanwhile.
+    // Iterating over a Map also visits entries added during the loop, so this follows imports
+    // transitively.
     for (const { imports, path } of this.#byName.values()) {
       for (const written of imports.keys())
         imports.set(written, await this.#add(written.replaceAll("\\", "/"), path));
@@ -59,7 +63,7 @@ export class ProtoSource {
     return { root: this.#root, files: [...this.#byName.values()] };
   }
 
-  /** Returns the file's name. */
+  /** Finds and parses a file unless it is already known, and returns its name. */
   async #add(wanted: string, importer: string | undefined): Promise<string> {
     const found = await this.#finder.find(wanted, importer);
     if (found !== undefined) {
@@ -67,7 +71,8 @@ export class ProtoSource {
       this.#byPath.set(resolve(found.path), file);
       return file.name;
     }
-    // One that was asked for by a path outside of all folders.
+    // The import may refer to a file that was passed to `loadProto` by a path outside the include
+    // directories.
     if (importer !== undefined && this.#byName.has(wanted)) return wanted;
     const declarations = await standardFile(wanted, this.#protobuf);
     if (declarations === undefined) throw await this.#finder.notFound(wanted, importer);
@@ -95,12 +100,16 @@ export class ProtoSource {
       imports: new Map(needed.map((one) => [one, one])),
     };
     this.#byName.set(name, file);
-    // Files that only import may be equal and mean different neighbours.
+    // Do not deduplicate files that contain only imports. Their text can be identical while the
+    // imports resolve differently.
     if (text.includes("{")) this.#byText.set(text, file);
     return file;
   }
 
-  /** A file of the same name that declares some of the same: the first counts, as with protoc. */
+  /**
+   * Returns an already parsed file that has the same name and declares some of the same symbols.
+   * The first version wins, as with protoc.
+   */
   #versionOf(name: string, text: string): ParsedFile | undefined {
     const known = this.#byName.get(name);
     if (known === undefined) return undefined;
@@ -111,13 +120,14 @@ export class ProtoSource {
   }
 
   #parse(name: string, text: string, root: protobuf.Root): protobuf.IParserResult {
-    // Its types do not mention the field.
+    // protobufjs's type declarations omit `parse.filename`.
     const parse = this.#protobuf.parse as typeof protobuf.parse & { filename: string | null };
     try {
-      // Errors name it, and every type keeps it.
+      // The parser includes this name in errors and records it on every type.
       parse.filename = name;
       const parsed = parse(text, root, { keepCase: this.#keepCase });
-      // The parser forgets it at the first name that an edition reserves.
+      // The parser loses the file name after the first reserved name in a file with an edition, so
+      // restore it.
       for (const one of declaredBeside(parsed)) one.filename ??= name;
       return parsed;
     } catch (error) {
@@ -128,7 +138,7 @@ export class ProtoSource {
   }
 }
 
-/** All that its package holds so far. */
+/** Returns everything declared so far in the parsed file's package. */
 function declaredBeside({
   root,
   package: packageName,
@@ -136,14 +146,20 @@ function declaredBeside({
   return (packageName ? root.define(packageName) : root).nestedArray;
 }
 
-/** `wished`, or that in a folder with a number for its name. */
+/**
+ * Returns `preferred` if that name is free, and otherwise prefixes it with a numbered directory,
+ * such as "2/".
+ */
 export function unusedName(wished: string, isTaken: (name: string) => boolean): string {
   let name = wished;
   for (let count = 2; isTaken(name); count++) name = `${count}/${wished}`;
   return name;
 }
 
-/** Lines keep their numbers. Comments may be in any code page, and two copies of a file may differ in them. */
+/**
+ * Removes comments while preserving line numbers. Comments may use any character encoding, and two
+ * copies of a file may differ only in their comments.
+ */
 function withoutComments(text: string): string {
   const parts = /"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?|\/\/[^\n]*|\/\*[\s\S]*?(\*\/|$)/g;
   return text.replace(parts, (part, end) =>

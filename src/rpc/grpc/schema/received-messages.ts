@@ -1,6 +1,6 @@
-// From bytes to the plain object that a program gets. Fields that are not on the wire have their default; those that can
-// tell whether they were set (optional ones, messages, members of a oneof) are not listed when they were not: so a message
-// that is sent on is the message that came.
+// Decodes messages into plain objects. A field that is absent on the wire gets its default value,
+// unless it has explicit presence (optional fields, messages and oneof members). Those are left
+// unset, so that forwarding a received message does not change it.
 
 import type protobuf from "protobufjs";
 import { checkDepth } from "./misfit.ts";
@@ -9,14 +9,17 @@ import { anyName, type LoadedMessage, plainFormOf } from "./well-known.ts";
 export interface ReceivedSettings {
   readonly longs: "bigint" | "number" | "string";
   readonly namesEnums: boolean;
-  /** Well-known types become plain values. */
+  /** If true, well-known types are converted to plain values. */
   readonly isAlwaysPlain: boolean;
 }
 
-/** What there is to do for one type of message; worked out once. */
+/** The conversion steps for one message type, computed once. */
 interface Plan {
   readonly defaults: (readonly [field: string, value: unknown])[];
-  /** What can be read of it where it has nothing of that name, but is neither listed nor sent. */
+  /**
+   * Non-enumerable properties to define where the message has no value of that name. They can be
+   * read but are not sent.
+   */
   readonly unlisted: (readonly [name: string, PropertyDescriptor])[];
   readonly messages: protobuf.Field[];
   readonly toPlain: ((message: LoadedMessage, depth: number) => unknown) | undefined;
@@ -43,7 +46,7 @@ export class ReceivedMessages {
     };
   }
 
-  /** Throws on bytes that are no such message. */
+  /** Decodes a message. Throws if the bytes are not a valid message of that type. */
   decode(type: protobuf.Type, bytes: Uint8Array, depth = 0): LoadedMessage {
     checkDepth(depth);
     return this.#complete(
@@ -107,7 +110,10 @@ export class ReceivedMessages {
     };
   }
 
-  /** Not by `lookup`, which remembers every name that it is asked for: these come from outside. */
+  /**
+   * Finds a type by its full name. This avoids `lookup`, which caches every name, because these
+   * names come from the peer.
+   */
   #typeNamed(name: string, root: protobuf.Root): protobuf.Type | undefined {
     let found: protobuf.ReflectionObject | null = root;
     for (const part of name.split(".", maxNameParts))
@@ -117,7 +123,7 @@ export class ReceivedMessages {
 
   #defaultOf(field: protobuf.Field): unknown {
     if (field.long) return this.#longOf(String(field.typeDefault));
-    // protobufjs would take it for base64.
+    // Use the declared default directly, because protobufjs would decode it as base64.
     if (field.bytes) return Buffer.from(field.options?.default ?? "");
     if (this.#settings.namesEnums && field.resolvedType instanceof this.#protobuf.Enum) {
       return field.resolvedType.valuesById[field.typeDefault];
@@ -128,7 +134,10 @@ export class ReceivedMessages {
 
 const maxNameParts = 100;
 
-/** A function is what a field called `constructor` finds. */
+/**
+ * Returns true if a field has no value. A field with a name such as `constructor` finds an
+ * inherited function, which counts as missing.
+ */
 function isMissing(value: unknown): boolean {
   return value === undefined || typeof value === "function";
 }
@@ -155,7 +164,10 @@ function sameAs(name: string): PropertyDescriptor {
   };
 }
 
-/** JSON.stringify refuses bigints. They become texts, as in protobuf's JSON, and can be sent again as that. */
+/**
+ * A `toJSON` method that converts bigints, which JSON.stringify rejects, to strings. This matches
+ * protobuf's JSON mapping, and the strings can be sent again.
+ */
 const jsonProperty: PropertyDescriptor = {
   configurable: true,
   writable: true,

@@ -1,11 +1,11 @@
-// The files that come with protobuf itself (google/protobuf/...), which need not be on the disk. protobufjs has their
-// fields under fixed names; here they follow `keepCase`, as all others do.
+// The standard protobuf files (google/protobuf/...), which need not exist on disk. protobufjs gives
+// their fields fixed names, so this module renames them to follow `keepCase` like all other fields.
 
 import type protobuf from "protobufjs";
 
 type Declarations = Record<string, Partial<protobuf.IType>>;
 
-/** What it declares; undefined when it is none of them. */
+/** Returns the declarations of a standard file, or undefined if `name` is not a standard file. */
 export async function standardFile(
   name: string,
   library: typeof protobuf,
@@ -17,12 +17,18 @@ export async function standardFile(
   return inner(inner(inner(file)?.google)?.protobuf) as Declarations | undefined;
 }
 
-/** Files with editions import these for options that only generators of other languages read. */
+/**
+ * Returns true for the feature files that editions import. Only the code generators of other
+ * languages read their options.
+ */
 export function isForGenerators(name: string): boolean {
   return /^google\/protobuf\/\w+_features\.proto$/.test(name);
 }
 
-/** Leaves out what is there: some of the files hold types of others as well. */
+/**
+ * Adds declarations to the root. Existing ones are skipped, because some standard files include the
+ * types of others.
+ */
 export function addDeclarations(
   root: protobuf.Root,
   declarations: Declarations,
@@ -43,7 +49,7 @@ function renamed(type: Partial<protobuf.IType>, nameOf: (written: string) => str
     const name = nameOf(protoName);
     if (name === fixed) continue;
     delete fields[fixed];
-    // Programs that were written for protobufjs read it by the fixed name.
+    // Keep the fixed name as an alias, for programs that were written for protobufjs.
     fields[name] = { ...field, protoName, options: { ...field.options, secondName: fixed } };
     for (const one of Object.values(oneofs))
       one.oneof = one.oneof.map((member) => (member === fixed ? name : member));

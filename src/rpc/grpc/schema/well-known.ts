@@ -1,19 +1,25 @@
-// The types that come with protobuf and stand for plain values: a Timestamp for a Date, a Struct for an object. Both ways
-// between the value and the fields of its message.
+// Converts between protobuf's well-known types and plain JavaScript values, such as Timestamp and
+// Date, or Struct and object.
 
 import { types } from "node:util";
 import { checkDepth, misfit, within } from "./misfit.ts";
 
-/** A message as an object with its fields. */
+/** A message loaded at run time, as a plain object of its fields. */
 // biome-ignore lint/suspicious/noExplicitAny: nobody knows the type of a field before the file is read
 export type LoadedMessage = { [field: string]: any };
 
 export interface PlainForm {
-  /** The fields for a plain value; what is none is returned as it is. Throws a Misfit. */
+  /**
+   * Converts a plain value to the message's fields. Other values are returned unchanged. Throws a
+   * FieldMismatch if the value is invalid.
+   */
   toFields(value: unknown, depth: number): unknown;
-  /** For types whose plain values are objects too: whether this one looks like the message's fields. */
+  /**
+   * Returns true if an object looks like the message's fields. Only needed for types whose plain
+   * values are also objects.
+   */
   isFields?(value: LoadedMessage): boolean;
-  /** Of a message whose inner messages are plain already. */
+  /** Converts a message to its plain value. Nested messages have already been converted. */
   toPlain?(message: LoadedMessage): unknown;
 }
 
@@ -27,7 +33,7 @@ export function plainFormOf(fullName: string): PlainForm | undefined {
     : forms.get(name);
 }
 
-/** Also when it was made in another realm. */
+/** Returns true for a plain object, including one from another realm. */
 export function isPlainObject(value: unknown): value is LoadedMessage {
   if (typeof value !== "object" || value === null) return false;
   const prototype: object | null = Object.getPrototypeOf(value);
@@ -38,7 +44,10 @@ export function isPlainObject(value: unknown): value is LoadedMessage {
   );
 }
 
-/** Whether its properties are what it holds: not so with a Date, a Map or bytes. */
+/**
+ * Returns true for an object whose content is its properties, unlike an array, a Date, a Map or a
+ * byte buffer.
+ */
 export function isRecord(value: unknown): value is LoadedMessage {
   if (typeof value !== "object" || value === null) return false;
   if (value.constructor === Object) return true;
@@ -89,7 +98,10 @@ const forms = new Map(
   }),
 );
 
-/** Fields that were made here, of a plain value: nobody needs to guess about them again. */
+/**
+ * Marks fields that were converted from a plain value, so that they are not mistaken for a plain
+ * value again.
+ */
 export class MadeFields {
   readonly fields: LoadedMessage;
 
@@ -99,11 +111,11 @@ export class MadeFields {
 }
 
 const pointInTime = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[-+]\d\d:\d\d)$/i;
-/** The years 1 and 10000. */
+/** The valid range of a Timestamp, from the start of year 1 to the start of year 10000. */
 const [firstSecond, endSecond] = [-62_135_596_800, 253_402_300_800];
 
 function timestampOf(value: unknown): unknown {
-  // The dates of libraries tell their time to JSON.
+  // Objects from date libraries expose their time through `toJSON`.
   const given =
     isRecord(value) && !("seconds" in value && typeof value.seconds !== "function")
       ? jsonOf(value)
@@ -174,7 +186,10 @@ function jsonValueOf(given: unknown, depth: number): MadeFields {
   throw misfit("a value of JSON", given);
 }
 
-/** What it would tell JSON.stringify; but bytes are no object with a list in it, and an invalid Date is not null. */
+/**
+ * Applies `toJSON` as JSON.stringify would, except that byte buffers and invalid Dates are returned
+ * unchanged.
+ */
 function jsonOf(value: unknown): unknown {
   const object = value as { toJSON?: unknown } | null | undefined;
   return typeof object?.toJSON === "function" && !ArrayBuffer.isView(value)

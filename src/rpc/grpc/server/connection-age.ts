@@ -1,23 +1,26 @@
-// Ends a server's connections in good time: those that are old, so that clients spread over servers that came later,
-// and those that nobody uses. The client is told first (GOAWAY) and connects again; no call is lost.
+// Closes server connections that are too old or idle. The age limit lets clients rebalance onto
+// newer servers. The server sends GOAWAY first, so the client reconnects without losing calls.
 
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Http2Session } from "../../http2/types.ts";
 
 export interface ConnectionLimits {
-  /** A connection ends after this long, up to a tenth more or less by chance. Default: never. */
+  /** Maximum age of a connection, with 10% jitter. By default there is no limit. */
   readonly maxConnectionAgeMs?: number;
-  /** What calls under way have then, before they are cut. Default: as long as they want. */
+  /**
+   * How long calls in flight may continue after a connection reaches its age or idle limit. By
+   * default there is no limit.
+   */
   readonly maxConnectionAgeGraceMs?: number;
-  /** A connection without calls for this long ends. Default: never. */
+  /** A connection is closed after this long without calls. By default there is no limit. */
   readonly maxConnectionIdleMs?: number;
 }
 
-/** The longest that a timer can wait. */
+/** The longest delay that a timer supports. */
 const foreverMs = 0x7fffffff;
 const jitter = 0.1;
 
-/** Watches one session until it is stopped. */
+/** Enforces the age and idle limits on one session until `stop` is called. */
 export class ConnectionAge {
   readonly #session: Http2Session;
   readonly #limits: ConnectionLimits;
@@ -46,7 +49,8 @@ export class ConnectionAge {
 
   #watchAge(limitMs: number): void {
     const check = (): void => {
-      // Without a call so far: the client may still be connecting, and would take the end for a failure.
+      // Wait longer if the connection has had no call yet. The client may still be connecting and
+      // would count the close as a failure.
       const { framesSent, activeStreams } = this.#session;
       if (framesSent === 0 && activeStreams === 0) this.#watchAge(limitMs);
       else this.#end();
@@ -54,7 +58,10 @@ export class ConnectionAge {
     this.#ageTimer = this.#clock.setTimer(Math.min(limitMs, foreverMs), check, { unref: true });
   }
 
-  /** Looks now and then instead of noting each call: a connection may live a quarter longer than said. */
+  /**
+   * Polls for activity instead of recording every call. An idle connection may therefore outlive
+   * the limit by a quarter.
+   */
   #watchUse(limitMs: number): void {
     const check = (): void => {
       const session = this.#session;

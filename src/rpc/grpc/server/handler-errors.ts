@@ -1,6 +1,7 @@
-// What becomes of exceptions out of handlers that are no StatusError, unless the server's owner has a use for them: the
-// client hears "internal error", and whoever runs the server reads the rest. A client that makes them on purpose does not
-// fill the disk: there is one warning a second, with the number of those left out.
+// The default `onHandlerError`, which receives handler exceptions other than StatusError. The
+// client gets "internal error", and the details go to a process warning. Warnings are limited to
+// one per second, with a count of those suppressed, so that a client cannot fill the disk by
+// provoking errors.
 
 import { AssertionError } from "../../../base/assert.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -17,7 +18,10 @@ export class HandlerErrors {
     this.#clock = clock;
   }
 
-  /** Failed assertions end the process; all else is a process warning. */
+  /**
+   * Emits a process warning for the error. An AssertionError is rethrown instead, which terminates
+   * the process.
+   */
   readonly tell = (
     error: unknown,
     method: Pick<MethodInfo, "path">,

@@ -1,5 +1,6 @@
-// The health service (grpc.health.v1). Whoever serves sets the status of each service; the empty name
-// stands for the whole server. Watchers of a service that is not known hear SERVICE_UNKNOWN and wait.
+// The health service (grpc.health.v1). The application sets the status of each service, and the
+// empty name stands for the whole server. A client that watches an unknown service receives
+// SERVICE_UNKNOWN, and the watch stays open.
 
 import { Kind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -10,12 +11,12 @@ import type { GrpcServer } from "./server.ts";
 
 export type ServingStatus = "UNKNOWN" | "SERVING" | "NOT_SERVING" | "SERVICE_UNKNOWN";
 
-/** What `List` will name at most. */
+/** Maximum number of services that `List` returns. With more, it fails. */
 const maxListed = 100;
 
 export class HealthService {
   readonly #statuses = new Map<string, ServingStatus>();
-  /** Called at the next change of a service's status, once. */
+  /** One-shot callbacks for the next status change, keyed by service. */
   readonly #watchers = new Map<string, Set<() => void>>();
   #shutDown = false;
 
@@ -23,7 +24,7 @@ export class HealthService {
     this.#statuses.set("", "SERVING");
   }
 
-  /** Whatever takes a generated service. */
+  /** Adds the health service to a server, or to any object with a compatible `addService`. */
   register(server: Pick<GrpcServer, "addService">): void {
     const handlers: ServiceHandlers<typeof HealthDefinition> = {
       check: (request) => ({ status: toWire(this.#check(request.service)) }),
@@ -33,7 +34,7 @@ export class HealthService {
     server.addService(HealthDefinition, handlers);
   }
 
-  /** Ignored after `shutdown`. */
+  /** Sets the status of a service and notifies its watchers. Does nothing after `shutdown`. */
   setStatus(service: string, status: ServingStatus): void {
     checkArgument("The name of a service", Kind.text, service);
     checkArgument("The status of a service", Kind.oneOf(...Object.keys(wireStatus)), status);
@@ -47,8 +48,8 @@ export class HealthService {
   }
 
   /**
-   * Everything is NOT_SERVING from now on, whatever is set later. Who watches hears it, and then the end of the watch: the
-   * server's graceful stop would wait for it otherwise.
+   * Sets every service to NOT_SERVING and ignores later updates. Watchers receive that status and
+   * then their calls end, so that they do not delay the server's graceful shutdown.
    */
   shutdown(): void {
     for (const service of this.#statuses.keys()) this.setStatus(service, "NOT_SERVING");
@@ -72,7 +73,7 @@ export class HealthService {
     return { statuses };
   }
 
-  /** The status now and after every change; several changes in a row may be told as one. */
+  /** Yields the current status and then each change. Rapid changes may be coalesced. */
   async *#watch(service: string, context: CallContext) {
     let told: ServingStatus | undefined;
     while (!context.signal.aborted) {

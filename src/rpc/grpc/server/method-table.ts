@@ -1,5 +1,6 @@
-// The methods a server knows, by path, and what one request's headers say. A head is worked out once
-// per distinct header list: sessions hand out the same list object for repeated header blocks.
+// A server's registered methods, keyed by path, and the parsing of request headers into a CallHead.
+// The server can reuse a CallHead, because a session returns the same list object for repeated
+// header blocks.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HeaderList } from "../../http2/types.ts";
@@ -14,34 +15,34 @@ import type {
   RawUnaryHandler,
 } from "../types.ts";
 
-/** Counters of one method; they only grow. */
+/** The counters of one method. They never decrease. */
 export interface MethodStats {
   started: number;
-  /** Ended calls by status code. */
+  /** Number of finished calls, indexed by status code. */
   readonly handled: number[];
   messagesReceived: number;
   messagesSent: number;
-  /** Of the messages, without their prefixes. */
+  /** Total size of the received messages, excluding their 5-byte prefixes. */
   bytesReceived: number;
   bytesSent: number;
 }
 
-/** Calls of all clients that name one version of the API. */
+/** Call counts of all clients that report the same API version. */
 export interface ClientCalls {
   unary: number;
   stream: number;
 }
 
 export interface RegisteredMethod extends MethodInfo {
-  /** Exactly one of the two is set. */
+  /** Exactly one of `unary` and `stream` is set. */
   readonly unary: RawUnaryHandler | undefined;
   readonly stream: RawStreamOpener | undefined;
   readonly stats: MethodStats;
 }
 
-/** Why a call is refused before it begins. */
+/** The reason why a request is rejected before a call is created. */
 export interface HeadFailure {
-  /** 200 where the failure travels as a gRPC status. */
+  /** The HTTP status of the response. It is 200 if only the gRPC status reports the failure. */
   readonly httpStatus: number;
   readonly code: StatusCode;
   readonly message: string;
@@ -50,18 +51,21 @@ export interface HeadFailure {
 export interface CallHead {
   readonly headers: HeaderList;
   readonly path: string;
-  /** Undefined when there is none; then `failure` is set. */
+  /** Undefined if the method is unknown, in which case `failure` is set. */
   readonly method: RegisteredMethod | undefined;
   readonly failure: HeadFailure | undefined;
   readonly timeoutMs: number;
-  /** How the request's messages are compressed. */
+  /** The compression of the request messages. */
   readonly encoding: Encoding;
   readonly acceptEncoding: string | undefined;
-  /** Where the call counts by what its client calls itself (metadata `client-api-version`). */
+  /** The counters for the version in the request's `client-api-version` header. */
   readonly clientCalls: ClientCalls;
 }
 
-/** Clients name what they like; beyond so many versions they count as unknown. */
+/**
+ * Clients can report any version, so the number of distinct versions is limited. Further ones count
+ * as "unknown".
+ */
 const maxClientVersions = 32;
 
 export class MethodTable {
@@ -69,14 +73,14 @@ export class MethodTable {
   readonly services = new Set<string>();
   readonly clientCalls = new Map<string, ClientCalls>();
 
-  /** Throws when the path is taken. */
+  /** Registers a method. Throws if the path is malformed or already registered. */
   add(
     path: string,
     kind: MethodKind,
     unary: RawUnaryHandler | undefined,
     stream: RawStreamOpener | undefined,
   ): void {
-    // Definitions that people write by hand for grpc-js may name no service.
+    // A hand-written grpc-js definition may have a path without a service name.
     const parts = splitPath(path.lastIndexOf("/") === 0 ? `/${path}` : path);
     if (parts === undefined)
       throw new Error(`Cannot register "${path}": a path is /service/method`);
@@ -101,7 +105,7 @@ export class MethodTable {
     this.services.add(parts.service);
   }
 
-  /** False when there is none. */
+  /** Removes a method. Returns false if it was not registered. */
   remove(path: string): boolean {
     const service = this.#methods.get(path)?.service;
     if (service === undefined) return false;
@@ -118,7 +122,7 @@ export class MethodTable {
     return this.#methods.values();
   }
 
-  /** Reads the headers of a request. Never throws. */
+  /** Parses a request's headers. Problems are reported in `failure` and never thrown. */
   readHead(headers: HeaderList): CallHead {
     let path = "";
     let httpMethod = "";

@@ -1,6 +1,6 @@
-// Interceptors in the form that most are written in: one function around each call, whatever its kind. It sees and
-// changes metadata and messages, refuses calls, turns one error into another. For typed methods; those registered on
-// bytes have `ServerInterceptor.begin`.
+// Adapts a middleware-style function to a server interceptor. The function wraps every kind of
+// call, and can inspect or change metadata and messages, reject calls and translate errors. It
+// applies only to typed methods. Use `ServerInterceptor.begin` to intercept raw methods too.
 
 import { markHandled } from "../../../base/async/mark-handled.ts";
 import { orAborted } from "../../../base/async/or-aborted.ts";
@@ -11,7 +11,7 @@ import { checkArgument } from "../option-kinds.ts";
 import type { CallContext, MethodInfo, ServerInterceptor } from "../types.ts";
 import { abandon, repliesOf } from "./replies.ts";
 
-/** What is done with the messages of a call; each function returns the message that goes on. */
+/** Hooks that observe or transform a call's messages. Each hook returns the message to pass on. */
 export interface MessageHooks {
   // biome-ignore lint/suspicious/noExplicitAny: an interceptor sees messages of every type
   request?(message: any): unknown;
@@ -20,18 +20,23 @@ export interface MessageHooks {
 }
 
 /**
- * Runs the next interceptor, at last the handler. Resolves when the handler is done and its replies are on their way;
- * resolves to the reply where there is one. Rejects with what the handler threw, or when the call was cancelled.
+ * Runs the next interceptor, or the handler if there is none. Resolves when the handler has
+ * finished and its streamed responses are queued. For a method with a single response, it resolves
+ * with that response. Rejects if the handler throws or the call is cancelled.
  */
 export type NextHandler = (hooks?: MessageHooks) => Promise<unknown>;
 
 /**
- * Throw a StatusError to end the call with that status. What is returned, unless it is undefined, is the reply of a method
- * with one reply: also without having called `next`.
+ * A function that wraps a server call. Throw a StatusError to end the call with that status. For a
+ * method with a single response, a return value other than undefined becomes the response, even if
+ * `next` was not called.
  */
 export type CallInterceptor = (context: CallContext, next: NextHandler) => Promise<unknown>;
 
-/** For `interceptors` of the server. */
+/**
+ * Creates an interceptor for the server's `interceptors` option from a function that wraps each
+ * call.
+ */
 export function onCall(intercept: CallInterceptor): ServerInterceptor {
   checkArgument("What onCall() is given", Kind.function, intercept);
   return {
@@ -78,8 +83,8 @@ async function interceptReply(
 }
 
 /**
- * The replies of a stream, with the interceptor around them. It runs beside the reader, a few replies ahead at most: so a
- * slow client slows the handler, as without an interceptor.
+ * Runs the interceptor around a response stream. The handler runs at most a few responses ahead of
+ * the reader, so a slow client applies backpressure just as it does without an interceptor.
  */
 function interceptReplies(
   intercept: CallInterceptor,
@@ -99,7 +104,7 @@ function interceptReplies(
       whenWanted = undefined;
       onWanted();
     },
-    // The call was cancelled, which the signal says as well.
+    // This happens only when the call is cancelled, which the signal already reports.
     onAbandoned() {},
   });
   const next = async (hooks: MessageHooks | undefined) => {

@@ -1,5 +1,5 @@
-// What a handler with a stream of replies has returned, as something to take them from. Mostly it is an async generator;
-// whatever else `for await` takes does too, and a promise of it.
+// Turns the result of a response-streaming handler into an async iterator. The result is usually an
+// async generator, but it can be any iterable that `for await` accepts, or a promise of one.
 
 import { isPromise } from "../typed-messages.ts";
 
@@ -19,8 +19,11 @@ async function* unwrapped(result: unknown): AsyncGenerator<unknown> {
   yield* replies as AsyncIterable<unknown>;
 }
 
-/** Lets the handler clean up. Not waited for: a generator that hangs in its own wait would never be done. */
+/**
+ * Closes the iterator so that the handler can clean up. This does not wait, because a generator
+ * that is stuck in an `await` would never finish.
+ */
 export function abandon(replies: AsyncIterator<unknown>): void {
-  // The call is over, so its caller can not be told of a failure.
+  // The call has ended, so a cleanup failure cannot be reported to the client.
   new Promise((resolve) => resolve(replies.return?.())).catch(() => undefined);
 }

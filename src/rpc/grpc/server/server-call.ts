@@ -1,6 +1,7 @@
-// What unary and streaming calls on the server share: one object per call, which is the stream's
-// receiver itself. The life of a call is open -> answered | cancelled; whichever comes first decides,
-// and the other is ignored. What only some calls need lives in `extras`, made when first needed.
+// The base class of unary and streaming server calls. Each call is a single object, which also
+// receives its HTTP/2 stream's events. A call starts open and becomes either answered or cancelled.
+// The first transition wins, and the other is ignored. State that only some calls need is in
+// `extras`, which is allocated lazily.
 
 import { AsyncResource } from "node:async_hooks";
 import { callAbortController } from "../../../base/async/call-signal.ts";
@@ -29,25 +30,25 @@ import type { CallHead, MethodStats, RegisteredMethod } from "./method-table.ts"
 import type { SlowCalls } from "./slow-calls.ts";
 import { limitOfClient, statusHeaders, tooMuchMetadataText } from "./status-headers.ts";
 
-/** What all calls of one server share. */
+/** State and settings shared by all calls of a server. */
 export interface ServerCore {
   readonly clock: Clock;
   readonly deadlines: DeadlineWheel;
   readonly budget: ByteBudget;
   readonly maxReceiveMessageBytes: number;
   readonly maxSendMessageBytes: number;
-  /** Output of one stream above which `write` says to wait. */
+  /** Number of buffered output bytes above which a stream's `write` returns false. */
   readonly streamHighWaterBytes: number;
-  /** One Peer object per connection. */
+  /** Caches one Peer object per connection. */
   readonly peers: WeakMap<Http2Session, Peer>;
-  /** Set when calls are counted. */
+  /** Admission control, if the server has any. */
   readonly admission: CallAdmission | undefined;
-  /** Set when calls that take long are to be told. */
+  /** The slow call detector, if it is enabled. */
   readonly slow: SlowCalls | undefined;
-  /** Told of exceptions out of handlers that are no StatusError. */
+  /** Called with handler exceptions other than StatusError. */
   readonly onHandlerError: (error: unknown, method: MethodInfo) => void;
   readonly causeOfFailure: ((message: string) => string | undefined) | undefined;
-  /** Calls have no asynchronous contexts of their own. */
+  /** If true, calls do not get their own async context. */
   readonly sharesContext: boolean;
 }
 
@@ -74,15 +75,15 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   protected readonly head: CallHead;
   messageCompressed = false;
   account: CallAccount | undefined = undefined;
-  /** Of its message, as the account knows. */
+  /** Request bytes charged to `account`, which are released when the call ends. */
   protected countedBytes = 0;
   protected headersSent = false;
-  /** When the handler began, by `core.slow`; -1: nobody asks. */
+  /** When the handler started, on the clock of `core.slow`. It is -1 if the call is not timed. */
   protected startedMs = -1;
   #waitingBytes = 0;
   #phase: "open" | "answered" | "cancelled" = "open";
   #extras: CallExtras | undefined;
-  /** Undefined as long as none of the user's code has run. */
+  /** The call's async context. Undefined until user code has run. */
   #context: AsyncResource | undefined;
 
   constructor(core: ServerCore, stream: Http2Stream, head: CallHead) {
@@ -188,14 +189,14 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   abstract onData(source: Buffer, start: number, end: number, endStream: boolean): void;
   abstract onTrailers(headers: HeaderList): void;
   abstract onWritable(): void;
-  /** Tells the handler; called once, after the call was marked as cancelled. */
+  /** Notifies the handler. Called once, after the call is marked as cancelled. */
   protected abstract onCancelled(): void;
 
   onReset(_errorCode: number, reason: string): void {
     this.#cancel(Status.CANCELLED, reason);
   }
 
-  /** Sends the response headers unless they are sent. */
+  /** Sends the response headers if they have not been sent yet. */
   protected flushHeaders(): void {
     if (this.headersSent) return;
     this.headersSent = true;
@@ -228,7 +229,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     this.stream.session.messagesReceived++;
   }
 
-  /** Queues one message; the headers must be sent. */
+  /** Queues one message. The response headers must already have been sent. */
   protected sendMessage(source: Uint8Array, start: number, end: number): void {
     this.countSent(1, end - start);
     const extras = this.#extras;
@@ -240,7 +241,10 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     this.stream.sendData(frame, 0, frame.length, false);
   }
 
-  /** True when nothing but the fixed headers, one message and the fixed trailers is to be sent. */
+  /**
+   * True if the response consists of only the default headers, one uncompressed message and the
+   * default trailers.
+   */
   protected get isPlainReply(): boolean {
     const extras = this.#extras;
     return (
@@ -249,7 +253,10 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     );
   }
 
-  /** Marks the call as answered. False when it has ended; a second answer is told as the handler's error. */
+  /**
+   * Marks the call as answered. Returns false if it has already ended. A second answer is reported
+   * as a handler error.
+   */
   protected beginAnswer(code: StatusCode, message: string): boolean {
     if (this.#phase === "cancelled") return false;
     if (this.#phase === "answered") {
@@ -267,7 +274,10 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     return true;
   }
 
-  /** Sends the status that ends the call. `beginAnswer` must have been true. */
+  /**
+   * Sends the status that ends the call. A caller that is answering must first get true from
+   * `beginAnswer`.
+   */
   protected sendStatus(code: StatusCode, message: string, trailers: Metadata | undefined): void {
     const common = this.#extras?.trailers;
     if (code === Status.OK && common === undefined && trailers === undefined) {
@@ -286,7 +296,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     }
   }
 
-  /** Expands a compressed request message, or ends the call with the reason why not. */
+  /** Decompresses a request message. On failure, it ends the call and returns undefined. */
   protected expand(source: Buffer, start: number, end: number): Buffer | undefined {
     const expanded = expandMessage(
       this.head.encoding,
@@ -300,7 +310,10 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     return undefined;
   }
 
-  /** Counts the call among those under way; false when it was refused. */
+  /**
+   * Submits the call to admission control. If it is rejected, this fails the call and returns
+   * false.
+   */
   enter(admission: CallAdmission): boolean {
     const { session } = this.stream;
     session.account ??= admission.accountOf(session);
@@ -311,7 +324,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     return refusal === undefined;
   }
 
-  /** Ends the call with an error that the handler did not ask for; to the handler it is a cancel. */
+  /** Fails the call on the server's initiative. The handler sees this as a cancellation. */
   failCall(code: StatusCode, message: string, trailers?: Metadata): void {
     if (!this.isOpen) return;
     this.sendStatus(code, message, trailers);
@@ -319,8 +332,9 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   }
 
   /**
-   * Every call of code that the server's user gave, from a socket or timer, goes this way: it runs in the call's own
-   * asynchronous context. What it enters there is still there the next time, and for no other call.
+   * Runs user code in the call's own async context. Every callback into user code from a socket or
+   * timer goes through this method. An AsyncLocalStorage store that the code enters is visible to
+   * the call's later callbacks and to no other call.
    */
   inContext<Self, Args extends unknown[]>(
     run: (this: Self, ...args: Args) => void,
@@ -343,32 +357,37 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     try {
       run.apply(self, args);
     } catch (error) {
-      // Other calls of the connection go on.
+      // Fail only this call, so that the other calls on the connection continue.
       this.failUnexpected(error);
       this.failCall(Status.INTERNAL, unexpectedErrorMessage);
     } finally {
-      // From Node 24 on a resource does not keep what was entered in its scope.
+      // Since Node 24, an AsyncResource does not retain stores entered in its scope, so capture the
+      // context again.
       if (this.isOpen) this.#context = new AsyncResource("PortalCall", contextOptions);
     }
   }
 
-  /** Ends the call by what a handler or an interceptor has thrown. */
+  /** Fails the call with the status for an exception from a handler or interceptor. */
   failWith(error: unknown): void {
     const status = statusOfError(error);
-    // To stop when the client has left is what the call's signal asks for.
+    // An AbortError after cancellation is the expected reaction to the call's signal, so it is not
+    // reported.
     const isAborted = this.cancelled && error instanceof Error && error.name === "AbortError";
     if (status.unexpected && !isAborted) this.failUnexpected(error);
     this.failCall(status.code, status.message, status.metadata);
   }
 
-  /** What a user's function has returned where nothing is expected: an async one must not fail unheard. */
+  /**
+   * Handles the return value of a callback that should return nothing. If the callback was async,
+   * its rejection fails the call.
+   */
   protected guard(result: unknown): void {
     if (result instanceof Promise) {
       result.catch((error) => this.failWith(error));
     }
   }
 
-  /** An exception out of the handler. */
+  /** Reports an unexpected handler exception to `onHandlerError`. */
   protected failUnexpected(error: unknown): void {
     this.core.onHandlerError(error, this.method);
   }
@@ -381,9 +400,13 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     this.failCall(Status.DEADLINE_EXCEEDED, "context deadline exceeded");
   }
 
-  /** A whole message waits for the end of its request, and counts as partly received. Without room the call ends. */
+  /**
+   * Charges a complete message to the partial message budget while it waits for the client to
+   * half-close. Fails the call if the budget is exhausted.
+   */
   protected beginWaiting({ length }: Buffer): void {
-    // Many clients end every request with a frame of its own: the long messages of others must not keep them out.
+    // Many clients half-close every request with a separate frame. Exempt small messages, so that
+    // other clients' large messages cannot lock them out.
     if (length <= 1024) return;
     const { budget } = this.core;
     const bytes = Math.min(length, budget.limitBytes);

@@ -1,5 +1,5 @@
-// The connections of a gRPC server: pings to silent clients, clients that ping too much, the end of old and unused
-// connections, and what there is to tell about each.
+// Manages a server's connections. It sends keepalive pings, enforces the ping policy and the age
+// and idle limits, and collects statistics.
 
 import { withoutNullish } from "../../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
@@ -19,13 +19,19 @@ import {
 import { ConnectionAge, type ConnectionLimits } from "./connection-age.ts";
 
 export interface ConnectionOptions extends ConnectionLimits {
-  /** Pings to silent clients. Default: after two hours of silence, 20 s for the answer. */
+  /**
+   * Keepalive pings to clients. By default, the server pings after two hours of silence and waits
+   * 20 s for the acknowledgement.
+   */
   readonly keepalive?: KeepaliveOptions;
-  /** What clients may ping. Default: every five minutes, and only with open streams. */
+  /**
+   * Limits how often clients may ping. The default is every five minutes, and only with open
+   * streams.
+   */
   readonly pingPolicy?: PingPolicy;
 }
 
-/** What the server keeps with each connection. */
+/** The server's state for one connection. */
 interface ConnectionState extends ConnectionMark {
   readonly enforcement: PingEnforcement;
   readonly keepalive: Keepalive;
@@ -48,7 +54,7 @@ export class ServerConnections implements SessionEvents {
     this.#random = random;
   }
 
-  /** Watches over a new connection. */
+  /** Starts managing a new connection. */
   add(session: Http2Session): void {
     const keepalive = completeKeepalive(this.#options.keepalive ?? { permitWithoutStream: true });
     const pingPolicy = { ...defaultPingPolicy, ...withoutNullish(this.#options.pingPolicy) };

@@ -1,4 +1,4 @@
-// What a server and its addresses can be told, and the rules by which it is read.
+// The options of a server and its listeners, and their validation rules.
 
 import { hint, insteadOf } from "../../../base/options/lenient-rules.ts";
 import { Kind } from "../../../base/options/option-rules.ts";
@@ -13,29 +13,40 @@ import type { ConnectionOptions } from "./server-connections.ts";
 import type { SlowCallOptions } from "./slow-calls.ts";
 
 export interface GrpcServerOptions extends ConnectionOptions {
-  /** Default 4 MiB. */
+  /** Maximum size of a request message. Default 4 MiB. */
   readonly maxReceiveMessageBytes?: number;
-  /** Default 2 GiB - 1. */
+  /** Maximum size of a response message. Default 2 GiB - 1. */
   readonly maxSendMessageBytes?: number;
-  /** What partly received messages of all calls may hold together. Default 256 MiB. */
+  /** Maximum total size of the partially received messages of all calls. Default 256 MiB. */
   readonly partialMessageBytesMax?: number;
-  /** Buffered output of one stream above which `write` returns false. Default 64 KiB. */
+  /**
+   * Number of buffered output bytes above which a stream's `write` returns false. Default 64 KiB.
+   */
   readonly streamHighWaterBytes?: number;
-  /** Counts calls, and refuses those beyond a limit before anything else looks at them. */
+  /** Admission control, which can reject a call before any interceptor or handler runs. */
   readonly admission?: CallAdmission | undefined;
-  /** The first is the outermost. */
+  /** Interceptors that wrap every call. The first one is the outermost. */
   readonly interceptors?: readonly ServerInterceptor[];
-  /** Calls that one connection may have open; more wait at the client. Default 10,000. */
+  /**
+   * Maximum number of concurrent calls per connection. The client queues further calls. Default
+   * 10,000.
+   */
   readonly maxConcurrentStreams?: number;
-  /** Told of unary calls that took longer than a threshold. */
+  /** Reports unary calls that take longer than a threshold. */
   readonly slowCalls?: SlowCallOptions;
-  /** Asked when a call fails with this message; what it returns, printable ASCII, is the trailer `portal-cause`. */
+  /**
+   * Called with the status message of each failed call. A returned string, which must be printable
+   * ASCII, is sent in the `portal-cause` trailer.
+   */
   readonly causeOfFailure?: (message: string) => string | undefined;
-  /** Told of exceptions out of handlers that are no StatusError. Default: a process warning, at most one a second. */
+  /**
+   * Called with handler exceptions other than StatusError. The default emits a process warning, at
+   * most once per second.
+   */
   readonly onHandlerError?: (error: unknown, method: MethodInfo) => void;
   /**
-   * True for a server whose handlers and interceptors enter no AsyncLocalStorage: its calls then go without an asynchronous
-   * context of their own, which saves a little of each. Default false.
+   * If true, calls do not get their own async context, which makes each call slightly cheaper. Set
+   * this only if no handler or interceptor enters an AsyncLocalStorage. Default false.
    */
   readonly sharesContext?: boolean;
 }
@@ -44,22 +55,25 @@ export interface GrpcServerDependencies {
   readonly clock?: Clock;
   /** @internal */
   readonly network?: Network;
-  /** For the jitter of connections' age. */
+  /** The source of randomness for the jitter of `maxConnectionAgeMs`. */
   readonly random?: () => number;
 }
 
 export type GrpcListenOptions = Omit<ListenOptions, "onGrpcStream" | "sessionEvents">;
 
-/** One without any hook would let every call pass, also where it was meant to check who calls. */
+/**
+ * Validates an interceptor. An object without a known hook is rejected, because it would let every
+ * call through even if it was meant to authenticate them.
+ */
 const interceptorKind = {
   wanted: "what onCall(fn) gives, or an object with begin, wrap, wrapUnary or wrapStream",
   accepts(value: unknown) {
-    // What `isWanted && interceptor` leaves.
+    // Accept false, so that `condition && interceptor` works.
     if (value === false) return true;
     const { begin, wrap, wrapUnary, wrapStream } = (value ?? {}) as ServerInterceptor;
     const hooks = [begin, wrap, wrapUnary, wrapStream].filter((hook) => hook !== undefined);
     if (hooks.length > 0) return hooks.every(Kind.function.accepts);
-    // `{}` stands for one that is turned off.
+    // Accept `{}` as a disabled interceptor.
     return value?.constructor === Object && Object.values(value).every((one) => one === undefined);
   },
 };
@@ -103,7 +117,7 @@ export const listenRules = new GrpcRules<GrpcListenOptions & NetworkListenOption
   "listen()",
   {
     host: Kind.text,
-    // Digits too, as they come from the environment.
+    // Accept numeric strings too, because the port often comes from an environment variable.
     port: {
       wanted: "a number from 0 to 65535",
       accepts: (value) => /^\d+$/.test(String(value).trim()) && Number(value) <= 65_535,

@@ -1,5 +1,5 @@
-// What a gRPC server has done so far and what it is doing, as plain objects: for a page, a log or metrics. Counters only
-// grow, and counting costs the calls nothing that they did not pay before.
+// A server's statistics as plain objects, for status pages, logs and metrics. They are derived from
+// counters that the server keeps anyway, so they add no cost to calls. Counters never decrease.
 
 import type { ConnectionStatistics } from "../connection-statistics.ts";
 import type { MethodKind } from "../types.ts";
@@ -7,17 +7,19 @@ import type { RegisteredMethod } from "./method-table.ts";
 
 export interface CallCounts {
   readonly started: number;
-  /** Ended with OK. */
+  /** Number of calls that ended with OK. */
   readonly succeeded: number;
-  /** Ended with any other status, cancelled ones too. */
+  /** Number of calls that ended with any other status, including cancelled calls. */
   readonly failed: number;
 }
 
 export interface MethodStatistics extends CallCounts {
-  /** "/package.Service/Method". */
+  /** The method's path, in the form "/package.Service/Method". */
   readonly path: string;
   readonly kind: MethodKind;
-  /** Ended calls by status code: `byStatus[5]` were NOT_FOUND. */
+  /**
+   * Number of finished calls, indexed by status code. For example, `byStatus[5]` counts NOT_FOUND.
+   */
   readonly byStatus: readonly number[];
   readonly messagesReceived: number;
   readonly messagesSent: number;
@@ -26,10 +28,10 @@ export interface MethodStatistics extends CallCounts {
 }
 
 export interface ServerStatistics {
-  /** Of all methods together. */
+  /** Totals over all methods. */
   readonly calls: CallCounts;
   readonly methods: readonly MethodStatistics[];
-  /** As bound: "127.0.0.1:50051". */
+  /** The bound addresses, such as "127.0.0.1:50051". */
   readonly addresses: readonly string[];
   readonly connections: readonly ConnectionStatistics[];
 }

@@ -1,6 +1,6 @@
-// One streaming call on the server: messages in through a handler, messages out with a bound that
-// `write` reports. While the handler is paused nothing is read and no window is given back, so that a
-// peer can have at most one receive window on its way.
+// One streaming call on the server. Requests go to a handler, and `write` signals backpressure for
+// responses. While the call is paused, no messages are read and no flow-control credit is returned,
+// so the client can send at most one receive window ahead.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HeaderList, Http2Stream } from "../../http2/types.ts";
@@ -14,14 +14,14 @@ import { ServerCallBase, type ServerCore } from "./server-call.ts";
 export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
   #handler: RawStreamHandler | undefined;
   readonly #reader: MessageReader;
-  /** The only request of a method that takes one; it is delivered when the client has ended. */
+  /** The single request of a server-streaming call. It is delivered when the client half-closes. */
   #single: Buffer | undefined;
   #isQuiet = false;
   #paused = false;
   #reading = false;
   #inputEnded = false;
   #halfCloseTold = false;
-  /** `write` returned false and `onDrain` is owed. */
+  /** True if `write` returned false and `onDrain` has not been called since. */
   #drainOwed = false;
 
   constructor(core: ServerCore, stream: Http2Stream, head: CallHead) {
@@ -29,7 +29,9 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
     this.#reader = new MessageReader(core.maxReceiveMessageBytes, core.budget);
   }
 
-  /** Opens the handler. Separate from the constructor so that interceptors come first. */
+  /**
+   * Creates the handler. This is separate from the constructor so that interceptors can run first.
+   */
   open(): void {
     this.inContext(this.#open, this);
   }
@@ -60,7 +62,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
     this.onNoInput();
   }
 
-  /** The client will send nothing more. */
+  /** Handles the client's half-close. */
   onNoInput(): void {
     this.#inputEnded = true;
     if (this.isOpen) this.#read();
@@ -156,7 +158,10 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
     }
   }
 
-  /** Delivers what is complete, unless paused. Not entered twice: handlers may call `resume`. */
+  /**
+   * Delivers complete messages unless the call is paused. It guards against reentry, because a
+   * handler may call `resume`.
+   */
   #read(): void {
     if (this.#reading || this.#handler === undefined) return;
     if (this.core.sharesContext || this.#isQuiet) this.#deliver();

@@ -1,5 +1,5 @@
-// One unary call on the server. The usual request, one uncompressed message in one DATA chunk that
-// ends the stream, goes from the chunk to the handler without a copy and without another object.
+// One unary call on the server. The typical request is one uncompressed message in a single DATA
+// chunk that ends the stream. It reaches the handler without a copy or a further allocation.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HeaderList } from "../../http2/types.ts";
@@ -14,7 +14,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
   onCancel: (() => void) | undefined = undefined;
   onDrain: (() => void) | undefined = undefined;
   ticket = 0;
-  /** Set once the message turned out not to lie whole in one chunk. */
+  /** Created only for a request that does not take the single-chunk fast path. */
   #reader: MessageReader | undefined;
   #message: Buffer | undefined;
 
@@ -30,7 +30,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     this.#onPart(noBytes, 0, 0, true);
   }
 
-  /** The request ended with its headers. */
+  /** Handles a request that ended with its headers and has no body. */
   onNoInput(): void {
     this.#onPart(noBytes, 0, 0, true);
   }
@@ -126,7 +126,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     this.guard(onCancel?.());
   }
 
-  /** One uncompressed message within the limit, and nothing else. */
+  /** Returns true if the chunk is exactly one uncompressed message within the size limit. */
   #isWhole(source: Buffer, start: number, end: number): boolean {
     const length = end - start - 5;
     return (
@@ -156,7 +156,8 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
       return;
     }
     if (!endStream) {
-      // A message may be longer than the receive window: what was copied is given back at once.
+      // A message may be larger than the receive window, so return flow-control credit as soon as
+      // bytes are copied.
       this.stream.consume(reader.takeCredit());
       return;
     }
@@ -171,7 +172,10 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     }
   }
 
-  /** The message in a buffer of its own. Undefined when it can not be expanded; then the call has ended. */
+  /**
+   * Returns the reader's message in its own buffer. Returns undefined if decompression fails, which
+   * ends the call.
+   */
   #keep(reader: MessageReader): Buffer | undefined {
     const { message, start, end } = reader;
     this.messageCompressed = reader.compressed;
@@ -182,7 +186,8 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
 
   #deliver(message: Buffer, start: number, end: number): void {
     this.countReceived(end - start);
-    // Requests that came in one read were all let in before the first of them was answered.
+    // Check the output limit again here, because all requests from one socket read are admitted
+    // before the first is answered.
     if (this.stream.session.overLimit) {
       this.failCall(Status.RESOURCE_EXHAUSTED, tooMuchUnread);
       return;
@@ -193,7 +198,8 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
       this.countedBytes = end - start;
     }
     if (this.core.slow !== undefined) this.startedMs = this.core.slow.now();
-    // Said here as well: for the member's small requests passing it on would be a tenth of the work.
+    // `inContext` has the same check, but calling it would add a tenth to the cost of a member's
+    // small requests.
     if (this.core.sharesContext) this.#handle(message, start, end);
     else this.inContext(this.#handle, this, message, start, end);
   }
@@ -212,6 +218,6 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
 }
 
 const noBytes = Buffer.alloc(0);
-/** A quarter of what a connection may hold before it counts as over its limit. */
+/** A quarter of the buffered output at which a connection is over its limit. */
 const congestedBytes = 16 * 1024 * 1024;
 const tooMuchUnread = "too many bytes of earlier replies have not been read";

@@ -1,6 +1,6 @@
-// The gRPC server: which methods there are, and the way from a stream of HTTP/2 to a handler. It
-// knows no service but what is registered. The hot path costs one look at the header list's identity
-// and one object per call.
+// The gRPC server, which registers methods and dispatches HTTP/2 streams to their handlers. It has
+// no built-in services. The hot path costs one identity comparison of the header list and one
+// object per call.
 
 import type { SecureContextOptions } from "node:tls";
 import { inOwnContext } from "../../../base/async/call-context.ts";
@@ -83,9 +83,12 @@ export class GrpcServer {
   readonly #listeners = new Set<Listener>();
   readonly #acceptors = new Set<Acceptor>();
   readonly #connections: ServerConnections;
-  /** It was given `tls`, which only `listen` takes. */
+  /**
+   * True if `tls` was mistakenly passed to the constructor. `listen` then requires its own `tls`
+   * option, to avoid serving plaintext by accident.
+   */
   readonly #expectsTls: boolean;
-  /** The head of the last request: the next one usually has the same list. */
+  /** The parsed headers of the last request. The next request usually has the same header list. */
   #lastHead: CallHead | undefined;
 
   constructor(given: GrpcServerOptions = {}, dependencies: GrpcServerDependencies = {}) {
@@ -116,8 +119,8 @@ export class GrpcServer {
   }
 
   /**
-   * Registers a service with typed handlers; methods without one answer UNIMPLEMENTED. Throws when the service is registered
-   * already, or when a handler is for no method of it.
+   * Registers a service with typed handlers. Methods without a handler return UNIMPLEMENTED. Throws
+   * if the service is already registered or a handler does not match any of its methods.
    */
   addService<Service extends ServiceDefinition>(
     service: Service,
@@ -134,7 +137,7 @@ export class GrpcServer {
     for (const [key, method] of Object.entries(service.methods)) {
       const info = describeMethod(service, method);
       const { path, kind } = info;
-      // A method that was registered raw keeps its raw handler.
+      // A method that already has a raw handler keeps it.
       if (byName[key] === undefined && this.#methods.get(path) !== undefined) continue;
       let handler = byName[key]?.bind(handlers) ?? unimplementedHandler(info);
       for (const interceptor of this.#interceptors.toReversed()) {
@@ -148,12 +151,18 @@ export class GrpcServer {
     }
   }
 
-  /** Registers a unary method on bytes. The handler may keep the message. */
+  /**
+   * Registers a unary method that handles serialized messages. The handler may retain the request
+   * buffer.
+   */
   addRawUnary(path: string, handler: RawUnaryHandler): void {
     this.#add(path, "unary", handler, undefined);
   }
 
-  /** Registers a streaming method on bytes. With "server-stream" the one request comes at half close. */
+  /**
+   * Registers a streaming method that handles serialized messages. For the kind "server-stream",
+   * the single request is delivered when the client half-closes.
+   */
   addRawStream(
     path: string,
     opener: RawStreamOpener,
@@ -162,7 +171,7 @@ export class GrpcServer {
     this.#add(path, kind, undefined, opener);
   }
 
-  /** The first interceptor is the outermost. */
+  /** Registers a raw handler, wrapped in the interceptors with the first one outermost. */
   #add(
     path: string,
     kind: MethodKind,
@@ -181,7 +190,10 @@ export class GrpcServer {
     this.#lastHead = undefined;
   }
 
-  /** Calls under way go on, new ones get UNIMPLEMENTED. A service goes with its last method. False when there is none. */
+  /**
+   * Unregisters a method. Calls in flight continue, and new calls get UNIMPLEMENTED. Removing a
+   * service's last method also removes the service. Returns false if the method was not registered.
+   */
   removeMethod(path: string): boolean {
     this.#lastHead = undefined;
     if (!this.#methods.remove(path)) return false;
@@ -190,22 +202,22 @@ export class GrpcServer {
     return true;
   }
 
-  /** What was given to `addService`. */
+  /** Returns the service definitions registered with `addService`. */
   services(): IterableIterator<ServiceDefinition> {
     return this.#services.values();
   }
 
-  /** Of all services, also of those whose methods were registered on bytes. */
+  /** Returns the names of all services, including those that have only raw methods. */
   serviceNames(): ReadonlySet<string> {
     return this.#methods.services;
   }
 
-  /** Every registered method with its counters. */
+  /** Yields every registered method with its counters. */
   *methodStats(): IterableIterator<{ readonly method: MethodInfo; readonly stats: MethodStats }> {
     for (const method of this.#methods.values()) yield { method, stats: method.stats };
   }
 
-  /** Everything that is counted, as of now. */
+  /** Returns a snapshot of the server's counters, addresses and connections. */
   statistics(): ServerStatistics {
     const methods = [...this.#methods.values()].map(methodStatistics);
     const addresses = [...this.#listeners].map((listener) => listener.address);
@@ -217,19 +229,22 @@ export class GrpcServer {
     };
   }
 
-  /** Calls by the version of the API that their clients name. */
+  /** Returns call counts, keyed by the `client-api-version` header that clients send. */
   clientCalls(): ReadonlyMap<string, Readonly<ClientCalls>> {
     return this.#methods.clientCalls;
   }
 
-  /** Serves on one more address. */
+  /** Starts serving on an address. Call it again to serve on several addresses. */
   async listen(options: GrpcListenOptions): Promise<Listener> {
     const listener = await listen(this.#listenOptions(options), this.#dependencies);
     this.#listeners.add(listener);
     return listener;
   }
 
-  /** Serves connections that others have accepted. `shutdown` ends them too. */
+  /**
+   * Returns an acceptor that serves connections accepted elsewhere. `shutdown` closes those
+   * connections too.
+   */
   acceptor(options: Pick<GrpcListenOptions, "http2Options"> = {}): Acceptor {
     const made = acceptor(this.#listenOptions(options), this.#dependencies);
     this.#acceptors.add(made);
@@ -264,14 +279,18 @@ export class GrpcServer {
     };
   }
 
-  /** New certificates on every address with TLS, for connections to come. Throws when they can not be used. */
+  /**
+   * Replaces the certificates of all TLS listeners, for new connections only. Throws if the
+   * certificates are invalid.
+   */
   setSecureContext(options: SecureContextOptions): void {
     for (const listener of this.#listeners) listener.setSecureContext(options);
   }
 
   /**
-   * Closes every address. Clients are told to go elsewhere (GOAWAY); calls under way have `graceMs` to finish, then
-   * they are cancelled. Called again meanwhile, it can only shorten that.
+   * Stops the server gracefully. It closes every listener and sends GOAWAY to the clients. Calls in
+   * flight get `graceMs` to finish and are then cancelled. Calling it again can shorten the grace
+   * period but not extend it.
    */
   async shutdown(graceMs = 10_000): Promise<void> {
     const limitMs = graceMsOf(graceMs);
@@ -280,7 +299,7 @@ export class GrpcServer {
     await Promise.all([this.#listeners, this.#acceptors].flatMap(closeAll));
   }
 
-  /** `shutdown`, by the name that everything else of this package ends by. */
+  /** An alias of `shutdown`, for consistency with the package's other resources. */
   close(graceMs?: number): Promise<void> {
     return this.shutdown(graceMs);
   }
@@ -289,7 +308,11 @@ export class GrpcServer {
     return this.shutdown();
   }
 
-  /** @deprecated Use `acceptor`. This is for the listeners of this package: it watches over a new connection. */
+  /**
+   * Starts managing a new connection.
+   *
+   * @deprecated Use `acceptor`. This method is meant for the package's own listeners.
+   */
   onSession(session: Http2Session): void {
     this.#connections.add(session);
   }
@@ -297,7 +320,11 @@ export class GrpcServer {
   /** @deprecated Use `acceptor`. */
   readonly sessionEvents: SessionEvents;
 
-  /** @deprecated Use `acceptor`. This is for the listeners of this package: it takes a request of a session. */
+  /**
+   * Dispatches a new HTTP/2 stream to its method.
+   *
+   * @deprecated Use `acceptor`. This function is meant for the package's own listeners.
+   */
   readonly onStream = (
     stream: Http2Stream,
     headers: HeaderList,
@@ -347,7 +374,10 @@ export class GrpcServer {
   }
 }
 
-/** An interceptor that makes its caller wait, for instance, would let every call pass. */
+/**
+ * Validates the result of an interceptor's `begin`. A promise is rejected, because an async check
+ * would not be awaited and would let every call through.
+ */
 function checkedObserver(observer: CallObserver): CallObserver {
   if (typeof observer?.onEnd === "function") return observer;
   if (observer instanceof Promise) markHandled(observer);
@@ -356,7 +386,10 @@ function checkedObserver(observer: CallObserver): CallObserver {
   );
 }
 
-/** A name that is misspelt would otherwise be found by the first client. Instances may have functions of their own. */
+/**
+ * Throws if a handler is not a function or matches no method, so that a typo is found at startup.
+ * Class instances may have other members, so only plain objects are checked for extra names.
+ */
 function refuseStrayHandlers(
   service: ServiceDefinition,
   handlers: Readonly<Record<string, AnyHandler | undefined>>,
@@ -372,7 +405,10 @@ function refuseStrayHandlers(
   throw new Error(`Cannot register service ${name}: it has no method ${stray}, only ${known}`);
 }
 
-/** For what is asked from a socket: it runs in a context of its own, and its failure is a warning and `fallback`. */
+/**
+ * Wraps a user callback that is invoked from socket events. It runs in its own async context. If it
+ * throws, the wrapper emits a process warning and returns `fallback`.
+ */
 function guarded<Question, Answer>(
   ask: ((question: Question) => Answer) | undefined,
   fallback: Answer,
@@ -388,18 +424,18 @@ function guarded<Question, Answer>(
   };
 }
 
-/** A class with static methods is one too. */
+/** The handlers may also be a class with static methods, which is a function. */
 const handlersKind = Kind.either(Kind.object, Kind.function);
 
 const endWithError: EndWithError = (call, error) =>
   (call as ServerUnaryCall | ServerStreamCall).failWith(error);
 
-/** For servers that serve nothing but gRPC. */
+/** The default handler for non-gRPC requests. */
 const refuseHttp: HttpHandler = (_request, reply) => {
   reply.send(415, { "content-type": "text/plain" }, "this is a gRPC server\n");
 };
 
-/** Answers a request that has no call. */
+/** Rejects a request with the failure in `head`, without creating a call. */
 function refuse(stream: Http2Stream, head: CallHead): StreamReceiver {
   const failure = head.failure as NonNullable<CallHead["failure"]>;
   const { httpStatus, code, message } = failure;
@@ -410,7 +446,7 @@ function refuse(stream: Http2Stream, head: CallHead): StreamReceiver {
   return discard(stream);
 }
 
-/** Drops what still comes for a stream that has its answer. */
+/** Returns a receiver that discards the remaining input of a stream that has been answered. */
 function discard(stream: Http2Stream): StreamReceiver {
   return {
     onData(_source, start, end) {

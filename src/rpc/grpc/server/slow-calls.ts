@@ -1,5 +1,5 @@
-// Finds unary calls that take long. The clock is read once for all calls of a turn of the event loop, so that a
-// call costs no more than a comparison.
+// Detects slow unary calls. The clock is read once per event loop turn, so each call costs only a
+// comparison.
 
 import type { StatusCode } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -8,11 +8,16 @@ import type { ServerCall } from "../types.ts";
 export interface SlowCallOptions {
   readonly thresholdMs: number;
   readonly report: (call: ServerCall, tookMs: number, code: StatusCode) => void;
-  /** Told of every call, for the metrics. */
+  /**
+   * Called for every answered unary call regardless of its duration, for example to record metrics.
+   */
   readonly observe?: (call: ServerCall, tookMs: number, code: StatusCode) => void;
 }
 
-/** Below this, a turn of the event loop counts: the clock is read for every call. */
+/**
+ * With a threshold below this, the length of an event loop turn matters, so the clock is read at
+ * the end of every call.
+ */
 const exactBelowMs = 20;
 
 export class SlowCalls {
@@ -29,7 +34,7 @@ export class SlowCalls {
     this.#clock = clock;
   }
 
-  /** About now. */
+  /** Returns the approximate time, cached for the current event loop turn. */
   now(): number {
     if (!this.#isOfThisTurn) {
       this.#isOfThisTurn = true;
@@ -39,7 +44,7 @@ export class SlowCalls {
     return this.#turnMs;
   }
 
-  /** The call ends now. */
+  /** Measures a call that is ending, and reports it if it was slow. */
   check(call: ServerCall, startedMs: number, code: StatusCode): void {
     const { thresholdMs, report, observe } = this.#options;
     const nowMs = thresholdMs < exactBelowMs ? this.#clock.now() : this.now();

@@ -1,5 +1,6 @@
-// A status as a header list that the client can take. One that is over its limit would be lost whole, code and all, or take
-// the connection with it; so the code always goes, with as much of the rest as there is room for.
+// Encodes a status as a header list that fits the client's size limit. An oversized list would lose
+// the status code or take down the connection. The code is therefore always sent, with as much of
+// the message and trailers as fits.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { findHeader, headerListBytes } from "../../http2/header-rules.ts";
@@ -7,12 +8,18 @@ import { huffmanLength } from "../../http2/huffman.ts";
 import type { HeaderList } from "../../http2/types.ts";
 import { encodeStatusMessage } from "../status-text.ts";
 
-/** For clients that name no limit: node:http2 ends the connection over a longer value. */
+/**
+ * Maximum message size for clients that advertise no limit. node:http2 closes the connection when
+ * it receives a much longer value.
+ */
 const maxUnnamedTextBytes = 60_000;
-/** Trailers give way before a text gets shorter than this. */
+/** The trailers are dropped before the status message is truncated below this size. */
 const minTextBytes = 512;
 
-/** `before` are the response headers where they go along, `trailers` the metadata in its wire form. */
+/**
+ * Builds the header list for a status. `before` holds the response headers of a trailers-only
+ * response, and `trailers` holds the encoded metadata.
+ */
 export function statusHeaders(
   before: HeaderList,
   code: StatusCode,
@@ -37,8 +44,8 @@ export function statusHeaders(
 }
 
 /**
- * The limit for a list with this `metadata`. grpc-js names none, but its nghttp2 takes no value of more than 64 KiB on the
- * wire, and the call then waits for ever.
+ * Returns the size limit for a header list that contains `metadata`. grpc-js advertises no limit,
+ * but its nghttp2 rejects values above 64 KiB on the wire, and the call then hangs forever.
  */
 export function limitOfClient(
   namedBytes: number,
@@ -55,7 +62,10 @@ export function tooMuchMetadataText(bytes: number, limitBytes: number): string {
   return `trying to send metadata larger than the client takes (${bytes} vs. ${limitBytes})`;
 }
 
-/** Neither within an escape nor within a character: some clients then show none of the text decoded. */
+/**
+ * Truncates a percent-encoded message without splitting an escape or a UTF-8 character. Some
+ * clients would otherwise leave the whole message undecoded.
+ */
 function shortened(text: string, maxBytes: number): string {
   if (text.length <= maxBytes) return text;
   const mark = "... (cut short)";

@@ -1,5 +1,6 @@
-// Typed handlers on top of raw calls: decoding, encoding, promises and async iteration. Errors out of
-// a handler become the status of the call; a StatusError leaves as it is, anything else as INTERNAL.
+// Adapts typed handlers to raw calls, adding decoding, encoding, promises and async iteration. An
+// exception from a handler becomes the call's status. A StatusError is sent unchanged, and anything
+// else becomes INTERNAL.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageQueue } from "../message-queue.ts";
@@ -16,7 +17,7 @@ import type {
 } from "../types.ts";
 import { abandon, repliesOf } from "./replies.ts";
 
-/** Ends a call by an exception; the server decides what it says. */
+/** Ends a call because of an exception. The server decides which status is sent. */
 export type EndWithError = (
   call: RawStreamCall | Parameters<RawUnaryHandler>[0],
   error: unknown,
@@ -28,7 +29,7 @@ export function unimplementedHandler(info: MethodInfo): AnyHandler {
   };
 }
 
-/** The raw form of a unary handler. */
+/** Adapts a typed unary handler to a raw handler. */
 export function typedUnary(
   definition: MethodDefinition,
   handler: AnyHandler,
@@ -51,7 +52,7 @@ export function typedUnary(
   };
 }
 
-/** The raw form of a handler of any kind of stream. */
+/** Adapts a typed handler of any streaming kind to a raw stream opener. */
 export function typedStream(
   definition: MethodDefinition,
   handler: AnyHandler,
@@ -67,10 +68,10 @@ class TypedStream implements RawStreamHandler {
   readonly #encoder: MessageEncoder;
   readonly #handler: AnyHandler;
   readonly #endWithError: EndWithError;
-  /** Undefined for a method that takes one request. */
+  /** The queue of incoming requests. Undefined for a method that takes a single request. */
   readonly #requests: MessageQueue<unknown> | undefined;
   #onDrained: (() => void) | undefined;
-  /** While they are being sent. */
+  /** The handler's response iterator, while responses are being sent. */
   #replies: AsyncIterator<unknown> | undefined;
   #cancelled = false;
 
@@ -87,17 +88,22 @@ class TypedStream implements RawStreamHandler {
     this.#handler = handler;
     this.#endWithError = endWithError;
     if (!definition.requestStream) return;
-    // A handler that leaves its requests unread still answers: the rest is read and dropped.
+    // If the handler stops reading requests, it can still respond. The remaining requests are read
+    // and discarded.
     this.#requests = new MessageQueue({
       pause: () => call.pause(),
       resume: () => call.resume(),
       onAbandoned: () => call.resume(),
     });
-    // Later, so that the call has its handler before the handler writes or ends it.
+    // Defer the handler, so that the call holds this object before the handler writes to the call
+    // or ends it.
     queueMicrotask(() => void this.#run(this.#requests));
   }
 
-  /** A handler that takes a stream runs beside the queue, in the context in which it began. */
+  /**
+   * True for request streams. Incoming messages are only queued, and the handler reads them in the
+   * async context in which it started.
+   */
   get isQuiet(): boolean {
     return this.#requests !== undefined;
   }
@@ -115,7 +121,7 @@ class TypedStream implements RawStreamHandler {
   onCancel(): void {
     this.#cancelled = true;
     this.#requests?.finish(new StatusError(Status.CANCELLED, "the call was cancelled"));
-    // After the error above has reached the handler, if that waits for a request.
+    // Defer this, so that a handler that is waiting for a request receives the error above first.
     queueMicrotask(() => this.#leaveReplies());
     this.#onDrained?.();
   }
@@ -138,7 +144,10 @@ class TypedStream implements RawStreamHandler {
     }
   }
 
-  /** One wait for each reply, and no more: that is most of what a small message costs here. */
+  /**
+   * Sends all responses. It awaits only once per response, because awaiting dominates the cost of a
+   * small message.
+   */
   async #sendAll(replies: AsyncIterator<unknown>): Promise<void> {
     this.#replies = replies;
     try {
@@ -151,7 +160,7 @@ class TypedStream implements RawStreamHandler {
         });
       }
     } catch (error) {
-      // How a handler stops that nobody listens to is of no interest.
+      // Errors that the handler throws after the call was cancelled are ignored.
       if (!this.#cancelled) throw error;
     }
   }
@@ -161,7 +170,7 @@ class TypedStream implements RawStreamHandler {
     this.#replies = undefined;
   }
 
-  /** False when the next one has to wait. */
+  /** Sends one response. Returns false if the next one must wait for a drain. */
   #send(response: unknown): boolean {
     if (this.#cancelled) return true;
     const bytes = this.#encoder.encode(response);

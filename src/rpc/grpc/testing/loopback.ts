@@ -1,4 +1,5 @@
-// Servers and channels of the text service over real sockets, which end with the test that made them.
+// Test helpers that run the text service over loopback sockets. Servers and channels are closed
+// when the test finishes.
 
 import { once } from "node:events";
 import type { AddressInfo, Server, Socket } from "node:net";
@@ -9,7 +10,10 @@ import { type GrpcListenOptions, GrpcServer, type GrpcServerOptions } from "../s
 import type { ServiceHandlers } from "../types.ts";
 import { TextDefinition } from "./text-service.ts";
 
-/** `one` and `both` echo, unless others are given. */
+/**
+ * Starts a server for the text service. `one` and `both` echo their requests unless `handlers`
+ * overrides them.
+ */
 export async function serveText(
   handlers: ServiceHandlers<typeof TextDefinition> = {},
   options: GrpcServerOptions = {},
@@ -32,7 +36,10 @@ export function openText(
   return { channel, client: createClient(TextDefinition, channel) };
 }
 
-/** For servers of Node's own. Resolves with the address. */
+/**
+ * Makes a server from node:net or node:http2 listen on a free loopback port. Resolves with the
+ * address.
+ */
 export async function listenOnLoopback(server: Server): Promise<string> {
   const sockets: Socket[] = [];
   server.on("connection", (socket) => sockets.push(socket.on("error", () => {})));

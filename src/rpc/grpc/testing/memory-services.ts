@@ -1,5 +1,5 @@
-// Servers without sockets, by address: what a channel connects to in tests that are about the channel.
-// Together with a clock that the test moves, nothing in them depends on the machine's pace.
+// An in-memory network of gRPC servers, for tests of channels. It uses no sockets and has a manual
+// clock, so the tests do not depend on the machine's speed.
 
 import { type StatusCode, statusName } from "../../../base/status.ts";
 import { MemoryConnection } from "../../../io/net/memory-connection.ts";
@@ -15,15 +15,15 @@ export type Answer = (call: RawUnaryCall, message: Buffer) => void;
 
 export class MemoryServices implements Network {
   readonly clock = new ManualClock();
-  /** Every attempt to connect, in order. */
+  /** The address of every connection attempt, in order. */
   readonly connects: string[] = [];
   readonly #sessions = new Map<string, Http2Session[]>();
   readonly #servers = new Map<string, GrpcServer>();
   readonly #channels: Channel[] = [];
-  /** The seed of what channels take for chance. */
+  /** The state of the deterministic random number generator that the channels use. */
   #random = 1;
 
-  /** Serves "/t.T/Ask", which answers with the address when nothing else is said. */
+  /** Starts a server for "/t.T/Ask". By default, it responds with its own address. */
   serve(address: string, answer: Answer = (call) => answerText(call, address)): void {
     const server = new GrpcServer({}, { clock: this.clock });
     server.addRawUnary("/t.T/Ask", (call, message, start, end) =>
@@ -36,19 +36,19 @@ export class MemoryServices implements Network {
     this.#servers.set(address, server);
   }
 
-  /** Connections end, and no new ones are to be had. */
+  /** Closes a server's connections and refuses new ones. */
   stop(address: string): void {
     this.#servers.delete(address);
     this.cut(address);
   }
 
-  /** Ends the connections that are there. */
+  /** Destroys a server's current connections. The server still accepts new ones. */
   cut(address: string): void {
     for (const session of this.#sessions.get(address) ?? []) session.destroy();
     this.#sessions.delete(address);
   }
 
-  /** How many connections a server has. */
+  /** Returns the number of open connections to a server. */
   connectionsOf(address: string): number {
     return (this.#sessions.get(address) ?? []).filter((session) => !session.closed).length;
   }
@@ -98,7 +98,7 @@ export function answerText(call: RawUnaryCall, text: string): void {
   call.reply(bytes, 0, bytes.length);
 }
 
-/** Resolves with the answer's text, or with the name of the status. */
+/** Calls "/t.T/Ask". Resolves with the response text, or with the status name if the call fails. */
 export async function ask(channel: Channel, options = {}, text = ""): Promise<string> {
   try {
     return (await channel.rawUnary("/t.T/Ask", Buffer.from(text), options)).toString();
@@ -107,7 +107,7 @@ export async function ask(channel: Channel, options = {}, text = ""): Promise<st
   }
 }
 
-/** Lets everything arrive that is under way in memory. */
+/** Runs the event loop until the in-memory traffic has been delivered. */
 export async function settle(): Promise<void> {
   for (let i = 0; i < 30; i++) await new Promise((resolve) => setImmediate(resolve));
 }

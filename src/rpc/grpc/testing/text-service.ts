@@ -1,4 +1,5 @@
-// A service with a method of every kind, whose messages are texts: no generated code is needed to test with it.
+// A test service with one method of each kind. Its messages are strings, so it needs no generated
+// code.
 
 import type { MethodDefinition } from "../types.ts";
 
