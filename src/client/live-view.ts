@@ -3,9 +3,10 @@
 // watches keep failing that amounts to polling, at growing intervals up to five seconds.
 
 import { Backoff } from "../base/async/backoff.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
 import { type Logger, silentLogger } from "../base/log/logger.ts";
 import { Kind } from "../base/options/option-rules.ts";
-import { type Clock, systemClock, type Timer } from "../io/time/clock.ts";
+import { type Clock, systemClock } from "../io/time/clock.ts";
 import { ClientRules } from "./call-options.ts";
 import { hasReason, invalidArgument, isCompacted } from "./errors.ts";
 import type { Entry, KeyChange, KeySource, Snapshot } from "./key-source.ts";
@@ -51,7 +52,7 @@ export class LiveView implements AsyncDisposable {
   readonly #log: Logger;
   readonly #byPrefix = new Map<string, Map<string, Entry>>();
   readonly #abort = new AbortController();
-  readonly #waiting = new Set<() => void>();
+  readonly #wakeup = new Wakeup();
   readonly #running: Promise<void>;
   #bytes = 0;
   #revision = 0;
@@ -114,7 +115,7 @@ export class LiveView implements AsyncDisposable {
   /** Resolves when nothing of it goes on any more. */
   async close(): Promise<void> {
     this.#abort.abort();
-    this.#wake();
+    this.#wakeup.wake();
     this.#settleReady();
     await this.#running;
   }
@@ -191,7 +192,7 @@ export class LiveView implements AsyncDisposable {
     }
     this.#revision = revision;
     if (changes.length > 0) void this.#tell(changes);
-    this.#wake();
+    this.#wakeup.wake();
   }
 
   async #tell(changes: readonly KeyChange[]): Promise<void> {
@@ -217,21 +218,9 @@ export class LiveView implements AsyncDisposable {
 
   /** Resolves at the next change, when the view is closed, or after `timeoutMs`. */
   #changed(timeoutMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      let timer: Timer | undefined;
-      const done = () => {
-        timer?.cancel();
-        this.#waiting.delete(done);
-        resolve();
-      };
-      this.#waiting.add(done);
-      // As its watch does, a pause keeps the process alive, unless the client is closed.
-      timer = this.#clock.setTimer(timeoutMs, done, { unref: hasReason(this.#failure, "closed") });
-    });
-  }
-
-  #wake(): void {
-    for (const done of [...this.#waiting]) done();
+    // As its watch does, a pause keeps the process alive, unless the client is closed.
+    const unref = hasReason(this.#failure, "closed");
+    return this.#wakeup.waitAtMost(this.#clock, timeoutMs, { unref });
   }
 }
 

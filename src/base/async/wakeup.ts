@@ -1,14 +1,26 @@
-// Waiting until something has happened, for those who then look for themselves what it was.
+// A condition variable: `wake` resumes every caller that is waiting at that moment. A wake-up with no waiter is lost, so
+// callers check their condition in a loop before they wait. Use AutoResetEvent when an early signal must be remembered.
+
+import type { Cancellable, Timers } from "./timers.ts";
+
+export interface WaitOptions {
+  /** Ends the wait early. The promise still resolves. */
+  readonly signal?: AbortSignal | undefined;
+  /** If true, the timeout does not keep the process alive. */
+  readonly unref?: boolean;
+}
 
 export class Wakeup {
+  /** One promise serves all callers of `wait`, which is used on hot paths. */
   #next: Promise<void> | undefined;
   #resolve: (() => void) | undefined;
+  #timedWaiters: Set<() => void> | undefined;
 
   get isAwaited(): boolean {
-    return this.#next !== undefined;
+    return this.#next !== undefined || Boolean(this.#timedWaiters?.size);
   }
 
-  /** Resolves at the next `wake`, for any number of callers. */
+  /** Resolves at the next `wake`. */
   wait(): Promise<void> {
     this.#next ??= new Promise((resolve) => {
       this.#resolve = resolve;
@@ -16,8 +28,32 @@ export class Wakeup {
     return this.#next;
   }
 
+  /** Resolves at the next `wake`, after `timeoutMs` (undefined means no timeout), or when the signal aborts. */
+  waitAtMost(
+    timers: Timers,
+    timeoutMs: number | undefined,
+    { signal, unref = false }: WaitOptions = {},
+  ): Promise<void> {
+    if (signal?.aborted) return Promise.resolve();
+    this.#timedWaiters ??= new Set();
+    const waiters = this.#timedWaiters;
+    return new Promise((resolve) => {
+      let timer: Cancellable | undefined;
+      const done = (): void => {
+        timer?.cancel();
+        signal?.removeEventListener("abort", done);
+        waiters.delete(done);
+        resolve();
+      };
+      waiters.add(done);
+      signal?.addEventListener("abort", done);
+      if (timeoutMs !== undefined) timer = timers.setTimer(timeoutMs, done, { unref });
+    });
+  }
+
   wake(): void {
     this.#resolve?.();
     this.#next = this.#resolve = undefined;
+    if (this.#timedWaiters !== undefined) for (const done of this.#timedWaiters) done();
   }
 }

@@ -1,8 +1,8 @@
 // Implements `--wait`: follows changes to their final outcome, prints the progress, and explains each failure.
 
+import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { LiveView } from "../../client/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { Bell } from "../../scheduler/bell.ts";
 import { isCurrent, type WorkerRecord } from "../../scheduler/model/records.ts";
 import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
 import { Picture, picturePrefixes } from "../../scheduler/planner/picture.ts";
@@ -43,11 +43,11 @@ export async function waitForChanges(
   { say, timeoutMs, clock = systemClock }: WaitOptions,
 ): Promise<void> {
   using interruption = onInterrupt();
-  const bell = new Bell(clock, interruption.signal);
+  const wakeup = new AutoResetEvent(clock, interruption.signal);
   const picture = new Picture();
   const onChange = (keyChanges: readonly KeyChange[]) => {
     picture.apply(keyChanges, clock.now());
-    bell.ring();
+    wakeup.set();
   };
   const open = new Set(
     changes.map((change) => new ChangeWait(change, picture, { say, timeoutMs, clock })),
@@ -75,7 +75,7 @@ export async function waitForChanges(
       );
       break;
     }
-    await bell.wait(250);
+    await wakeup.wait(250);
   }
   const [first] = failures;
   if (!first) return;

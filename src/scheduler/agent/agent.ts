@@ -1,6 +1,7 @@
 // One machine's agent: registers under its name, runs what it is ordered to, and tells how that fares. All its work
 // hangs on one lease. When that is in doubt the work ends; when it is lost, the agent registers again.
 
+import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { Backoff } from "../../base/async/backoff.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
@@ -9,7 +10,6 @@ import { LiveView } from "../../client/live-view.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Machine } from "../../io/runtime/machine-stats.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { Bell } from "../bell.ts";
 import { EventQueue } from "../events/event-queue.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import type { CreateInstance, InstanceFacts } from "../instance/types.ts";
@@ -82,7 +82,7 @@ export class Agent {
   readonly #events: EventQueue;
   readonly #startedAt: number;
   readonly #abort = new AbortController();
-  readonly #bell: Bell;
+  readonly #wakeup: AutoResetEvent;
   #reporter: StateReporter | undefined;
   #registration: Registration | undefined;
   #cutOff: CutOffWatch | undefined;
@@ -100,7 +100,7 @@ export class Agent {
     this.#dependencies = dependencies;
     this.#log = dependencies.log;
     this.#startedAt = Math.round(dependencies.clock.wallNow());
-    this.#bell = new Bell(dependencies.clock);
+    this.#wakeup = new AutoResetEvent(dependencies.clock);
     this.#refusals = new Reminder(dependencies.clock);
     this.#keyWatches = new KeyWatches(dependencies);
     this.#tails = new LogTails(options.name, dependencies);
@@ -132,7 +132,7 @@ export class Agent {
   async end(ending: Ending): Promise<void> {
     this.#ending ??= ending;
     this.#abort.abort();
-    this.#bell.ring();
+    this.#wakeup.set();
     await this.ended;
   }
 
@@ -204,7 +204,7 @@ export class Agent {
         if (reason !== told && !isRefusal(error))
           this.#log.warn(`cannot register yet, trying again: ${reason}`);
         told = reason;
-        await this.#bell.wait(pauses.nextDelayMs());
+        await this.#wakeup.wait(pauses.nextDelayMs());
       }
     }
     return undefined;
@@ -238,7 +238,7 @@ export class Agent {
     const requests = answerRequests(name, { ...this.#dependencies, usage: this.#usage });
     void access.refresh();
     const machine = this.#reportMachine(registration, access);
-    lease.lost.addEventListener("abort", () => this.#bell.ring(), { once: true });
+    lease.lost.addEventListener("abort", () => this.#wakeup.set(), { once: true });
     log.info(isResumed ? `registered again as ${name}` : `registered as ${name}`);
     this.#settleRegistered();
     this.#dependencies.duty?.start();
@@ -247,7 +247,7 @@ export class Agent {
       if (orders.revision > 0) await this.#settle(orders.under(prefix));
     });
     while (this.#ending === undefined && !lease.lost.aborted && !this.#isDisowned) {
-      await this.#bell.wait();
+      await this.#wakeup.wait();
     }
     if (this.#ending === "leave-workers") this.#leaveAll(lease);
     else if (this.#ending === "stop-workers") await this.#giveUp(lease);
@@ -356,7 +356,7 @@ export class Agent {
       },
       onDisowned: () => {
         this.#isDisowned = true;
-        this.#bell.ring();
+        this.#wakeup.set();
       },
     });
   }

@@ -1,10 +1,10 @@
 // One order that this agent has, from its arrival until nothing is left of it. What is wanted of it may change at any
 // time; one loop (`#step`) brings about what is wanted now, and never begins a process before the last one has ended.
 
+import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { Bell } from "../bell.ts";
 import type {
   CreateInstance,
   Instance,
@@ -66,7 +66,7 @@ export class Assignment {
   readonly over: Promise<void>;
   readonly #options: AssignmentOptions;
   readonly #dependencies: AssignmentDependencies;
-  readonly #bell: Bell;
+  readonly #wakeup: AutoResetEvent;
   #order: OrderRecord;
   #wanted: Wanted = "run";
   #instance: Instance | undefined;
@@ -91,7 +91,7 @@ export class Assignment {
   constructor(options: AssignmentOptions, dependencies: AssignmentDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
-    this.#bell = new Bell(dependencies.clock, this.#left.signal);
+    this.#wakeup = new AutoResetEvent(dependencies.clock, this.#left.signal);
     this.#order = options.order;
     this.createRevision = options.createRevision;
     this.id = instanceId(options.order.worker, options.order.slot);
@@ -141,7 +141,7 @@ export class Assignment {
     this.#wanted = order.stop ? "stop" : "run";
     this.#killAtMs = Number.POSITIVE_INFINITY;
     if (!order.stop && order.restarts > restarts) this.#restart(order.restarts);
-    this.#bell.ring();
+    this.#wakeup.set();
   }
 
   /** No process until `follow` is called: what runs is asked to end, and dead by `killAtMs`. */
@@ -150,7 +150,7 @@ export class Assignment {
     this.#killAtMs = killAtMs;
     // One that is stopping already has to hurry.
     if (this.#isEnding) void this.#instance?.stop(this.#graceMs());
-    this.#bell.ring();
+    this.#wakeup.set();
   }
 
   /** Its order is not there any more. */
@@ -179,7 +179,7 @@ export class Assignment {
         if (await this.#step()) break;
       } catch (error) {
         this.#say(`Cannot go on yet: ${errorText(error)}`);
-        await this.#bell.wait(tryAgainMs);
+        await this.#wakeup.wait(tryAgainMs);
       }
     }
     this.#unwatch?.();
@@ -200,7 +200,7 @@ export class Assignment {
     if (this.#wanted === "run") {
       if (this.#instance === undefined) await this.#begin();
       else if (this.#generation !== this.#order.generation) await this.#end();
-      else await this.#bell.wait();
+      else await this.#wakeup.wait();
       return false;
     }
     if (this.#mayLive) {
@@ -208,7 +208,7 @@ export class Assignment {
       return false;
     }
     if (this.#wanted === "stop") return this.#finish();
-    if (this.#wanted === "hold") await this.#bell.wait();
+    if (this.#wanted === "hold") await this.#wakeup.wait();
     return this.#wanted === "gone";
   }
 
@@ -221,7 +221,7 @@ export class Assignment {
     } catch (error) {
       if (!(error instanceof EnvironmentError)) throw error;
       this.#say(error.message);
-      return this.#bell.wait(tryAgainMs);
+      return this.#wakeup.wait(tryAgainMs);
     }
     if (this.#wanted !== "run" || this.#isLeft) return;
     const instance = await this.#create(order, environment);
@@ -248,7 +248,7 @@ export class Assignment {
       const { succeeded, message } = outcome;
       // A failure is a phase as well, and told as such.
       if (succeeded) this.#dependencies.log.info(`${this.id} is done`, { message });
-      this.#bell.ring();
+      this.#wakeup.set();
     });
     this.#changed();
   }

@@ -1,7 +1,7 @@
 // All orders of this agent, each as an Assignment: kept in step with what the store says.
 
+import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import type { Logger } from "../../base/log/logger.ts";
-import { Bell } from "../bell.ts";
 import { keys } from "../model/keys.ts";
 import { type OrderRecord, orderRecordSchema, type StateRecord } from "../model/records.ts";
 import { parseKnownPart, recordOf } from "../store/record.ts";
@@ -36,18 +36,18 @@ export class Assignments {
   readonly #byKey = new Map<string, Assignment>();
   /** Create revisions of orders that are finished and whose deletion has not been seen yet, by key. */
   readonly #finished = new Map<string, number>();
-  readonly #bell: Bell;
+  readonly #wakeup: AutoResetEvent;
   #hold: Hold | undefined;
 
   constructor(options: AssignmentsOptions, dependencies: AssignmentsDependencies) {
     this.#options = options;
     this.#log = dependencies.log;
-    this.#bell = new Bell(dependencies.clock);
+    this.#wakeup = new AutoResetEvent(dependencies.clock);
     this.#dependencies = {
       ...dependencies,
       onChange: (assignment, before) => {
         dependencies.onChange(assignment, before);
-        this.#bell.ring();
+        this.#wakeup.set();
       },
     };
   }
@@ -103,7 +103,7 @@ export class Assignments {
         this.#log.warn(`${left.length} have not ended yet: ${some.join(", ")}`);
         tellAtMs = clock.now() + tellAfterMs;
       }
-      await this.#bell.wait(1_000);
+      await this.#wakeup.wait(1_000);
     }
   }
 
@@ -140,7 +140,7 @@ export class Assignments {
         if (assignment.isFinished) this.#finished.set(entry.key, createRevision);
       }
       this.#dependencies.onOver(assignment);
-      this.#bell.ring();
+      this.#wakeup.set();
     });
   }
 

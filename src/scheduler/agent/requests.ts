@@ -3,10 +3,10 @@
 
 import { gzipSync } from "node:zlib";
 import type { z } from "zod";
+import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/live-view.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { Bell } from "../bell.ts";
 import { gzipSuffix, keys, prefixes } from "../model/keys.ts";
 import type { AgentRequest } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
@@ -113,15 +113,15 @@ async function write(
     if (!committed) throw new Error("the request is gone");
     return revision;
   };
-  const bell = new Bell(dependencies.clock, signal);
+  const wakeup = new AutoResetEvent(dependencies.clock, signal);
   const prefix = `${prefixes.logChunks}${id}/`;
-  const unread = new LiveView({ prefixes: [prefix], onChange: () => bell.ring() }, dependencies);
+  const unread = new LiveView({ prefixes: [prefix], onChange: () => wakeup.set() }, dependencies);
   try {
     await unread.ready;
     for await (const piece of pieces) {
       // What was written counts as unread, also before the watch has told of it.
       await unread.reaches(await put(piece));
-      while (unread.under(prefix).size >= maxUnread && !signal.aborted) await bell.wait();
+      while (unread.under(prefix).size >= maxUnread && !signal.aborted) await wakeup.wait();
       if (signal.aborted) return;
     }
     if (!signal.aborted) await put({ bytes: new Uint8Array(0) });

@@ -1,9 +1,9 @@
 // Tells the store how the instances fare: what has changed within a quarter of a second goes into one transaction, on
 // the agent's lease. Each state is bound to its order, so that none is left behind by one that is over.
 
+import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { Bell } from "../bell.ts";
 import { keys } from "../model/keys.ts";
 import type { Change, Condition, Store } from "../store/store.ts";
 import type { Assignment } from "./assignment.ts";
@@ -30,20 +30,20 @@ export class StateReporter {
   /** By slot, since a transaction takes one state of each. */
   readonly #changed = new Map<string, Assignment>();
   readonly #reported = new WeakMap<Assignment, string>();
-  readonly #bell: Bell;
+  readonly #wakeup: AutoResetEvent;
   #isClosed = false;
 
   constructor(options: StateReporterOptions, dependencies: StateReporterDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
-    this.#bell = new Bell(dependencies.clock);
+    this.#wakeup = new AutoResetEvent(dependencies.clock);
     void this.#run();
   }
 
   /** The assignment's state is to be told. */
   note(assignment: Assignment): void {
     this.#add(assignment);
-    this.#bell.ring();
+    this.#wakeup.set();
   }
 
   /** It is over: there is nothing to tell any more. */
@@ -53,15 +53,15 @@ export class StateReporter {
 
   close(): void {
     this.#isClosed = true;
-    this.#bell.ring();
+    this.#wakeup.set();
   }
 
   async #run(): Promise<void> {
     const { clock, log } = this.#dependencies;
-    const pause = new Bell(clock);
+    const pause = new AutoResetEvent(clock);
     let isFailing = false;
     while (!this.#isClosed) {
-      if (this.#changed.size === 0) await this.#bell.wait();
+      if (this.#changed.size === 0) await this.#wakeup.wait();
       // The first change goes out at once; those that follow gather meanwhile.
       const batch = [...this.#changed.values()].slice(0, STATES_PER_COMMIT);
       for (const { id } of batch) this.#changed.delete(id);

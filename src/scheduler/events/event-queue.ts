@@ -1,8 +1,8 @@
 // What this agent's instances went through, as events for people: those of half a second are written together. When the
 // store does not take them they are dropped, and beyond a bound too.
 
+import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { Bell } from "../bell.ts";
 import type { EventRecord } from "../model/records.ts";
 
 type Event = Omit<EventRecord, "at">;
@@ -12,31 +12,31 @@ const maxPending = 200;
 
 export class EventQueue {
   readonly #write: (events: readonly Event[]) => Promise<void>;
-  readonly #bell: Bell;
+  readonly #wakeup: AutoResetEvent;
   #pending: Event[] = [];
   #isClosed = false;
 
   /** `write` never rejects. */
   constructor(write: (events: readonly Event[]) => Promise<void>, clock: Clock) {
     this.#write = write;
-    this.#bell = new Bell(clock);
-    void this.#run(new Bell(clock));
+    this.#wakeup = new AutoResetEvent(clock);
+    void this.#run(new AutoResetEvent(clock));
   }
 
   note(event: Event): void {
     if (this.#isClosed || this.#pending.length >= maxPending) return;
     this.#pending.push(event);
-    this.#bell.ring();
+    this.#wakeup.set();
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#bell.ring();
+    this.#wakeup.set();
   }
 
-  async #run(pause: Bell): Promise<void> {
+  async #run(pause: AutoResetEvent): Promise<void> {
     while (!this.#isClosed) {
-      await this.#bell.wait();
+      await this.#wakeup.wait();
       await pause.wait(gatherMs);
       if (this.#pending.length > 0) await this.#write(this.#pending.splice(0));
     }

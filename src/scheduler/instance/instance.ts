@@ -2,10 +2,10 @@
 // only says what is wanted now (`#intent`) and wakes the loop. So there is never a second run before the first is gone,
 // whatever is asked in whatever order.
 
+import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { Status } from "../../base/status.ts";
 import { directoryVariable } from "../../io/process/marks.ts";
 import { type CommandOptions, type HeldProcess, toStartError } from "../../io/process/processes.ts";
-import { Bell } from "../bell.ts";
 import { restartPolicy } from "../model/worker-spec.ts";
 import { describeBytes, describeMs } from "./describe.ts";
 import type { HealthListener } from "./health.ts";
@@ -77,7 +77,7 @@ export class ProcessInstance implements Instance {
   #current: { readonly run: Run; readonly vitals: Vitals } | undefined;
   /** Settled when the loop has ended; undefined while there is none. */
   #life: Promise<void> | undefined;
-  #pause: Bell | undefined;
+  #pause: AutoResetEvent | undefined;
   #settleEnded!: (outcome: InstanceOutcome) => void;
 
   constructor(options: InstanceOptions, host: InstanceHost, dependencies: InstanceDependencies) {
@@ -208,7 +208,7 @@ export class ProcessInstance implements Instance {
   async #backOff(end: Ending, delayMs: number): Promise<void> {
     const message = `${end.message}; starts again in ${describeMs(delayMs)}`;
     const { clock } = this.#dependencies;
-    this.#pause = new Bell(clock, this.#host.left);
+    this.#pause = new AutoResetEvent(clock, this.#host.left);
     this.#set({ phase: "backoff", message, restartAt: Math.round(clock.wallNow() + delayMs) });
     await this.#pause.wait(delayMs);
     if (this.#wants("run") && !end.isMachines) this.#set({ restarts: this.#facts.restarts + 1 });
@@ -384,7 +384,7 @@ export class ProcessInstance implements Instance {
   }
 
   #askToEnd(graceMs: number, message: string): void {
-    this.#pause?.ring();
+    this.#pause?.set();
     if (this.#current === undefined) return;
     this.#current.vitals.health.stop();
     this.#set({ phase: "stopping", ready: false, readySince: undefined, message });

@@ -1,10 +1,10 @@
 // The owner of an instance's processes for one life of theirs, from their start, or from where an earlier agent has left
 // them, until nobody of them lives: what the founder leaves behind is ended too. Others only say by when that has to be.
 
+import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { Backoff } from "../../base/async/backoff.ts";
 import type { ExitStatus, Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { Bell } from "../bell.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { ProcessTree, type ProcessTreeDependencies } from "./process-tree.ts";
 import type { RunFiles } from "./run-files.ts";
@@ -46,7 +46,7 @@ export class Run {
   readonly #options: RunOptions;
   readonly #dependencies: RunDependencies;
   readonly #tree: ProcessTree;
-  readonly #bell: Bell;
+  readonly #wakeup: AutoResetEvent;
   #killAtMs = Number.POSITIVE_INFINITY;
   #isFounderGone = false;
 
@@ -56,10 +56,10 @@ export class Run {
     this.#dependencies = dependencies;
     const isChild = founderEnded !== undefined;
     this.#tree = new ProcessTree({ record: { stop, ...record }, folder, isChild }, dependencies);
-    this.#bell = new Bell(dependencies.clock, left);
+    this.#wakeup = new AutoResetEvent(dependencies.clock, left);
     void founderEnded?.then(() => {
       this.#isFounderGone = true;
-      this.#bell.ring();
+      this.#wakeup.set();
     });
     this.ended = this.#live();
   }
@@ -67,7 +67,7 @@ export class Run {
   /** They are asked to end, and killed after `graceMs`. Again: with less time, or no effect. */
   endWithin(graceMs: number): void {
     this.#killAtMs = Math.min(this.#killAtMs, this.#dependencies.clock.now() + graceMs);
-    this.#bell.ring();
+    this.#wakeup.set();
   }
 
   /** Of all that live, since they started. */
@@ -106,7 +106,7 @@ export class Run {
           .catch(() => record.startTime);
         if (found !== record.startTime) return;
       }
-      await this.#bell.wait(founderEnded ? undefined : founderLookMs);
+      await this.#wakeup.wait(founderEnded ? undefined : founderLookMs);
     }
   }
 
@@ -129,7 +129,7 @@ export class Run {
       const untilDueMs = (dueMs ?? Number.POSITIVE_INFINITY) - clock.now();
       const pauseMs = looks.nextDelayMs();
       if (untilDueMs <= pauseMs) looks.reset();
-      await this.#bell.wait(Math.max(1, Math.min(pauseMs, untilDueMs)));
+      await this.#wakeup.wait(Math.max(1, Math.min(pauseMs, untilDueMs)));
     }
     return before > 0;
   }

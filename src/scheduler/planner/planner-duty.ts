@@ -3,9 +3,10 @@
 // so one that was replaced without noticing does nothing any more.
 
 import { Backoff } from "../../base/async/backoff.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/live-view.ts";
-import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { EventKeeper } from "../events/event-keeper.ts";
 import { EventWriter } from "../events/event-writer.ts";
@@ -52,7 +53,7 @@ export class PlannerDuty {
   readonly #abort = new AbortController();
   #running: Promise<void> | undefined;
   #isLeading = false;
-  #wake: (() => void) | undefined;
+  readonly #wakeup = new Wakeup();
   #isRung = false;
   readonly #refusals: Reminder;
   readonly #openStore: OpenStore;
@@ -241,22 +242,12 @@ export class PlannerDuty {
 
   #ring(): void {
     this.#isRung = true;
-    this.#wake?.();
+    this.#wakeup.wake();
   }
 
   /** Until something changes, it is to stop, or the time has passed. */
   #rest(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      let timer: Timer | undefined;
-      const done = () => {
-        timer?.cancel();
-        this.#wake = undefined;
-        resolve();
-      };
-      this.#wake = done;
-      timer = this.#clock.setTimer(ms, done);
-      if (this.#abort.signal.aborted) done();
-    });
+    return this.#wakeup.waitAtMost(this.#clock, ms, { signal: this.#abort.signal });
   }
 }
 

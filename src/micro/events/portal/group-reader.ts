@@ -4,6 +4,7 @@
 
 import { randomBytes } from "node:crypto";
 import { Backoff } from "../../../base/async/backoff.ts";
+import { Wakeup } from "../../../base/async/wakeup.ts";
 import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import {
   ClientKeySource,
@@ -65,7 +66,7 @@ export class GroupReader implements TopicReader {
   readonly #ready: { readonly message: StoredMessage; readonly claim: Claim }[] = [];
   #batch = 1;
   #claimedAtMs = Number.NEGATIVE_INFINITY;
-  #wake: (() => void) | undefined;
+  readonly #wakeup = new Wakeup();
   #settled = 0;
   #forgetting: Timer | undefined;
 
@@ -282,7 +283,7 @@ export class GroupReader implements TopicReader {
       }
     }
     if (membersChanged) this.#noteMembers();
-    this.#wake?.();
+    this.#wakeup.wake();
   }
 
   #noteMembers(): void {
@@ -301,19 +302,7 @@ export class GroupReader implements TopicReader {
 
   /** Resolves when something has changed, after `ms`, or when `signal` aborts. */
   #change(ms: number, signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      let timer: Timer | undefined;
-      const done = () => {
-        timer?.cancel();
-        signal.removeEventListener("abort", done);
-        this.#wake = undefined;
-        resolve();
-      };
-      if (signal.aborted) return done();
-      this.#wake = done;
-      signal.addEventListener("abort", done, { once: true });
-      if (ms !== Number.POSITIVE_INFINITY) timer = this.#clock.setTimer(ms, done, { unref: true });
-    });
+    return this.#wakeup.waitAtMost(this.#clock, ms, { signal, unref: true });
   }
 }
 

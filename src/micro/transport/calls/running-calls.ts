@@ -3,11 +3,11 @@
 // again, gets no further than who waits.
 
 import { AsyncResource } from "node:async_hooks";
+import { Wakeup } from "../../../base/async/wakeup.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { type DeadlineEntry, DeadlineWheel } from "../../../rpc/grpc/deadline-wheel.ts";
 import type { CallContext } from "../transport.ts";
 import { deadlineError } from "./call-error.ts";
-import { IdleWaiters } from "./idle-waiters.ts";
 
 /** Handlers at work for one listener or connection; more calls are refused. */
 export const maxRunning = 10_000;
@@ -72,11 +72,11 @@ export class RunningCalls {
   readonly #clock: Clock;
   readonly #deadlines: DeadlineWheel;
   #count = 0;
-  readonly #idleWaiters = new IdleWaiters();
+  readonly #idle = new Wakeup();
   readonly #onFinish = ({ deadline }: RunningCall): void => {
     if (deadline !== undefined) this.#deadlines.remove(deadline);
     this.#count--;
-    if (this.#count === 0) this.#idleWaiters.tell();
+    if (this.#count === 0) this.#idle.wake();
   };
 
   constructor(clock: Clock) {
@@ -103,6 +103,6 @@ export class RunningCalls {
 
   /** Resolves when no handler is at work, or `graceMs` are over. */
   async idle(graceMs: number): Promise<void> {
-    if (this.#count > 0) await this.#idleWaiters.wait(this.#clock, graceMs);
+    if (this.#count > 0 && graceMs > 0) await this.#idle.waitAtMost(this.#clock, graceMs);
   }
 }

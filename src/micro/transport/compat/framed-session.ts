@@ -2,13 +2,13 @@
 // server can have begun it: not if its frame never left, and not if the server said that it takes no more before it came.
 
 import { repeat } from "../../../base/async/repeat.ts";
+import { Wakeup } from "../../../base/async/wakeup.ts";
 import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Connection } from "../../../io/net/network.ts";
 import { OutputHost } from "../../../io/net/output.ts";
 import type { Timer } from "../../../io/time/clock.ts";
 import { notExecutedError, tooLongError } from "../calls/call-error.ts";
-import { IdleWaiters } from "../calls/idle-waiters.ts";
 import { type OutgoingCall, StreamCall, UnaryCall } from "../calls/outgoing-call.ts";
 import type { Session, SessionSettings } from "../calls/shared-connection.ts";
 import { CallFrames, type CallFramesOwner } from "./call-frames.ts";
@@ -40,7 +40,7 @@ export class FramedSession implements Session, CallFramesOwner {
   readonly #calls = new Map<number, CarriedCall>();
   readonly #watch: Timer;
   readonly #host: OutputHost;
-  readonly #idleWaiters = new IdleWaiters();
+  readonly #idle = new Wakeup();
   #lastId = 0;
   #count = 0;
   #isLeaving = false;
@@ -93,7 +93,7 @@ export class FramedSession implements Session, CallFramesOwner {
 
   async close(graceMs: number): Promise<void> {
     this.#isLeaving = true;
-    if (this.#calls.size > 0) await this.#idleWaiters.wait(this.#host.clock, graceMs);
+    if (this.#calls.size > 0 && graceMs > 0) await this.#idle.waitAtMost(this.#host.clock, graceMs);
     const closed = new StatusError(Status.CANCELLED, "the connection was closed");
     for (const { call } of [...this.#calls.values()]) call.giveUp(closed);
     this.#frames.end();
@@ -154,7 +154,7 @@ export class FramedSession implements Session, CallFramesOwner {
     );
     for (const { call } of [...this.#calls.values()]) call.fail(lost);
     this.#calls.clear();
-    this.#idleWaiters.tell();
+    this.#idle.wake();
     this.#onClosed();
   }
 
@@ -177,7 +177,7 @@ export class FramedSession implements Session, CallFramesOwner {
   #remove(id: number): void {
     this.#calls.delete(id);
     if (this.#calls.size > 0) return;
-    this.#idleWaiters.tell();
+    this.#idle.wake();
     if (this.#isLeaving) this.#frames.end();
   }
 

@@ -1,5 +1,6 @@
 // The caller's end over gRPC: a channel, whose answers and failures are put in the transport's words.
 
+import { Wakeup } from "../../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { Channel } from "../../../rpc/grpc/client/channel.ts";
@@ -15,7 +16,6 @@ import type {
 } from "../../../rpc/grpc/types.ts";
 import { notExecutedError } from "../calls/call-error.ts";
 import { checkHead, connectTimeoutMsDefault, messageBytesMaxDefault } from "../calls/call-head.ts";
-import { IdleWaiters } from "../calls/idle-waiters.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";
 import type {
   CallHead,
@@ -37,7 +37,7 @@ export class GrpcConnection implements Connection {
   /** The reason why there is none, when the address can not be used. */
   readonly #channel: Channel | StatusError;
   readonly #calls = new Set<ClientCallHandle>();
-  readonly #idleWaiters = new IdleWaiters();
+  readonly #idle = new Wakeup();
   #isClosed = false;
 
   constructor(address: string, options: DialOptions) {
@@ -109,7 +109,7 @@ export class GrpcConnection implements Connection {
 
   async close(graceMs = 0): Promise<void> {
     this.#isClosed = true;
-    if (this.#calls.size > 0) await this.#idleWaiters.wait(systemClock, graceMs);
+    if (this.#calls.size > 0 && graceMs > 0) await this.#idle.waitAtMost(systemClock, graceMs);
     for (const call of [...this.#calls]) call.cancel("the connection was closed");
     if (this.#channel instanceof Channel) await this.#channel.close(0);
   }
@@ -126,7 +126,7 @@ export class GrpcConnection implements Connection {
 
   #remove(call: ClientCallHandle): void {
     this.#calls.delete(call);
-    if (this.#calls.size === 0) this.#idleWaiters.tell();
+    if (this.#calls.size === 0) this.#idle.wake();
   }
 }
 
