@@ -301,21 +301,21 @@ function refuseWithoutLog(folder: string, appliedIndex: number): void {
 function createLog(
   folder: string,
   { memberId, clusterId }: Beginning,
-  { walSegmentBytes: segmentBytes, maxWals: keptSegments }: MemberOptions,
+  { walSegmentBytes: segmentBytes, maxWals }: MemberOptions,
   { disk }: MemberDependencies,
 ): Promise<Wal> {
-  const options = { folder, nodeId: memberId, clusterId, segmentBytes, keptSegments };
+  const options = { folder, nodeId: memberId, clusterId, segmentBytes, maxWals };
   return Wal.create(options, { disk });
 }
 
 function openLog(
   folder: string,
   { index, term }: { readonly index: number; readonly term: number },
-  { walSegmentBytes: segmentBytes, maxWals: keptSegments }: MemberOptions,
+  { walSegmentBytes: segmentBytes, maxWals }: MemberOptions,
   { disk }: MemberDependencies,
 ): Promise<OpenedLog> {
   const from = { index, term: term || undefined };
-  return Wal.open({ folder, from, segmentBytes, maxWals: keptSegments }, { disk });
+  return Wal.open({ folder, from, segmentBytes, maxWals }, { disk });
 }
 
 function storeOptionsOf({

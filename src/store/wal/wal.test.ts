@@ -72,13 +72,13 @@ test("as many segments stay as were asked for", async () => {
   for (let i = 0; i < 100; i++) await appendBatch(written, random, log, random.below(8));
   expect(written.segmentCount).toBeGreaterThan(3);
   await written.close();
-  for (const keptSegments of [0, 4, 2]) {
+  for (const maxWals of [0, 4, 2]) {
     const from = { index: log.length, term: 1 };
-    const { wal } = await Wal.open({ folder, segmentBytes, maxWals: keptSegments, from }, { disk });
+    const { wal } = await Wal.open({ folder, segmentBytes, maxWals, from }, { disk });
     await wal.saveSnapshot({ index: log.length, term: 1, confState: Buffer.from([8, 7]) });
     const { segmentCount } = wal;
     await wal.release(log.length);
-    expect(wal.segmentCount).toBe(keptSegments || segmentCount);
+    expect(wal.segmentCount).toBe(maxWals || segmentCount);
     await wal.close();
   }
 });

@@ -3,8 +3,8 @@ import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import { hastenFirstElection } from "./first-election.ts";
 
-function world(hastensFirstElection = true) {
-  const options = { hastensFirstElection, electionTimeoutMs: 1000, heartbeatMs: 100 };
+function world(initialElectionTickAdvance = true) {
+  const options = { initialElectionTickAdvance, electionTimeoutMs: 1000, heartbeatMs: 100 };
   const clock = new ManualClock();
   const state = { ticks: 0, active: 0, isLeaderless: true };
   const member = {

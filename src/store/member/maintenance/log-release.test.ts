@@ -37,27 +37,24 @@ test("large values release the WAL, and survive a crash afterwards", async () =>
 });
 
 test.each([
-  { walKeptSegments: 2, segments: 2 },
-  { walKeptSegments: 0, segments: 11 },
-])(
-  "large commands that change nothing are not replayed: %o",
-  async ({ walKeptSegments, segments }) => {
-    const world = await openWorld({ maxWals: walKeptSegments });
-    await world.pass(1000);
-    const put = {
-      request: { $case: "requestPut" as const, value: { key: bytes("key"), value: bytes(value) } },
-    };
-    for (let i = 0; i < 20; i++) await world.txn({ failure: [put] });
-    expect(await segmentsAfterSettling(world)).toBe(segments);
-    expect(world.replica.store.consistentIndex).toBe(world.replica.appliedIndex);
-  },
-);
+  { maxWals: 2, segments: 2 },
+  { maxWals: 0, segments: 11 },
+])("large commands that change nothing are not replayed: %o", async ({ maxWals, segments }) => {
+  const world = await openWorld({ maxWals });
+  await world.pass(1000);
+  const put = {
+    request: { $case: "requestPut" as const, value: { key: bytes("key"), value: bytes(value) } },
+  };
+  for (let i = 0; i < 20; i++) await world.txn({ failure: [put] });
+  expect(await segmentsAfterSettling(world)).toBe(segments);
+  expect(world.replica.store.consistentIndex).toBe(world.replica.appliedIndex);
+});
 
 test("a restarted member releases old segments without waiting for writes", async () => {
   const world = await openWorld({ maxWals: 0 });
   for (let i = 0; i < 20; i++) await world.put("key", value);
   expect(await segmentsAfterSettling(world)).toBe(11);
-  Object.assign(world.options, { walKeptSegments: 2 });
+  Object.assign(world.options, { maxWals: 2 });
   await world.reopen();
   expect(await segmentsAfterSettling(world)).toBe(2);
 });
