@@ -8,10 +8,10 @@ import { binary } from "./binaries.mjs";
 import { goModuleFolder } from "./support/go.mjs";
 
 const built = (name) => import(`../../dist/src/store/config/${name}.js`);
-const { flags } = await built("flag-table");
-const { environmentName } = await built("arguments");
+const { flags } = await built("flags/flag-table");
+const { environmentName } = await built("sources/arguments");
 const { parseServerConfig, buildServerConfig } = await built("server-config");
-const { parseConfigFile } = await built("config-file");
+const { parseConfigFile } = await built("sources/config-file");
 const { formatDuration, parseDuration } = await import("../../dist/src/base/text/durations.js");
 
 const checks = createChecks("flags");

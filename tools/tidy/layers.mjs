@@ -61,6 +61,8 @@ export const typeExceptions = {
   "store/lease": ["store/storage"],
   // Messages are plain data; it knows nothing of the core.
   "store/peer": ["store/raft"],
+  // Each group of flags is checked against the options of the component that consumes it.
+  "store/config": ["store/member", "store/api"],
 };
 
 /** Files that a folder may use although the table does not give it their folder. */

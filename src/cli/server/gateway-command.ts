@@ -1,28 +1,37 @@
 // `gateway start`: a plain TCP forwarder to the members of a cluster, with etcd's flags.
 
+import { formatDuration } from "../../base/text/durations.ts";
 import { systemHostNames } from "../../io/dns/host-names.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
-import { boolean, duration, list, text } from "../../store/config/flags/flag.ts";
+import { converted, duration, text } from "../../store/config/flags/flag.ts";
 import type { GatewayEndpoint } from "../../store/proxy/endpoint-picker.ts";
 import { addressOf, TcpGateway } from "../../store/proxy/tcp-gateway.ts";
 import { addressOfFlag, discover, parseListenAddress, runProxyCommand } from "./proxy-command.ts";
+import { commonProxyFlags } from "./proxy-flags.ts";
 import type { ServerEnd, ServerIo } from "./server-command.ts";
 
-const flags = {
-  "listen-addr": text("127.0.0.1:23790", "Address to listen on."),
-  endpoints: list("127.0.0.1:2379", "Addresses of the members, comma-separated."),
-  "discovery-srv": text("", "Domain whose SRV records name the members."),
-  "discovery-srv-name": text("", "Service name in the SRV records."),
-  "insecure-discovery": boolean(false, "Take members from SRV records that promise no TLS."),
-  "trusted-ca-file": text("", "Accepted for etcd's scripts: TLS is between client and member."),
-  "retry-delay": duration(60_000, "So often a member that could not be reached is tried again."),
-};
-
 const maxConnections = 100_000;
-const defaultRetryMs = 5 * 60_000;
+const fallbackRetryDelayMs = 5 * 60_000;
+
+const flags = {
+  ...commonProxyFlags,
+  trustedCaFile: text(
+    "trusted-ca-file",
+    "",
+    "Accepted and ignored. TLS runs end to end between the client and the member.",
+  ),
+  retryDelayMs: converted(
+    duration(
+      "retry-delay",
+      60_000,
+      `Interval between attempts to reconnect to an unreachable member. 0s means ${formatDuration(fallbackRetryDelayMs)}.`,
+    ),
+    (delayMs) => (delayMs > 0 ? delayMs : fallbackRetryDelayMs),
+  ),
+};
 
 export function runGateway(argv: readonly string[], io: ServerIo): Promise<ServerEnd> {
   return runProxyCommand(
@@ -32,12 +41,12 @@ export function runGateway(argv: readonly string[], io: ServerIo): Promise<Serve
       flags,
       isDebugging: () => false,
       async start(values, log) {
-        const listen = parseListenAddress(values["listen-addr"], "listen-addr");
+        const listen = parseListenAddress(values.listenAddr, "listen-addr");
         const found = await discover(values, log);
         const endpoints = found.length > 0 ? found : values.endpoints.map(givenEndpoint);
         if (endpoints.length === 0) throw new ConfigError("no endpoints found");
         await refuseItself(listen, endpoints);
-        const retryDelayMs = values["retry-delay"] > 0 ? values["retry-delay"] : defaultRetryMs;
+        const { retryDelayMs } = values;
         return TcpGateway.open(
           { listen, endpoints, retryDelayMs, connectionsMax: maxConnections },
           { network: systemNetwork, clock: systemClock, log, random: Math.random },

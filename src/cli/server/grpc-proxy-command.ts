@@ -5,18 +5,17 @@ import type { Logger } from "../../base/log/logger.ts";
 import { formatAddress } from "../../base/text/address.ts";
 import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
+import type { SettingsOf } from "../../store/config/flags/flag.ts";
+import { maxAdvertisedStreams } from "../../store/config/flags/server-flags.ts";
 import { parseListenUrls } from "../../store/config/listen-url.ts";
 import { readTlsFiles } from "../../store/config/tls/pem-files.ts";
 import { ServerTls } from "../../store/config/tls/server-tls.ts";
 import { GrpcProxy, type GrpcProxyOptions } from "../../store/proxy/grpc-proxy.ts";
 import { grpcProxyFlags } from "./grpc-proxy-flags.ts";
 import { discover, parseListenAddress, runProxyCommand } from "./proxy-command.ts";
-import type { FlagValues } from "./proxy-flags.ts";
 import type { ServerEnd, ServerIo } from "./server-command.ts";
 
-type Flags = FlagValues<typeof grpcProxyFlags>;
-
-const maxConcurrentStreams = 100_000;
+type Flags = SettingsOf<typeof grpcProxyFlags>;
 
 export function runGrpcProxy(argv: readonly string[], io: ServerIo): Promise<ServerEnd> {
   return runProxyCommand(
@@ -27,7 +26,7 @@ export function runGrpcProxy(argv: readonly string[], io: ServerIo): Promise<Ser
       isDebugging: ({ debug }) => debug,
       async start(flags, log) {
         check(flags);
-        if (flags["experimental-leasing-prefix"] !== "") {
+        if (flags.leasingPrefix !== "") {
           log.warn("--experimental-leasing-prefix is ignored: reads go to the cluster");
         }
         const proxy = new GrpcProxy(await proxyOptions(flags, log), log);
@@ -41,20 +40,22 @@ export function runGrpcProxy(argv: readonly string[], io: ServerIo): Promise<Ser
 }
 
 function check(flags: Flags): void {
-  const { "resolver-prefix": prefix, "resolver-ttl": ttl } = flags;
+  const { resolverPrefix: prefix, resolverTtlSeconds: ttl } = flags;
   if (prefix !== "" && ttl < 1) throw new ConfigError(`invalid resolver-ttl ${ttl}`);
   if (prefix === "" && ttl > 0) throw new ConfigError('invalid resolver-prefix ""');
-  if (prefix !== "" && flags["advertise-client-url"] === "") {
+  if (prefix !== "" && flags.advertised === "") {
     throw new ConfigError('invalid advertise-client-url ""');
   }
-  if (flags["auto-tls"] && flags["self-signed-cert-validity"] === 0) {
+  if (flags.autoTls && flags.selfSignedValidityYears === 0) {
     throw new ConfigError("selfSignedCertValidity is invalid,it should be greater than 0");
   }
-  const { "tls-min-version": least, "tls-max-version": most } = flags;
-  if (most !== "" && least > most) {
-    throw new ConfigError(`min version (${least}) is greater than max version (${most})`);
+  const { minVersion, maxVersion } = flags;
+  if (maxVersion !== "" && minVersion > maxVersion) {
+    throw new ConfigError(
+      `min version (${minVersion}) is greater than max version (${maxVersion})`,
+    );
   }
-  if (least === "TLS1.3" && flags["listen-cipher-suites"].length > 0) {
+  if (minVersion === "TLS1.3" && flags.cipherSuites.length > 0) {
     throw new ConfigError("cipher suites cannot be configured when only TLS1.3 is enabled");
   }
 }
@@ -67,65 +68,58 @@ async function proxyOptions(flags: Flags, log: Logger): Promise<GrpcProxyOptions
   const endpoints = discovered.length > 0 ? discovered : flags.endpoints;
   const tls = await listenTls(flags);
   return {
-    listen: parseListenAddress(flags["listen-addr"], "listen-addr"),
-    metrics: metricsAddress(flags["metrics-addr"]),
+    listen: parseListenAddress(flags.listenAddr, "listen-addr"),
+    metrics: metricsAddress(flags.metricsAddr),
     tls,
     endpoints,
-    syncIntervalMs: flags["endpoints-auto-sync-interval"],
+    syncIntervalMs: flags.syncIntervalMs,
     channel: {
       tls: upstreamTls(flags, log),
       connectTimeoutMs: 5_000,
-      maxSendMessageBytes: flags["max-send-bytes"],
-      maxReceiveMessageBytes: flags["max-recv-bytes"],
+      maxSendMessageBytes: flags.maxSendBytes,
+      maxReceiveMessageBytes: flags.maxReceiveBytes,
       ...pings(flags),
     },
     selfTls: tls && selfTls(tls, flags),
-    advertised: flags["advertise-client-url"],
-    resolverPrefix: flags["resolver-prefix"],
-    resolverTtlSeconds: flags["resolver-ttl"],
+    advertised: flags.advertised,
+    resolverPrefix: flags.resolverPrefix,
+    resolverTtlSeconds: flags.resolverTtlSeconds,
     namespace: flags.namespace,
-    ordersReads: flags["experimental-serializable-ordering"],
-    logsCalls: flags["experimental-enable-grpc-logging"],
+    ordersReads: flags.ordersReads,
+    logsCalls: flags.logsCalls,
     keepalive: {
-      timeMs: flags["grpc-keepalive-interval"] || Number.POSITIVE_INFINITY,
-      timeoutMs: flags["grpc-keepalive-timeout"],
+      timeMs: flags.keepaliveIntervalMs || Number.POSITIVE_INFINITY,
+      timeoutMs: flags.keepaliveTimeoutMs,
       permitWithoutStream: true,
     },
-    keepaliveMinTimeMs: flags["grpc-keepalive-min-time"],
-    maxConcurrentStreams: Math.min(flags["max-concurrent-streams"], maxConcurrentStreams),
+    keepaliveMinTimeMs: flags.keepaliveMinTimeMs,
+    maxConcurrentStreams: Math.min(flags.maxConcurrentStreams, maxAdvertisedStreams),
   };
 }
 
 function pings(flags: Flags): Pick<ChannelOptions, "keepalive"> {
-  const timeMs = flags["dial-keepalive-time"];
+  const timeMs = flags.dialKeepaliveMs;
   if (timeMs === 0) return {};
-  const timeoutMs = flags["dial-keepalive-timeout"];
-  return { keepalive: { timeMs, timeoutMs, permitWithoutStream: flags["permit-without-stream"] } };
+  const timeoutMs = flags.dialKeepaliveTimeoutMs;
+  return { keepalive: { timeMs, timeoutMs, permitWithoutStream: flags.permitWithoutStream } };
 }
 
 /** TLS for clients; undefined without. */
 function listenTls(flags: Flags): Promise<ServerTls | undefined> {
+  // The proxy has no flags for these TLS settings.
   const settings = {
-    certFile: flags["cert-file"],
-    keyFile: flags["key-file"],
-    trustedCaFile: flags["trusted-ca-file"],
-    crlFile: flags["client-crl-file"],
+    ...flags,
     clientCertAuth: false,
     allowedHostnames: [],
     allowedCommonNames: [],
-    autoTls: flags["auto-tls"],
-    selfSignedValidityYears: flags["self-signed-cert-validity"],
-    cipherSuites: flags["listen-cipher-suites"],
-    minVersion: flags["tls-min-version"],
-    maxVersion: flags["tls-max-version"],
     clientCertFile: "",
     clientKeyFile: "",
   };
-  const { host, port } = parseListenAddress(flags["listen-addr"], "listen-addr");
+  const { host, port } = parseListenAddress(flags.listenAddr, "listen-addr");
   const urls = parseListenUrls(`https://${formatAddress(host, port)}`);
   return ServerTls.load({
     tls: settings,
-    dataDir: flags["data-dir"],
+    dataDir: flags.dataDir,
     listenClientUrls: typeof urls === "string" ? [] : urls,
     listenClientHttpUrls: [],
   });
@@ -134,24 +128,24 @@ function listenTls(flags: Flags): Promise<ServerTls | undefined> {
 /** The proxy's own certificate is what it shows to itself as well, as etcd's does. */
 function selfTls({ options }: ServerTls, flags: Flags): ChannelOptions["tls"] {
   const { cert, key, ca } = options;
-  if (flags["cert-file"] === "") return { rejectUnauthorized: false };
+  if (flags.certFile === "") return { rejectUnauthorized: false };
   return { cert, key, ...(ca === undefined ? {} : { ca }) };
 }
 
 function upstreamTls(flags: Flags, log: Logger): ChannelOptions["tls"] {
-  const { cert: certFile, key: keyFile, cacert, "insecure-skip-tls-verify": skips } = flags;
-  if (certFile === "" && keyFile === "" && cacert === "" && !skips) return undefined;
+  const { cert: certFile, key: keyFile, cacert, skipVerify } = flags;
+  if (certFile === "" && keyFile === "" && cacert === "" && !skipVerify) return undefined;
   if ((certFile === "") !== (keyFile === "")) {
     throw new ConfigError("KeyFile and CertFile must both be present", {
       hint: "Give --cert and --key together.",
     });
   }
-  const tls = readTlsFiles({ caFile: cacert, certFile, keyFile, skipVerify: skips });
+  const tls = readTlsFiles({ caFile: cacert, certFile, keyFile, skipVerify });
   const { cert } = tls;
   // Members would take the name for that of whoever calls through the proxy.
   const name = cert && /^CN=(.+)$/m.exec(new X509Certificate(cert).subject)?.[1];
   if (name) throw new ConfigError(`cert has non empty Common Name (${name}): ${certFile}`);
-  if (skips) {
+  if (skipVerify) {
     log.warn(
       "--insecure-skip-tls-verify was given, this grpc proxy process skips authentication of etcd server TLS certificates. This option should be enabled only for testing purposes.",
     );

@@ -1,59 +1,141 @@
-// The flags of `grpc-proxy start`, by etcd's names.
+// The flags of `grpc-proxy start`, which have the same names as in etcd.
 
 import { boolean, choice, duration, list, number, text } from "../../store/config/flags/flag.ts";
+import { maxAdvertisedStreams } from "../../store/config/flags/server-flags.ts";
+import { commonProxyFlags } from "./proxy-flags.ts";
 
 const tlsVersions = ["TLS1.2", "TLS1.3"] as const;
 
 export const grpcProxyFlags = {
-  "listen-addr": text("127.0.0.1:23790", "Address to listen on."),
-  endpoints: list("127.0.0.1:2379", "Addresses of the members, comma-separated."),
-  "endpoints-auto-sync-interval": duration(
+  ...commonProxyFlags,
+  syncIntervalMs: duration(
+    "endpoints-auto-sync-interval",
     0,
-    "So often the members are asked for their addresses; 0: never.",
+    "Interval at which the endpoints are refreshed from the member list. 0 disables it.",
   ),
-  "discovery-srv": text("", "Domain whose SRV records name the members."),
-  "discovery-srv-name": text("", "Service name in the SRV records."),
-  "insecure-discovery": boolean(false, "Take members from SRV records that promise no TLS."),
-  "metrics-addr": text("", "URL to serve health and metrics on as well."),
-  "advertise-client-url": text(
-    "127.0.0.1:23790",
-    'Told to clients that ask for the members; "": they are told the members.',
-  ),
-  "resolver-prefix": text("", "Key prefix under which proxies tell each other their addresses."),
-  "resolver-ttl": number(0, "Seconds after which a proxy that has died is no longer told."),
-  namespace: text("", "Prefix of all keys, which clients do not see."),
-  "data-dir": text("default.proxy", "Where a self-made certificate is kept."),
-  "max-send-bytes": number(1_572_864, "Largest request to a member."),
-  "max-recv-bytes": number(2_147_483_647, "Largest reply of a member."),
-  "max-concurrent-streams": number(4_294_967_295, "Calls at a time on one connection."),
-  "dial-keepalive-time": duration(0, "Ping members after this long without a word; 0: never."),
-  "dial-keepalive-timeout": duration(20_000, "Wait so long for the answer to a ping."),
-  "permit-without-stream": boolean(false, "Ping members also when no call is under way."),
-  "grpc-keepalive-min-time": duration(5_000, "Clients may ping no more often than this."),
-  "grpc-keepalive-interval": duration(7_200_000, "Ping clients after this long; 0: never."),
-  "grpc-keepalive-timeout": duration(20_000, "Wait so long for the answer to a ping."),
-  cert: text("", "Certificate shown to members; must have no common name."),
-  key: text("", "Its key."),
-  cacert: text("", "CA bundle that members' certificates are checked against."),
-  "insecure-skip-tls-verify": boolean(false, "Do not check members' certificates. For tests only."),
-  "cert-file": text("", "Certificate shown to clients."),
-  "key-file": text("", "Its key."),
-  "trusted-ca-file": text("", "CA bundle that clients' certificates are checked against."),
-  "client-crl-file": text("", "Clients' certificates that are revoked."),
-  "auto-tls": boolean(false, "Make a certificate to show to clients."),
-  "self-signed-cert-validity": number(1, "Years that it is valid."),
-  "listen-cipher-suites": list("", "Cipher suites between clients and the proxy."),
-  "tls-min-version": choice([...tlsVersions], "Oldest TLS between clients and the proxy."),
-  "tls-max-version": choice(["", ...tlsVersions], "Newest TLS between clients and the proxy."),
-  "enable-pprof": boolean(false, "Accepted and ignored: profiles are made with node --cpu-prof."),
-  "experimental-serializable-ordering": boolean(
-    false,
-    "Serializable reads never show less than was shown before.",
-  ),
-  "experimental-leasing-prefix": text(
+  metricsAddr: text(
+    "metrics-addr",
     "",
-    "Accepted and ignored: linearizable reads always go to the cluster.",
+    "Additional URL that serves the health and metrics endpoints.",
   ),
-  "experimental-enable-grpc-logging": boolean(false, "Log every call."),
-  debug: boolean(false, "Log more."),
+  advertised: text(
+    "advertise-client-url",
+    "127.0.0.1:23790",
+    'Address returned to clients that list the members. With "", they get the real members.',
+  ),
+  resolverPrefix: text(
+    "resolver-prefix",
+    "",
+    "Key prefix under which proxies register their addresses.",
+  ),
+  resolverTtlSeconds: number(
+    "resolver-ttl",
+    0,
+    "Time after which a dead proxy's registration expires, in seconds.",
+  ),
+  namespace: text("namespace", "", "Prefix that is added to all keys and hidden from clients."),
+  dataDir: text(
+    "data-dir",
+    "default.proxy",
+    "Directory for the certificate that --auto-tls generates.",
+  ),
+  maxSendBytes: number(
+    "max-send-bytes",
+    1_572_864,
+    "Maximum size of a request to a member, in bytes.",
+  ),
+  maxReceiveBytes: number(
+    "max-recv-bytes",
+    2_147_483_647,
+    "Maximum size of a response from a member, in bytes.",
+  ),
+  maxConcurrentStreams: number(
+    "max-concurrent-streams",
+    4_294_967_295,
+    `Maximum number of concurrent calls on one client connection, capped at ${maxAdvertisedStreams}.`,
+  ),
+  dialKeepaliveMs: duration(
+    "dial-keepalive-time",
+    0,
+    "Idle time after which the proxy pings a member. 0 disables the pings.",
+  ),
+  dialKeepaliveTimeoutMs: duration(
+    "dial-keepalive-timeout",
+    20_000,
+    "Time to wait for a member's reply to a ping.",
+  ),
+  permitWithoutStream: boolean(
+    "permit-without-stream",
+    false,
+    "Ping members even when no call is in flight.",
+  ),
+  keepaliveMinTimeMs: duration(
+    "grpc-keepalive-min-time",
+    5_000,
+    "Minimum interval that a client must leave between keepalive pings.",
+  ),
+  keepaliveIntervalMs: duration(
+    "grpc-keepalive-interval",
+    7_200_000,
+    "Idle time after which the proxy pings a client. 0 disables the pings.",
+  ),
+  keepaliveTimeoutMs: duration(
+    "grpc-keepalive-timeout",
+    20_000,
+    "Time to wait for a client's reply to a ping.",
+  ),
+  cert: text("cert", "", "Certificate to present to members. It must not have a common name."),
+  key: text("key", "", "Private key for --cert."),
+  cacert: text("cacert", "", "CA bundle that verifies the members' certificates."),
+  skipVerify: boolean(
+    "insecure-skip-tls-verify",
+    false,
+    "Do not verify the members' certificates. Use this only for tests.",
+  ),
+  certFile: text("cert-file", "", "Certificate to present to clients."),
+  keyFile: text("key-file", "", "Private key for --cert-file."),
+  trustedCaFile: text("trusted-ca-file", "", "CA bundle that verifies client certificates."),
+  crlFile: text(
+    "client-crl-file",
+    "",
+    "Certificate revocation list (CRL) for client certificates.",
+  ),
+  autoTls: boolean("auto-tls", false, "Generate a self-signed certificate to present to clients."),
+  selfSignedValidityYears: number(
+    "self-signed-cert-validity",
+    1,
+    "Validity of the certificate that --auto-tls generates, in years.",
+  ),
+  cipherSuites: list(
+    "listen-cipher-suites",
+    "",
+    "TLS cipher suites to allow between clients and the proxy.",
+  ),
+  minVersion: choice(
+    "tls-min-version",
+    [...tlsVersions],
+    "Minimum TLS version between clients and the proxy.",
+  ),
+  maxVersion: choice(
+    "tls-max-version",
+    ["", ...tlsVersions],
+    "Maximum TLS version between clients and the proxy.",
+  ),
+  enablePprof: boolean(
+    "enable-pprof",
+    false,
+    "Accepted and ignored. To take a profile, use node --cpu-prof.",
+  ),
+  ordersReads: boolean(
+    "experimental-serializable-ordering",
+    false,
+    "Ensure that a serializable read never returns an older revision than an earlier read.",
+  ),
+  leasingPrefix: text(
+    "experimental-leasing-prefix",
+    "",
+    "Accepted and ignored. Linearizable reads always go to the cluster.",
+  ),
+  logsCalls: boolean("experimental-enable-grpc-logging", false, "Log every call."),
+  debug: boolean("debug", false, "Log at debug level."),
 };

@@ -7,7 +7,8 @@ import { parseAddress } from "../../base/text/address.ts";
 import { lookUpClients, type SrvRecord } from "../../io/dns/srv-lookup.ts";
 import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
-import { describeFlags, type FlagTable, type FlagValues, parseProxyFlags } from "./proxy-flags.ts";
+import type { FlagTable, SettingsOf } from "../../store/config/flags/flag.ts";
+import { type commonProxyFlags, describeFlags, parseProxyFlags } from "./proxy-flags.ts";
 import type { ServerEnd, ServerIo } from "./server-command.ts";
 import { openServerLog } from "./server-log.ts";
 
@@ -19,9 +20,9 @@ export interface ProxyCommand<Table extends FlagTable> {
   readonly name: string;
   readonly summary: string;
   readonly flags: Table;
-  readonly isDebugging: (values: FlagValues<Table>) => boolean;
+  readonly isDebugging: (values: SettingsOf<Table>) => boolean;
   /** Throws or rejects with what went wrong. */
-  readonly start: (values: FlagValues<Table>, log: Logger) => Promise<RunningProxy>;
+  readonly start: (values: SettingsOf<Table>, log: Logger) => Promise<RunningProxy>;
 }
 
 /** Never rejects for what the world or the caller did wrong. */
@@ -76,21 +77,17 @@ export function parseListenAddress(text: string, flag: string): { host: string; 
   return { host: host === "" ? "::" : host, port };
 }
 
-export interface Discovery {
-  readonly "discovery-srv": string;
-  readonly "discovery-srv-name": string;
-  /** Also members that do not promise TLS. */
-  readonly "insecure-discovery": boolean;
-}
-
 /** The members that a domain names; none when no domain is given. */
-export async function discover(flags: Discovery, log: Logger): Promise<readonly SrvRecord[]> {
-  const domain = flags["discovery-srv"];
+export async function discover(
+  flags: SettingsOf<typeof commonProxyFlags>,
+  log: Logger,
+): Promise<readonly SrvRecord[]> {
+  const domain = flags.srvDomain;
   if (domain === "") return [];
-  const records = await lookUpClients(domain, flags["discovery-srv-name"]);
+  const records = await lookUpClients(domain, flags.srvName);
   const endpoints = records.map(({ host, port }) => `${host}:${port}`);
   log.info("discovered cluster from SRV", { "srv-server": domain, endpoints });
-  return flags["insecure-discovery"] ? records : records.filter(({ secure }) => secure);
+  return flags.insecureDiscovery ? records : records.filter(({ secure }) => secure);
 }
 
 function helpOf<Table extends FlagTable>({ name, summary, flags }: ProxyCommand<Table>): string {

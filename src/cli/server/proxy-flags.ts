@@ -2,21 +2,36 @@
 // --name=value, --name value or, for what is on or off, --name.
 
 import { ConfigError, nearest } from "../../store/config/config-error.ts";
-import { type Flag, FlagValueError } from "../../store/config/flags/flag.ts";
+import {
+  boolean,
+  type Flag,
+  type FlagTable,
+  FlagValueError,
+  list,
+  readSettings,
+  type SettingsOf,
+  text,
+} from "../../store/config/flags/flag.ts";
 
-export type FlagTable = Readonly<Record<string, Flag<unknown>>>;
-
-export type FlagValues<Table extends FlagTable> = {
-  readonly [Name in keyof Table]: Table[Name] extends Flag<infer Value> ? Value : never;
+/** The flags that both commands have. */
+export const commonProxyFlags = {
+  listenAddr: text("listen-addr", "127.0.0.1:23790", "Address to listen on."),
+  endpoints: list("endpoints", "127.0.0.1:2379", "Comma-separated addresses of the members."),
+  srvDomain: text("discovery-srv", "", "Domain whose DNS SRV records list the members."),
+  srvName: text("discovery-srv-name", "", "Suffix of the service name in the SRV query."),
+  insecureDiscovery: boolean(
+    "insecure-discovery",
+    false,
+    "Also accept SRV records of members that do not use TLS.",
+  ),
 };
 
 /** "help" when the words ask for it. Throws a ConfigError for what can not be understood. */
 export function parseProxyFlags<const Table extends FlagTable>(
   table: Table,
   argv: readonly string[],
-): FlagValues<Table> | "help" {
-  const values: Record<string, unknown> = {};
-  for (const [name, flag] of Object.entries(table)) values[name] = flag.defaultValue;
+): SettingsOf<Table> | "help" {
+  const texts = new Map<string, string>();
   const words: string[] = [];
   for (let at = 0; at < argv.length; at += 1) {
     const argument = argv[at] as string;
@@ -27,24 +42,25 @@ export function parseProxyFlags<const Table extends FlagTable>(
     const match = /^--([^=]+)(?:=(.*))?$/s.exec(argument);
     const name = match?.[1] ?? argument;
     if (name === "help" || name === "-h") return "help";
-    const flag = table[name];
+    const flag = Object.values(table).find((one) => one.name === name);
     if (match === null || flag === undefined) throw unknownFlag(name, table);
-    let text = match[2];
-    if (text === undefined) {
+    let value = match[2];
+    if (value === undefined) {
       if (flag.kind !== "boolean") at += 1;
-      text = flag.kind === "boolean" ? "true" : argv[at];
+      value = flag.kind === "boolean" ? "true" : argv[at];
     }
-    if (text === undefined) throw new ConfigError(`flag needs an argument: --${name}`);
-    values[name] = read(flag, name, text);
+    if (value === undefined) throw new ConfigError(`flag needs an argument: --${name}`);
+    checkValue(flag, value);
+    texts.set(name, value);
   }
-  if (words.join(" ") === "start") return values as FlagValues<Table>;
+  if (words.join(" ") === "start") return readSettings(table, texts);
   if (words.length === 0 || words[0] === "help") return "help";
   throw new ConfigError(`unknown command "${words.join(" ")}"`, { hint: "There is: start." });
 }
 
 /** The flags, one a line, for the help. */
 export function describeFlags(table: FlagTable): string {
-  const lines = Object.entries(table).map(([name, { kind, defaultText, help }]) => {
+  const lines = Object.values(table).map(({ name, kind, defaultText, help }) => {
     const value = kind === "boolean" ? "" : ` ${kind}`;
     const shown = defaultText === "" || defaultText === "false" ? "" : ` (default ${defaultText})`;
     return `      --${name}${value}\n            ${help}${shown}`;
@@ -52,18 +68,21 @@ export function describeFlags(table: FlagTable): string {
   return lines.join("\n");
 }
 
-function read(flag: Flag<unknown>, name: string, text: string): unknown {
+function checkValue({ name, parse }: Flag, value: string): void {
   try {
-    return flag.parse(text);
+    parse(value);
   } catch (error) {
     if (!(error instanceof FlagValueError)) throw error;
-    const message = `invalid argument ${JSON.stringify(text)} for "--${name}" flag: ${error.message}`;
+    const message = `invalid argument ${JSON.stringify(value)} for "--${name}" flag: ${error.message}`;
     throw new ConfigError(message);
   }
 }
 
 function unknownFlag(name: string, table: FlagTable): ConfigError {
-  const near = nearest(name, Object.keys(table));
+  const near = nearest(
+    name,
+    Object.values(table).map((flag) => flag.name),
+  );
   const hint =
     near === undefined ? "See --help for the flags there are." : `Did you mean --${near}?`;
   return new ConfigError(`unknown flag: ${name.startsWith("-") ? "" : "--"}${name}`, { hint });

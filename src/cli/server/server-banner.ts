@@ -77,9 +77,12 @@ function dashboardLine({ dashboardUrl }: BannerFacts, dim: (text: string) => str
 
 /** Only where there are others: alone, there is nothing to say. How many they are is not in the flags for long. */
 function clusterLine(config: ServerConfig): Line[] {
-  if (config.initialCluster.length < 2 || config.forceNewCluster) return [];
+  if (config.member.initialCluster.length < 2 || config.member.forceNewCluster) return [];
   return [
-    ["cluster", `${config.name}, which others reach at ${config.advertisePeerUrls.join("  ")}`],
+    [
+      "cluster",
+      `${config.member.name}, which others reach at ${config.member.peerUrls.join("  ")}`,
+    ],
   ];
 }
 

@@ -115,7 +115,9 @@ export async function runServer(
 
 /** One of several members is ready when enough of them run: whoever looks on is told whom it waits for. */
 function sayWaiting(config: ServerConfig, log: Logger, io: ServerIo): () => void {
-  const others = config.initialCluster.filter((member) => member.name !== config.name);
+  const others = config.member.initialCluster.filter(
+    (member) => member.name !== config.member.name,
+  );
   if (others.length === 0) return () => undefined;
   const timer = setTimeout(() => {
     const places = others.map(({ name, peerUrls }) => `${name} at ${peerUrls.join(" or ")}`);
@@ -234,7 +236,8 @@ async function stop(
 
 /** In order, and as whoever sent the signal expects it. */
 function end(signal: Signal, config: ServerConfig, log: Logger, io: ServerIo): ServerEnd {
-  const { name, dataDir } = config;
+  const { dataDir } = config;
+  const { name } = config.member;
   log.named("cli/server").info("closed the member", { name, "data-dir": dataDir });
   if (!config.log.isExplicit) io.stdout.write("\nPortal has stopped; all data is on disk.\n");
   return config.program === "etcd" ? { signal } : { exitCode: 0 };
@@ -247,7 +250,8 @@ function reportRemoval(
   log: Logger,
   io: ServerIo,
 ): ServerEnd {
-  const { name, dataDir } = config;
+  const { dataDir } = config;
+  const { name } = config.member;
   const advice = "its data are left where they are; remove the data directory to join anew";
   if (config.log.isExplicit) {
     log.named("cli/server").warn(message, { name, "data-dir": dataDir, advice });

@@ -1,6 +1,9 @@
 // What `portal server --help` and `etcd --help` print, made from the table of flags.
 
-import { type FlagName, flagGroups, flags } from "../../store/config/flags/flag-table.ts";
+import type { Flag } from "../../store/config/flags/flag.ts";
+import { flagGroups } from "../../store/config/flags/flag-table.ts";
+import { isIgnoredFlag } from "../../store/config/flags/ignored-flags.ts";
+import { defaultDataDirs } from "../../store/config/flags/server-flags.ts";
 import type { Program } from "../../store/config/server-config.ts";
 
 /** The release whose flags, files and calls this server stands in for. */
@@ -54,10 +57,10 @@ export function helpText(program: Program): string {
     `Flags are those of etcd ${etcdVersion}. Each can also be set by an environment variable`,
     "(--data-dir: ETCD_DATA_DIR) or a key of the YAML file that --config-file names.",
     "Flags marked * are accepted so that scripts made for etcd run, and do nothing.",
-    ...flagGroups.flatMap(([title, group]) => [
+    ...Object.values(flagGroups).flatMap(({ title, flags }) => [
       "",
       `${title}:`,
-      ...groupLines(program, Object.keys(group)),
+      ...Object.values<Flag>(flags).flatMap((flag) => flagLines(program, flag)),
     ]),
     "",
     `  --config-file ''`,
@@ -68,18 +71,11 @@ export function helpText(program: Program): string {
   ].join("\n");
 }
 
-const dataDirs: Readonly<Record<Program, string>> = {
-  portal: "./portal-data",
-  etcd: "${name}.etcd",
-};
-
-function groupLines(program: Program, names: readonly string[]): string[] {
-  return (names as readonly FlagName[]).flatMap((name) => {
-    const flag = flags[name];
-    const mark = flag.hasEffect ? "" : " *";
-    const defaultText = name === "data-dir" ? dataDirs[program] : flag.defaultText;
-    return [`  --${name} '${defaultText}'${mark}`, ...helpLines(flag.help)];
-  });
+function flagLines(program: Program, flag: Flag): string[] {
+  const mark = isIgnoredFlag(flag) ? " *" : "";
+  const defaultText =
+    flag.name === "data-dir" ? defaultDataDirs[program]("${name}") : flag.defaultText;
+  return [`  --${flag.name} '${defaultText}'${mark}`, ...helpLines(flag.help)];
 }
 
 const helpColumns = 76;

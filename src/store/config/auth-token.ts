@@ -33,9 +33,11 @@ const jwtOptionNames: readonly string[] = ["sign-method", "pub-key", "priv-key",
 
 /** Taken instead of a cost that bcrypt does not know. */
 export const defaultBcryptCost = 10;
+export const minBcryptCost = 4;
+export const maxBcryptCost = 31;
 
 export function isBcryptCost(cost: number): boolean {
-  return cost >= 4 && cost <= 31;
+  return cost >= minBcryptCost && cost <= maxBcryptCost;
 }
 
 /** Throws a ConfigError for what etcd refuses to start with. */
@@ -58,7 +60,7 @@ export function authWarnings(token: AuthTokenSettings, bcryptCost: number): stri
   const warnings: string[] = [];
   if (!isBcryptCost(bcryptCost)) {
     warnings.push(
-      `--bcrypt-cost=${bcryptCost} is not between 4 and 31: ${defaultBcryptCost} is used instead`,
+      `--bcrypt-cost=${bcryptCost} is not between ${minBcryptCost} and ${maxBcryptCost}: ${defaultBcryptCost} is used instead`,
     );
   }
   const unknown = [...token.options.keys()].filter((name) => !jwtOptionNames.includes(name));

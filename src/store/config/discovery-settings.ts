@@ -1,53 +1,33 @@
-// What the flags say about the cluster where the members of a new one find each other.
+// Resolves the --discovery-* flags into the settings for a client of the discovery service.
 
 import { ConfigError } from "./config-error.ts";
-import type { FlagValues } from "./flags/flag-table.ts";
+import type { FlagSettings } from "./flags/flag-table.ts";
 
-export interface DiscoverySettings {
-  readonly token: string;
-  readonly endpoints: readonly string[];
-  readonly dialTimeoutMs: number;
-  readonly requestTimeoutMs: number;
-  /** Use TLS even where neither an endpoint nor a file asks for it. */
-  readonly isSecure: boolean;
-  readonly skipVerify: boolean;
-  /** PEM; empty: none. */
-  readonly certFile: string;
-  readonly keyFile: string;
-  readonly caFile: string;
+export interface DiscoverySettings extends Omit<FlagSettings["discovery"], "user" | "password"> {
   readonly user: { readonly name: string; readonly password: string } | undefined;
 }
 
-/** Undefined when discovery is not asked for. Throws ConfigError. */
-export function discoveryFrom(values: FlagValues): DiscoverySettings | undefined {
-  if (values["discovery-endpoints"].length === 0) return undefined;
-  const certFile = values["discovery-cert"];
-  const keyFile = values["discovery-key"];
-  if ((certFile === "") !== (keyFile === "")) {
+/** Returns undefined if discovery is not configured. Throws a ConfigError for incomplete credentials. */
+export function resolveDiscovery({
+  user,
+  password,
+  ...settings
+}: FlagSettings["discovery"]): DiscoverySettings | undefined {
+  if (settings.endpoints.length === 0) return undefined;
+  if ((settings.certFile === "") !== (settings.keyFile === "")) {
     throw new ConfigError("--discovery-cert and --discovery-key must be given together");
   }
-  return {
-    token: values["discovery-token"],
-    endpoints: values["discovery-endpoints"],
-    dialTimeoutMs: values["discovery-dial-timeout"],
-    requestTimeoutMs: values["discovery-request-timeout"],
-    isSecure: !values["discovery-insecure-transport"],
-    skipVerify: values["discovery-insecure-skip-tls-verify"],
-    certFile,
-    keyFile,
-    caFile: values["discovery-cacert"],
-    user: userFrom(values["discovery-user"], values["discovery-password"]),
-  };
+  return { ...settings, user: resolveUser(user, password) };
 }
 
-/** "name:password", or the two apart. */
-function userFrom(user: string, password: string): DiscoverySettings["user"] {
+/** The password is either given separately or appended to the user as "name:password". */
+function resolveUser(user: string, password: string): DiscoverySettings["user"] {
   if (user === "") return undefined;
-  const colon = user.indexOf(":");
   if (password !== "") return { name: user, password };
+  const colon = user.indexOf(":");
   if (colon < 0) {
     throw new ConfigError("--discovery-user needs a password", {
-      hint: "Give --discovery-password, or --discovery-user name:password.",
+      hint: "Set --discovery-password, or use --discovery-user name:password.",
     });
   }
   return { name: user.slice(0, colon), password: user.slice(colon + 1) };

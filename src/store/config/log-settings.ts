@@ -1,8 +1,8 @@
 // What the flags say about the log: how much, in which form, where to, and when a file is put aside.
 
-import type { LogLevel } from "../../base/log/logger.ts";
 import { ConfigError } from "./config-error.ts";
-import type { FlagValues } from "./flags/flag-table.ts";
+import type { FlagSettings } from "./flags/flag-table.ts";
+import { defaultLogSizeMiB } from "./flags/log-flags.ts";
 
 /** When a log file is put aside, and what becomes of it then. */
 export interface LogRotation {
@@ -16,11 +16,8 @@ export interface LogRotation {
   readonly isCompressed: boolean;
 }
 
-export interface LogSettings {
-  readonly level: LogLevel;
-  readonly format: "json" | "console";
-  /** "default", "stderr", "stdout", "systemd/journal", or a file's path. */
-  readonly outputs: readonly string[];
+export interface LogSettings
+  extends Omit<FlagSettings["log"], "rotates" | "rotationJson" | "logger"> {
   /** Of the one file among the outputs. */
   readonly rotation?: LogRotation | undefined;
   /** Lines for machines: bin/etcd, or any of the log flags given. Else Portal talks to a person. */
@@ -28,13 +25,14 @@ export interface LogSettings {
 }
 
 const mebibyte = 1024 * 1024;
-const sizeDefaultMiB = 100;
 const notFiles: readonly string[] = ["default", "stderr", "stdout", "systemd/journal"];
 
 /** Throws ConfigError for outputs that do not go together, or a rotation that can not be read. */
-export function logSettingsFrom(values: FlagValues, isExplicit: boolean): LogSettings {
-  const given = values["log-outputs"];
-  const outputs = given.length === 0 ? ["default"] : given;
+export function resolveLogSettings(
+  { rotates, rotationJson, logger: _, ...settings }: FlagSettings["log"],
+  isExplicit: boolean,
+): LogSettings {
+  const outputs = settings.outputs.length === 0 ? ["default"] : settings.outputs;
   for (const alone of ["default", "systemd/journal"]) {
     if (outputs.length > 1 && outputs.includes(alone)) {
       throw new ConfigError(`multi logoutput for "${alone}" is not supported yet`, {
@@ -42,12 +40,9 @@ export function logSettingsFrom(values: FlagValues, isExplicit: boolean): LogSet
       });
     }
   }
-  const rotation = values["enable-log-rotation"]
-    ? rotationFrom(values["log-rotation-config-json"], outputs)
-    : undefined;
+  const rotation = rotates ? rotationFrom(rotationJson, outputs) : undefined;
   return {
-    level: values["log-level"],
-    format: values["log-format"],
+    ...settings,
     // Who names /dev/null wants nothing to be written.
     outputs: outputs.includes("/dev/null") ? ["/dev/null"] : outputs,
     rotation,
@@ -76,7 +71,7 @@ function rotationFrom(text: string, outputs: readonly string[]): LogRotation {
   const settings = new Map(Object.entries(plain).map(([key, value]) => [key.toLowerCase(), value]));
   const size = count(settings, "maxsize");
   return {
-    bytesMax: (size || sizeDefaultMiB) * mebibyte,
+    bytesMax: (size || defaultLogSizeMiB) * mebibyte,
     ageMaxDays: count(settings, "maxage"),
     backupsMax: count(settings, "maxbackups"),
     isLocalTime: flag(settings, "localtime"),

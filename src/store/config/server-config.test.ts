@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { formatDuration, parseDuration } from "../../base/text/durations.ts";
 import { ConfigError, nearest } from "./config-error.ts";
-import { flagNames, flags } from "./flags/flag-table.ts";
+import { flagNames } from "./flags/flag-table.ts";
 import { parseListenUrl, parseListenUrls } from "./listen-url.ts";
 import { type Program, parseServerConfig, type ServerConfig } from "./server-config.ts";
 
@@ -71,34 +71,28 @@ test("URLs to listen on", () => {
   ]);
 });
 
-test("every default can be read back from its text", () => {
-  for (const name of flagNames) {
-    const flag = flags[name];
-    expect(flag.parse(flag.defaultText), name).toEqual(flag.defaultValue);
-    expect(flag.help, name).toMatch(/\S[.)]$/);
-  }
-});
-
 test("defaults are etcd's", async () => {
   const { config, warnings } = await parse([]);
   expect(config).toMatchObject({
-    name: "default",
     dataDir: "default.etcd",
-    heartbeatIntervalMs: 100,
-    electionTimeoutMs: 1_000,
-    snapshotCount: 10_000,
-    quotaBackendBytes: 2 * 1024 ** 3,
-    maxTxnOps: 128,
-    maxRequestBytes: 1_572_864,
-    maxConcurrentStreams: 4_294_967_295,
+    member: {
+      name: "default",
+      heartbeatMs: 100,
+      electionTimeoutMs: 1_000,
+      snapshotCount: 10_000,
+      quotaBytes: 2 * 1024 ** 3,
+      flushIntervalMs: 100,
+      flushChanges: 10_000,
+      initialCluster: [{ name: "default", peerUrls: ["http://localhost:2380"] }],
+      clusterToken: "etcd-cluster",
+    },
+    kv: { maxTxnOps: 128, maxRequestBytes: 1_572_864 },
+    // etcd's default of 2^32 - 1, after the cap.
+    maxConcurrentStreams: 100_000,
     keepaliveMinTimeMs: 5_000,
     keepaliveIntervalMs: 7_200_000,
     keepaliveTimeoutMs: 20_000,
-    watchProgressNotifyIntervalMs: 600_000,
-    backendBatchIntervalMs: 100,
-    backendBatchLimit: 10_000,
-    initialCluster: [{ name: "default", peerUrls: ["http://localhost:2380"] }],
-    initialClusterToken: "etcd-cluster",
+    watch: { progressIntervalMs: 600_000 },
     advertiseClientUrls: ["http://localhost:2379"],
   });
   expect(warnings.join()).toContain("default name");
@@ -119,23 +113,25 @@ test("both ways to write a flag, and the last one wins", async () => {
     "--unsafe-no-fsync=false",
     "--quota-backend-bytes=-1",
   ]);
-  expect(config.name).toBe("m1");
+  expect(config.member.name).toBe("m1");
   expect(config.dataDir).toBe("m1.etcd");
   expect(config.tls.autoTls).toBe(true);
-  expect(config.snapshotCount).toBe(7);
+  expect(config.member.snapshotCount).toBe(7);
   expect(config.unsafeNoFsync).toBe(false);
-  expect(config.quotaBackendBytes).toBe(Number.POSITIVE_INFINITY);
-  expect(config.initialCluster).toEqual([{ name: "m1", peerUrls: ["http://localhost:2380"] }]);
+  expect(config.member.quotaBytes).toBe(Number.POSITIVE_INFINITY);
+  expect(config.member.initialCluster).toEqual([
+    { name: "m1", peerUrls: ["http://localhost:2380"] },
+  ]);
 });
 
 test("several members, each with its URLs in order", async () => {
   const cluster = "m1=http://c:1,m2=http://b:2,m1=http://a:1,m2=https://[::1]:4";
   const { config } = await parse(["--name=m1", `--initial-cluster=${cluster}`]);
-  expect(config.initialCluster).toEqual([
+  expect(config.member.initialCluster).toEqual([
     { name: "m1", peerUrls: ["http://a:1", "http://c:1"] },
     { name: "m2", peerUrls: ["http://b:2", "https://[::1]:4"] },
   ]);
-  expect(config).toMatchObject({ strictReconfigCheck: true, maxLearners: 1, preVote: true });
+  expect(config.member).toMatchObject({ strictReconfigCheck: true, maxLearners: 1, preVote: true });
 });
 
 test("help and version are asked for, not errors", async () => {
@@ -185,6 +181,7 @@ test("settings that contradict each other are refused", async () => {
     [["--heartbeat-interval=0"], "must be >0"],
     [["--listen-client-urls=http://127.0.0.1:1"], "--advertise-client-urls is required"],
     [["--listen-peer-urls=http://example.com:1"], "expected IP in URL for binding"],
+    [["--advertise-client-urls=http://:1"], '--advertise-client-urls must be "host:port"'],
     [["--initial-cluster=a=b"], "URL scheme must be http, https, unix, or unixs: b"],
     [["--initial-cluster=a"], "error setting up initial cluster: URL scheme must be"],
     [["--initial-cluster=a=http://b"], 'URL address does not have the form "host:port": http://b'],
@@ -234,7 +231,7 @@ test("portal advertises where it listens unless that means every address", async
 test("the environment fills in what the command line leaves open", async () => {
   const environment = { ETCD_NAME: "env", ETCD_SNAPSHOT_COUNT: "5", ETCD_NAMME: "x", OTHER: "y" };
   const { config, warnings } = await parse([], { environment });
-  expect([config.name, config.snapshotCount]).toEqual(["env", 5]);
+  expect([config.member.name, config.member.snapshotCount]).toEqual(["env", 5]);
   expect(warnings).toEqual([
     "unrecognized environment variable ETCD_NAMME; did you mean ETCD_NAME?",
   ]);
@@ -242,7 +239,7 @@ test("the environment fills in what the command line leaves open", async () => {
     message: expect.stringContaining("ETCD_NAME is shadowed"),
   });
   const portal = await parse(["--name=cli"], { program: "portal", environment });
-  expect(portal.config.name).toBe("cli");
+  expect(portal.config.member.name).toBe("cli");
   expect(portal.warnings.join()).toContain("ETCD_NAME ignored");
 });
 
@@ -278,10 +275,9 @@ test("a configuration file stands alone", async () => {
       environment: { ETCD_SNAPSHOT_COUNT: "1" },
     });
     expect(config).toMatchObject({
-      name: "filed",
       dataDir: "/var/lib/x",
-      snapshotCount: 9,
-      watchProgressNotifyIntervalMs: 600,
+      member: { name: "filed", snapshotCount: 9 },
+      watch: { progressIntervalMs: 600 },
       keepaliveTimeoutMs: 7_000,
       tls: { autoTls: true },
       log: { outputs: ["stderr"] },

@@ -1,25 +1,20 @@
-// Makes the settings of one member of its command line, its environment or its configuration file, with the defaults and
-// the precedence that etcd has.
+// Builds a member's configuration from its command line, environment or configuration file, with etcd's defaults and
+// precedence. The flags in flags/ yield the settings. This file only resolves settings that depend on other settings or
+// on the program, and every other setting passes through unchanged.
 
-import { defaultBcryptCost, isBcryptCost, parseAuthToken } from "./auth-token.ts";
+import { defaultBcryptCost, isBcryptCost } from "./auth-token.ts";
+import { resolveAutoCompaction } from "./auto-compaction-settings.ts";
 import { ConfigError } from "./config-error.ts";
-import { discoveryFrom } from "./discovery-settings.ts";
-import { featuresFrom, idleGates } from "./flags/feature-gates.ts";
-import { defaultFlagValues, type FlagName, type FlagValues, flags } from "./flags/flag-table.ts";
-import { underTodaysNames } from "./flags/legacy-flags.ts";
+import { resolveDiscovery } from "./discovery-settings.ts";
+import { type FlagName, type FlagSettings, flags, readFlagSettings } from "./flags/flag-table.ts";
+import { isIgnoredFlag } from "./flags/ignored-flags.ts";
+import { translateLegacyFlags } from "./flags/legacy-flags.ts";
 import { type SettingFacts, settingFacts } from "./flags/loggable-settings.ts";
-import { parseInitialCluster } from "./initial-cluster.ts";
-import { limitsFrom } from "./limit-settings.ts";
+import { flushDelayIntervals } from "./flags/member-flags.ts";
+import { defaultDataDirs } from "./flags/server-flags.ts";
 import { isWildcard, type ListenUrl, nativeUrlsBeside } from "./listen-url.ts";
 import { localAddressFrom } from "./local-address.ts";
-import { logSettingsFrom } from "./log-settings.ts";
-import type {
-  AuthSettings,
-  PeerTlsSettings,
-  Program,
-  ServerConfig,
-  TlsSettings,
-} from "./server-settings.ts";
+import { resolveLogSettings } from "./log-settings.ts";
 import {
   environmentName,
   type FlagTexts,
@@ -28,34 +23,38 @@ import {
   parseEnvironment,
 } from "./sources/arguments.ts";
 import { meantValue } from "./sources/normalize-flag-value.ts";
-import { tracingFrom } from "./tracing-settings.ts";
-import { upkeepFrom } from "./upkeep-settings.ts";
+import { resolveTracing } from "./tracing-settings.ts";
 import { validate } from "./validate.ts";
 
-export type { Program, ServerConfig };
+/** The running command: `portal server`, or the drop-in replacement for the etcd binary. */
+export type Program = "portal" | "etcd";
+
+/** A member's validated settings. The type is derived from the flag table, whose help texts describe the settings. */
+export type ServerConfig = Readonly<ReturnType<typeof resolveSettings>>;
 
 export interface ParsedConfig {
   readonly config: ServerConfig;
-  /** What the operator should know, each to be logged once. */
+  /** Warnings for the operator, each to be logged once. */
   readonly warnings: readonly string[];
-  /** Every setting as it is in effect, for the log; without secrets. */
+  /** The value of every flag with secrets masked, for the startup log line. */
   readonly facts: SettingFacts;
 }
 
-/** Who sets one of these wants a log for machines. */
-const logFlags: readonly FlagName[] = [
+/** Setting any of these flags switches `portal server` from human-readable output to a structured log. */
+const structuredLogFlags: readonly FlagName[] = [
   "logger",
   "log-format",
   "log-level",
   "log-outputs",
   "enable-log-rotation",
 ];
-const defaultQuotaBytes = 2 * 1024 ** 3;
-const defaultBatchIntervalMs = 100;
-const defaultBatchLimit = 10_000;
-const defaultProgressIntervalMs = 600_000;
-const leastProgressIntervalMs = 100;
-const defaultTokenTtlSeconds = 300;
+
+/** etcd's own deprecation warnings. */
+const deprecationWarnings: Readonly<Partial<Record<FlagName, string>>> = {
+  "max-snapshots": "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.",
+  "v2-deprecation":
+    "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input.",
+};
 
 /**
  * Reads the command line and the environment, or the configuration file when one is named; then
@@ -89,7 +88,7 @@ export async function parseServerConfig(
     refuseShadowed(program, around.shadowed, warnings);
     texts = new Map([...around.texts, ...given.texts]);
   }
-  const current = underTodaysNames(texts, warnings);
+  const current = translateLegacyFlags(texts, warnings);
   const built = buildServerConfig(program, current, { fromFile: path !== "" });
   return { ...built, warnings: [...warnings, ...built.warnings] };
 }
@@ -108,204 +107,115 @@ function refuseShadowed(program: Program, shadowed: readonly string[], warnings:
   warnings.push(`${names.join(", ")} ignored: the command line says otherwise`);
 }
 
-/** Settings from the texts of the flags that are set. Throws ConfigError. */
+/** Builds the configuration from the texts of the flags that are set. Throws a ConfigError if they are inconsistent. */
 export function buildServerConfig(
   program: Program,
   texts: FlagTexts,
-  options: { readonly fromFile?: boolean } = {},
+  { fromFile = false }: { readonly fromFile?: boolean } = {},
 ): ParsedConfig {
-  const values = readValues(texts);
-  if (values["discovery-fallback"] === "proxy" && options.fromFile !== true) {
+  const settings = readFlagSettings(texts);
+  if (settings.ignored.discoveryFallback === "proxy" && !fromFile) {
     throw new ConfigError(
       `v2 proxy is deprecated, and --discovery-fallback can't be configured as "proxy"`,
       {
-        hint: "Leave the flag out. For a proxy, use the command `gateway start` or `grpc-proxy start`.",
+        hint: "Remove the flag. To run a proxy, use the command `gateway start` or `grpc-proxy start`.",
       },
     );
   }
-  const config = settingsFrom(program, values, texts, options.fromFile ?? false);
-  const warnings = [...validate(config, values), ...idleWarnings(texts, values)];
+  const config = resolveSettings(program, settings, texts, fromFile);
+  const warnings = [...validate(config, settings, texts), ...ignoredFlagWarnings(config, texts)];
   return { config, warnings, facts: settingFacts(texts) };
 }
 
-/** What etcd calls deprecated, in its words, and what means nothing here. */
-function idleWarnings(texts: FlagTexts, values: FlagValues): string[] {
-  const warnings: string[] = [];
-  const isIdle = (name: FlagName) =>
-    !flags[name].hasEffect && texts.get(name) !== flags[name].defaultText;
-  const idle = [...texts.keys()].filter(isIdle);
-  for (const name of texts.keys()) {
-    const words = deprecatedFlags[name];
-    if (words !== undefined) warnings.push(words);
-  }
-  const names = idle.filter((name) => deprecatedFlags[name] === undefined);
-  const gates = idleGates(values["feature-gates"]).map((gate) => `${gate} in --feature-gates`);
-  const all = [...names.map((name) => `--${name}`), ...gates];
-  if (all.length > 0) warnings.push(`accepted, but without effect here: ${all.join(", ")}`);
-  return warnings;
-}
-
-const deprecatedFlags: Readonly<Partial<Record<FlagName, string>>> = {
-  "max-snapshots": "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.",
-  "v2-deprecation":
-    "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input.",
-};
-
-function readValues(texts: FlagTexts): FlagValues {
-  const values = defaultFlagValues();
-  const writable: Record<string, unknown> = values;
-  for (const [name, text] of texts) writable[name] = flags[name].parse(text);
-  return values;
-}
-
-function settingsFrom(
+function resolveSettings(
   program: Program,
-  values: FlagValues,
+  settings: FlagSettings,
   texts: FlagTexts,
   fromFile: boolean,
-): ServerConfig {
-  const name = values.name || "default";
-  const advertisePeerUrls = values["initial-advertise-peer-urls"].map((one) => one.url);
-
-  const quota = values["quota-backend-bytes"];
+) {
+  const { server, autoCompaction, ignored: _, ...groups } = settings;
+  const { member, maintenance, auth } = groups;
+  const { name, peerUrls } = member;
+  const features = server.featureGates.enabled;
+  const isLogStructured = program === "etcd" || structuredLogFlags.some((flag) => texts.has(flag));
   return {
+    ...server,
+    ...groups,
     program,
-    name,
-    dataDir: values["data-dir"] || (program === "etcd" ? `${name}.etcd` : "./portal-data"),
-    walDir: values["wal-dir"] || undefined,
-    listenClientUrls: values["listen-client-urls"],
-    listenClientHttpUrls: values["listen-client-http-urls"],
-    listenMetricsUrls: values["listen-metrics-urls"],
-    listenPeerUrls: values["listen-peer-urls"],
-    listenNativeUrls: nativeUrlsFrom(program, values, texts),
-    listensForNativeOnPurpose: texts.has("listen-native-urls"),
-    listensForPeersOnPurpose: program === "etcd" || texts.has("listen-peer-urls"),
-    advertiseClientUrls: advertisedClientUrls(program, values, texts, fromFile),
-    advertisePeerUrls,
-    peerLocalAddress: featuresFrom(values["feature-gates"]).has("SetMemberLocalAddr")
-      ? localAddressFrom(advertisePeerUrls)
-      : undefined,
-    initialCluster: texts.get("initial-cluster")
-      ? parseInitialCluster(values["initial-cluster"])
-      : [{ name, peerUrls: advertisePeerUrls }],
-    // The cluster that is found by a token goes by it.
-    initialClusterToken: values["discovery-token"] || values["initial-cluster-token"],
-    discovery: discoveryFrom(values),
-    initialClusterState: values["initial-cluster-state"],
-    forceNewCluster: values["force-new-cluster"],
-    strictReconfigCheck: values["strict-reconfig-check"],
-    maxLearners: values["max-learners"],
-    heartbeatIntervalMs: values["heartbeat-interval"],
-    electionTimeoutMs: values["election-timeout"],
-    preVote: values["pre-vote"],
-    readMode: values["read-mode"],
-    initialElectionTickAdvance: values["initial-election-tick-advance"],
-    snapshotCount: values["snapshot-count"],
-    maxWals: values["max-wals"],
-    snapshotCatchupEntries: values["snapshot-catchup-entries"],
-    quotaBackendBytes: quota < 0 ? Number.POSITIVE_INFINITY : quota || defaultQuotaBytes,
-    backendBatchIntervalMs: values["backend-batch-interval"] || defaultBatchIntervalMs,
-    backendBatchLimit: values["backend-batch-limit"] || defaultBatchLimit,
-    unsafeNoFsync: values["unsafe-no-fsync"],
-    maxTxnOps: values["max-txn-ops"],
-    maxRequestBytes: values["max-request-bytes"],
-    maxConcurrentStreams: values["max-concurrent-streams"],
-    keepaliveMinTimeMs: values["grpc-keepalive-min-time"],
-    keepaliveIntervalMs: values["grpc-keepalive-interval"],
-    keepaliveTimeoutMs: values["grpc-keepalive-timeout"],
-    watchProgressNotifyIntervalMs: Math.max(
-      values["watch-progress-notify-interval"] || defaultProgressIntervalMs,
-      leastProgressIntervalMs,
-    ),
-    corsOrigins: values.cors,
-    hostWhitelist: values["host-whitelist"],
-    enableGrpcGateway: values["enable-grpc-gateway"],
-    tracing: tracingFrom(values),
-    enablePprof: values["enable-pprof"],
-    extensiveMetrics: values.metrics === "extensive",
-    tls: tlsFrom(values),
-    peerTls: peerTlsFrom(values),
-    auth: authFrom(values),
-    log: logSettingsFrom(values, program === "etcd" || logFlags.some((flag) => texts.has(flag))),
-    upkeep: upkeepFrom(values),
-    ioThreads: values["io-threads"],
-    limits: limitsFrom(values),
+    dataDir: server.dataDir || defaultDataDirs[program](name),
+    advertiseClientUrls: resolveAdvertiseClientUrls(program, server, texts, fromFile),
+    listenNativeUrls: resolveNativeUrls(program, server, texts),
+    /** If false, the native protocol is served only if its default port is free. */
+    requiresNativeListener: texts.has("listen-native-urls"),
+    /** If false, the peer URLs are the defaults, which a member without peers does not need. */
+    requiresPeerListener: program === "etcd" || texts.has("listen-peer-urls"),
+    /** Source address of connections to other members. If undefined, the operating system chooses it. */
+    peerLocalAddress: features.has("SetMemberLocalAddr") ? localAddressFrom(peerUrls) : undefined,
+    member: {
+      ...member,
+      initialCluster: texts.get("initial-cluster") ? member.initialCluster : [{ name, peerUrls }],
+      // As in etcd, a cluster that is bootstrapped by discovery derives its IDs from the discovery token.
+      clusterToken: groups.discovery.token || member.clusterToken,
+      flushDelayMs: flushDelayIntervals * member.flushIntervalMs,
+    },
+    maintenance: {
+      ...maintenance,
+      autoCompaction: resolveAutoCompaction(autoCompaction),
+      compactHashCheckMs: features.has("CompactHashCheck") ? maintenance.compactHashCheckMs : 0,
+    },
+    // Peer TLS inherits the protocol versions, cipher suites and certificate validity, which have no peer flags.
+    peerTls: { ...groups.tls, ...groups.peerTls },
+    auth: {
+      ...auth,
+      bcryptCost: isBcryptCost(auth.bcryptCost) ? auth.bcryptCost : defaultBcryptCost,
+    },
+    discovery: resolveDiscovery(groups.discovery),
+    tracing: resolveTracing(groups.tracing),
+    log: resolveLogSettings(groups.log, isLogStructured),
   };
 }
 
-/** What stands in for etcd serves what etcd serves, and more only when it is told to. */
-function nativeUrlsFrom(
+/** The etcd replacement opens only etcd's ports, unless the native protocol is requested explicitly. */
+function resolveNativeUrls(
   program: Program,
-  values: FlagValues,
+  server: FlagSettings["server"],
   texts: FlagTexts,
 ): readonly ListenUrl[] {
-  if (texts.has("listen-native-urls")) return values["listen-native-urls"];
-  return program === "portal" ? nativeUrlsBeside(values["listen-client-urls"]) : [];
-}
-
-function authFrom(values: FlagValues): AuthSettings {
-  const cost = values["bcrypt-cost"];
-  return {
-    token: parseAuthToken(values["auth-token"]),
-    tokenTtlMs: (values["auth-token-ttl"] || defaultTokenTtlSeconds) * 1000,
-    bcryptCost: isBcryptCost(cost) ? cost : defaultBcryptCost,
-  };
-}
-
-function tlsFrom(values: FlagValues): TlsSettings {
-  return {
-    certFile: values["cert-file"],
-    keyFile: values["key-file"],
-    trustedCaFile: values["trusted-ca-file"],
-    crlFile: values["client-crl-file"],
-    clientCertAuth: values["client-cert-auth"],
-    allowedHostnames: values["client-cert-allowed-hostname"],
-    allowedCommonNames: values["client-cert-allowed-cn"],
-    autoTls: values["auto-tls"],
-    selfSignedValidityYears: values["self-signed-cert-validity"],
-    cipherSuites: values["cipher-suites"],
-    minVersion: values["tls-min-version"],
-    maxVersion: values["tls-max-version"],
-    clientCertFile: values["client-cert-file"],
-    clientKeyFile: values["client-key-file"],
-  };
-}
-
-function peerTlsFrom(values: FlagValues): PeerTlsSettings {
-  return {
-    ...tlsFrom(values),
-    certFile: values["peer-cert-file"],
-    keyFile: values["peer-key-file"],
-    trustedCaFile: values["peer-trusted-ca-file"],
-    crlFile: values["peer-crl-file"],
-    clientCertAuth: values["peer-client-cert-auth"],
-    allowedHostnames: values["peer-cert-allowed-hostname"],
-    autoTls: values["peer-auto-tls"],
-    clientCertFile: values["peer-client-cert-file"],
-    clientKeyFile: values["peer-client-key-file"],
-    allowedCommonNames: values["peer-cert-allowed-cn"],
-    skipAddressCheck: values["peer-skip-client-san-verification"],
-  };
+  if (texts.has("listen-native-urls")) return server.listenNativeUrls;
+  return program === "portal" ? nativeUrlsBeside(server.listenClientUrls) : [];
 }
 
 /**
- * Where clients are sent. When only the listening addresses are given, etcd wants the other flag
- * too; Portal takes the listening addresses where they mean one machine.
+ * etcd requires --advertise-client-urls whenever --listen-client-urls is set. `portal server` advertises the listen URLs
+ * instead, unless one of them is a wildcard address.
  */
-function advertisedClientUrls(
+function resolveAdvertiseClientUrls(
   program: Program,
-  values: FlagValues,
+  { listenClientUrls, advertiseClientUrls }: FlagSettings["server"],
   texts: FlagTexts,
   fromFile: boolean,
 ): readonly string[] {
-  const listenUrls = values["listen-client-urls"];
   const isImplied = texts.has("listen-client-urls") && !texts.has("advertise-client-urls");
-  if (!isImplied || (program === "etcd" && fromFile)) {
-    return values["advertise-client-urls"].map((one) => one.url);
-  }
-  if (program === "portal" && !listenUrls.some(isWildcard)) return listenUrls.map((one) => one.url);
+  if (!isImplied || (program === "etcd" && fromFile)) return advertiseClientUrls;
+  if (program === "portal" && !listenClientUrls.some(isWildcard))
+    return listenClientUrls.map(({ url }) => url);
   throw new ConfigError(
     "--advertise-client-urls is required when --listen-client-urls is set explicitly",
     { hint: "Add --advertise-client-urls with the address that clients can reach." },
   );
+}
+
+/** Returns warnings about deprecated flags, and about flags and feature gates that have no effect in Portal. */
+function ignoredFlagWarnings({ featureGates }: ServerConfig, texts: FlagTexts): string[] {
+  const warnings: string[] = [];
+  const ignored: string[] = [];
+  for (const [name, text] of texts) {
+    const deprecation = deprecationWarnings[name];
+    if (deprecation !== undefined) warnings.push(deprecation);
+    else if (isIgnoredFlag(flags[name]) && text !== flags[name].defaultText)
+      ignored.push(`--${name}`);
+  }
+  ignored.push(...featureGates.ignored.map((gate) => `${gate} in --feature-gates`));
+  if (ignored.length > 0) warnings.push(`accepted, but without effect here: ${ignored.join(", ")}`);
+  return warnings;
 }

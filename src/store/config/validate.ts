@@ -2,23 +2,22 @@
 
 import { authWarnings } from "./auth-token.ts";
 import { ConfigError } from "./config-error.ts";
-import type { FlagValues } from "./flags/flag-table.ts";
+import type { FlagSettings } from "./flags/flag-table.ts";
+import { maxElectionTimeoutMs, minHeartbeatsPerElection } from "./flags/member-flags.ts";
 import { isIpAddress, type ListenUrl } from "./listen-url.ts";
-import type { ServerConfig, TlsSettings } from "./server-settings.ts";
+import type { ServerConfig } from "./server-config.ts";
+import type { FlagTexts } from "./sources/arguments.ts";
 import {
   cipherSuiteNames,
   unavailableCipherSuites,
   unknownCipherSuite,
 } from "./tls/cipher-suites.ts";
 
-const maxElectionTimeoutMs = 50_000;
-
 /** Throws ConfigError at the first broken rule; returns what is only worth a warning. */
-export function validate(config: ServerConfig, values: FlagValues): string[] {
+export function validate(config: ServerConfig, settings: FlagSettings, texts: FlagTexts): string[] {
   checkListenUrls(config);
-  checkAdvertisedUrls(values);
-  checkTiming(config);
-  checkDiscovery(values);
+  checkTiming(config.member);
+  checkDiscovery(settings.discovery, texts.get("initial-cluster") ?? "");
   checkTls(config);
   checkPeerTls(config);
   if (config.ioThreads !== 0) {
@@ -29,12 +28,12 @@ export function validate(config: ServerConfig, values: FlagValues): string[] {
   const warnings = [
     ...plainUrlWarnings(config),
     ...tlsWarnings(config.tls),
-    ...authWarnings(config.auth.token, values["bcrypt-cost"]),
+    ...authWarnings(config.auth.token, settings.auth.bcryptCost),
   ];
   if (config.unsafeNoFsync) {
     warnings.push("--unsafe-no-fsync: writes are acknowledged before they are on disk");
   }
-  if (config.program === "etcd" && config.name === "default") {
+  if (config.program === "etcd" && config.member.name === "default") {
     warnings.push(
       "it isn't recommended to use default name, please set a value for --name. Members of one cluster need different names",
     );
@@ -42,7 +41,7 @@ export function validate(config: ServerConfig, values: FlagValues): string[] {
   return warnings;
 }
 
-function tlsWarnings(tls: TlsSettings): string[] {
+function tlsWarnings(tls: ServerConfig["tls"]): string[] {
   const warnings: string[] = [];
   const asksForCertificates = tls.clientCertAuth || tls.trustedCaFile !== "";
   const names = [...tls.allowedHostnames, ...tls.allowedCommonNames];
@@ -111,26 +110,14 @@ function isSameAddress({ target: one }: ListenUrl, { target: other }: ListenUrl)
   return one.port !== 0 && one.port === other.port && one.host === other.host;
 }
 
-function checkAdvertisedUrls(values: FlagValues): void {
-  const check = (flag: string, urls: readonly ListenUrl[]) => {
-    for (const { url, target } of urls) {
-      if (target.kind === "tcp" && target.host === "") {
-        throw new ConfigError(`--${flag} must be "host:port" (unexpected empty host (${url}))`);
-      }
-    }
-  };
-  check("initial-advertise-peer-urls", values["initial-advertise-peer-urls"]);
-  check("advertise-client-urls", values["advertise-client-urls"]);
-}
-
-function checkTiming({ heartbeatIntervalMs, electionTimeoutMs }: ServerConfig): void {
-  if (heartbeatIntervalMs === 0) {
+function checkTiming({ heartbeatMs, electionTimeoutMs }: ServerConfig["member"]): void {
+  if (heartbeatMs === 0) {
     throw new ConfigError("--heartbeat-interval must be >0 (set to 0ms)");
   }
   if (electionTimeoutMs === 0) throw new ConfigError("--election-timeout must be >0 (set to 0ms)");
-  if (5 * heartbeatIntervalMs > electionTimeoutMs) {
+  if (minHeartbeatsPerElection * heartbeatMs > electionTimeoutMs) {
     throw new ConfigError(
-      `--election-timeout[${electionTimeoutMs}ms] should be at least as 5 times as --heartbeat-interval[${heartbeatIntervalMs}ms]`,
+      `--election-timeout[${electionTimeoutMs}ms] should be at least as ${minHeartbeatsPerElection} times as --heartbeat-interval[${heartbeatMs}ms]`,
     );
   }
   if (electionTimeoutMs > maxElectionTimeoutMs) {
@@ -141,22 +128,25 @@ function checkTiming({ heartbeatIntervalMs, electionTimeoutMs }: ServerConfig): 
 }
 
 /** Who else is a member is told by --initial-cluster, or by another cluster. */
-function checkDiscovery(values: FlagValues): void {
-  const named = [values["initial-cluster"], values["discovery-srv"], values.discovery];
-  const endpoints = values["discovery-endpoints"];
-  const isSet = [...named, endpoints.join(",")].filter((value) => value !== "");
-  if (isSet.length > 1) {
+function checkDiscovery(
+  { token, endpoints, v2Url, srvDomain }: FlagSettings["discovery"],
+  initialCluster: string,
+): void {
+  const sources = [initialCluster, srvDomain, v2Url, endpoints.join(",")].filter(
+    (value) => value !== "",
+  );
+  if (sources.length > 1) {
     throw new ConfigError(
       'multiple discovery or bootstrap flags are set. Choose one of "initial-cluster", "discovery-endpoints" or "discovery-srv"',
     );
   }
-  if ((values["discovery-token"] !== "") !== endpoints.length > 0) {
+  if ((token !== "") !== endpoints.length > 0) {
     throw new ConfigError("both --discovery-token and --discovery-endpoints must be set");
   }
   if (endpoints.some((endpoint) => endpoint.trim() === "")) {
     throw new ConfigError("--discovery-endpoints must not contain empty endpoints");
   }
-  if (values.discovery !== "" || values["discovery-srv"] !== "") {
+  if (v2Url !== "" || srvDomain !== "") {
     throw new ConfigError(
       "the other members can not be found by --discovery (etcd 2) or --discovery-srv (DNS) here",
       {

@@ -32,7 +32,7 @@ export interface MemberOptions
   /** Give free space back at the start when it is at least this; 0 or absent: never. */
   readonly bootstrapDefragBytes?: number;
   /** Where the log lies; in the data directory when absent. */
-  readonly walDir?: string;
+  readonly walDir?: string | undefined;
   /** Bytes of one log file; the log's own default when absent. */
   readonly walSegmentBytes?: number;
   /** Log files that stay although nothing needs them; the log's own default when absent, 0: all. */

@@ -19,9 +19,6 @@ import { bindTarget } from "./bind-target.ts";
 import { groupByAddress, type ListenGroup } from "./listen-groups.ts";
 import type { MemberServices } from "./member-services.ts";
 
-/** What we advertise where the flag leaves it open: etcd's default is no limit at all. */
-const concurrentStreamsMax = 100_000;
-
 export class ClientListeners {
   readonly #config: ServerConfig;
   readonly #services: MemberServices;
@@ -78,7 +75,7 @@ export class ClientListeners {
 
   /** The same for the native protocol. Where nobody asked for it, an address that is in use is left out. */
   async openNative(): Promise<readonly string[]> {
-    const { listenNativeUrls, listensForNativeOnPurpose } = this.#config;
+    const { listenNativeUrls, requiresNativeListener } = this.#config;
     const open: string[] = [];
     for (const group of groupByAddress(listenNativeUrls)) {
       try {
@@ -86,7 +83,7 @@ export class ClientListeners {
         open.push(...group.urls.map((url) => realUrl(url, port)));
       } catch (error) {
         const isInUse = (error as NodeJS.ErrnoException).code === "EADDRINUSE";
-        if (listensForNativeOnPurpose || !isInUse) throw error;
+        if (requiresNativeListener || !isInUse) throw error;
         const urls = group.urls.map((one) => one.url).join(", ");
         this.#log.warn(`${urls} is in use: no native protocol there; see --listen-native-urls`);
       }
@@ -127,10 +124,10 @@ export class ClientListeners {
     const options: ListenOptions = {
       ...this.#tlsOf(group),
       ...handlers,
-      httpBodyBytesMax: httpBodyBytesMax(this.#config.maxRequestBytes),
+      httpBodyBytesMax: httpBodyBytesMax(this.#config.kv.maxRequestBytes),
       http2Options: {
         ...etcdHeaderLimits,
-        maxConcurrentStreams: Math.min(maxConcurrentStreams, concurrentStreamsMax),
+        maxConcurrentStreams,
       },
       onSession: (session) => this.#admit(session),
       sessionEvents: { onPing: (session) => this.#onPing(session) },

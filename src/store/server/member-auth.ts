@@ -62,7 +62,7 @@ export function memberAuth(
 
 function tokenKind(
   replica: MemberReplica,
-  { auth, electionTimeoutMs }: ServerConfig,
+  { auth, member }: ServerConfig,
   keys: JwtKeys | undefined,
   clock: Clock,
 ): TokenKind {
@@ -70,6 +70,6 @@ function tokenKind(
   if (keys !== undefined) return new JwtKind({ ...parts, signer: new JwtSigner(keys) });
   if (auth.token.kind !== "simple") return noTokenKind;
   const appliedIndex = () => replica.status().appliedIndex;
-  const options = { ttlMs: auth.tokenTtlMs, waitMs: 5000 + 2 * electionTimeoutMs };
+  const options = { ttlMs: auth.tokenTtlMs, waitMs: 5000 + 2 * member.electionTimeoutMs };
   return new SimpleTokenKind(options, { ...parts, appliedIndex });
 }

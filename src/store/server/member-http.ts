@@ -35,7 +35,7 @@ export function memberPages(parts: PagesDependencies): HttpPages {
     ? adminPages(callers, profilePages({ processor: takeCpuProfile, heap: takeHeapSnapshot }))
     : [];
   return new HttpPages({
-    health: healthSourceOf(replica, config.electionTimeoutMs * 2 + 5000),
+    health: healthSourceOf(replica, config.member.electionTimeoutMs * 2 + 5000),
     registry,
     versions,
     gateway: config.enableGrpcGateway ? new Gateway(grpc) : undefined,
@@ -47,8 +47,7 @@ export function memberPages(parts: PagesDependencies): HttpPages {
       ...profiles,
     ]),
     log,
-    corsOrigins: config.corsOrigins,
-    hostWhitelist: config.hostWhitelist,
+    ...config.http,
   });
 }
 

@@ -3,27 +3,10 @@
 import type { Logger } from "../../base/log/logger.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import type { CallerSource } from "../api/auth/callers.ts";
-import { InFlight } from "../api/limits/in-flight.ts";
 import { LimitsGuard } from "../api/limits/limits-guard.ts";
-import { LongRanges } from "../api/limits/long-ranges.ts";
 import { CertificateWatch } from "../config/file-reloader.ts";
-import type { LimitSettings } from "../config/limit-settings.ts";
 import type { LimitsFile } from "../config/limits-file.ts";
 import type { MemberReplica } from "../member/replica.ts";
-
-export interface MemberLimits {
-  readonly inFlight: InFlight;
-  readonly longRanges: LongRanges;
-}
-
-export function memberLimits(settings: LimitSettings): MemberLimits {
-  const longRanges = new LongRanges({
-    perClientMax: settings.clientRanges,
-    totalMax: settings.ranges,
-    heldBytesMax: settings.rangeBytes,
-  });
-  return { inFlight: new InFlight(settings), longRanges };
-}
 
 /** What a limits file asks for, also after it has changed; `close` looks at it no more. */
 export function fileLimits(

@@ -23,6 +23,8 @@ import { LockService } from "../api/concurrency/lock-service.ts";
 import type { HttpPages, Versions } from "../api/http/http-router.ts";
 import { KvService } from "../api/kv/kv-service.ts";
 import { LeaseService } from "../api/lease/lease-service.ts";
+import { InFlight } from "../api/limits/in-flight.ts";
+import { LongRanges } from "../api/limits/long-ranges.ts";
 import { CallTimes } from "../api/metrics/call-times.ts";
 import type { MetricRegistry } from "../api/metrics/metric-registry.ts";
 import { MetricsHistory } from "../api/metrics/metrics-history.ts";
@@ -34,7 +36,7 @@ import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";
 import { memberAuth } from "./member-auth.ts";
 import { memberPages, versionsOf } from "./member-http.ts";
-import { fileLimits, memberLimits } from "./member-limits.ts";
+import { fileLimits } from "./member-limits.ts";
 import { memberRegistry } from "./member-registry.ts";
 import { memberTracing } from "./member-tracing.ts";
 import { NativeKv } from "./native/native-kv.ts";
@@ -66,19 +68,19 @@ export function memberServices(
   interceptors: readonly ServerInterceptor[] = [],
   limitsFile?: LimitsFile,
 ): MemberServices {
-  const { electionTimeoutMs } = config;
+  const { electionTimeoutMs } = config.member;
   const guard = new ClusterGuard({ clock, electionTimeoutMs, replica: () => replica });
   const auth = memberAuth(replica, config, tokenKeys, log, clock);
   const { callers } = auth;
   const times = new CallTimes(config.extensiveMetrics);
-  const limits = memberLimits(config.limits);
+  const inFlight = new InFlight(config.inFlight);
   const rules = limitsFile && fileLimits(limitsFile, replica, callers, log);
   const tracing = memberTracing(config.tracing, log);
   const causeOfFailure = (text: string) =>
     text === EtcdErrors.noSpace.message ? replica.fullDisk : undefined;
   const grpc = new GrpcServer({
     sharesContext: true,
-    admission: limits.inFlight,
+    admission: inFlight,
     interceptors: [
       ...(tracing === undefined ? [] : [tracing.tracer]),
       ...interceptors,
@@ -86,18 +88,14 @@ export function memberServices(
       auth.guard,
       ...(rules === undefined ? [] : [rules.guard]),
     ],
-    maxReceiveMessageBytes: config.maxRequestBytes + messageOverheadBytes,
-    slowCalls: slowCallLog(config.upkeep.warnUnaryMs, log, () => clock.wallNow(), times.observe),
+    maxReceiveMessageBytes: config.kv.maxRequestBytes + messageOverheadBytes,
+    slowCalls: slowCallLog(config.warnUnaryMs, log, () => clock.wallNow(), times.observe),
     causeOfFailure,
     onHandlerError: (error, method) =>
       log.named("api/services").error("a handler failed", { method: method.path, error }),
   });
-  const watch = new WatchService(
-    { progressIntervalMs: config.watchProgressNotifyIntervalMs },
-    { replica, clock, callers },
-  );
-  const { maxTxnOps, maxRequestBytes } = config;
-  const kvOptions = { maxTxnOps, maxRequestBytes, longRanges: limits.longRanges };
+  const watch = new WatchService(config.watch, { replica, clock, callers });
+  const kvOptions = { ...config.kv, longRanges: new LongRanges(config.longRanges) };
   new KvService(replica, kvOptions, callers).register(grpc);
   watch.register(grpc);
   const lease = new LeaseService(replica, clock, callers);
@@ -112,8 +110,7 @@ export function memberServices(
   const registry = memberRegistry(replica, grpc, watch, times);
   const history = new MetricsHistory({ registry, clock });
   const versions = () => versionsOf(replica);
-  const maxPayloadBytes = maxRequestBytes + messageOverheadBytes;
-  const { inFlight } = limits;
+  const maxPayloadBytes = config.kv.maxRequestBytes + messageOverheadBytes;
   const kv = new NativeKv({ replica, callers, limits: rules?.guard });
   const native = {
     grpc,

@@ -55,7 +55,7 @@ export class PeerNetwork {
     // A second for the other's queue, and an election: as long as etcd gives it.
     this.#dialer = new PeerDialer(
       clock,
-      1000 + config.electionTimeoutMs,
+      1000 + config.member.electionTimeoutMs,
       tls.client,
       config.peerLocalAddress,
     );
@@ -151,7 +151,8 @@ export class PeerNetwork {
   }
 
   #createTransport({ memberId, clusterId }: TransportFacts): PeerTransport {
-    const { advertisePeerUrls: peerUrls, peerLocalAddress: localAddress } = this.#config;
+    const { peerUrls } = this.#config.member;
+    const localAddress = this.#config.peerLocalAddress;
     const identity = { memberId, clusterId, peerUrls, serverVersion };
     const transport = new PeerTransport(
       { identity, tls: this.#tls.client, localAddress },

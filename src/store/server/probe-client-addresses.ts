@@ -14,7 +14,7 @@ export async function tryClientAddresses(config: ServerConfig): Promise<void> {
     ...config.listenClientUrls,
     ...config.listenClientHttpUrls,
     ...config.listenMetricsUrls,
-    ...(config.listensForNativeOnPurpose ? config.listenNativeUrls : []),
+    ...(config.requiresNativeListener ? config.listenNativeUrls : []),
   ];
   for (const { target } of urls) {
     if (target.kind === "tcp" && target.port === 0) continue;

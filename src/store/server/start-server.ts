@@ -59,8 +59,6 @@ export interface StartOptions {
 }
 
 const drainMs = 5000;
-/** Of few keys; more would live long enough to be copied by the garbage collector again and again. */
-const maxFlushChanges = 10_000;
 const mebibyte = 1024 * 1024;
 /** What stays of the log in memory for members that lag behind, whatever the number of entries. */
 const maxKeptLogBytes = 64 * mebibyte;
@@ -86,8 +84,8 @@ export async function startServer(
   options: StartOptions = {},
 ): Promise<RunningServer> {
   const tokenKeys = readTokenKeys(config);
-  const { file } = config.limits;
-  const limitsFile = file === "" ? undefined : await LimitsFile.load(file);
+  const limitsFile =
+    config.limitsFile === "" ? undefined : await LimitsFile.load(config.limitsFile);
   const tls = await ServerTls.load(config);
   if (tls?.madeCertificate !== undefined) {
     log.named("api/server").warn("made a self-signed certificate", { file: tls.madeCertificate });
@@ -110,7 +108,7 @@ export async function startServer(
       beforeOpening: () => prepareConversion(config, disk),
       ...(config.discovery && { discover: discoverBy(config.discovery, log, options) }),
       trace: (line) => log.named("store/raft/raw-node").info(line),
-      ...(config.upkeep.initialCorruptCheck && {
+      ...(config.featureGates.enabled.has("InitialCorruptCheck") && {
         checkData: (replica) => upkeepOf(replica, config, log, parts).checkBeforeServing(),
       }),
       ...parts.network?.dependencies,
@@ -146,14 +144,17 @@ export async function startServer(
     const advertised = config.advertiseClientUrls.map((url) =>
       withRealPort(url, config, clientUrls),
     );
-    const publishing = replica.publish({ name: config.name, clientUrls: advertised });
+    const publishing = replica.publish({ name: config.member.name, clientUrls: advertised });
     await Promise.race([publishing, failure, abortOf(options.signal)]);
     await parts.member.keepData();
     parts.upkeep = upkeepOf(replica, config, log, parts);
     parts.upkeep.start();
     if (!options.memory) {
-      parts.logWatch = watchLogFolder(config.dataDir, config.walDir, { disk, clock }, (error) =>
-        replica.fail(error),
+      parts.logWatch = watchLogFolder(
+        config.dataDir,
+        config.member.walDir,
+        { disk, clock },
+        (error) => replica.fail(error),
       );
     }
     return { clientUrls, nativeUrls, failure, close: () => closeAll(parts) };
@@ -200,9 +201,9 @@ async function openPeerNetwork(
   { memory, embedded }: StartOptions,
 ): Promise<PeerNetwork | undefined> {
   const hasPurpose =
-    config.listensForPeersOnPurpose ||
-    config.initialCluster.length > 1 ||
-    config.initialClusterState === "existing";
+    config.requiresPeerListener ||
+    config.member.initialCluster.length > 1 ||
+    config.member.clusterState === "existing";
   if (!hasPurpose && (memory || embedded)) return undefined;
   try {
     return await PeerNetwork.open(config, disk, log, clock);
@@ -241,13 +242,13 @@ function upkeepOf(
   { network, clock }: Dependencies,
 ): Upkeep {
   return new Upkeep(
-    { ...config.upkeep, requestTimeoutMs: requestTimeoutMsOf(config) },
+    { ...config.maintenance, requestTimeoutMs: requestTimeoutMsOf(config) },
     { replica, clock, log, peerClient: network?.dependencies.peerClient },
   );
 }
 
 function warnOfSlowApplies({ metrics }: MemberReplica, config: ServerConfig, log: Logger): void {
-  const { warnApplyMs } = config.upkeep;
+  const { warnApplyMs } = config;
   const lines = log.named("node/apply");
   metrics.applyTimes.warnMs = warnApplyMs;
   metrics.applyTimes.onSlow = (field, commands, totalMs) => {
@@ -261,44 +262,22 @@ function warnOfSlowApplies({ metrics }: MemberReplica, config: ServerConfig, log
   };
 }
 
-function requestTimeoutMsOf({ electionTimeoutMs }: ServerConfig): number {
-  return 5000 + 2 * electionTimeoutMs;
+function requestTimeoutMsOf({ member }: ServerConfig): number {
+  return 5000 + 2 * member.electionTimeoutMs;
 }
 
+/** Adds the options that no flag of the member's group sets. */
 function memberOptions(config: ServerConfig, memory: boolean): MemberOptions {
   return {
+    ...config.member,
     dataDir: memory ? undefined : config.dataDir,
-    ...(config.walDir !== undefined && { walDir: config.walDir }),
-    name: config.name,
-    peerUrls: config.advertisePeerUrls,
-    initialCluster: config.initialCluster,
-    clusterState: config.initialClusterState,
-    clusterToken: config.initialClusterToken,
-    forceNewCluster: config.forceNewCluster,
-    strictReconfigCheck: config.strictReconfigCheck,
-    maxLearners: config.maxLearners,
-    heartbeatMs: config.heartbeatIntervalMs,
-    electionTimeoutMs: config.electionTimeoutMs,
-    preVote: config.preVote,
-    readsByLease: config.readMode === "lease",
-    initialElectionTickAdvance: config.initialElectionTickAdvance,
-    snapshotCatchupEntries: config.snapshotCatchupEntries,
+    maxRequestBytes: config.kv.maxRequestBytes,
+    requestTimeoutMs: requestTimeoutMsOf(config),
     keptBytes: maxKeptLogBytes,
     leaseCheckpointIntervalMs: 5 * 60 * 1000,
-    maxRequestBytes: config.maxRequestBytes,
     maxPendingProposals: 100_000,
     maxPendingBytes: 256 * mebibyte,
-    requestTimeoutMs: requestTimeoutMsOf(config),
-    quotaBytes: config.quotaBackendBytes,
-    flushIntervalMs: config.backendBatchIntervalMs,
-    flushDelayMs: 10 * config.backendBatchIntervalMs,
-    flushChanges: Math.min(config.backendBatchLimit, maxFlushChanges),
     flushBytes: 16 * mebibyte,
-    snapshotCount: config.snapshotCount,
-    maxWals: config.maxWals,
-    bootstrapDefragBytes: config.upkeep.bootstrapDefragBytes,
-    compactionSleepMs: config.upkeep.compactionSleepMs,
-    compactionBatchLimit: config.upkeep.compactionBatchLimit,
   };
 }
 

@@ -1,8 +1,8 @@
-// etcd's feature gates: which there are, what they are when nobody says anything, and how their text is read.
+// etcd's feature gates: their stages and defaults, and the parser for --feature-gates.
 
-import { type Flag, FlagValueError, list } from "./flag.ts";
+import { defineFlag, FlagValueError, parseList } from "./flag.ts";
 
-/** Stage and default. Portal compares hashes of compactions by default, since that costs next to nothing. */
+/** Stage and default of each gate. Unlike etcd, Portal enables CompactHashCheck by default because it is very cheap. */
 const gates = {
   CompactHashCheck: ["alpha", true],
   FastLeaseKeepAlive: ["beta", true],
@@ -18,48 +18,47 @@ const gates = {
 export type FeatureGate = keyof typeof gates;
 
 const gateNames = Object.keys(gates) as readonly FeatureGate[];
-const stages = { AllAlpha: "alpha", AllBeta: "beta" } as const;
+const stageGates: readonly string[] = ["AllAlpha", "AllBeta"];
 
-/** Gates that change something here; the others are what Portal does anyway, or does not have. */
-const gatesWithEffect: ReadonlySet<string> = new Set([
-  "AllAlpha",
-  "AllBeta",
+/** The other gates control behaviour that Portal always has or does not implement. */
+const gatesWithEffect: readonly FeatureGate[] = [
   "CompactHashCheck",
   "InitialCorruptCheck",
   "SetMemberLocalAddr",
-]);
+];
 
-export function featureGates(help: string): Flag<readonly string[]> {
-  const flag = list("", help);
-  const parse = (value: string) => {
-    const settings = flag.parse(value);
-    for (const setting of settings) readSetting(setting);
-    return settings;
+export interface FeatureGates {
+  readonly enabled: ReadonlySet<FeatureGate>;
+  /** Gates that the flag names but that have no effect in Portal. */
+  readonly ignored: readonly string[];
+}
+
+/** Declares the flag that sets the feature gates. */
+export function featureGates<Name extends string>(name: Name) {
+  const defaults = gatesWithEffect.map((gate) => `${gate} (default ${gates[gate][1]})`).join(", ");
+  const help = `Features to enable or disable, as Name=true,Name=false. The gates are ${defaults}, ${stageGates.join(" and ")}. etcd's other gates are accepted and have no effect.`;
+  return defineFlag(name, "list", "", help, parseFeatureGates);
+}
+
+/** A value for a single gate takes precedence over a value for its whole stage. */
+export function parseFeatureGates(text: string): FeatureGates {
+  const assignments = parseList(text).map(parseAssignment);
+  const values = new Map(assignments);
+  const isEnabled = (name: FeatureGate) => {
+    const [stage, isEnabledByDefault] = gates[name];
+    const stageValue = values.get(stage === "alpha" ? "AllAlpha" : "AllBeta");
+    return values.get(name) ?? stageValue ?? isEnabledByDefault;
   };
-  return { ...flag, parse };
-}
-
-/** Which features are on. What is said of one gate counts more than what is said of its whole stage. */
-export function featuresFrom(settings: readonly string[]): ReadonlySet<FeatureGate> {
-  const said = new Map(settings.map(readSetting));
-  const isOn = (name: FeatureGate) => {
-    const [stage, isOnByDefault] = gates[name];
-    const ofStage = said.get(stage === "alpha" ? "AllAlpha" : "AllBeta");
-    return said.get(name) ?? ofStage ?? isOnByDefault;
+  const effective = [...stageGates, ...gatesWithEffect];
+  return {
+    enabled: new Set(gateNames.filter(isEnabled)),
+    ignored: assignments.map(([name]) => name).filter((name) => !effective.includes(name)),
   };
-  return new Set(gateNames.filter(isOn));
 }
 
-/** Gates that were named and that nothing here depends on. */
-export function idleGates(settings: readonly string[]): string[] {
-  return settings
-    .map((setting) => readSetting(setting)[0])
-    .filter((name) => !gatesWithEffect.has(name));
-}
-
-function readSetting(setting: string): [name: string, isOn: boolean] {
-  const [name = "", state = ""] = setting.split("=").map((part) => part.trim());
-  if (!Object.hasOwn(gates, name) && !Object.hasOwn(stages, name)) {
+function parseAssignment(assignment: string): [name: string, isEnabled: boolean] {
+  const [name = "", state = ""] = assignment.split("=").map((part) => part.trim());
+  if (!Object.hasOwn(gates, name) && !stageGates.includes(name)) {
     throw new FlagValueError(`unrecognized feature gate: ${name}`);
   }
   if (!/^(1|t|true|0|f|false)$/i.test(state)) {

@@ -1,75 +1,68 @@
-// Every flag the server takes. The names, kinds and defaults are etcd 3.7.3's; the type of the
-// settings follows from this table.
+// The table of all server flags. Names, types and defaults match etcd 3.7.3, except for flags marked "Portal only".
+//
+// Flags are grouped by the component that consumes them, and keyed by the name under which that component reads the
+// setting. The command line, the environment, configuration files, the help and the type of the settings are all derived
+// from this table. CONTRIBUTING.md explains how to add a flag.
 
-import type { Flag } from "./flag.ts";
-import { limitFlags } from "./limit-flags.ts";
-import { clusterFlags, memberFlags } from "./member-flags.ts";
-import {
-  authFlags,
-  observationFlags,
-  ownFlags,
-  securityFlags,
-  tuningFlags,
-} from "./server-flags.ts";
+import { authFlags, httpFlags, kvFlags, watchFlags } from "./api-flags.ts";
+import { discoveryFlags } from "./discovery-flags.ts";
+import { type Flag, type FlagTable, readSettings, type SettingsOf } from "./flag.ts";
+import { ignoredFlags } from "./ignored-flags.ts";
+import { inFlightFlags, longRangeFlags } from "./limit-flags.ts";
+import { logFlags, tracingFlags } from "./log-flags.ts";
+import { autoCompactionFlags, maintenanceFlags, memberFlags } from "./member-flags.ts";
+import { serverFlags } from "./server-flags.ts";
+import { clientTlsFlags, peerTlsFlags } from "./tls-flags.ts";
 
-/** The flags as the help shows them. */
-export const flagGroups = [
-  ["Member", memberFlags],
-  ["Clustering", clusterFlags],
-  ["Security", securityFlags],
-  ["Auth", authFlags],
-  ["Profiling, monitoring and logging", observationFlags],
-  ["Tuning and unsafe flags", tuningFlags],
-  ["Portal's own", ownFlags],
-  ["Portal's limits", limitFlags],
-] as const;
+/** The groups of flags, in the order in which the help lists them. */
+export const flagGroups = {
+  server: { title: "Server", flags: serverFlags },
+  member: { title: "Member, Raft and storage", flags: memberFlags },
+  discovery: { title: "Discovery", flags: discoveryFlags },
+  autoCompaction: { title: "Automatic compaction", flags: autoCompactionFlags },
+  maintenance: { title: "Maintenance", flags: maintenanceFlags },
+  tls: { title: "Client TLS", flags: clientTlsFlags },
+  peerTls: { title: "Peer TLS", flags: peerTlsFlags },
+  auth: { title: "Authentication", flags: authFlags },
+  http: { title: "HTTP", flags: httpFlags },
+  watch: { title: "Watches", flags: watchFlags },
+  kv: { title: "Request size limits", flags: kvFlags },
+  inFlight: { title: "Concurrency limits (Portal only)", flags: inFlightFlags },
+  longRanges: { title: "Limits on long ranges (Portal only)", flags: longRangeFlags },
+  log: { title: "Logging", flags: logFlags },
+  tracing: { title: "Tracing", flags: tracingFlags },
+  ignored: { title: "Accepted for compatibility, without effect", flags: ignoredFlags },
+} satisfies Readonly<Record<string, { readonly title: string; readonly flags: FlagTable }>>;
 
-const flagTable = {
-  ...memberFlags,
-  ...clusterFlags,
-  ...securityFlags,
-  ...authFlags,
-  ...observationFlags,
-  ...tuningFlags,
-  ...ownFlags,
-  ...limitFlags,
-} as const;
+type Groups = typeof flagGroups;
+type NamesOf<Table extends FlagTable> = Table[keyof Table]["name"];
 
-export type FlagName = keyof typeof flagTable;
+/** The name of a flag of `portal server`, without the leading dashes, for example "data-dir". */
+export type FlagName = { [Group in keyof Groups]: NamesOf<Groups[Group]["flags"]> }[keyof Groups];
 
-/** The value of every flag, by its name. */
-export type FlagValues = {
-  -readonly [Name in FlagName]: (typeof flagTable)[Name] extends Flag<infer Value> ? Value : never;
+/** The setting that each flag yields, by group, before settings that depend on each other are resolved. */
+export type FlagSettings = {
+  readonly [Group in keyof Groups]: SettingsOf<Groups[Group]["flags"]>;
 };
 
-/** The same table without the types of the values. */
-export const flags: Readonly<Record<FlagName, Flag<unknown>>> = flagTable;
+/** Every flag, by name. */
+export const flags = Object.fromEntries(
+  Object.values(flagGroups).flatMap((group) =>
+    Object.values<Flag>(group.flags).map((flag) => [flag.name, flag]),
+  ),
+) as Readonly<Record<FlagName, Flag>>;
 
-export const flagNames = Object.keys(flagTable) as readonly FlagName[];
+export const flagNames = Object.keys(flags) as readonly FlagName[];
 
 export function isFlagName(name: string): name is FlagName {
-  return Object.hasOwn(flagTable, name);
+  return Object.hasOwn(flags, name);
 }
 
-/** Flags of etcd 2 that etcd still takes and does nothing with; they need no value. */
-export const forgottenFlags: ReadonlySet<string> = new Set([
-  "cluster-active-size",
-  "cluster-remove-delay",
-  "cluster-sync-interval",
-  "config",
-  "force",
-  "max-result-buffer",
-  "max-retry-attempts",
-  "peer-heartbeat-interval",
-  "peer-election-timeout",
-  "retry-interval",
-  "snapshot",
-  "v",
-  "vv",
-]);
-
-/** The defaults of all flags; a fresh object each time. */
-export function defaultFlagValues(): FlagValues {
-  const values = Object.fromEntries(flagNames.map((name) => [name, flags[name].defaultValue]));
-  return values as FlagValues;
+/** Reads the settings of all groups. A flag that is absent from `texts` takes its default. */
+export function readFlagSettings(texts: ReadonlyMap<FlagName, string>): FlagSettings {
+  const entries = Object.entries(flagGroups).map(([key, group]) => [
+    key,
+    readSettings<FlagTable>(group.flags, texts),
+  ]);
+  return Object.fromEntries(entries) as FlagSettings;
 }

@@ -1,21 +1,25 @@
-// Flags of etcd 3.3 to 3.6 that 3.7 refuses, and that kubeadm, charts and old units still give. Each works as its
-// successor does, or is said to be gone; on the command line, in the environment and in files alike.
+// Flags of etcd 3.3 to 3.6 that etcd 3.7 rejects, but that kubeadm, Helm charts and old systemd units still pass. Each
+// one is translated to its successor or ignored with a warning, whether it comes from the command line, the environment
+// or a file.
 
 import type { FeatureGate } from "./feature-gates.ts";
 import { boolean, type Flag, text } from "./flag.ts";
 import { type FlagName, flags, isFlagName } from "./flag-table.ts";
 
-export interface OlderFlag extends Flag<unknown> {
-  /** What says the same today; undefined when nothing does. */
+/** The part of a flag that is needed to recognize and check its value. */
+export type FlagSyntax = Pick<Flag, "kind" | "parse">;
+
+export interface LegacyFlag extends FlagSyntax {
+  /** Returns the equivalent current flag and its value. Absent if there is no equivalent. */
   readonly successor?: (value: string) => readonly [FlagName, string];
-  /** Where leaving it out would give another server than was asked for: what to do. */
-  readonly objection?: (value: string) => string | undefined;
+  /** Returns migration advice if ignoring this value would start a server that differs from the one requested. */
+  readonly migrationHint?: (value: string) => string | undefined;
 }
 
-const truth = boolean(false, "");
-const word = text("", "");
+const anyBoolean = boolean("", false, "");
+const anyText = text("", "", "");
 
-const table: Readonly<Record<string, OlderFlag>> = {
+const legacyFlags: Readonly<Record<string, LegacyFlag>> = {
   "experimental-initial-corrupt-check": gate("InitialCorruptCheck"),
   "experimental-compact-hash-check-enabled": gate("CompactHashCheck"),
   "experimental-enable-lease-checkpoint": gate("LeaseCheckpoint"),
@@ -24,66 +28,82 @@ const table: Readonly<Record<string, OlderFlag>> = {
   "experimental-txn-mode-write-with-shared-buffer": gate("TxnModeWriteWithSharedBuffer"),
   "experimental-set-member-localaddr": gate("SetMemberLocalAddr"),
   "experimental-snapshot-catch-up-entries": renamed("snapshot-catchup-entries"),
-  "experimental-wait-cluster-ready-timeout": word,
-  "experimental-enable-v2v3": word,
+  "experimental-wait-cluster-ready-timeout": anyText,
+  "experimental-enable-v2v3": anyText,
   "log-output": renamed("log-outputs"),
-  "log-package-levels": word,
-  debug: { ...truth, successor: (value) => ["log-level", truth.parse(value) ? "debug" : "info"] },
-  "enable-v2": truth,
+  "log-package-levels": anyText,
+  debug: {
+    ...anyBoolean,
+    successor: (value) => ["log-level", anyBoolean.read(value) ? "debug" : "info"],
+  },
+  "enable-v2": anyBoolean,
   "ca-file": replacedBy("--trusted-ca-file with --client-cert-auth"),
   "peer-ca-file": replacedBy("--peer-trusted-ca-file with --peer-client-cert-auth"),
   proxy: replacedBy("the command `gateway start` or `grpc-proxy start`"),
-  "proxy-failure-wait": word,
-  "proxy-refresh-interval": word,
-  "proxy-dial-timeout": word,
-  "proxy-write-timeout": word,
-  "proxy-read-timeout": word,
+  "proxy-failure-wait": anyText,
+  "proxy-refresh-interval": anyText,
+  "proxy-dial-timeout": anyText,
+  "proxy-write-timeout": anyText,
+  "proxy-read-timeout": anyText,
 };
 
-export function olderFlag(name: string): OlderFlag | undefined {
-  if (Object.hasOwn(table, name)) return table[name];
+/** Looks up a legacy flag. Every current flag is also accepted with the prefix "experimental-". */
+export function legacyFlag(name: string): LegacyFlag | undefined {
+  if (Object.hasOwn(legacyFlags, name)) return legacyFlags[name];
   const graduated = /^experimental-(.*)/.exec(name)?.[1] ?? "";
   return isFlagName(graduated) ? renamed(graduated) : undefined;
 }
 
-/** A flag of today or an older one. */
-export function anyFlag(name: string): Flag<unknown> | undefined {
-  return isFlagName(name) ? flags[name] : olderFlag(name);
+/** Looks up a current or legacy flag. */
+export function anyFlag(name: string): FlagSyntax | undefined {
+  return isFlagName(name) ? flags[name] : legacyFlag(name);
 }
 
-/** The same settings under today's names, which win where both are given. The values must have been checked. */
-export function underTodaysNames(
-  given: ReadonlyMap<string, string>,
+/**
+ * Replaces legacy flags with their successors, and appends a warning for each. If both are set, the current flag wins.
+ * The caller must have checked the values.
+ */
+export function translateLegacyFlags(
+  raw: ReadonlyMap<string, string>,
   warnings: string[],
 ): Map<FlagName, string> {
   const texts = new Map<FlagName, string>();
-  for (const [name, value] of given) if (isFlagName(name)) texts.set(name, value);
-  for (const [name, value] of given) {
-    const older = olderFlag(name);
-    if (older === undefined) continue;
-    if (older.successor === undefined) {
-      warnings.push(`--${name} is gone and is ignored. ${older.objection?.(value) ?? ""}`.trim());
+  for (const [name, value] of raw) if (isFlagName(name)) texts.set(name, value);
+  for (const [name, value] of raw) {
+    const legacy = legacyFlag(name);
+    if (legacy === undefined) continue;
+    if (legacy.successor === undefined) {
+      warnings.push(
+        `--${name} has been removed and is ignored. ${legacy.migrationHint?.(value) ?? ""}`.trim(),
+      );
       continue;
     }
-    const [successor, meaning] = older.successor(value);
-    const set = texts.get(successor);
-    // Of two words on one gate the last counts.
-    if (successor === "feature-gates") texts.set(successor, set ? `${meaning},${set}` : meaning);
-    else texts.set(successor, set ?? meaning);
-    const today = successor === "feature-gates" ? `${successor}=${meaning}` : successor;
-    warnings.push(`--${name} is deprecated: use --${today}`);
+    const [successor, translated] = legacy.successor(value);
+    const current = texts.get(successor);
+    const isGate = successor === "feature-gates";
+    // The last value for a gate wins, so the translated value goes first.
+    texts.set(
+      successor,
+      isGate ? [translated, current].filter(Boolean).join(",") : (current ?? translated),
+    );
+    warnings.push(
+      `--${name} is deprecated: use --${isGate ? `${successor}=${translated}` : successor}`,
+    );
   }
   return texts;
 }
 
-function gate(name: FeatureGate): OlderFlag {
-  return { ...truth, successor: (value) => ["feature-gates", `${name}=${value}`] };
+function gate(name: FeatureGate): LegacyFlag {
+  return { ...anyBoolean, successor: (value) => ["feature-gates", `${name}=${value}`] };
 }
 
-function renamed(name: FlagName): OlderFlag {
+function renamed(name: FlagName): LegacyFlag {
   return { ...flags[name], successor: (value) => [name, value] };
 }
 
-function replacedBy(what: string): OlderFlag {
-  return { ...word, objection: (value) => (/^(off)?$/.test(value) ? undefined : `Use ${what}.`) };
+function replacedBy(replacement: string): LegacyFlag {
+  return {
+    ...anyText,
+    migrationHint: (value) => (/^(off)?$/.test(value) ? undefined : `Use ${replacement}.`),
+  };
 }

@@ -1,24 +1,55 @@
-// The flags of Portal's limits against overload; etcd has none of them. A client is everybody behind one address.
+// The flags of Portal's overload protection, which etcd does not have. All connections from one address count as one
+// client.
 
-import { number, text } from "./flag.ts";
+import type { InFlightLimits } from "../../api/limits/in-flight.ts";
+import type { LongRangeLimits } from "../../api/limits/long-ranges.ts";
+import { type FlagsFor, number } from "./flag.ts";
 
 const mebibyte = 1024 * 1024;
 
-export const limitFlags = {
-  "limit-calls": number(400_000, "Calls under way at a time, streams included; 0: no limit."),
-  "limit-client-calls": number(100_000, "The same of one client address."),
-  "limit-bytes": number(512 * mebibyte, "Bytes of requests under way at a time; 0: no limit."),
-  "limit-client-bytes": number(256 * mebibyte, "The same of one client address."),
-  "limit-watchers": number(4_000_000, "Watchers at a time; 0: no limit."),
-  "limit-client-watchers": number(1_000_000, "The same of one client address."),
-  "limit-ranges": number(
-    2000,
-    "Long ranges at a time, those of more than a page of 1000 keys or a mebibyte; 0: no limit.",
+export const inFlightFlags = {
+  calls: limit("limit-calls", 400_000, "Maximum number of calls in flight, including streams."),
+  clientCalls: limit(
+    "limit-client-calls",
+    100_000,
+    "Maximum number of calls in flight from one client address.",
   ),
-  "limit-client-ranges": number(1000, "The same of one client address."),
-  "limit-range-bytes": number(
+  bytes: limit(
+    "limit-bytes",
+    512 * mebibyte,
+    "Maximum total size of requests in flight, in bytes.",
+  ),
+  clientBytes: limit(
+    "limit-client-bytes",
     256 * mebibyte,
-    "Memory for replies to long ranges; those that find none are read twice.",
+    "Maximum total size of requests in flight from one client address, in bytes.",
   ),
-  "limits-file": text("", "YAML file with rates and quotas per user, key prefix and client."),
-} as const;
+  watchers: limit("limit-watchers", 4_000_000, "Maximum number of watchers."),
+  clientWatchers: limit(
+    "limit-client-watchers",
+    1_000_000,
+    "Maximum number of watchers from one client address.",
+  ),
+} satisfies FlagsFor<InFlightLimits>;
+
+export const longRangeFlags = {
+  totalMax: limit(
+    "limit-ranges",
+    2000,
+    "Maximum number of concurrent long range requests. A range is long if it exceeds 1000 keys or 1 MiB.",
+  ),
+  perClientMax: limit(
+    "limit-client-ranges",
+    1000,
+    "Maximum number of concurrent long range requests from one client address.",
+  ),
+  heldBytesMax: number(
+    "limit-range-bytes",
+    256 * mebibyte,
+    "Memory for buffering responses to long range requests, in bytes. A range that does not fit is read twice: once to measure it and once to send it.",
+  ),
+} satisfies FlagsFor<LongRangeLimits>;
+
+function limit<Name extends string>(name: Name, defaultValue: number, help: string) {
+  return number(name, defaultValue, `${help} 0 disables the limit.`);
+}

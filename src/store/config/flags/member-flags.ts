@@ -1,122 +1,199 @@
-// The flags of one member and its cluster, under etcd's names and with etcd's defaults.
+// The flags that configure src/store/member: cluster membership, Raft, storage and periodic maintenance.
 
-import { boolean, choice, duration, inert, list, number, text, urls } from "./flag.ts";
+import { formatDuration } from "../../../base/text/durations.ts";
+import type { UpkeepOptions } from "../../member/maintenance/periodic-maintenance.ts";
+import type { MemberOptions } from "../../member/member-options.ts";
+import { parseInitialCluster } from "../initial-cluster.ts";
+import {
+  advertisedUrls,
+  boolean,
+  choice,
+  converted,
+  duration,
+  type FlagsFor,
+  number,
+  text,
+  zeroMeans,
+} from "./flag.ts";
+
+export const maxElectionTimeoutMs = 50_000;
+export const minHeartbeatsPerElection = 5;
+/** Number of flush intervals for which a small batch of changes may wait for more. */
+export const flushDelayIntervals = 10;
+const defaultFlushIntervalMs = 100;
+/** A larger batch would live long enough for the garbage collector to copy it repeatedly. */
+const maxFlushChanges = 10_000;
+const defaultQuotaGiB = 2;
 
 export const memberFlags = {
-  name: text("default", "Name of this member; unique in its cluster."),
-  "data-dir": text("", "Folder that holds all of the member's data."),
-  "wal-dir": text("", "Folder for the write-ahead log, when it should lie elsewhere."),
-  "snapshot-count": number(10_000, "Log entries after which the log may be cut."),
-  "snapshot-catchup-entries": number(
-    5_000,
-    "Log entries kept behind a cut for members that lag behind.",
+  name: converted(
+    text("name", "default", "Name of this member. It must be unique within the cluster."),
+    (name) => name || "default",
   ),
-  "heartbeat-interval": number(100, "Milliseconds between heartbeats of the leader."),
-  "election-timeout": number(
-    1_000,
-    "Milliseconds without a leader after which an election starts; at least five heartbeats, at most 50000.",
+  walDir: converted(
+    text(
+      "wal-dir",
+      "",
+      "Directory for the write-ahead log (WAL), to keep it outside the data directory.",
+    ),
+    (path) => path || undefined,
   ),
-  "initial-election-tick-advance": boolean(true, "Start the first election sooner after a start."),
-  "listen-peer-urls": urls("http://localhost:2380", "Addresses for the traffic between members."),
-  "listen-client-urls": urls(
-    "http://localhost:2379",
-    "Addresses for clients: gRPC, and HTTP unless --listen-client-http-urls is given.",
-  ),
-  "listen-client-http-urls": urls(
-    "",
-    "Addresses for HTTP only; --listen-client-urls then serves gRPC only.",
-  ),
-  "max-snapshots": inert(number(5, "Snapshot files to keep (deprecated by etcd).")),
-  "max-wals": number(5, "Log files to keep; 0 keeps all."),
-  "memory-mlock": inert(boolean(false, "Keep the process in memory.")),
-  "quota-backend-bytes": number(
-    0,
-    "Bytes of database from which on writes are refused; 0 means 2 GiB, -1 no limit.",
-    -1,
-  ),
-  "backend-bbolt-freelist-type": inert(text("map", "Kind of free list in etcd's database.")),
-  "backend-batch-interval": duration(
-    0,
-    "Longest time between flushes to the database; 0s is 100ms.",
-  ),
-  "backend-batch-limit": number(
-    0,
-    "Changes between flushes to the database; 0 is 10000, the most.",
-  ),
-  "max-txn-ops": number(128, "Operations that one transaction may hold.", 1),
-  "max-request-bytes": number(1_572_864, "Largest request a client may send, in bytes.", 1),
-  "max-concurrent-streams": number(
-    4_294_967_295,
-    "Calls that one client connection may have open at a time.",
-    1,
-  ),
-  "grpc-keepalive-min-time": duration(5_000, "Least time between pings of a client."),
-  "grpc-keepalive-interval": duration(
-    7_200_000,
-    "Time between pings to a silent client; 0s never.",
-  ),
-  "grpc-keepalive-timeout": duration(20_000, "Wait for the answer to a ping before closing."),
-  "socket-reuse-port": inert(boolean(false, "Listen with SO_REUSEPORT.")),
-  "socket-reuse-address": inert(boolean(false, "Listen with SO_REUSEADDR.")),
-  "enable-grpc-gateway": boolean(true, "Serve the JSON gateway under /v3."),
-  "raft-read-timeout": inert(duration(5_000, "Read timeout between members.")),
-  "raft-write-timeout": inert(duration(5_000, "Write timeout between members.")),
-} as const;
-
-export const clusterFlags = {
-  "initial-advertise-peer-urls": urls(
+  peerUrls: advertisedUrls(
+    "initial-advertise-peer-urls",
     "http://localhost:2380",
-    "Addresses at which the other members find this one.",
+    "URLs at which the other members reach this member.",
   ),
-  "initial-cluster": text("", "All members of a new cluster: name=url,name=url."),
-  "initial-cluster-state": choice(
+  initialCluster: converted(
+    text(
+      "initial-cluster",
+      "",
+      "Members of a new cluster, as name=url,name=url. If empty, this member forms a cluster alone.",
+    ),
+    parseInitialCluster,
+  ),
+  clusterState: choice(
+    "initial-cluster-state",
     ["new", "existing"],
-    "Whether a member without data founds a cluster or joins one.",
+    'Whether a member without data bootstraps a "new" cluster or joins an "existing" one.',
   ),
-  "initial-cluster-token": text("etcd-cluster", "Word that keeps clusters apart."),
-  "advertise-client-urls": urls(
-    "http://localhost:2379",
-    "Addresses at which clients find this member.",
+  clusterToken: text(
+    "initial-cluster-token",
+    "etcd-cluster",
+    "Unique token for a new cluster. It keeps members of different clusters from joining each other.",
   ),
-  discovery: text("", "Discovery URL (v2)."),
-  "discovery-token": text("", "Token of the cluster at the discovery service."),
-  "discovery-endpoints": list("", "Endpoints of the discovery service."),
-  "discovery-dial-timeout": duration(2_000, "Discovery: time to connect."),
-  "discovery-request-timeout": duration(5_000, "Discovery: time for a request."),
-  "discovery-keepalive-time": duration(2_000, "Discovery: time between pings."),
-  "discovery-keepalive-timeout": duration(6_000, "Discovery: wait for a ping's answer."),
-  "discovery-insecure-transport": boolean(true, "Discovery: no TLS."),
-  "discovery-insecure-skip-tls-verify": boolean(false, "Discovery: do not check certificates."),
-  "discovery-cert": text("", "Discovery: client certificate."),
-  "discovery-key": text("", "Discovery: key of the client certificate."),
-  "discovery-cacert": text("", "Discovery: trusted CA."),
-  "discovery-user": text("", "Discovery: user[:password]."),
-  "discovery-password": text("", "Discovery: password."),
-  "discovery-fallback": inert(choice(["exit", "proxy"], "What to do when discovery fails: exit.")),
-  "discovery-proxy": inert(text("", "HTTP proxy for discovery.")),
-  "discovery-srv": text("", "DNS domain whose SRV records name the members."),
-  "discovery-srv-name": inert(text("", "Suffix of the SRV records' service name.")),
-  "strict-reconfig-check": boolean(
+  strictReconfigCheck: boolean(
+    "strict-reconfig-check",
     true,
-    "Refuse changes of membership that would lose the quorum.",
+    "Reject membership changes that would cause a loss of quorum.",
   ),
-  "pre-vote": boolean(true, "Ask around before starting an election."),
-  "read-mode": choice(
-    ["quorum", "lease"],
-    "Linearizable reads: ask a quorum, or trust the leader's clock for an election timeout (quicker, needs sound clocks). Not etcd's.",
+  maxLearners: number("max-learners", 1, "Maximum number of learners in the cluster."),
+  forceNewCluster: boolean(
+    "force-new-cluster",
+    false,
+    "Keep this member's data but remove all other members, forming a one-member cluster. Unsafe.",
   ),
-  "auto-compaction-retention": text(
-    "0",
-    'History to keep: hours, a duration ("5m"), or a number of revisions; 0 keeps all.',
+
+  heartbeatMs: number(
+    "heartbeat-interval",
+    100,
+    "Interval between the leader's heartbeats, in milliseconds.",
   ),
-  "auto-compaction-mode": choice(
-    ["periodic", "revision"],
-    "Whether --auto-compaction-retention is time or revisions.",
+  electionTimeoutMs: number(
+    "election-timeout",
+    1_000,
+    `Time without a leader after which a member starts an election, in milliseconds. It must be at least ${minHeartbeatsPerElection} heartbeat intervals and at most ${maxElectionTimeoutMs}.`,
   ),
-  "v2-deprecation": inert(
+  initialElectionTickAdvance: boolean(
+    "initial-election-tick-advance",
+    true,
+    "Shorten the first election timeout after startup, so that a leader is elected sooner.",
+  ),
+  preVote: boolean(
+    "pre-vote",
+    true,
+    "Run Raft's pre-vote phase before an election, so that a rejoining member does not disrupt the leader.",
+  ),
+  readsByLease: converted(
     choice(
-      ["write-only", "write-only-drop-data", "gone"],
-      "Phase of the v2 store (deprecated by etcd).",
+      "read-mode",
+      ["quorum", "lease"],
+      'How the leader confirms linearizable reads. With "quorum" it contacts a quorum. With "lease" it relies on its clock for one election timeout, which is faster but requires reliable clocks. Portal only.',
+    ),
+    (mode) => mode === "lease",
+  ),
+
+  snapshotCount: number(
+    "snapshot-count",
+    10_000,
+    "Number of applied entries after which the member records a snapshot in the WAL, so that older segments can be deleted.",
+  ),
+  snapshotCatchupEntries: number(
+    "snapshot-catchup-entries",
+    5_000,
+    "Number of applied entries to keep in memory so that slow followers can catch up.",
+  ),
+  maxWals: number(
+    "max-wals",
+    5,
+    "Number of WAL segments to keep. Segments that are still needed are never deleted. 0 keeps all.",
+  ),
+  quotaBytes: converted(
+    number(
+      "quota-backend-bytes",
+      0,
+      `Database size, in bytes, above which the member raises the NOSPACE alarm and rejects writes. 0 means ${defaultQuotaGiB} GiB, and -1 disables the quota.`,
+      -1,
+    ),
+    (bytes) => (bytes < 0 ? Number.POSITIVE_INFINITY : bytes || defaultQuotaGiB * 1024 ** 3),
+  ),
+  flushIntervalMs: zeroMeans(
+    defaultFlushIntervalMs,
+    duration(
+      "backend-batch-interval",
+      0,
+      `Interval between checks for changes to flush to the database. A small batch is flushed after ${flushDelayIntervals} intervals (${formatDuration(flushDelayIntervals * defaultFlushIntervalMs)} by default). Until then, the WAL keeps it durable.`,
     ),
   ),
-} as const;
+  flushChanges: converted(
+    zeroMeans(
+      maxFlushChanges,
+      number(
+        "backend-batch-limit",
+        0,
+        `Number of pending changes that triggers a flush to the database, capped at ${maxFlushChanges}.`,
+      ),
+    ),
+    (changes) => Math.min(changes, maxFlushChanges),
+  ),
+  compactionBatchLimit: zeroMeans(
+    1000,
+    number(
+      "compaction-batch-limit",
+      0,
+      "Maximum number of key versions that one compaction step deletes.",
+    ),
+  ),
+  compactionSleepMs: zeroMeans(
+    10,
+    duration("compaction-sleep-interval", 0, "Pause between compaction steps."),
+  ),
+  bootstrapDefragBytes: converted(
+    number(
+      "bootstrap-defrag-threshold-megabytes",
+      0,
+      "Defragment the database at startup if that frees at least this many MiB. 0 disables it.",
+    ),
+    (mebibytes) => mebibytes * 1024 * 1024,
+  ),
+} satisfies FlagsFor<MemberOptions>;
+
+export const autoCompactionFlags = {
+  mode: choice(
+    "auto-compaction-mode",
+    ["periodic", "revision"],
+    'Whether --auto-compaction-retention is a time ("periodic") or a number of revisions ("revision").',
+  ),
+  retention: text(
+    "auto-compaction-retention",
+    "0",
+    'Amount of history to keep: a number of hours or a duration such as "5m" in periodic mode, or a number of revisions in revision mode. 0 disables automatic compaction.',
+  ),
+};
+
+export const maintenanceFlags = {
+  corruptCheckMs: duration(
+    "corrupt-check-time",
+    0,
+    "Interval between corruption checks that compare all members' data. Each check reads the whole database. 0s disables them.",
+  ),
+  compactHashCheckMs: duration(
+    "compact-hash-check-time",
+    60_000,
+    "Interval between comparisons of the hashes that members compute during compaction. 0s disables them.",
+  ),
+  autoDisarm: boolean(
+    "auto-disarm",
+    false,
+    "Clear the NOSPACE alarm automatically once a tenth of the quota is free. Portal only.",
+  ),
+} satisfies FlagsFor<UpkeepOptions>;

@@ -2,9 +2,10 @@
 // of Go's flag package (--f=v, --f v, -f v; a boolean takes no separate value; the last one wins).
 
 import { ConfigError, nearest } from "../config-error.ts";
-import { type Flag, FlagValueError } from "../flags/flag.ts";
-import { type FlagName, flagNames, forgottenFlags } from "../flags/flag-table.ts";
-import { anyFlag, olderFlag } from "../flags/legacy-flags.ts";
+import { FlagValueError } from "../flags/flag.ts";
+import { type FlagName, flagNames } from "../flags/flag-table.ts";
+import { obsoleteFlags } from "../flags/ignored-flags.ts";
+import { anyFlag, type FlagSyntax, legacyFlag } from "../flags/legacy-flags.ts";
 import { meantValue } from "./normalize-flag-value.ts";
 
 export type FlagTexts = ReadonlyMap<FlagName, string>;
@@ -36,7 +37,7 @@ export function parseArguments(argv: readonly string[]): ParsedArguments {
     let value = match[2];
     if (name === "help" || name === "h") return { texts, configFile, asksFor: "help", warnings };
     if (name === "version") return { texts, configFile, asksFor: "version", warnings };
-    if (forgottenFlags.has(name)) {
+    if (obsoleteFlags.has(name)) {
       warnings.push(`--${name} means nothing any more and is ignored`);
       continue;
     }
@@ -51,8 +52,9 @@ export function parseArguments(argv: readonly string[]): ParsedArguments {
       throw new ConfigError(`flag needs an argument: --${name}`, { exitCode: 2 });
     }
     value = meantValue(name, value, `--${name}`);
-    const hint = olderFlag(name)?.objection?.(value);
-    if (hint !== undefined) throw new ConfigError(`--${name} is gone`, { hint, exitCode: 2 });
+    const hint = legacyFlag(name)?.migrationHint?.(value);
+    if (hint !== undefined)
+      throw new ConfigError(`--${name} has been removed`, { hint, exitCode: 2 });
     if (flag === undefined) configFile = value;
     else texts.set(name, checked(flag, value, `flag -${name}`, 2));
   }
@@ -72,12 +74,7 @@ export function unknownFlag(name: string): ConfigError {
 }
 
 /** Returns `value` when the flag can read it; else throws, naming `source`. */
-export function checked(
-  flag: Flag<unknown>,
-  value: string,
-  source: string,
-  exitCode: 1 | 2,
-): string {
+export function checked(flag: FlagSyntax, value: string, source: string, exitCode: 1 | 2): string {
   try {
     flag.parse(value);
     return value;

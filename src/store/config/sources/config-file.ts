@@ -3,9 +3,8 @@
 // text as on the command line. Keys that are unknown are told and left alone, as etcd leaves them.
 
 import { ConfigError, nearest } from "../config-error.ts";
-import type { Flag } from "../flags/flag.ts";
 import { type FlagName, flagNames } from "../flags/flag-table.ts";
-import { anyFlag } from "../flags/legacy-flags.ts";
+import { anyFlag, type FlagSyntax } from "../flags/legacy-flags.ts";
 import { checked, type GivenTexts } from "./arguments.ts";
 import { namesData } from "./normalize-flag-value.ts";
 import { readYamlFile } from "./yaml-file.ts";
@@ -104,7 +103,7 @@ export function parseConfigFile(settings: unknown, path: string): ParsedFile {
     if (parts.some((part) => typeof part === "object")) {
       throw new ConfigError(`invalid ${key} in ${path}: it takes a value, not a section`);
     }
-    const flag = anyFlag(name) as Flag<unknown>;
+    const flag = anyFlag(name) as FlagSyntax;
     const text = textOf(name, flag, parts.join(","));
     if (text !== undefined) texts.set(name, checked(flag, text, `${key} in ${path}`, 1));
   };
@@ -137,7 +136,7 @@ function unknownKey(key: string, path: string, near: string | undefined): string
 }
 
 /** A YAML value as the command line would write it; undefined where it stands for the default. */
-function textOf(name: string, { kind }: Flag<unknown>, text: string): string | undefined {
+function textOf(name: string, { kind }: FlagSyntax, text: string): string | undefined {
   if (kind === "boolean") return String(yamlBoolean(text) ?? text);
   if (kind === "choice" && text === "") return undefined;
   if (name === "self-signed-cert-validity" && text === "0") return undefined;

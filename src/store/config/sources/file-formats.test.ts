@@ -20,23 +20,29 @@ const parse = (argv: string[], environment = {}) =>
 const fromFile = (contents: string | Buffer) => parse(["--config-file", saved(contents)]);
 
 test.each<[string, object]>([
-  ["pre-vote: no\nenable-pprof: On", { preVote: false, enablePprof: true }],
-  ["max-request-bytes: 2_097_152\nmax-wals: 010", { maxRequestBytes: 2 << 20, maxWals: 8 }],
-  ["quota-backend-bytes: 8.589934592e+09", { quotaBackendBytes: 2 ** 33 }],
+  ["pre-vote: no\nenable-pprof: On", { member: { preVote: false }, enablePprof: true }],
+  [
+    "max-request-bytes: 2_097_152\nmax-wals: 010",
+    { kv: { maxRequestBytes: 2 << 20 }, member: { maxWals: 8 } },
+  ],
+  ["quota-backend-bytes: 8.589934592e+09", { member: { quotaBytes: 2 ** 33 } }],
   ["grpc-keepalive-timeout: 3_000_000_000", { keepaliveTimeoutMs: 3000 }],
-  ["name: no\ndata-dir: 2024-01-02", { name: "no", dataDir: "2024-01-02" }],
-  ["%YAML 1.1\n---\nname: 007", { name: "007" }],
+  ["name: no\ndata-dir: 2024-01-02", { member: { name: "no" }, dataDir: "2024-01-02" }],
+  ["%YAML 1.1\n---\nname: 007", { member: { name: "007" } }],
   ["Data-Dir: >\n  /x\nLOG-LEVEL: WARN", { dataDir: "/x", log: { level: "warn" } }],
-  ["initial-cluster-state: ''\nwal-dir: ~", { initialClusterState: "new", walDir: undefined }],
-  ["cors: http://a, http://b", { corsOrigins: ["http://a", "http://b"] }],
+  ["initial-cluster-state: ''\nwal-dir: ~", { member: { clusterState: "new", walDir: undefined } }],
+  ["cors: http://a, http://b", { http: { corsOrigins: ["http://a", "http://b"] } }],
   ["client-transport-security:\n\u00a0\u00a0auto-tls:\u00a0yes", { tls: { autoTls: true } }],
-  ['{\n\t"name": "json",\n\t"pre-vote": false\n}', { name: "json", preVote: false }],
-  ["cors: 'http://a,\nhttp://b'\nname: n", { corsOrigins: ["http://a", "http://b"], name: "n" }],
+  ['{\n\t"name": "json",\n\t"pre-vote": false\n}', { member: { name: "json", preVote: false } }],
+  [
+    "cors: 'http://a,\nhttp://b'\nname: n",
+    { http: { corsOrigins: ["http://a", "http://b"] }, member: { name: "n" } },
+  ],
   [
     "cors: [\nhttp://a,\nhttp://b\n]\nname: n",
-    { corsOrigins: ["http://a", "http://b"], name: "n" },
+    { http: { corsOrigins: ["http://a", "http://b"] }, member: { name: "n" } },
   ],
-  ["# nothing yet\n", { name: "default" }],
+  ["# nothing yet\n", { member: { name: "default" } }],
   [
     "client-transport-security: &tls {cert-file: a, key-file: b}\npeer-transport-security:\n  <<: *tls\n  key-file: c",
     { peerTls: { certFile: "a", keyFile: "c" } },
@@ -47,14 +53,14 @@ test.each<[string, object]>([
 
 test("the last of equal keys and the first of several documents count, and that is told", async () => {
   const { config, warnings } = await fromFile("---\nname: a\nname: b\n---\nname: c\n---\n");
-  expect(config.name).toBe("b");
+  expect(config.member.name).toBe("b");
   expect(warnings.join("\n")).toMatch(/name stands more than once.*\n.* has 2 documents/);
   expect((await fromFile("")).warnings[0]).toContain("is empty");
 });
 
 test("a key counts before a merge key too, which is told", async () => {
   const { config, warnings } = await fromFile("name: own\n<<: {name: merged}");
-  expect([config.name, warnings[0]]).toEqual(["own", expect.stringContaining("merge key")]);
+  expect([config.member.name, warnings[0]]).toEqual(["own", expect.stringContaining("merge key")]);
 });
 
 test("a quote or bracket that is never closed is refused at its place", async () => {
@@ -66,7 +72,7 @@ test("a file names the same folder in every encoding, or is refused", async () =
   const text = "# für alle\r\ndata-dir: données\r\n";
   expect((await fromFile(Buffer.from(`\uFEFF${text}`, "utf16le"))).config.dataDir).toBe("données");
   await expect(fromFile(Buffer.from(text, "latin1"))).rejects.toThrow("line 2 is not UTF-8");
-  expect((await fromFile(Buffer.from("# für\nname: a", "latin1"))).config.name).toBe("a");
+  expect((await fromFile(Buffer.from("# für\nname: a", "latin1"))).config.member.name).toBe("a");
   await expect(fromFile("data-dir: {{ folder }}")).rejects.toThrow("not a section");
 });
 
@@ -105,12 +111,12 @@ test("older flags work and name their successors, wherever they are given", asyn
       ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL: "5s",
     }),
   ]) {
-    expect(config.upkeep.initialCorruptCheck).toBe(true);
-    expect(config.watchProgressNotifyIntervalMs).toBe(5000);
+    expect(config.featureGates.enabled.has("InitialCorruptCheck")).toBe(true);
+    expect(config.watch.progressIntervalMs).toBe(5000);
     expect(warnings[0]).toContain("use --feature-gates=InitialCorruptCheck=true");
   }
   const both = await parse(["--feature-gates=InitialCorruptCheck=false", `--${check}`]);
-  expect(both.config.upkeep.initialCorruptCheck).toBe(false);
+  expect(both.config.featureGates.enabled.has("InitialCorruptCheck")).toBe(false);
   await expect(parse(["--discovery-fallback=proxy"])).rejects.toHaveProperty(
     "hint",
     expect.stringContaining("grpc-proxy"),

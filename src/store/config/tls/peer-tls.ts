@@ -14,7 +14,7 @@ import { firstMatch } from "../../../base/async/first-match.ts";
 import { verifyServerName } from "../../../io/net/tls-accept.ts";
 import { fingerprintOf } from "../file-reloader.ts";
 import { isWildcard } from "../listen-url.ts";
-import type { PeerTlsSettings, ServerConfig } from "../server-settings.ts";
+import type { ServerConfig } from "../server-config.ts";
 import { type CertificateRules, matchesName, refusal } from "./certificate-names.ts";
 import { passesForSelfSigned, readPair } from "./pem-files.ts";
 import {
@@ -33,7 +33,7 @@ export interface NameLookup {
 
 /** Where the certificate comes from: given or self-made. Without either, both names are empty. */
 interface PeerTlsSource {
-  readonly settings: PeerTlsSettings;
+  readonly settings: ServerConfig["peerTls"];
   readonly certFile: string;
   readonly keyFile: string;
   readonly isSelfMade: boolean;

@@ -15,10 +15,12 @@ import { checkTlsOptions } from "../../../io/net/tls-accept.ts";
 import { ConfigError } from "../config-error.ts";
 import { fingerprintOf } from "../file-reloader.ts";
 import { isWildcard } from "../listen-url.ts";
-import type { ServerConfig, TlsSettings } from "../server-settings.ts";
+import type { ServerConfig } from "../server-config.ts";
 import { type CertificateRules, refusal } from "./certificate-names.ts";
 import { cipherList } from "./cipher-suites.ts";
 import { readAuthorities, readPair, readRevocations, readSystemAuthorities } from "./pem-files.ts";
+
+export type TlsSettings = ServerConfig["tls"];
 
 /** Settings with the certificate's files as they are, given or self-made. */
 export interface TlsSource {

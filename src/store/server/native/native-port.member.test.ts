@@ -203,7 +203,7 @@ test("a port that is in use stops only who asked for it", async () => {
   const lines: string[] = [];
   const write = (line: string) => void lines.push(line);
   const log = createLogger({ level: "warn", format: "json", write, now: () => 0 });
-  const usual = { ...config, listensForNativeOnPurpose: false };
+  const usual = { ...config, requiresNativeListener: false };
   const other = await startServer(usual, log, options);
   expect(other.nativeUrls).toEqual([]);
   expect(lines.join("")).toContain("is in use: no native protocol there; see --listen-native-urls");

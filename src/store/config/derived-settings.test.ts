@@ -1,7 +1,7 @@
 // The flags of upkeep and of the log: what they mean, and what is refused.
 
 import { expect, test } from "vitest";
-import { featuresFrom, idleGates } from "./flags/feature-gates.ts";
+import { parseFeatureGates } from "./flags/feature-gates.ts";
 import { loggableArguments } from "./flags/loggable-settings.ts";
 import { buildServerConfig } from "./server-config.ts";
 import type { FlagTexts } from "./sources/arguments.ts";
@@ -11,8 +11,8 @@ const build = (texts: Record<string, string>) =>
 
 test("a retention is a duration, hours, or revisions, as etcd reads it", () => {
   const auto = (mode: string, retention: string) =>
-    build({ "auto-compaction-mode": mode, "auto-compaction-retention": retention }).config.upkeep
-      .autoCompaction;
+    build({ "auto-compaction-mode": mode, "auto-compaction-retention": retention }).config
+      .maintenance.autoCompaction;
   expect(auto("periodic", "2")).toEqual({ mode: "periodic", retention: 7_200_000 });
   expect(auto("periodic", "90s")).toEqual({ mode: "periodic", retention: 90_000 });
   expect(auto("periodic", "0")).toBeUndefined();
@@ -24,16 +24,17 @@ test("a retention is a duration, hours, or revisions, as etcd reads it", () => {
 
 test("comparing compactions is on unless it is switched off, alone or with its stage", () => {
   const times = (gates: string) => {
-    const { compactHashCheckMs, initialCorruptCheck } = build({ "feature-gates": gates }).config
-      .upkeep;
-    return [compactHashCheckMs, initialCorruptCheck];
+    const { maintenance, featureGates } = build({ "feature-gates": gates }).config;
+    return [maintenance.compactHashCheckMs, featureGates.enabled.has("InitialCorruptCheck")];
   };
   expect(times("")).toEqual([60_000, false]);
   expect(times("CompactHashCheck=false")).toEqual([0, false]);
   expect(times("AllAlpha=false,InitialCorruptCheck=true")).toEqual([0, true]);
   expect(times("AllAlpha=true")).toEqual([60_000, true]);
-  expect(featuresFrom(["AllBeta=false"]).has("FastLeaseKeepAlive")).toBe(false);
-  expect(idleGates(["CompactHashCheck=true", "PriorityRequest=true"])).toEqual(["PriorityRequest"]);
+  expect(parseFeatureGates("AllBeta=false").enabled.has("FastLeaseKeepAlive")).toBe(false);
+  expect(parseFeatureGates("CompactHashCheck=true,PriorityRequest=true").ignored).toEqual([
+    "PriorityRequest",
+  ]);
   expect(() => build({ "feature-gates": "Nonsense=true" })).toThrow("unrecognized feature gate");
 });
 
