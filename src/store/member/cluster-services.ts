@@ -1,5 +1,5 @@
-// What a member does for the cluster beside replicating: changes of members, leases for clients of other
-// members, the version that all agree on.
+// Creates the services that a member runs on top of replication: membership changes, lease renewals
+// and the cluster version monitor.
 
 import type { LoggedCommand } from "./apply/state-machine.ts";
 import type { KnownLeader } from "./leadership/leader-tracker.ts";
@@ -10,7 +10,10 @@ import { type ConfChangeRequest, Reconfigurer } from "./membership/reconfigurer.
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import type { Replica } from "./replica-types.ts";
 
-/** By then the others have elected somebody else, if they could not hear the leader. */
+/**
+ * Election timeouts that a lease call waits for a quorum. By then the other members have replaced a
+ * leader that they cannot reach.
+ */
 const electionTimeoutsToConfirm = 2;
 
 export interface ClusterDuties {
@@ -19,7 +22,7 @@ export interface ClusterDuties {
   readonly versions: VersionMonitor;
 }
 
-/** What the duties need of the replica that has them. */
+/** The parts of the replica that the services use. */
 export interface DutiesHost {
   readonly replica: Pick<
     Replica,
@@ -34,7 +37,7 @@ export interface DutiesHost {
     readonly isLeader: boolean;
   };
   readonly leadership: KnownLeader;
-  /** Resolves when the change is applied here; rejects with a StatusError. */
+  /** Resolves when the change is applied on this member. Rejects with a StatusError. */
   proposeConfChange(change: ConfChangeRequest): Promise<void>;
   transferTo(id: bigint): void;
 }

@@ -1,6 +1,8 @@
-// What is wrong with this member's disk just now: kept for those who ask, and told to the member's log when it begins,
-// now and then while it lasts, and when it is over. It is the member's own knowledge and never proposed: a full log
-// could not take it, and the cluster's NOSPACE alarm would stop the writes of members that have room.
+// Tracks the current problems of this member's disk for status and health reporting. Each problem
+// is logged when it starts, at most once a minute while it lasts, and when it ends.
+//
+// This state is local and is never proposed. A full WAL could not store the proposal, and a
+// cluster-wide NOSPACE alarm would also block writes on members that have space.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -8,10 +10,16 @@ import { isNoSpace } from "../../io/disk/no-space.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
 
-/** Longer than the log's writer waits between tries: while it fails by itself, no probe is needed. */
+/**
+ * Longer than LogWriter's retry interval, so that the disk is not probed while retries keep failing
+ * anyway.
+ */
 const probeMs = 1000;
 const reminderMs = 60_000;
-/** A leader offers a snapshot again within seconds. When none has failed for so long, none is needed any more. */
+/**
+ * A leader retries a failed snapshot within seconds. If none has failed for this long, the member
+ * no longer needs one.
+ */
 const snapshotQuietMs = 60_000;
 
 const makeRoom = "make room on that disk; nothing is lost, and the member goes on by itself";
@@ -36,7 +44,7 @@ export class DiskTroubles {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #toldMs = new Map<Trouble, number>();
-  /** Where a trouble was told, and its end not yet. */
+  /** Components for which a problem has been logged, but not yet its recovery. */
   readonly #told = new Set<Place>();
   #logRefusal: WalRefusedError | undefined;
   #probeAtMs = 0;
@@ -48,14 +56,17 @@ export class DiskTroubles {
     this.#logger = logger.named("node/disk");
   }
 
-  /** In words for clients, so without paths; undefined while there is room. */
+  /**
+   * Describes the full disk for clients, and therefore contains no paths. Undefined while the disk
+   * has space.
+   */
   get fullDisk(): string | undefined {
     if (this.#logRefusal instanceof WalFullError) return troubles.logFull.text;
     if (this.isDatabaseFull) return troubles.databaseFull.text;
     return this.#snapshotRefusedMs === undefined ? undefined : troubles.snapshotFull.text;
   }
 
-  /** The last flush found no space. */
+  /** True if the last flush failed for lack of space. */
   get isDatabaseFull(): boolean {
     return this.#flushTrouble === "databaseFull";
   }
@@ -80,7 +91,10 @@ export class DiskTroubles {
     this.#tellEnd("database");
   }
 
-  /** The leader's snapshot could not be saved, or no database be built from it. */
+  /**
+   * Records that a snapshot from the leader could not be saved or converted to a database. Only
+   * lack of space is tracked.
+   */
   onSnapshotFailed(error: unknown): void {
     if (!lacksSpace(error) && !lacksSpace((error as Error | undefined)?.cause)) return;
     this.#snapshotRefusedMs = this.#clock.now();
@@ -100,7 +114,10 @@ export class DiskTroubles {
     this.#probeLog();
   }
 
-  /** Looks whether the log's trouble is over. A write that works is no sign: it may go where zeros were laid ahead. */
+  /**
+   * Checks whether the WAL can grow again. A successful write does not prove that, because it may
+   * have gone into preallocated space.
+   */
   #probeLog(): void {
     const refusal = this.#logRefusal;
     if (refusal === undefined || this.#clock.now() < this.#probeAtMs) return;
@@ -121,7 +138,10 @@ export class DiskTroubles {
     this.#logger.error(text, { error, hint });
   }
 
-  /** A warning, so that whoever saw the beginning sees the end. */
+  /**
+   * Logs the recovery as a warning, so that it is still visible when info messages are filtered
+   * out.
+   */
   #tellEnd(place: Place): void {
     if (this.#told.delete(place)) this.#logger.warn(`the ${place} can be written again`);
   }

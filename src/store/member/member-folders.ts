@@ -1,4 +1,5 @@
-// A member's folders are its own while it runs: nobody else opens them, and it does not go on without them.
+// Guards a member's directories. They are locked against other processes while the member runs, and
+// the member stops if its WAL directory disappears.
 
 import { join, resolve } from "node:path";
 import { repeat } from "../../base/async/repeat.ts";
@@ -14,7 +15,10 @@ import { databasePath } from "./snapshot/database-swap.ts";
 
 const lookMs = 2_000;
 
-/** Makes those that are missing. Rejects with FAILED_PRECONDITION when another process has one. */
+/**
+ * Creates the data and WAL directories if necessary and locks them. Rejects with
+ * FAILED_PRECONDITION if another process holds a lock.
+ */
 export async function lockMemberFolders(
   dataDir: string,
   walDir: string | undefined,
@@ -22,7 +26,8 @@ export async function lockMemberFolders(
 ): Promise<DirectoryLock> {
   const memberFolder = join(dataDir, "member");
   await disk.makeFolder(memberFolder);
-  // What a crash leaves of the lock goes with the member: a data directory without one is as good as new.
+  // Keep the lock's files inside member/, so that removing that directory after a crash leaves the
+  // data directory empty.
   const data = await lock(dataDir, memberFolder);
   if (
     walDir === undefined ||
@@ -47,7 +52,10 @@ export async function lastSegmentIn(disk: Disk, folder: string): Promise<string 
   return name === undefined ? undefined : join(folder, name);
 }
 
-/** A member of format 1 has no lock of ours that another container sees, but LMDB has one on this file. */
+/**
+ * Rejects if a release with data format 1 is using the directory. Its directory lock is not visible
+ * from another container, but LMDB's lock on `db-lock` is.
+ */
 export async function refuseOlderMember(dataDir: string): Promise<void> {
   if (!(await hasRecordLock(join(dataDir, "member", "db-lock")))) return;
   throw new StatusError(
@@ -56,14 +64,20 @@ export async function refuseOlderMember(dataDir: string): Promise<void> {
   );
 }
 
-/** Whether a start would convert the data. False also for a file that can not be read: opening it says why. */
+/**
+ * Returns true if starting would convert a format 1 (LMDB) database. Returns false for an
+ * unreadable file, whose error is reported when it is opened.
+ */
 export function hasOlderData(dataDir: string, disk: Disk): Promise<boolean> {
   return withFile(disk, databasePath(join(dataDir, "member")), "read", isLmdbFile).catch(
     () => false,
   );
 }
 
-/** Writes to a log that was removed still succeed, and nobody will ever read them. */
+/**
+ * Calls `onGone` if the WAL's segments disappear. Writes to a deleted segment still succeed, so the
+ * member would otherwise keep acknowledging data that is lost.
+ */
 export function watchLogFolder(
   dataDir: string,
   walDir: string | undefined,
@@ -75,7 +89,7 @@ export function watchLogFolder(
   return repeat(clock, lookMs, async () => {
     if (isLooking) return;
     isLooking = true;
-    // Other troubles of the disk are told by whoever writes to it.
+    // Other disk errors are reported by the code that writes to the disk.
     const names = await disk.list(folder).catch(() => undefined);
     isLooking = false;
     if (names === undefined || names.some((name) => name.endsWith(".wal"))) return;

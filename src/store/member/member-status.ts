@@ -1,4 +1,4 @@
-// What a member says of itself when it is asked: versions, sizes, how far it has come, what is wrong.
+// Builds a member's status report: versions, database size, Raft progress and errors.
 
 import { storageVersionIn } from "../../base/versions.ts";
 import type { Store } from "../mvcc/store.ts";
@@ -6,7 +6,7 @@ import type { RawNode } from "../raft/raw-node.ts";
 import { AlarmType } from "./apply/alarm-set.ts";
 import type { Alarm, Replica, ReplicaStatus } from "./replica-types.ts";
 
-/** The etcd whose API and files these are. */
+/** The etcd version whose API and file formats Portal implements. */
 export const versionOfServer = "3.7.3";
 export const versionOfStorage = "3.7.0";
 
@@ -45,7 +45,10 @@ export function memberStatus(parts: MemberStatusDependencies): ReplicaStatus {
   };
 }
 
-/** The cluster's alarms, and NOSPACE for this member while its disk is full, which the others do not know of. */
+/**
+ * Returns the cluster's alarms, plus a local NOSPACE alarm while this member's disk is full. Other
+ * members do not see that alarm.
+ */
 export function shownAlarms(
   replica: Pick<Replica, "alarms" | "fullDisk" | "memberId">,
 ): readonly Alarm[] {

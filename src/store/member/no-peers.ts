@@ -1,4 +1,5 @@
-// What a member that has no others around it has instead of a network between members.
+// Null implementations of the peer network and of snapshot files, for members that run without
+// peers or without a disk.
 
 import { Status, StatusError } from "../../base/status.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
@@ -45,7 +46,7 @@ const noDisk = (): Promise<never> =>
     new StatusError(Status.FAILED_PRECONDITION, "a member that keeps nothing makes no snapshots"),
   );
 
-/** Of a member that lives in memory only. */
+/** The SnapshotFiles of a member without a data directory. */
 export const noSnapshotFiles: SnapshotFiles = {
   write: noDisk,
   prepare: noDisk,

@@ -1,6 +1,6 @@
-// What is on a member's disk, or what a new member begins with: database and log, opened and brought
-// together. The log knows of an installed snapshot before the database does; a crash between the two is
-// mended here.
+// Opens a member's database and WAL, or creates them for a new member. The WAL records an installed
+// snapshot before the database is replaced, and this file recovers from a crash between those two
+// steps.
 
 import { join } from "node:path";
 import { latin1Bytes } from "../../base/bytes.ts";
@@ -44,13 +44,16 @@ export interface OpenedState {
   readonly hardState: HardState;
   /** The last entry that the store has applied. */
   readonly applied: { readonly index: number; readonly term: number };
-  /** The log after `applied`. */
+  /** The log entries after `applied`. */
   readonly entries: readonly Entry[];
-  /** The first members of a cluster that is founded now; else empty. */
+  /** The initial members if this start founds a new cluster. Otherwise empty. */
   readonly founders: Beginning["founders"];
-  /** Whom to connect to until the log says who the members are. */
+  /** The members to connect to until the log provides the membership. */
   readonly knownMembers: readonly Member[];
-  /** The data are an etcd's, which may still have them back. */
+  /**
+   * Set if the data directory belonged to etcd, which can still use it until the takeover is
+   * finished.
+   */
   readonly takeover?: Takeover | undefined;
 }
 
@@ -82,7 +85,7 @@ export async function openState(
   const lastSegment = await lastSegmentIn(disk, folder);
   const hasLog = lastSegment !== undefined;
   const adoption = { disk, databases, clock, logger };
-  // What etcd has left there may still be wanted when it can not be taken over.
+  // Attempt the takeover before removing leftovers. If it fails, etcd may still need those files.
   const takeover = await adoptEtcdData(memberFolder, lastSegment, adoption);
   if (!takeover) {
     await removeLeftovers(disk, join(memberFolder, "snap"));
@@ -100,7 +103,7 @@ export async function openState(
 
 interface MemberFiles {
   readonly memberFolder: string;
-  /** Of the log. */
+  /** The WAL directory. */
   readonly folder: string;
   readonly hasLog: boolean;
   readonly databases: DatabaseFiles;
@@ -128,7 +131,8 @@ async function openFiles(
     let opened = await openLog(folder, applied, options, dependencies);
     const { snapshot } = opened.recovered;
     if (snapshot.index > applied.index) {
-      // The crash came after the log had noted the snapshot, and before the database was replaced.
+      // The member crashed after the WAL recorded the snapshot but before the database was
+      // replaced.
       await opened.wal.close();
       await backend.close();
       dependencies.logger
@@ -146,7 +150,8 @@ async function openFiles(
       const { nodeId, hardState = noState } = opened.recovered;
       const beginning = sameMember(folder, opened, await begin(options, dependencies, nodeId));
       const state = newState(options, beginning, databases, backend, opened.wal);
-      // One that joins may have voted before it got an entry.
+      // A joining member may have voted before it received any entry, so its hard state must be
+      // kept.
       return beginning.founders.length > 0
         ? state
         : { ...state, hardState: { ...hardState, commit: 0 } };
@@ -179,7 +184,10 @@ async function defragmentWhenWorthIt(
   logger?.named("store/member/open-state").info("finished defragmenting", { ...facts, ...after });
 }
 
-/** The last start made the log, and ended before anything was in it: the member begins as if there was none. */
+/**
+ * Checks that `beginning` has the ids of the empty WAL that an earlier start created. The member
+ * then bootstraps as if the WAL were new.
+ */
 function sameMember(folder: string, { recovered }: OpenedLog, beginning: Beginning): Beginning {
   const { nodeId, clusterId } = recovered;
   if (nodeId === beginning.memberId && clusterId === beginning.clusterId) return beginning;
@@ -200,13 +208,14 @@ async function restartedState(
   const store = Store.open(storeOptionsOf(options), { backend });
   const applied = { ...appliedOf(backend) };
   if (applied.term === 0 && applied.index > 0) {
-    // etcd 3.4 has it in the log alone.
+    // etcd 3.4 stores the applied term only in the WAL.
     applied.term = recovered.startTerm ?? 0;
     store.setMeta(MetaKey.term, Buffer.from(String(applied.term)));
   }
   const { snapshot } = recovered;
   if (snapshot.index === applied.index && snapshot.confState.length > 0) {
-    // etcdutl leaves in a restored database who was in the cluster before.
+    // A database restored by etcdutl still has the old cluster's configuration, so use the one in
+    // the WAL.
     store.setMeta(MetaKey.confState, snapshot.confState);
   }
   const state: OpenedState = {
@@ -232,7 +241,10 @@ async function restartedState(
   return { ...state, hardState: forced.hardState, entries: forced.entries };
 }
 
-/** A commit index is a hint that may be lost; what was applied was committed. */
+/**
+ * Raises the hard state's commit index to `commit`. The persisted one can lag, but every applied
+ * entry was committed.
+ */
 function atLeast(hardState: HardState, commit: number): HardState {
   return hardState.commit >= commit ? hardState : { ...hardState, commit };
 }
@@ -273,14 +285,17 @@ function appliedOf(backend: Backend): { readonly index: number; readonly term: n
   return { index: readMarks(backend).consistentIndex, term: appliedTermOf({ getMeta }) };
 }
 
-/** A new member makes its log before any file of its database. */
+/**
+ * Rejects a directory that has table files but neither a manifest nor a WAL. A new member creates
+ * its WAL before any table file, so this must be an interrupted restore or copy.
+ */
 async function refuseHalfRestored(
   memberFolder: string,
   { disk }: MemberDependencies,
 ): Promise<void> {
   const path = databasePath(memberFolder);
   if ((await disk.list(tablesFolderOf(path))).length === 0) return;
-  // A copy that was interrupted may have made the list's file, and not filled it.
+  // An interrupted copy may have created the manifest without writing its contents.
   const hasList =
     (await disk.exists(path)) && (await withFile(disk, path, "read", (file) => file.size())) > 0;
   if (hasList) return;

@@ -1,5 +1,6 @@
-// What the services in api/ may ask of the member they run in. Requests go in as bytes and replies come back as bytes, to
-// the call itself: a request costs no promise and no closure.
+// The interface through which the API services use their member. Requests and replies are passed as
+// bytes, and replies go directly to the call object, so a request allocates no promise and no
+// closure.
 
 import type { Member, ResponseHeader } from "../../wire/generated/rpc.ts";
 import type { AuthInfo } from "../auth/auth-info.ts";
@@ -16,7 +17,7 @@ import type { DowngradeInfo } from "./membership/membership.ts";
 import type { Reconfigurer } from "./membership/reconfigurer.ts";
 import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-reader.ts";
 
-/** Field numbers of InternalRaftRequest: which command a proposal carries. */
+/** Field numbers of InternalRaftRequest, which identify the type of a command. */
 export const CommandField = {
   put: 4,
   deleteRange: 5,
@@ -50,7 +51,7 @@ export const CommandField = {
 
 export type CommandField = (typeof CommandField)[keyof typeof CommandField];
 
-/** Facts of one member at one moment. Sizes in bytes. */
+/** A member's status at one point in time. */
 export interface ReplicaStatus {
   readonly version: string;
   readonly storageVersion: string;
@@ -67,11 +68,11 @@ export interface ReplicaStatus {
 
 export interface Alarm {
   readonly memberId: bigint;
-  /** 1 NOSPACE, 2 CORRUPT. */
+  /** The alarm type: 1 for NOSPACE, 2 for CORRUPT. */
   readonly type: number;
 }
 
-/** See reconfigure.ts; all reject with a StatusError. `promoteHere` refuses where it is not the leader. */
+/** The Reconfigurer methods that the API uses. They all reject with a StatusError. */
 export type MembershipChanges = Pick<
   Reconfigurer,
   "addMember" | "removeMember" | "updateMember" | "promoteMember" | "promoteHere" | "moveLeader"
@@ -83,13 +84,13 @@ export interface Replica {
   readonly store: Store;
   readonly lessor: Lessor;
   readonly watchHub: WatchHub;
-  /** Who may do what, as of the last applied command. */
+  /** Users, roles and permissions as of the last applied command. */
   readonly auth: AuthStore;
 
   /**
-   * Proposes a command: `message[start, end)` is the request as the client encoded it and is sliced into
-   * the log entry. The bytes must stay unchanged. Without a proposer it is a leader's duty. `asker` says who asks
-   * for it: what that user may do is looked at when the command is applied.
+   * Proposes a command. `message[start, end)` is the request as the client encoded it, and is
+   * copied into the log entry unchanged. `proposer` is undefined only for a leader's internal
+   * proposals. The permissions of `principal` are checked when the command is applied.
    */
   propose(
     field: CommandField,
@@ -100,57 +101,73 @@ export interface Replica {
     asker?: AuthInfo,
   ): void;
 
-  /** Asks when a linearizable read may be served; all that wait share one round. May answer at once. */
+  /**
+   * Notifies `reader` when a linearizable read can be served, possibly before this returns.
+   * Concurrent reads share one ReadIndex round.
+   */
   readIndex(reader: Reader): void;
 
-  /** As `propose`, for rare calls; resolves to the encoded response, rejects with a StatusError. */
+  /**
+   * Promise form of `propose`, for calls that are not on the hot path. Resolves to the encoded
+   * response, or rejects with a StatusError.
+   */
   proposeAsync(field: CommandField, message: Uint8Array, asker?: AuthInfo): Promise<Uint8Array>;
   readIndexAsync(): Promise<void>;
 
-  /** True when a linearizable read may be served at once, without a round. */
+  /** Returns true if a linearizable read can be served immediately, without a ReadIndex round. */
   canReadNow(): boolean;
-  /** Resolves when no compaction is under way and what was compacted is gone from the disk. */
+  /** Resolves when all requested compactions have finished and their deletions are on disk. */
   whenCompacted(): Promise<void>;
   readonly raftTerm: number;
-  /** Proposals without an outcome yet. */
+  /** Number of proposals that are waiting for a result. */
   readonly pendingProposals: number;
-  /** "3.7.0"; empty before the cluster agreed on one. */
+  /** The cluster version, such as "3.7.0". Empty until the cluster has agreed on one. */
   readonly clusterVersion: string;
   readonly downgrade: DowngradeInfo;
   readonly metrics: MemberMetrics;
 
-  /** The header of a reply made now. */
+  /** Returns a response header with the current revision and term. */
   header(): ResponseHeader;
   status(): ReplicaStatus;
   members(): readonly Member[];
-  /** Those that the cluster has agreed on; see also `shownAlarms`. */
+  /**
+   * Returns the replicated alarms. `reportedAlarms` adds the local NOSPACE alarm for a full disk.
+   */
   alarms(): readonly Alarm[];
-  /** "the disk is full: ..." while this member's is. */
+  /**
+   * A message that starts with "the disk is full:" while this member's disk is full, and otherwise
+   * undefined.
+   */
   readonly fullDisk: string | undefined;
-  /** Without a vote, it answers hardly anything. */
+  /** True if this member is a learner. Learners reject most RPCs. */
   readonly isLearner: boolean;
   /**
-   * The clock time since which clients are told that there is no leader. Undefined while a leader is known, and
-   * during the grace period after a start or a failover.
+   * The clock time since which this member reports "no leader" to clients. Undefined while a leader
+   * is known, and during the grace period after a start or a failover.
    */
   readonly leaderlessSinceMs: number | undefined;
-  /** True once the member has published itself and serves. */
+  /** True once the member has published its attributes and is serving clients. */
   readonly isReady: boolean;
-  /** It is closing, or has failed. */
+  /** True once the member is closing or has failed. */
   readonly isStopped: boolean;
-  /** Leases by the leader's clock, whoever that is. */
+  /** Lease renewals and TimeToLive requests, which are forwarded to the leader if necessary. */
   readonly leaseCalls: {
     renew(id: bigint): Promise<number>;
     times(id: bigint, withKeys: boolean): Promise<LeaseTimes | undefined>;
   };
-  /** Changes of members, and of the leader. */
+  /** Membership changes and leadership transfers. */
   readonly reconfigurer: MembershipChanges;
-  /** What the core says of itself and, at the leader, of the others. */
+  /** Returns the Raft core's status. On the leader, it includes the progress of each follower. */
   raftStatus(): RaftStatus;
-  /** This member's state as a database file, for someone to read; rejects with a StatusError. */
+  /**
+   * Writes a snapshot of this member's state and opens it for reading. Rejects with a StatusError.
+   */
   openSnapshot(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader>;
-  /** Gives free space of the database back to the disk and serves on; rejects with a StatusError. */
+  /**
+   * Returns the database's free space to the file system while the member keeps serving. Rejects
+   * with a StatusError.
+   */
   defragment(): Promise<void>;
-  /** How well messages reach the other members. */
+  /** Returns the connection state of each peer. */
   peers(): readonly PeerHealth[];
 }

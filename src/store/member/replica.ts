@@ -1,5 +1,6 @@
-// One running member: takes proposals and reads, gives each its outcome when it is applied here, and answers
-// for the member's state. The loop in raft-loop.ts orders everything; nothing else applies commands.
+// One running member. It accepts proposals and reads, reports each result once it is applied
+// locally, and exposes the member's state to the API. The Raft loop (loop/raft-loop.ts) orders all
+// commands, and nothing else applies them.
 
 import { repeat } from "../../base/async/repeat.ts";
 import { StatusError } from "../../base/status.ts";
@@ -47,7 +48,7 @@ import { type KnownPeer, PeerSide } from "./transport-bridge.ts";
 import { SpaceGate } from "./write-admission.ts";
 
 const retryMs = 200;
-/** How long a stopping member waits for outcomes. */
+/** Longest time that a closing cluster member waits for pending proposals. */
 const drainMs = 2000;
 
 export class MemberReplica implements Replica {
@@ -76,7 +77,10 @@ export class MemberReplica implements Replica {
   readonly #loop: RaftLoop;
   readonly #duties: ClusterDuties;
   readonly #applier: Applier;
-  /** The term in which this member, as the leader, has applied an entry of its own. */
+  /**
+   * The term in which this member, as the leader, has applied an entry of that same term. 0 if it
+   * is not the leader.
+   */
   #leadsSinceTerm = 0;
   #isStarted = false;
   #serving = false;
@@ -85,9 +89,9 @@ export class MemberReplica implements Replica {
   #closing: Promise<void> | undefined;
   #whenDrained: (() => void) | undefined;
   #ticks: readonly Timer[] = [];
-  /** Called once when the member can not go on (the log failed). */
+  /** Called once after a fatal error, such as a WAL failure, has stopped the member. */
   onFatal: ((error: Error) => void) | undefined;
-  /** Called when the cluster has removed this member; perhaps more than once. */
+  /** Called, possibly more than once, when the cluster has removed this member. */
   onRemoved: (() => void) | undefined;
 
   constructor(options: ReplicaOptions, parts: ReplicaDependencies) {
@@ -171,7 +175,7 @@ export class MemberReplica implements Replica {
     return this.#failure !== undefined || this.#closing !== undefined;
   }
 
-  /** Of the last entry that is applied. */
+  /** Index of the last applied entry. */
   get appliedIndex(): number {
     return this.#applier.index;
   }
@@ -192,7 +196,10 @@ export class MemberReplica implements Replica {
     return this.#leadership.leaderlessSinceMs;
   }
 
-  /** Begins to take part. Resolves when a member that is alone leads and has applied its log; else at once. */
+  /**
+   * Starts the member. A single member resolves once it leads and has replayed its log. A cluster
+   * member resolves immediately.
+   */
   async start(peers: readonly KnownPeer[] = []): Promise<void> {
     this.#peerSide.start(peers);
     const { heartbeatMs, flushIntervalMs } = this.#options;
@@ -210,7 +217,10 @@ export class MemberReplica implements Replica {
     this.#duties.versions.start();
   }
 
-  /** Tells the cluster this member's name and where clients reach it; then the member is ready. */
+  /**
+   * Publishes this member's name and client URLs through the log, and then marks the member as
+   * ready.
+   */
   async publish(attributes: MemberAttributes): Promise<void> {
     const commands = this.#stateMachine.publishCommands(this.memberId, attributes);
     if (this.#loop.isAlone && this.clusterVersion === "") {
@@ -244,7 +254,10 @@ export class MemberReplica implements Replica {
     return outcomeOf((told) => this.propose(field, told, message, 0, message.length, asker));
   }
 
-  /** Alone, what is applied is all that was ever acknowledged, once an entry of the own term is: no round needed. */
+  /**
+   * A single member needs no ReadIndex round. Once it has applied an entry of its own term, it has
+   * applied every acknowledged write.
+   */
   canReadNow(): boolean {
     return this.#serving && this.#loop.isFreeAlone && this.#leadsSinceTerm === this.#raw.term;
   }
@@ -344,7 +357,10 @@ export class MemberReplica implements Replica {
     return this.#duties.reconfigurer;
   }
 
-  /** Hands leadership on, answers what is under way, flushes and closes everything. */
+  /**
+   * Transfers leadership, waits for pending proposals, flushes the store and closes the member's
+   * components.
+   */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -365,7 +381,11 @@ export class MemberReplica implements Replica {
     await this.#log.close();
   }
 
-  /** False: it may work later, since a leader or a quorum may come back, or it was in a snapshot, unnoticed. */
+  /**
+   * Proposes a command and resolves to false if it should be retried. That is the case if a leader
+   * or a quorum may return, or if a snapshot was installed, which may have included the entry
+   * without reporting its result.
+   */
   #proposeOnce(field: CommandField, message: Uint8Array): Promise<boolean> {
     const failed = (error: unknown) => {
       if (this.isStopped || this.#loop.isAlone) throw error;
@@ -375,7 +395,10 @@ export class MemberReplica implements Replica {
     return Promise.race([outcome, this.#snapshots.nextInstalled().then(() => false)]);
   }
 
-  /** Alone, everything under way gets its outcome; else it may depend on others, who are not waited for long. */
+  /**
+   * Waits for pending proposals. A single member waits for all of them. A cluster member depends on
+   * its peers, so it waits at most `drainMs`.
+   */
   async #drain(): Promise<void> {
     if (this.#failure || this.#isDrained()) return;
     const timer = this.#loop.isAlone
@@ -428,24 +451,31 @@ export class MemberReplica implements Replica {
     if (state.role !== "leader") this.#leadsSinceTerm = 0;
   }
 
-  /** The store goes on from another state: all that is kept beside it follows at once. */
+  /**
+   * Reloads the state that is derived from the store after the store has switched to a snapshot.
+   */
   onStoreAdopted(): void {
     this.#stateMachine.reload();
     this.#applier.index = this.store.consistentIndex;
     this.#poll.onMembers(this.#applier.index);
   }
 
-  /** Called by the state machine when a change of members is applied. */
+  /** Called by the state machine when a membership change is applied. */
   onMembership(effect: MembershipEffect): void {
     this.#peerSide.follow(effect);
     this.#poll.onMembers(this.#applier.index + 1);
   }
 
-  /** Alone, nobody else knows of what found no space: it is refused and forgotten. A descriptor is waited for. */
+  /**
+   * Handles a WAL write that lacked space or file descriptors. A single member with a full disk
+   * fails its pending proposals and returns true, because no other member has seen them. In all
+   * other cases the write is retried, and a leader transfers its leadership.
+   */
   #onLogRefused(error: WalRefusedError): boolean {
     const isFull = error instanceof WalFullError;
     if (!this.#isStarted) {
-      // Before it serves, a member has nothing to go on with: whoever starts it is told at once.
+      // A member that cannot write its WAL during startup fails immediately, so that the caller
+      // sees the error.
       this.fail(isFull ? new Error("no space for the log") : error);
       return false;
     }
@@ -458,7 +488,7 @@ export class MemberReplica implements Replica {
     return true;
   }
 
-  /** Stops serving for good. */
+  /** Stops the member permanently after a fatal error, and fails all pending requests. */
   fail(error: Error): void {
     if (this.#failure) return;
     this.#failure = error;
@@ -478,7 +508,7 @@ export class MemberReplica implements Replica {
     this.#housekeeping.afterApply();
   }
 
-  /** The first entry of this leader's term is applied. */
+  /** Called when the first entry of this leader's term is applied. */
   #beginToLead(term: number): void {
     this.#leadsSinceTerm = term;
     this.#leadership.begin();
@@ -487,7 +517,8 @@ export class MemberReplica implements Replica {
 
   #tick(): void {
     if (this.#failure) return;
-    // Whoever waits too long is told. What was handed on may still be applied.
+    // Time out old requests. A proposal that the Raft core has already accepted may still be
+    // applied.
     const startedMs = this.#clock.now() - this.#options.requestTimeoutMs;
     this.#endRequests(startedMs, (startMs) => this.#leadership.refusalOfTimeout(startMs));
     if (!this.#closing) this.#housekeeping.tick();

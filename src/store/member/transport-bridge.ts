@@ -1,5 +1,5 @@
-// A member's side towards the others: what the transport brings goes to the loop, and whom the transport
-// reaches follows the members that the log names.
+// Connects the peer transport to the member. It passes incoming messages and transport events to
+// the Raft loop, and keeps the transport's peers in sync with the applied membership.
 
 import type { Clock } from "../../io/time/clock.ts";
 import type { Transport, TransportHandler } from "../peer/types.ts";
@@ -22,7 +22,7 @@ export interface PeerSideDependencies {
   readonly membership: Membership;
   readonly snapshots: SnapshotExchange;
   readonly diskTroubles: DiskTroubles;
-  /** The cluster has removed this member. */
+  /** Called when the cluster has removed this member. */
   onRemoved(): void;
 }
 
@@ -31,7 +31,10 @@ export interface KnownPeer {
   readonly urls: readonly string[];
 }
 
-/** A removed member lives on for so long, to tell the others that its removal is committed. */
+/**
+ * A removed member keeps running for this long, so that the other members learn from it that the
+ * removal is committed.
+ */
 const removalDelayMs = 1000;
 
 export class PeerSide {
@@ -47,7 +50,10 @@ export class PeerSide {
     );
   }
 
-  /** Begins to reach the members, and `peers`, who are known before the log names them. */
+  /**
+   * Starts the transport and connects to the current members. `peers` are further members that are
+   * known from bootstrap but not yet from the log.
+   */
   start(peers: readonly KnownPeer[]): void {
     const { transport, snapshots, raw, loop, catchUps } = this.#parts;
     transport.start(this.#handler());
@@ -61,7 +67,7 @@ export class PeerSide {
     loop.isAlone = this.isAlone();
   }
 
-  /** The only voter, and no learner: nobody else sees the log. */
+  /** Returns true if this member is the only voter and there are no learners. */
   isAlone(): boolean {
     const { raw, memberId } = this.#parts;
     const { voters, learners, votersOutgoing, learnersNext } = raw.confState;
@@ -69,7 +75,7 @@ export class PeerSide {
     return voters.length === 1 && voters[0] === memberId && others === 0;
   }
 
-  /** A change of members is applied. */
+  /** Updates the transport after a membership change is applied. */
   follow(effect: MembershipEffect): void {
     const { transport, loop, clock, memberId } = this.#parts;
     loop.isAlone = this.isAlone();
@@ -87,7 +93,10 @@ export class PeerSide {
     }
   }
 
-  /** The members are others than before, as after a snapshot. */
+  /**
+   * Reconciles the transport's peers with the whole membership, for example after a snapshot is
+   * installed.
+   */
   followAll(): void {
     const { transport, loop } = this.#parts;
     loop.isAlone = this.isAlone();

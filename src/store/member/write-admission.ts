@@ -1,5 +1,6 @@
-// Whether there is space for one more command: within the quota, and in memory for leases, long keys and unflushed changes.
-// Asked before a command is proposed; what other members have proposed is applied regardless.
+// Admission control for writes. Before a command is proposed, this checks the space quota and the
+// memory limits for leases, long keys and unflushed changes. Commands that other members proposed
+// are applied regardless.
 
 import { latin1 } from "../../base/bytes.ts";
 import { Status } from "../../base/status.ts";
@@ -14,7 +15,7 @@ import type { Housekeeping } from "./maintenance/housekeeping.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import { CommandField } from "./replica-types.ts";
 
-/** So many flushes' worth of changes may wait. */
+/** Writes are rejected once the unflushed changes exceed this multiple of the flush threshold. */
 const maxWaitingFlushes = 16;
 /** A lease takes up to about 500 bytes of heap. The rest is left for other work. */
 const heapBytesPerLease = 768;
@@ -53,7 +54,10 @@ export class SpaceGate {
     return this.#quota.bytesMax;
   }
 
-  /** Undefined when message[start, end) may be proposed. Beyond the quota it raises the cluster's alarm. */
+  /**
+   * Returns the error to reject message[start, end) with, or undefined if it may be proposed.
+   * Exceeding the quota also raises the cluster's NOSPACE alarm.
+   */
   refusal(
     field: CommandField,
     message: Uint8Array,
@@ -82,13 +86,13 @@ export class SpaceGate {
       return refusal;
     }
     const excessBytes = this.#store.overlayBytes - this.#maxOverlayBytes;
-    // One delete of a million keys is no sign that the database falls behind.
+    // An excess that comes from one large delete does not mean that flushes are falling behind.
     if (excessBytes <= 0 || excessBytes <= this.#store.longCommandBytes) return undefined;
     return refusal;
   }
 }
 
-/** The keys that a command may put, in whichever branch. */
+/** Returns the keys that a command could put, in any branch of a transaction. */
 function keysPutBy(
   field: CommandField,
   message: Uint8Array,

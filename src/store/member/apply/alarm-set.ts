@@ -1,5 +1,5 @@
-// The alarms that are raised in the cluster: which member has which problem. Changed only by logged
-// commands; stored as one row of the meta table.
+// The cluster's active alarms, each a member id and an alarm type. Only applied commands change the
+// set. It is stored as one row of the meta table.
 
 import type { Alarm } from "../replica-types.ts";
 
@@ -8,12 +8,12 @@ export const AlarmType = { none: 0, noSpace: 1, corrupt: 2 } as const;
 export class AlarmSet {
   #alarms: Alarm[] = [];
 
-  /** `stored` is what `encode` returned, or undefined for a new member. */
+  /** `stored` is the result of `encode`, or undefined for a new member. */
   constructor(stored: Uint8Array | undefined) {
     this.load(stored);
   }
 
-  /** Takes over what another database says, as after a snapshot. */
+  /** Replaces the set with a stored one, for example after a snapshot is installed. */
   load(stored: Uint8Array | undefined): void {
     this.#alarms = stored ? decode(stored) : [];
   }
@@ -24,14 +24,14 @@ export class AlarmSet {
   }
 
   has(type: number): boolean {
-    // Asked before each command, and hardly ever is there one.
+    // This runs before every command, and the list is almost always empty.
     for (let i = 0; i < this.#alarms.length; i++) {
       if ((this.#alarms[i] as Alarm).type === type) return true;
     }
     return false;
   }
 
-  /** Raises an alarm; raising it again changes nothing. Returns the alarm that stands. */
+  /** Raises an alarm unless it is already active. Returns the active alarm. */
   activate(memberId: bigint, type: number): Alarm {
     const known = this.#find(memberId, type);
     if (known) return known;
@@ -40,7 +40,7 @@ export class AlarmSet {
     return alarm;
   }
 
-  /** Takes an alarm back; undefined when it did not stand. */
+  /** Clears an alarm and returns it. Returns undefined if the alarm was not active. */
   deactivate(memberId: bigint, type: number): Alarm | undefined {
     const known = this.#find(memberId, type);
     if (known) this.#alarms.splice(this.#alarms.indexOf(known), 1);

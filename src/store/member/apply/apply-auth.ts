@@ -1,5 +1,5 @@
-// Applies the commands on users, roles and authentication itself. Each leaves its encoded reply in the writer, or
-// returns why it was refused; the entries are etcd's, and so are the checks and their order.
+// Applies the commands that manage users, roles and authentication. Each command leaves its encoded
+// reply in the writer or returns an error. The entry format, the checks and their order match etcd.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
@@ -28,17 +28,17 @@ import type { Store } from "../../mvcc/store.ts";
 import { CommandField } from "../replica-types.ts";
 import type { Applying } from "./outcome.ts";
 
-/** A logged command: source[start, end) is its request. */
+/** A command from the log. Its encoded request is source[start, end). */
 export interface LoggedRequest {
   readonly field: number;
   readonly source: Uint8Array;
   readonly start: number;
   readonly end: number;
-  /** Of its entry. */
+  /** Index of the log entry that holds the command. */
   readonly index: number;
 }
 
-/** Only who may do everything may do these. */
+/** Commands that require the root role. */
 const forAdmins: ReadonlySet<number> = new Set([
   CommandField.authEnable,
   CommandField.authDisable,
@@ -55,7 +55,7 @@ const forAdmins: ReadonlySet<number> = new Set([
   CommandField.authRoleList,
 ]);
 
-/** What the root role is shown to permit, whatever is stored for it. */
+/** The permission that RoleGet reports for the root role, regardless of what is stored for it. */
 const everything = {
   permType: Permission_Type.READWRITE,
   key: new Uint8Array(0),
@@ -64,7 +64,7 @@ const everything = {
 
 const emptyBody = new Uint8Array(0);
 
-/** An encoded reply without its header, or why there is none. */
+/** An encoded reply without its header, or the error that the command failed with. */
 type Outcome = { readonly body: Uint8Array } | { readonly refusal: EtcdError };
 
 export class AuthApplier {
@@ -108,7 +108,10 @@ export class AuthApplier {
     return undefined;
   }
 
-  /** The commands whose reply holds nothing; undefined for the others. */
+  /**
+   * Applies a command that changes users or roles and has an empty reply. Returns undefined for any
+   * other command.
+   */
   #change(request: LoggedRequest): Outcome | undefined {
     const auth = this.#auth;
     const { source, start, end } = request;
@@ -141,7 +144,7 @@ export class AuthApplier {
     }
   }
 
-  /** The commands that ask something. */
+  /** Applies a command whose reply carries data. */
   #answer(request: LoggedRequest, asker: AuthInfo): Outcome {
     const auth = this.#auth;
     switch (request.field) {
@@ -171,21 +174,25 @@ export class AuthApplier {
     }
   }
 
-  /** The password was looked at before the command was proposed; it is not in the log. */
+  /**
+   * Applies a login. The password was verified before the command was proposed and is not in the
+   * log.
+   */
   #authenticate({ source, start, end, index }: LoggedRequest): Outcome {
     const request = decodeRequest(InternalAuthenticateRequest, source, start, end);
     if (!this.#auth.enabled) return { refusal: EtcdErrors.authNotEnabled };
     const user = this.#auth.user(request.name);
     if (!user || user.noPassword) return { refusal: EtcdErrors.authFailed };
     if (request.simpleToken === "") return { body: emptyBody };
-    // The entry before is the last that etcd counts as applied while it applies this one.
+    // etcd suffixes the token with its applied index, which at this point is still that of the
+    // previous entry.
     const token = `${request.simpleToken}.${index - 1}`;
     this.#auth.onTokenAssigned?.(user.name, token);
     const reply = rpc.AuthenticateResponse.fromPartial({ token });
     return { body: rpc.AuthenticateResponse.encode(reply).finish() };
   }
 
-  /** Users may look at themselves. */
+  /** Returns a user's roles. Users without the root role may only query themselves. */
   #getUser({ source, start, end }: LoggedRequest, asker: AuthInfo): Outcome {
     const { name } = decodeRequest(rpc.AuthUserGetRequest, source, start, end);
     const refusal = this.#auth.checkAdmin(asker);
@@ -196,7 +203,10 @@ export class AuthApplier {
     return { body: rpc.AuthUserGetResponse.encode(reply).finish() };
   }
 
-  /** And at the roles that they have. */
+  /**
+   * Returns a role's permissions. Users without the root role may only query the roles that they
+   * have.
+   */
   #getRole({ source, start, end }: LoggedRequest, asker: AuthInfo): Outcome {
     const { role: name } = decodeRequest(rpc.AuthRoleGetRequest, source, start, end);
     const refusal = this.#auth.checkAdmin(asker);

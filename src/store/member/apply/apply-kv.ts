@@ -1,5 +1,5 @@
-// Applies the key-value commands: put, delete, transaction, compaction. Each leaves its encoded reply
-// in the writer, or returns why it failed; a command that fails changes nothing.
+// Applies the key-value commands: put, delete, transaction and compaction. Each command leaves its
+// encoded reply in the writer or returns an error. A command that is rejected changes nothing.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { failpoints } from "../../../base/failpoint.ts";
@@ -72,7 +72,7 @@ export class KvApplier {
     return afterCheck(this.#store, check, this.#putPermitted.bind(this, source, key, term));
   }
 
-  /** Of the request that `#put` has read. */
+  /** Applies the request currently in the `#put` view, once it has passed the permission check. */
   #putPermitted(source: Buffer, key: string, term: number): Outcome {
     const request = this.#put;
     const { prevKv } = request;
@@ -109,7 +109,7 @@ export class KvApplier {
       const txn = store.begin();
       const result = runFlatTxn(this.#flatTxn, source, txn, this.#lessor, store.stepKeys);
       if (result) {
-        // Without KeyValues there is nothing to copy in steps.
+        // This reply has no KeyValues, so `writeResponse` completes it without returning steps.
         writeResponse(this.#writer, this.#header, txn.revision, term, result);
         return this.#end(txn);
       }
@@ -166,7 +166,9 @@ export class KvApplier {
     return run.overflow && appliedWithoutReply[run.overflow];
   }
 
-  /** In steps where watchers have much to prepare. */
+  /**
+   * Ends the transaction. Returns steps if there are too many watch events to prepare in one step.
+   */
   #end(txn: WriteTxn): Steps<undefined> | undefined {
     const announcing = this.#store.announce();
     if (announcing) return endAfter(announcing, txn);
@@ -189,7 +191,7 @@ function* endAfter(steps: Steps, txn: WriteTxn): Steps<undefined> {
   return undefined;
 }
 
-/** The moment at which a command's changes become visible to readers. Returns the revision. */
+/** Makes a command's changes visible to readers and returns the resulting revision. */
 function endTxn(txn: WriteTxn): number {
   failpoints.beforeWritebackBuf?.reachSync();
   const revision = txn.end();

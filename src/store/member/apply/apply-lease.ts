@@ -1,5 +1,5 @@
-// Applies the lease commands: grant, revoke (which deletes the lease's keys in one transaction),
-// checkpoint. Each leaves its encoded reply in the writer, or returns why it failed.
+// Applies the lease commands: grant, revoke and checkpoint. A revoke deletes the lease's keys in
+// one transaction. Each command leaves its encoded reply in the writer or returns an error.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { FieldReader, varintSizeBig } from "../../../base/encoding/varint.ts";
@@ -27,10 +27,13 @@ export class LeaseApplier {
   readonly #header: HeaderEncoder;
   readonly #writer: ReplyWriter;
   readonly #now: () => number;
-  /** Granted last, in seconds. */
+  /** TTL of the most recently granted lease, in seconds. */
   lastTtl = 0;
 
-  /** `now` is monotonic, in milliseconds; it only sets when this member would let a lease expire. */
+  /**
+   * `now` returns monotonic milliseconds. It only affects when this member would expire a lease as
+   * the leader.
+   */
   constructor(
     store: Store,
     lessor: Lessor,
@@ -78,7 +81,9 @@ export class LeaseApplier {
     return this.#lessor.keyCount(ID) > 1 ? this.#revoke(ID, term) : this.#revokeAtOnce(ID, term);
   }
 
-  /** For the first entry of a term. */
+  /**
+   * Adjusts the lease deadlines for a new term. Runs before the first entry of the term is applied.
+   */
   *beginTerm(): Steps<undefined> {
     const txn = this.#store.begin();
     yield* this.#lessor.beginTerm(this.#now());
@@ -99,12 +104,18 @@ export class LeaseApplier {
     return undefined;
   }
 
-  /** From when a grant or renewal counts here: never from before the client asked. */
+  /**
+   * Returns the time at which a grant or renewal takes effect on this member. It is never earlier
+   * than the client's request.
+   */
   #timeOf(source: Buffer, start: number, end: number): number {
     return this.#lessor.proposedAtMs(source, start, end) ?? this.#now();
   }
 
-  /** Most leases have one key, and many thousands may end together. */
+  /**
+   * Revokes a lease with at most one key, without the cost of a generator. Most leases have one
+   * key, and thousands may expire together.
+   */
   #revokeAtOnce(id: bigint, term: number): undefined {
     const txn = this.#store.begin();
     const keys = this.#lessor.keysOf(id);
@@ -132,7 +143,10 @@ export class LeaseApplier {
   }
 }
 
-/** The usual request, a positive id and nothing else, needs no decoder: making one is a tenth of a lease's end. */
+/**
+ * Returns the lease id of a LeaseRevokeRequest. The common case, a positive id and no other field,
+ * is read directly, because creating a decoder would take a tenth of the time of the whole revoke.
+ */
 function revokedId(source: Buffer, start: number, end: number): bigint {
   if (
     end - start >= 2 &&

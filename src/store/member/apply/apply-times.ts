@@ -1,26 +1,30 @@
-// How long commands take to apply, by kind and outcome. The clock is read once for a run of commands of one
-// kind, and each of them counts with the mean: a put takes hardly longer than reading the clock.
+// Measures how long commands take to apply, by command type and result. A put takes little longer
+// than reading the clock, so the clock is read once per run of consecutive commands of one type.
+// Each command in the run is recorded with the mean duration.
 
 import { Counter, exponentialBounds, Histogram } from "../../../base/metrics/instruments.ts";
 
-/** A command that takes longer is slow. */
+/** A command that takes longer than this counts as slow. */
 const slowMs = 100;
 
 export interface AppliedKind {
-  /** A CommandField, or another one that etcd may have put into the log. */
+  /** A CommandField, or the field number of another command that an etcd member logged. */
   readonly field: number;
   readonly success: boolean;
-  /** In seconds. */
+  /** Apply durations, in seconds. */
   readonly times: Histogram;
 }
 
 export class ApplyTimes {
   readonly slow = new Counter();
-  /** Told of runs of commands of one kind that together took longer than `warnMs`: other writes have waited. */
+  /**
+   * Called when a run of commands of one type took longer than `warnMs` in total, and so delayed
+   * other writes.
+   */
   onSlow: ((field: number, commands: number, totalMs: number) => void) | undefined;
   warnMs = slowMs;
   readonly #kinds = new Map<number, AppliedKind>();
-  /** The run under way; 0: none. */
+  /** Command type of the current run, or 0 between runs. */
   #field = 0;
   #isApplying = false;
   #succeeded = 0;
@@ -31,13 +35,13 @@ export class ApplyTimes {
     return this.#kinds.values();
   }
 
-  /** A batch of entries is about to be applied. */
+  /** Marks the start of a batch of entries. */
   begin(nowMs: number): void {
     this.#field = 0;
     this.#startedMs = nowMs;
   }
 
-  /** A command of this kind is about to be applied. */
+  /** Marks the start of a command. A change of command type ends the current run. */
   next(field: number, now: () => number): void {
     this.#isApplying = true;
     if (field === this.#field) return;
@@ -45,7 +49,7 @@ export class ApplyTimes {
     this.#field = field;
   }
 
-  /** The command is applied, or was refused. An entry without a command does not count. */
+  /** Records the result of the current command. Entries without a command are not counted. */
   count(success: boolean): void {
     if (!this.#isApplying) return;
     this.#isApplying = false;
@@ -53,7 +57,7 @@ export class ApplyTimes {
     else this.#refused++;
   }
 
-  /** The run is over: the batch is applied. */
+  /** Ends the current run and records its commands in the histograms. */
   end(nowMs: number): void {
     const total = this.#succeeded + this.#refused;
     if (total > 0) {

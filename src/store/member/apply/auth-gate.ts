@@ -1,5 +1,6 @@
-// Whether who asks for a command may have it, looked at when the command is applied: what counts is what the user may
-// do at that entry of the log, the same on every member. etcd's checks; those that take long are steps.
+// Checks a command's permissions at apply time. The result depends only on the auth state at that
+// log index, so every member reaches the same decision. The checks match etcd's. Long checks are
+// split into steps.
 
 import { runSteps, StepCounter, type Steps } from "../../../base/async/steps.ts";
 import { asBuffer } from "../../../base/bytes.ts";
@@ -19,7 +20,7 @@ import { type Applying, isUnfinished, type Outcome } from "./outcome.ts";
 const checksPerStep = 1024;
 
 export class AuthGate {
-  /** Who asks for the command that is being applied. */
+  /** The principal of the command that is being applied. */
   asker: AuthInfo = nobody;
   readonly #auth: AuthStore;
   readonly #lessor: Lessor;
@@ -29,18 +30,21 @@ export class AuthGate {
     this.#lessor = lessor;
   }
 
-  /** Everything is permitted. */
+  /** True when authentication is disabled, so that every command is permitted. */
   get isOpen(): boolean {
     return !this.#auth.enabled;
   }
 
-  /** `key` as latin1Key makes it. */
+  /** Checks a put. `key` is a latin1 string, as produced by `latin1Key`. */
   put(key: string, lease: bigint, prevKv: boolean): Applying {
     if (!this.#auth.enabled) return undefined;
     return checkPut(this.#auth, this.#lessor, this.asker, key, lease, prevKv);
   }
 
-  /** After a permitted put whose key now hangs on the lease: all keys of the lease are still permitted. */
+  /**
+   * Records that the principal may still write every key of the lease after a permitted put
+   * attached a key to it. The next check can then skip the keys.
+   */
   afterPut(lease: bigint): void {
     if (!this.#auth.enabled) return;
     this.#lessor.vouch(lease, this.#auth.permissionsOf(this.asker));
@@ -65,7 +69,9 @@ export class AuthGate {
   }
 }
 
-/** Whether all that a transaction may do is permitted, in either branch and in those nested in it. */
+/**
+ * Checks every compare and operation of a transaction, in both branches and in nested transactions.
+ */
 export function* checkTxn(
   auth: AuthStore,
   lessor: Lessor,
@@ -124,11 +130,15 @@ function checkPut(
 ): Applying {
   let refusal = auth.checkPutText(asker, key);
   if (!refusal && prevKv) refusal = auth.checkRangeText(asker, key);
-  // Who may not write all keys of a lease could end it, and them, by hanging a key on it.
+  // As in etcd, attaching a key to a lease requires write permission on all keys that are already
+  // attached.
   return refusal || lease === 0n ? refusal : checkLease(auth, lessor, asker, lease);
 }
 
-/** Whether all keys on a lease may be written; a lease that does not exist has none. Nothing may be applied between the steps. */
+/**
+ * Checks that the principal may write every key of a lease. The check passes for a lease that does
+ * not exist. No other command may be applied between the returned steps.
+ */
 export function checkLease(
   auth: AuthStore,
   lessor: Lessor,
@@ -140,7 +150,7 @@ export function checkLease(
   if (auth.checkAdmin(asker) === undefined) return undefined;
   const permissions = auth.permissionsOf(asker ?? nobody);
   if (lessor.isVouched(id, permissions)) return auth.checkRevision(asker);
-  // Mostly one permission covers them all, and then their number does not matter.
+  // One permission range usually covers all the keys, which avoids checking them one by one.
   const [lowestKey, highestKey] = lessor.boundsOf(id);
   if (permissions.writes.hasRange(lowestKey, keyAfter(highestKey)))
     return auth.checkRevision(asker);

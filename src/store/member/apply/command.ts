@@ -1,5 +1,6 @@
-// The form of a command in the log: an InternalRaftRequest that holds a header (a request id, and who asks) and
-// the client's request, whose bytes are copied in as they came, never decoded and encoded again.
+// The log encoding of a command. It is an InternalRaftRequest that holds a header (request id and
+// principal) and the client's request. The request's bytes are copied in unchanged, without being
+// decoded and re-encoded.
 
 import { copyRange } from "../../../base/bytes.ts";
 import type { SlabAllocator } from "../../../base/encoding/slab-allocator.ts";
@@ -11,13 +12,18 @@ const headerField = 100;
 const headerTag = headerField * 8 + WireType.bytes;
 const headerIdTag = 0x08;
 const headerSize = 1 + requestIdSize;
-/** A request of etcd's API v2: etcd 3.4 logs one bare, and then this field is a word and those behind it its own. */
+/**
+ * Field number of a v2 API request. etcd 3.4 logs v2 requests without the InternalRaftRequest
+ * wrapper. In that case this field is the v2 method name, and the remaining fields belong to the v2
+ * request.
+ */
 export const v2RequestField = 2;
 const nobodysHeader = new Uint8Array(0);
 
 /**
- * Encodes a command around message[start, end). `field` is the request's number in InternalRaftRequest; the
- * request's id is given by its two parts. `asker`: the header's fields that say who asks.
+ * Encodes message[start, end) as a command. `field` is the request's field number in
+ * InternalRaftRequest. `idPrefix` and `idCounter` form the request id. `principal` holds the
+ * encoded header fields that identify the user.
  */
 export function encodeCommand(
   field: number,
@@ -32,7 +38,7 @@ export function encodeCommand(
   const length = end - start;
   const tag = field * 8 + WireType.bytes;
   const header = headerSize + asker.length;
-  // header: tag (2 bytes), length, then ID = 1
+  // The header is a two-byte tag, a length, the ID (field 1) and the principal.
   const size = 2 + varintSize(header) + header + varintSize(tag) + varintSize(length) + length;
   const data = memory.allocate(size);
   let at = writeVarint(data, 0, headerTag);
@@ -46,21 +52,26 @@ export function encodeCommand(
   return data;
 }
 
-/** Where a logged command's request lies: field number and source[start, end), and its id. Reused between calls. */
+/**
+ * Locates the request, its id and its principal inside a logged command without copying. One view
+ * is reused for every entry.
+ */
 export class CommandView {
   field = 0;
   start = 0;
   end = 0;
-  /** Of the request's id; 0 and 0 when it has none. */
+  /** The two parts of the request id. Both are 0 if the command has no id. */
   idPrefix = 0;
   idCounter = 0;
-  /** The rest of the header is source[askerStart, askerEnd): who asks; empty when nobody does. */
+  /**
+   * Range of the header fields that identify the user. It is empty for an unauthenticated command.
+   */
   askerStart = 0;
   askerEnd = 0;
   readonly #reader = new FieldReader(new Uint8Array(0));
   readonly #id = new RequestIdReader();
 
-  /** Finds the request in an entry's data; throws a StatusError when there is none. */
+  /** Parses an entry's data. Throws a StatusError if the entry contains no request. */
   read(data: Uint8Array): this {
     const reader = this.#reader.reset(data, 0, data.length);
     this.field = 0;

@@ -1,22 +1,25 @@
-// Whether one of a transaction's compares holds for one key, by etcd's rules.
+// Evaluates one compare of a transaction against one key, following etcd's rules.
 
 import { compareBytes } from "../../../base/bytes.ts";
 import type { Compare } from "../../../wire/generated/rpc.ts";
 import type { KeyValueView } from "../../../wire/key-value.ts";
 
-/** Versions and revisions are known without reading a key's value. */
+/**
+ * Returns true if the compare targets the value or the lease. Versions and revisions are known
+ * without loading the key's value.
+ */
 export function needsValue({ target }: Compare): boolean {
   return target === 3 || target === 4;
 }
 
-/** A missing key counts as one with zeros. */
+/** Evaluates a compare for a missing key, whose version, revisions and lease count as 0. */
 export function holdsForMissing(compare: Compare): boolean {
-  // A missing key has no value to compare with, not even an empty one.
+  // Every value compare fails for a missing key, even a compare with the empty value.
   if (compare.target === 3) return false;
   return compareNumbers(compare, 0n);
 }
 
-/** `kv` is a view of `bytes`. */
+/** Evaluates a compare for an existing key. `kv` is a view of `bytes`. */
 export function holdsFor(compare: Compare, kv: KeyValueView, bytes: Uint8Array): boolean {
   switch (compare.target) {
     case 0:
@@ -34,7 +37,7 @@ export function holdsFor(compare: Compare, kv: KeyValueView, bytes: Uint8Array):
     case 4:
       return compareNumbers(compare, kv.lease);
     default:
-      // An unknown target compares nothing with nothing, as in etcd.
+      // As in etcd, an unknown target compares as equal.
       return outcomeHolds(compare.result, 0);
   }
 }
@@ -43,13 +46,16 @@ const numberCases = ["version", "createRevision", "modRevision", "value", "lease
 
 function compareNumbers(compare: Compare, actual: bigint): boolean {
   const union = compare.targetUnion;
-  // The number counts only when it was given for the target that is compared; otherwise it is 0.
+  // The expected number is used only if it was set for the compared target. Otherwise it is 0.
   const given = union && union.$case === numberCases[compare.target as number];
   const wanted = given && typeof union.value === "bigint" ? union.value : 0n;
   return outcomeHolds(compare.result, actual < wanted ? -1 : actual > wanted ? 1 : 0);
 }
 
-/** `order`: below 0 when the actual is less than what it is compared with. */
+/**
+ * Returns true if `order` satisfies the compare operator `wanted`. `order` is negative if the
+ * actual value is less than the expected one, 0 if they are equal, and positive otherwise.
+ */
 export function outcomeHolds(wanted: number, order: number): boolean {
   switch (wanted) {
     case 0:

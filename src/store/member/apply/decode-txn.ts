@@ -1,30 +1,44 @@
-// Decodes a transaction of thousands of operations in steps. Its fields are all lists, so that any stretch of them is a
-// TxnRequest of its own. A long transaction within it is taken apart in the same way.
+// Decodes a transaction with thousands of operations in steps. All fields of a TxnRequest are
+// repeated, so any run of consecutive fields is a valid TxnRequest and can be decoded separately. A
+// large nested transaction is split in the same way.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { type RequestOp, TxnRequest } from "../../../wire/generated/rpc.ts";
 
-/** More than a transaction within the default limit has. */
+/**
+ * This exceeds the size of any transaction within the default --max-txn-ops, so those decode in one
+ * step.
+ */
 const fieldsPerStep = 512;
-/** Of a nested transaction only the length is known: so many bytes count as a field. */
+/**
+ * Only the length of a nested transaction is known, so its field count is estimated from this many
+ * bytes per field.
+ */
 const nestedBytesPerField = 16;
-/** Whatever it holds, a request of this size is decoded in a few milliseconds. */
+/**
+ * Largest transaction that is decoded without steps. Any request of this size decodes in a few
+ * milliseconds.
+ */
 export const promptTxnBytes = 16 * 1024;
 const maxDepth = 128;
 const nestedTxnTag = 0x22;
 
-/** Fields that are decoded together, and the long nested transaction that follows them, if one does. */
+/**
+ * A run of fields that are decoded together, and the large nested transaction that follows it, if
+ * any.
+ */
 interface Stretch {
   readonly end: number;
   readonly nested?: { branch: "success" | "failure"; start: number; end: number };
 }
 
-/** Throws as `decodeRequest` does. */
+/** Decodes source[start, end) in steps. Throws the same errors as `decodeRequest`. */
 export function* decodeTxn(source: Uint8Array, start: number, end: number): Steps<TxnRequest> {
   const request = yield* decodeLevel(source, start, end, 0);
-  // The decoder has a limit of depth, which it can not count across parts.
+  // The decoder cannot enforce its nesting limit across chunks. A request that is too deep is
+  // decoded again in one piece, which raises the decoder's own error.
   return isDeeperThan(request, maxDepth) ? decodeRequest(TxnRequest, source, start, end) : request;
 }
 
@@ -69,7 +83,7 @@ function firstStretch(source: Uint8Array, start: number, end: number): Stretch {
       if (fields >= fieldsPerStep) return { end: valueEnd };
     }
   } catch {
-    // The decoder alone says what is unreadable: all members must refuse the same.
+    // Leave malformed input to the decoder, so that all members reject exactly the same requests.
   }
   return { end };
 }

@@ -1,6 +1,9 @@
-// Runs a flat transaction (src/wire/flat-txn.ts) at once, from its bytes, when the branch that it takes only writes.
-// The decoded request and the steps of `TxnRun` are garbage enough to push the changes that wait for a flush into the old heap.
-// Invariant: changes and result are those of `TxnRun`, so members may differ in which of the two they use.
+// Fast path for a flat transaction (src/wire/flat-txn.ts) whose selected branch only writes. It
+// runs in one step, directly from the encoded bytes. The general path allocates a decoded request
+// and generators, and that garbage causes unflushed changes to be promoted to V8's old generation.
+//
+// Invariant: the changes and the result are identical to those of `TxnRun`, so members need not
+// agree on which path they use.
 
 import type { FlatCompare, FlatTxnView } from "../../../wire/flat-txn.ts";
 import type { Lessor } from "../../lease/lessor.ts";
@@ -9,7 +12,10 @@ import { outcomeHolds } from "./compare.ts";
 import { keysPerOperation } from "./txn.ts";
 import type { OperationResult } from "./txn-result.ts";
 
-/** Undefined, and nothing has changed, when it is for `TxnRun`: it reads, is refused, or is more than a step. */
+/**
+ * Runs the transaction and returns its result. Returns undefined, without changing anything, if it
+ * needs `TxnRun` because it reads, would fail, or is too large for one step.
+ */
 export function runFlatTxn(
   request: FlatTxnView,
   source: Buffer,
@@ -46,7 +52,7 @@ export function runFlatTxn(
 function holds(compare: FlatCompare, source: Buffer, txn: WriteTxn): boolean {
   const { keyStart, keyEnd, target, result, wanted } = compare;
   const meta = txn.meta(source.latin1Slice(keyStart, keyEnd));
-  // A missing key counts as one with zeros.
+  // The version and revisions of a missing key count as 0.
   let actual = 0;
   if (meta) actual = target === 0 ? meta.version : target === 1 ? meta.create : meta.main;
   return outcomeHolds(result, actual - wanted);

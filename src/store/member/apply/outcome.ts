@@ -1,6 +1,8 @@
-// What comes of applying a command: why it was refused, or nothing, and then its reply is in the writer. A command
-// that may take long gives steps that lead there. Invariant: at each of their yields the store's transaction is open, so
-// that no reader and no flush sees half of a command.
+// The result of applying a command. It is either an error, or undefined with the reply left in the
+// writer. A command that may take long returns steps that produce this result.
+//
+// Invariant: the store's transaction is open at every yield of those steps, so that no reader and
+// no flush sees a partly applied command.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
@@ -13,7 +15,7 @@ export function isUnfinished(applying: Applying): applying is Steps<Outcome> {
   return applying !== undefined && "next" in applying;
 }
 
-/** Runs a long check, which changes nothing, and then `apply`, unless the check has refused. */
+/** Runs a long read-only check, and then runs `apply` if the check passed. */
 export function* afterCheck(
   store: Store,
   check: Steps<Outcome>,

@@ -1,5 +1,5 @@
-// The KeyValues of one answer within a reply, encoded as its repeated field while they are read: a few buffers instead
-// of one for each key.
+// Collects the KeyValues of one response and encodes them as a repeated field while they are read.
+// This needs a few large buffers instead of one buffer per key.
 
 import { copyRange, emptyBytes } from "../../../base/bytes.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
@@ -9,7 +9,10 @@ import type { BytesVisitor } from "../../mvcc/reader.ts";
 /** Tags of RangeResponse.kvs and DeleteRangeResponse.prev_kvs. */
 export const KeyValuesTag = { range: 0x12, deleted: 0x1a } as const;
 
-/** gRPC clients take messages below 2 GiB. The margin is for the reply's header and the framing. */
+/**
+ * gRPC clients accept messages below 2 GiB. The margin leaves space for the response header and the
+ * framing.
+ */
 export const maxReplyBytes = 2 ** 31 - 1024;
 const maxPartBytes = 256 * 1024;
 
@@ -21,7 +24,7 @@ export class PackedKeyValues {
   #part: Buffer = emptyBytes;
   #at = 0;
 
-  /** What comes beyond `maxBytes` is counted, and not kept. */
+  /** KeyValues beyond `maxBytes` are counted in `bytes` but not stored. */
   constructor(tag: number, maxBytes = maxReplyBytes) {
     this.#tag = tag;
     this.#maxBytes = maxBytes;

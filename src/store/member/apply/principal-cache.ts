@@ -1,10 +1,14 @@
-// Who asks for a logged command, from the bytes in its header. A few users ask for most commands: the last ones are
-// known again by their bytes, so that a command costs no string and no lookup by name.
+// Decodes the principal (user name and auth revision) from the header of a logged command. A few
+// users issue most commands, so recent principals are cached by their encoded bytes. A cache hit
+// needs no string allocation and no lookup by name.
 
 import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
 import { AuthInfo, nobody } from "../../auth/auth-info.ts";
 
-/** A power of two. Users whose bytes fall on the same place drive each other out, which costs some time only. */
+/**
+ * Size of the direct-mapped cache, a power of two. Principals that collide evict each other, which
+ * only costs time.
+ */
 const places = 4096;
 const userField = 2;
 const revisionField = 3;
@@ -12,7 +16,7 @@ const revisionField = 3;
 export class Askers {
   readonly #known: (AuthInfo | undefined)[] = new Array(places).fill(undefined);
 
-  /** source[start, end) are the header's fields that say who asks, as CommandView finds them. */
+  /** Returns the principal encoded in source[start, end), the range that CommandView reports. */
   read(source: Uint8Array, start: number, end: number): AuthInfo {
     if (start === end) return nobody;
     let hash = 0;

@@ -1,5 +1,5 @@
-// The space quota: which commands still fit into the database. What costs nothing (deletes,
-// compaction, reads) always fits, so that space can be won back.
+// The space quota, which decides whether a command still fits into the database. Deletes,
+// compactions and reads always fit, so that space can be reclaimed.
 
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { TxnRequest } from "../../../wire/generated/rpc.ts";
@@ -7,18 +7,18 @@ import type { Store } from "../../mvcc/store.ts";
 import { CommandField } from "../replica-types.ts";
 
 const quotaDefaultBytes = 2 * 1024 * 1024 * 1024;
-/** etcd's estimates of what a key and a lease take beside their own bytes. */
+/** etcd's estimates of the storage overhead of a key and of a lease. */
 const keyOverheadBytes = 256;
 const leaseOverheadBytes = 64;
 /** The encoded size of a put with a one-byte key inside a transaction. */
 const smallestPutBytes = 7;
 
 export class Quota {
-  /** Infinity when there is none. */
+  /** The quota in bytes, or Infinity if it is disabled. */
   readonly bytesMax: number;
   readonly #store: Store;
 
-  /** `configuredBytes`: 0 for the default of 2 GiB, negative for no quota. */
+  /** `configuredBytes` is 0 for the default of 2 GiB, or negative to disable the quota. */
   constructor(configuredBytes: number, store: Store) {
     this.#store = store;
     if (configuredBytes < 0) this.bytesMax = Number.POSITIVE_INFINITY;
@@ -26,18 +26,23 @@ export class Quota {
   }
 
   fits(field: CommandField, message: Uint8Array, start: number, end: number): boolean {
-    // Not the files: what is deleted in them goes with the next merges.
+    // Count live data instead of file sizes, because later merges reclaim the deleted rows in the
+    // files.
     const used = this.#store.size().inUseBytes + this.#store.overlayBytes;
     // Skip decoding if the request would fit even if it consisted only of minimal puts.
     const maxPuts = 1 + (end - start) / smallestPutBytes;
     if (used + (end - start) + maxPuts * keyOverheadBytes < this.bytesMax) return true;
     const cost = costOf(field, message, start, end);
-    // What a large delete holds in memory must not raise the alarm that it may be meant to prevent.
+    // Exclude the memory held by a large delete. It must not trigger the alarm that the delete may
+    // be meant to prevent.
     return cost === 0 || used - this.#store.longCommandBytes + cost < this.bytesMax;
   }
 }
 
-/** What a command may add to the database, as etcd reckons it; 0 when it only reads or frees. */
+/**
+ * Returns etcd's estimate of the bytes that a command adds to the database. It is 0 for a command
+ * that only reads or deletes.
+ */
 function costOf(field: CommandField, message: Uint8Array, start: number, end: number): number {
   switch (field) {
     case CommandField.put:

@@ -1,11 +1,11 @@
-// The wire's form of a range in the store's words.
+// Converts range requests and range errors between their protobuf form and the store's types.
 
 import { asBuffer } from "../../../base/bytes.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { RangeRequest } from "../../../wire/generated/rpc.ts";
 import type { RangeFailure, RangeOptions } from "../../mvcc/range/range.ts";
 
-/** A decoded RangeRequest in the store's form. */
+/** Converts a decoded RangeRequest to the store's range options. */
 export function rangeOptionsOf(request: RangeRequest): RangeOptions {
   const rangeEnd = rangeEndOf(request.rangeEnd);
   return {
@@ -24,7 +24,10 @@ export function rangeOptionsOf(request: RangeRequest): RangeOptions {
   };
 }
 
-/** The wire's range end in the store's form: absent for one key, one zero byte for "to the last key". */
+/**
+ * Converts a request's `range_end` for the store. An empty one, which selects a single key, becomes
+ * undefined. A single zero byte still means "to the last key".
+ */
 export function rangeEndOf(bytes: Uint8Array): Buffer | undefined {
   return bytes.length === 0 ? undefined : asBuffer(bytes);
 }

@@ -1,5 +1,6 @@
-// What a committed entry means: finds the command in it and applies it to the store, the leases, the
-// alarms or the membership. The same entries in the same order give the same state on every member.
+// The replicated state machine. It decodes the command in each committed entry and applies it to
+// the store, the leases, the auth state, the alarms or the membership. The same entries in the same
+// order produce the same state on every member.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { asBuffer } from "../../../base/bytes.ts";
@@ -50,11 +51,11 @@ export interface StateMachineDependencies {
   readonly auth: AuthStore;
   readonly membership: Membership;
   readonly metrics: MemberMetrics;
-  /** Monotonic milliseconds. */
+  /** Returns monotonic time in milliseconds. */
   readonly now: () => number;
-  /** Hands a committed change of members to the core; returns who votes from now on. */
+  /** Passes a committed configuration change to the Raft core and returns the new configuration. */
   readonly changeVoters: (change: MembershipChange) => ConfState;
-  /** Someone was added, removed, promoted, or is reached elsewhere. */
+  /** Called after a member was added, removed, promoted or given new peer URLs. */
   readonly onMembership: (effect: MembershipEffect) => void;
 }
 
@@ -67,7 +68,10 @@ export const MetaKey = {
   confState: "confState",
 } as const;
 
-/** While members are known to differ, nothing is changed that could make it worse. */
+/**
+ * Commands that are rejected while a CORRUPT alarm is active, so that the members do not diverge
+ * further.
+ */
 const refusedWhenCorrupt: ReadonlySet<number> = new Set([
   CommandField.put,
   CommandField.deleteRange,
@@ -78,15 +82,16 @@ const refusedWhenCorrupt: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Fields of InternalRaftRequest that etcd has and Portal proposes none of: requests of its API v2, a range, and a test
- * of the versions. What members of etcd 3.4 told of themselves by v2 is in its database as well.
+ * Fields of InternalRaftRequest that only etcd members propose and that apply as no-ops: v2 API
+ * requests, range (3) and the downgrade version test (9900). The member attributes that etcd 3.4
+ * publishes through v2 are also in its database, so nothing is lost.
  */
 const changesNothing: ReadonlySet<number> = new Set([v2RequestField, 3, 9900]);
 
 export type LoggedCommand = [field: CommandField, message: Uint8Array];
 
 export class StateMachine {
-  /** After `apply` returned undefined, the writer's current message is the encoded reply. */
+  /** Holds the encoded reply as its current message after `apply` succeeds. */
   readonly writer = new ReplyWriter();
   readonly alarms: AlarmSet;
   #confState: ConfState;
@@ -103,12 +108,18 @@ export class StateMachine {
   readonly #now: () => number;
   readonly #changeVoters: (change: MembershipChange) => ConfState;
   readonly #onMembership: (effect: MembershipEffect) => void;
-  /** Of the request in the entry that was applied last, as in request-id.ts; 0 and 0 when it had none. */
+  /**
+   * Request id of the last applied entry (see request-id.ts). Both parts are 0 if the entry had no
+   * id.
+   */
   idPrefix = 0;
   idCounter = 0;
-  /** Whether a client of this member waits for the reply to a request. If none does, a large reply is not built. */
+  /**
+   * Returns true if a client of this member is waiting for the request's reply. Large replies are
+   * built only in that case.
+   */
   isAwaited: (idPrefix: number, idCounter: number) => boolean = () => true;
-  /** Of the last applied entry; stored with it. */
+  /** Term of the last applied entry. It is persisted together with that entry's changes. */
   #appliedTerm: number;
 
   constructor(options: StateMachineOptions, parts: StateMachineDependencies) {
@@ -132,17 +143,23 @@ export class StateMachine {
     this.#authCommands = new AuthApplier(auth, store, header, this.writer);
   }
 
-  /** The term of the last applied entry; during a replay it is older than the member's own. */
+  /**
+   * The term of the last applied entry. During replay it can be lower than the member's current
+   * term.
+   */
   get appliedTerm(): number {
     return this.#appliedTerm;
   }
 
-  /** Who votes after the last applied entry. */
+  /** The Raft configuration as of the last applied entry. */
   get confState(): ConfState {
     return this.#confState;
   }
 
-  /** The store goes on from another state, as after a snapshot: reads again what is kept here. */
+  /**
+   * Reloads the state cached here after the store has switched to another database, such as an
+   * installed snapshot.
+   */
   reload(): void {
     this.#membership.load(this.#store.getMeta(MetaKey.members));
     this.#confState = confStateOfStore(this.#store, this.#membership);
@@ -150,13 +167,16 @@ export class StateMachine {
     this.alarms.load(this.#store.getMeta(MetaKey.alarms));
   }
 
-  /** Applies one entry. `term` goes into the reply. No other may be applied before its steps are run, if it has any. */
+  /**
+   * Applies one entry. `term` is the term to report in the reply header. If the result is steps,
+   * the caller must run them to completion before it applies another entry.
+   */
   apply(entry: Entry, term: number): Applying {
     if (entry.term !== this.#appliedTerm) return this.#applyFirstOfTerm(entry, term);
     this.idPrefix = 0;
     this.idCounter = 0;
     if (entry.type !== EntryType.normal) return this.#applyConfChange(entry);
-    // A new leader's empty entry.
+    // A new leader starts its term with an empty entry.
     if (entry.data.length === 0) return undefined;
     const command = this.#command.read(entry.data);
     this.idPrefix = command.idPrefix;
@@ -169,13 +189,17 @@ export class StateMachine {
         : nobody;
       return this.#dispatch(command, data, entry.index, term);
     } catch (error) {
-      // A request that can not be read is refused before it changed anything, and again at every replay.
+      // A malformed request fails before it changes anything, and it fails the same way on every
+      // replay.
       if (!(error instanceof UnreadableRequest)) throw error;
       return { code: error.code, message: error.message };
     }
   }
 
-  /** What a member tells the cluster when it starts: its name and where clients reach it. */
+  /**
+   * Returns the commands with which a starting member publishes its name and client URLs to the
+   * cluster.
+   */
   publishCommands(
     memberId: bigint,
     attributes: { readonly name: string; readonly clientUrls: readonly string[] },
@@ -222,7 +246,9 @@ export class StateMachine {
         this.#metrics.putBytes.value += end - start;
         return this.#isFull() ? EtcdErrors.noSpace : this.#kv.put(data, start, end, term);
       case CommandField.txn:
-        // An empty one is a leader's pledge: no client's comes into the log, and to an etcd it means nothing.
+        // An empty transaction is the leader's pledge to log all lease renewals (see
+        // leases/lease-expirer.ts). Empty transactions from clients are never logged, and etcd
+        // applies the entry as a no-op.
         if (start === end) this.#lease.pledge();
         else this.#metrics.txns.value += 1;
         return this.#txn(data, start, end, term);
@@ -271,7 +297,10 @@ export class StateMachine {
     return error;
   }
 
-  /** While the space alarm stands, what adds data is refused; what frees it goes through. */
+  /**
+   * Returns true while a NOSPACE alarm is active. Commands that add data are then rejected, but
+   * commands that free space still apply.
+   */
   #isFull(): boolean {
     return this.alarms.has(AlarmType.noSpace);
   }
@@ -322,7 +351,8 @@ export class StateMachine {
   #applyConfChange(entry: Entry): EtcdError | undefined {
     failpoints.beforeApplyOneConfChange?.reachSync();
     if (entry.type !== EntryType.confChange) {
-      // The second form: nobody proposes it here, and an empty one ends a joint configuration.
+      // This is a ConfChangeV2, which Portal never proposes. An empty one leaves a joint
+      // configuration.
       this.#setConfState(this.#changeVoters(decodeMembershipChange(entry.type, entry.data)));
       return undefined;
     }
@@ -351,13 +381,13 @@ export class StateMachine {
   }
 }
 
-/** The term of the last entry that `store` has applied; 0 for a new one. */
+/** Returns the term of the last entry that `store` applied, or 0 for a new store. */
 export function appliedTermOf(store: Pick<Store, "getMeta">): number {
   const stored = store.getMeta(MetaKey.term);
   return stored ? Number(Buffer.from(stored).toString()) : 0;
 }
 
-/** Who votes, by a store's word. */
+/** Returns the Raft configuration that is recorded in `store`. */
 export function confStateOfStore(store: Store, membership: Membership): ConfState {
   return storedConfState(store.getMeta(MetaKey.confState), membership.list());
 }

@@ -1,5 +1,6 @@
-// The outcome of a transaction's operations, and its encoding as a TxnResponse. Sizes are worked out
-// first, then everything is written once. For the KeyValues of a long reply room is left, and filled in steps.
+// The results of a transaction's operations, and their encoding as a TxnResponse. The encoder
+// computes all sizes first and then writes each byte once. In a large reply it leaves gaps for the
+// KeyValues and fills them in steps.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import {
@@ -12,7 +13,10 @@ import {
 } from "../../../wire/reply-writer.ts";
 import type { PackedKeyValues } from "./packed-key-values.ts";
 
-/** What one operation answered. `revision` is the store's when it ran. KeyValues are encoded. */
+/**
+ * The result of one operation. `revision` is the store's revision when the operation ran. KeyValues
+ * are already encoded.
+ */
 export type OperationResult =
   | {
       readonly kind: "range";
@@ -34,12 +38,15 @@ export type OperationResult =
       readonly responses: readonly OperationResult[];
     };
 
-/** Field numbers of ResponseOp, as tags. */
+/** Protobuf tags of the ResponseOp fields. */
 const responseTags = { range: 0x0a, put: 0x12, delete: 0x1a, txn: 0x22 } as const;
-/** So much of a reply is copied at once. */
+/** Bytes of a reply that are copied immediately. KeyValues beyond this are copied in steps. */
 const promptBytes = 256 * 1024;
 
-/** Encodes the response of `result`'s kind. It is the writer's current message once the steps are run, if there are any. */
+/**
+ * Encodes the response for `result` as the writer's current message. If steps are returned, the
+ * message is complete only after they have run.
+ */
 export function writeResponse(
   writer: ReplyWriter,
   header: HeaderEncoder,
@@ -66,11 +73,14 @@ function* fill(buffer: Buffer, gaps: readonly Gap[]): Steps {
   }
 }
 
-/** The fields of a response but its header. */
+/** Measures and writes all fields of a response except its header. */
 class ResponseBody {
   gaps: Gap[] | undefined;
   readonly #writer: ReplyWriter;
-  /** Of the operations in the order in which they are written, outer before inner. */
+  /**
+   * Encoded sizes of the operations' responses, in the order in which they are written (outer
+   * before inner).
+   */
   readonly #sizes: number[] = [];
   #written = 0;
 
@@ -128,7 +138,7 @@ class ResponseBody {
     }
   }
 
-  /** A tag and a number or a length; nothing for 0. */
+  /** Writes a tag and a varint, or nothing if the value is 0. */
   #number(tag: number, value: number): void {
     if (value === 0) return;
     this.#writer.byte(tag);
@@ -144,7 +154,10 @@ class ResponseBody {
   }
 }
 
-/** A nested transaction has a header without fields. */
+/**
+ * Returns the revision for a response's header. It is 0 for a nested transaction, whose header is
+ * empty.
+ */
 function revisionOf(result: OperationResult): number {
   return result.kind === "txn" ? 0 : result.revision;
 }

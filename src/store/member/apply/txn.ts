@@ -1,10 +1,16 @@
-// Runs one transaction, in steps: evaluates the compares of every level against the state before the whole
-// transaction, checks the operations of the branches that will run, then runs them. What is refused is
-// refused before anything changed. One that only reads sees the state at its start, whatever is written meanwhile.
+// Runs one transaction in steps. It has three phases:
 //
-// The writes never depend on the reply. When no client waits for the reply, or once it has outgrown a limit, the
-// remaining ranges and previous values are skipped and the writes continue. Members therefore reach the same state
-// although their limits differ.
+// 1. Evaluate the compares of every nesting level against the state before the transaction.
+// 2. Validate the operations of the selected branches. A rejected transaction therefore changes
+//    nothing.
+// 3. Execute those operations.
+//
+// A read-only transaction sees the state at its start, even if writes are applied between its
+// steps.
+//
+// The writes never depend on the reply. When no client waits for the reply, or once it has outgrown
+// a limit, the remaining ranges and previous values are skipped and the writes continue. Members
+// therefore reach the same state although their limits differ.
 
 import { assert } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
@@ -29,20 +35,26 @@ import { KeyValuesTag, maxReplyBytes, PackedKeyValues } from "./packed-key-value
 import { rangeEndOf, rangeErrorOf, rangeOptionsOf } from "./range-options.ts";
 import type { OperationResult } from "./txn-result.ts";
 
-/** The branch that a transaction takes, and those of the transactions nested in it. */
+/** The branch that a transaction takes, together with the branches of its nested transactions. */
 interface Plan {
   readonly succeeded: boolean;
   readonly operations: readonly RequestOp[];
-  /** By position in `operations`. */
+  /** Plans of the nested transactions, indexed by their position in `operations`. */
   readonly nested: readonly (Plan | undefined)[];
 }
 
-/** An operation costs about as much as passing so many keys of a range, and one more for so many bytes. */
+/**
+ * Work is measured in scanned keys. An operation counts as `keysPerOperation` keys, plus one for
+ * every `bytesPerKey` bytes that it reads.
+ */
 export const keysPerOperation = 4;
 const bytesPerKey = 512;
-/** Upper bound of what one operation adds to a reply beside its KeyValues. */
+/** Upper bound on the bytes that one operation adds to a reply, excluding its KeyValues. */
 const responseOverheadBytes = 48;
-/** Sorting by anything but the key keeps the rows on the heap. */
+/**
+ * Fraction of the heap that one range may use for sorting. Sorting by anything but the key holds
+ * the rows in memory.
+ */
 const sortHeapShare = 1 / 4;
 
 /** The limit that a reply has outgrown: its size, or the memory for sorting one of its ranges. */
@@ -53,17 +65,20 @@ export class TxnRun {
   readonly #lessor: Lessor;
   readonly #txn: WriteTxn | undefined;
   readonly #start: ReadPoint;
-  /** Since the last step ended, in keys. */
+  /** Work done in the current step, measured in keys. */
   #work = 0;
-  /** Of the answers before `#packing`. */
+  /** Size of the responses so far, excluding the KeyValues in `#packing`. */
   #packedBytes = 0;
   #packing: PackedKeyValues | undefined;
   #scan: RangeScan | undefined;
-  /** It turns false when the client stops waiting, and then stays false. */
+  /** Returns false once the client has stopped waiting, and never returns true again. */
   readonly #needsReply: () => boolean;
   #isSortTooLarge = false;
 
-  /** Without `txn` it may only read. Then its steps throw a StatusError when the history that they need is gone. */
+  /**
+   * Without `txn`, the transaction must be read-only. Its steps then throw a StatusError if its
+   * revision is compacted while it runs.
+   */
   constructor(store: Store, lessor: Lessor, txn?: WriteTxn, needsReply = () => true) {
     this.#needsReply = needsReply;
     this.#store = store;
@@ -77,17 +92,20 @@ export class TxnRun {
     return this.replyBytes > maxReplyBytes ? "size" : undefined;
   }
 
-  /** If this is false, the result is incomplete and must not be encoded. */
+  /**
+   * True while the reply is still being built. If it is false, the result is incomplete and must
+   * not be encoded.
+   */
   get buildsReply(): boolean {
     return this.#needsReply() && this.overflow === undefined;
   }
 
-  /** Upper bound of the size of the responses so far. */
+  /** Upper bound on the size of the responses so far, in bytes. */
   get replyBytes(): number {
     return this.#packedBytes + (this.#packing?.bytes ?? 0);
   }
 
-  /** Memory in use, about. */
+  /** Approximate memory that the transaction holds, in bytes. */
   get heldBytes(): number {
     return this.replyBytes + (this.#scan?.heldBytes ?? 0);
   }
@@ -156,7 +174,8 @@ export class TxnRun {
       if (request?.$case === "requestTxn") error = this.#check(nested[i] as Plan);
       else if (request?.$case === "requestRange") error = this.#checkRange(request.value);
       else if (request?.$case === "requestPut") error = this.#checkPut(request.value);
-      // The API lets none in; but an entry that ends a member would end it again at every start.
+      // The API rejects empty operations. Fail the command instead of asserting, because an entry
+      // that crashes the member would crash it again on every replay.
       else if (!request) error = EtcdErrors.keyNotFound;
       if (error) return error;
     }
@@ -201,7 +220,7 @@ export class TxnRun {
   #put(request: PutRequest): OperationResult {
     const txn = this.#txn as WriteTxn;
     const previous = runPut(txn, request, request.prevKv && this.buildsReply);
-    // It has read a value, of whatever size.
+    // The put read the old value, which may be large, so end the step here.
     if (request.ignoreValue || request.ignoreLease) this.#work += this.#store.stepKeys;
     if (previous) {
       this.#packedBytes += previous.length;
@@ -239,7 +258,7 @@ export class TxnRun {
     return this.#packing;
   }
 
-  /** Counts one operation. */
+  /** Counts one operation and returns true if the current step has used up its work budget. */
   #endsStep(): boolean {
     this.#work += keysPerOperation;
     if (this.#work < this.#store.stepKeys) return false;
@@ -260,7 +279,8 @@ function runPut(
   const key = asBuffer(request.key);
   let { value, lease } = request;
   if (request.ignoreValue || request.ignoreLease) {
-    // Checked before: the key exists, or an earlier operation of this transaction deleted it.
+    // `#checkPut` saw the key, so it is missing only if an earlier operation of this transaction
+    // deleted it.
     const current = txn.get(key);
     if (current) {
       const old = new KeyValueView().read(current);

@@ -1,6 +1,6 @@
-// The first election of a member that was started with others: once they are connected there is nothing
-// to wait for, so its clock is put forward to shortly before an election. A leader that is there already
-// speaks up in time.
+// Speeds up the first election after a start. Once two peers are connected there is no reason to
+// wait a full election timeout, so the election timer is advanced to just short of the minimum
+// timeout. If the cluster already has a leader, its heartbeat still arrives before the timer fires.
 
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { PeerHealth } from "../../peer/types.ts";
@@ -11,20 +11,26 @@ export interface FirstElectionOptions {
   readonly heartbeatMs: number;
 }
 
-/** The member that waits for its first election. */
+/** The member that is waiting for its first election. */
 export interface ElectingMember {
   peers(): readonly PeerHealth[];
-  /** 0n while no leader is known. */
+  /** The leader's id, or 0n while no leader is known. */
   readonly leader: bigint;
 }
 
 const lookEveryMs = 50;
-/** Then the usual time has passed anyway. */
+/** Polling stops after this long, because the normal election timeout has passed by then. */
 const lookForMs = 5000;
-/** A leader's heartbeat comes once a tick. */
+/**
+ * Ticks left on the election timer. A leader sends a heartbeat on every tick, so two are enough to
+ * hear from it.
+ */
 const ticksLeft = 2;
 
-/** Looks for a while; not at all when the options say so. */
+/**
+ * Polls until two peers are connected and then advances the election timer. Does nothing unless the
+ * options enable it.
+ */
 export function hastenFirstElection(
   options: FirstElectionOptions,
   clock: Clock,

@@ -1,5 +1,6 @@
-// Who leads, since when, and what this member's own leadership starts and ends: the clock of leases, the
-// check of the cluster's version. It also knows why a request that ran out of time may have done so.
+// Tracks the current leader and this member's role. It promotes and demotes the lessor as this
+// member gains and loses leadership, notifies listeners of leader changes, and picks the error for
+// a request that timed out.
 
 import type { Clock } from "../../../io/time/clock.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
@@ -30,7 +31,7 @@ export class KnownLeader {
   #leader = 0n;
   #role: Role = "follower";
   #electedMs = Number.NEGATIVE_INFINITY;
-  /** When the grace period that began with the loss of the last leader ends. */
+  /** End of the grace period that began at startup or when the last leader was lost. */
   #graceEndMs: number;
   #hasTimedOut = false;
   #tickedMs = Number.POSITIVE_INFINITY;
@@ -42,7 +43,7 @@ export class KnownLeader {
     this.#graceEndMs = parts.clock.now() + startGrace * parts.electionTimeoutMs;
   }
 
-  /** 0n while none is known. */
+  /** The leader's id, or 0n while no leader is known. */
   get leader(): bigint {
     return this.#leader;
   }
@@ -52,16 +53,19 @@ export class KnownLeader {
   }
 
   /**
-   * The time since which clients are told that this member has no leader; undefined while they are not.
+   * The time since which this member reports "no leader" to clients. Undefined while it has a
+   * leader or is within a grace period.
    *
-   * etcd's Go client treats "no leader" as final for a watch, and it moves its watches to another member exactly
-   * when their member dies or restarts. That works on etcd because a follower names a dead leader until its
-   * election timer expires, and because a starting member accepts no client until it has a leader. Portal forgets
-   * a dead leader within milliseconds and listens from the start, so it allows a grace period in both cases, and
-   * during an election that another member began. A member whose own timer expired has already waited as long as
-   * etcd would, and gets no grace period.
+   * etcd's Go client treats "no leader" as final for a watch, and it moves its watches to another
+   * member exactly when their member dies or restarts. That works on etcd because a follower names
+   * a dead leader until its election timer expires, and because a starting member accepts no client
+   * until it has a leader. Portal forgets a dead leader within milliseconds and listens from the
+   * start, so it allows a grace period in both cases, and during an election that another member
+   * began. A member whose own timer expired has already waited as long as etcd would, and gets no
+   * grace period.
    *
-   * The grace period only admits calls. They still wait for a real leader, so safety does not depend on it.
+   * The grace period only admits calls. They still wait for a real leader, so safety does not
+   * depend on it.
    */
   get leaderlessSinceMs(): number | undefined {
     const isLeaderless = this.#leader === 0n && this.#parts.clock.now() >= this.#graceEndMs;
@@ -72,7 +76,7 @@ export class KnownLeader {
     return this.#parts.peers();
   }
 
-  /** Takes the core's word. Returns true when the leader is another one than before. */
+  /** Records the Raft core's new soft state. Returns true if the leader changed. */
   onSoftState(state: SoftState): boolean {
     const { clock, metrics, lessor, electionTimeoutMs } = this.#parts;
     const isChange = state.leader !== this.#leader;
@@ -108,25 +112,29 @@ export class KnownLeader {
   }
 
   /**
-   * The first entry of this leader's term is applied, and so everything that any leader before has acknowledged: it
-   * lets leases run from now on.
+   * Promotes the lessor, so that this leader starts to expire leases. Called when the first entry
+   * of its term is applied, which means that everything acknowledged by earlier leaders is applied
+   * too.
    */
   begin(): void {
     this.#parts.lessor.promote(this.#parts.clock.now());
     this.#begun.resolve();
   }
 
-  /** Resolves when this member has begun to lead for the first time; rejects when it can not go on. */
+  /**
+   * Resolves the first time that `onTermEstablished` is called. Rejects if the member fails before
+   * that.
+   */
   whenBegun(): Promise<void> {
     return this.#begun.promise;
   }
 
-  /** The member can not go on. */
+  /** Rejects `whenLeading` because the member has failed. */
   fail(error: Error): void {
     this.#begun.reject(error);
   }
 
-  /** Resolves at the next change of leader, or after `timeoutMs`. */
+  /** Resolves at the next leader change, or after `timeoutMs`. */
   changed(timeoutMs: number): Promise<void> {
     return new Promise((resolve) => {
       const wake = () => {
@@ -139,13 +147,16 @@ export class KnownLeader {
     });
   }
 
-  /** Calls `listener` at each change of leader, until the result is called. */
+  /** Calls `listener` on every leader change. Returns a function that unsubscribes it. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** What to say to a request that began at `startedMs` and got no outcome in time: as etcd says it. */
+  /**
+   * Returns the error for a request that started at `startedMs` and timed out. As in etcd, it
+   * distinguishes a leader failure and a lost connection from a plain timeout.
+   */
   refusalOfTimeout(startedMs: number): EtcdError {
     const { electionTimeoutMs, memberId } = this.#parts;
     if (startedMs > this.#electedMs - 2 * electionTimeoutMs && startedMs < this.#electedMs) {
@@ -188,7 +199,7 @@ function deferred() {
     resolve = yes;
     reject = no;
   });
-  // Nobody may be waiting.
+  // Avoid an unhandled rejection when the promise has no waiter.
   promise.catch(() => {});
   return { promise, resolve, reject };
 }

@@ -1,5 +1,5 @@
-// Leadership handed to another member before this one stops, so that the others need not wait for an
-// election.
+// Transfers leadership to another member before this one stops or when it cannot write its WAL. The
+// cluster then does not have to wait for an election timeout.
 
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
@@ -12,15 +12,24 @@ export interface HandOverDependencies {
   readonly status: RaftStatus;
   readonly peers: readonly PeerHealth[];
   transferTo(id: bigint): void;
-  /** Until then others may still send their proposals here. */
+  /**
+   * Returns true once this member knows the new leader. Until then, other members may still forward
+   * proposals here.
+   */
   isSuccessorKnown(): boolean;
 }
 
 const lookMs = 5;
-/** For proposals that are on their way here, or from here to the successor. */
+/**
+ * Extra wait for proposals that are in flight to this member, or from this member to the new
+ * leader.
+ */
 const lingerMs = 50;
 
-/** Resolves when another member leads, or after an election timeout; at once when there is nobody to take over. */
+/**
+ * Transfers leadership to the connected voter with the longest log. Resolves when another member
+ * leads or after one election timeout. Resolves immediately if no other voter is connected.
+ */
 export async function handOver(parts: HandOverDependencies): Promise<void> {
   const { clock, electionTimeoutMs, status, peers } = parts;
   const active = new Set<bigint>();

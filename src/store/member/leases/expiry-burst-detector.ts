@@ -1,13 +1,20 @@
-// Notices that thousands of leases are ending, by what is applied, so on followers too. Flushing them costs nearly as much
-// as ending them, and only the ending has a time to keep: flushes wait meanwhile, as far as memory and quota allow.
+// Detects that thousands of leases are expiring at once, and postpones flushes during the burst as
+// far as memory and the quota allow. Flushing the revokes costs nearly as much as applying them,
+// and only applying them is urgent. The detector counts applied revokes, so it also works on
+// followers.
 
 import { Quota } from "../apply/quota.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
 
-/** So many ends within this time are a rush, which lasts as long again. */
+/**
+ * A burst is `burstLeases` revokes within `burstMs`. It is considered active for another `burstMs`.
+ */
 const rushLeases = 1024;
 const rushMs = 200;
-/** Half of what makes `SpaceGate` refuse writes. */
+/**
+ * Flushes are postponed up to this multiple of the flush threshold, which is half of where
+ * `WriteAdmission` rejects writes.
+ */
 const maxWaitingFlushes = 8;
 
 type LeaseRushDependencies = Pick<ReplicaDependencies, "clock" | "store" | "metrics">;
@@ -16,7 +23,7 @@ export class LeaseRush {
   readonly #parts: LeaseRushDependencies;
   readonly #maxOverlayBytes: number;
   readonly #quotaBytes: number;
-  /** Ends are counted from this number and time on. */
+  /** The revoke count at the start of the current window. */
   #countedFrom = 0;
   #countedFromMs = Number.NEGATIVE_INFINITY;
   #untilMs = Number.NEGATIVE_INFINITY;
@@ -33,7 +40,7 @@ export class LeaseRush {
   get holdsFlush(): boolean {
     const { clock, store } = this.#parts;
     if (clock.now() >= this.#untilMs) return false;
-    // What waits counts against the quota.
+    // Unflushed changes count against the quota, so use at most half of what is left of it.
     const roomBytes = (this.#quotaBytes - store.size().inUseBytes) / 2;
     return store.overlayBytes < Math.min(this.#maxOverlayBytes, roomBytes);
   }

@@ -1,6 +1,7 @@
-// Leases live by the leader's clock. What a client asks of another member about their time is asked of the
-// leader; the leader itself first makes sure that it still is one. It puts renewals in the log, many in one entry, so
-// that the next leader knows of them.
+// Serves lease renewals and TimeToLive requests. Only the leader expires leases, so other members
+// forward these requests to it. The leader confirms its leadership with a quorum before it answers.
+// It also logs renewals, many per entry, so that the next leader knows about them. lease-expirer.ts
+// describes the whole design.
 
 import { StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -27,7 +28,10 @@ export interface LeaseCallsDependencies {
     "proposeAsync" | "readIndexAsync" | "canReadNow" | "raftTerm" | "fullDisk"
   >;
   readonly requestTimeoutMs: number;
-  /** A leader that no majority confirms for so long may have been replaced: its clients had better go elsewhere. */
+  /**
+   * How long to wait for a quorum to confirm this leader. After that it may have been replaced, so
+   * the request fails and the client can try another member.
+   */
   readonly confirmMs: number;
 }
 
@@ -36,14 +40,14 @@ const renewalsPerEntry = 256;
 
 export class LeaseCalls {
   readonly #parts: LeaseCallsDependencies;
-  /** The renewals of this turn of the event loop. */
+  /** The renewals collected in this turn of the event loop, which are logged as one entry. */
   #gathering: { readonly ids: Set<bigint>; readonly logged: Promise<void> } | undefined;
 
   constructor(parts: LeaseCallsDependencies) {
     this.#parts = parts;
   }
 
-  /** Starts a lease's time anew; its TTL in seconds. Rejects when there is no such lease. */
+  /** Renews a lease and resolves to its TTL in seconds. Rejects if the lease does not exist. */
   renew(id: bigint): Promise<number> {
     return this.#atLeader(
       () => this.#renewHere(id),
@@ -61,7 +65,7 @@ export class LeaseCalls {
   async #timesHere(id: bigint, withKeys: boolean): Promise<LeaseTimes | undefined> {
     const { lessor, store, clock, replica } = this.#parts;
     await this.#confirmedBy(replica.readIndexAsync());
-    // A command that is half applied has moved half of its keys.
+    // A paused transaction may have attached or detached only some of the lease's keys.
     while (withKeys && store.openTxn) await store.whenWritten();
     if (!lessor.isPrimary) throw toStatusError(EtcdErrors.leaderChanged);
     const times = lessor.timeToLive(id, clock.now());
@@ -82,7 +86,8 @@ export class LeaseCalls {
       const isGone = await new Promise<boolean>((resolve) => lessor.whenRevoked(id, resolve));
       throw toStatusError(isGone ? EtcdErrors.leaseNotFound : EtcdErrors.leaderChanged);
     }
-    // An entry that another leader has taken may come too late for it.
+    // If the term changed, the renewal may have been logged after the new leader decided to expire
+    // the lease.
     if (!lessor.isPrimary || replica.raftTerm !== term)
       throw toStatusError(EtcdErrors.leaderChanged);
     const times = lessor.timeToLive(id, clock.now());
@@ -91,7 +96,10 @@ export class LeaseCalls {
     return times.grantedTtl;
   }
 
-  /** A leader that has been replaced without knowing must not promise time that another one does not give. */
+  /**
+   * Waits at most `confirmMs` for an operation that needs a quorum. A leader that was replaced
+   * without noticing must not promise time that the new leader will not honor.
+   */
   #confirmedBy(round: Promise<unknown>): Promise<unknown> {
     const { clock, replica, confirmMs } = this.#parts;
     if (replica.canReadNow()) return round;
@@ -110,7 +118,10 @@ export class LeaseCalls {
     return this.#gathering.logged;
   }
 
-  /** As checkpoints of 0, which is how etcd says that a lease has its whole time again. */
+  /**
+   * Logs the renewals as checkpoints with a remaining TTL of 0, which is etcd's encoding for "the
+   * full TTL remains".
+   */
   async #logAll(ids: ReadonlySet<bigint>): Promise<void> {
     const { lessor, clock, replica } = this.#parts;
     await new Promise((resolve) => setImmediate(resolve));
@@ -121,14 +132,18 @@ export class LeaseCalls {
     try {
       await this.#confirmedBy(replica.proposeAsync(CommandField.leaseCheckpoint, message));
     } catch (error) {
-      // A member that is alone has nobody to hand over to: a full disk must not cost its clients their leases.
+      // A single member has no successor that needs the entry, and a full disk must not cost its
+      // clients their leases.
       if (replica.canReadNow() && replica.fullDisk !== undefined) return;
       throw error;
     }
     for (const id of ids) lessor.renewed(id, proposedMs);
   }
 
-  /** A leader that hangs would keep the question until the lease is over. */
+  /**
+   * Rejects as soon as the leader changes. Otherwise a hung leader could hold the request until the
+   * lease has expired.
+   */
   #unlessReplaced<T>(answer: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const stop = this.#parts.leadership.onChange(() =>
@@ -159,7 +174,10 @@ export class LeaseCalls {
   }
 }
 
-/** Worth another try: the leader changed, can not be reached, or its log takes nothing now. */
+/**
+ * Errors that are worth retrying: the leader changed, is unreachable, or cannot accept proposals at
+ * the moment.
+ */
 const passing = [
   EtcdErrors.leaderChanged,
   EtcdErrors.noLeader,

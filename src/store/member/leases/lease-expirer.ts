@@ -1,5 +1,30 @@
-// What a leader proposes for its leases on its own account: its pledge, the ends of those whose time is over, and
-// checkpoints. Nobody is told of these proposals, so a member that leads no more never hands them on.
+// Proposes a leader's lease commands: revokes of expired leases, checkpoints of remaining TTLs, and
+// the pledge described below.
+//
+// Invariant: a lease is never revoked for expiry before the time that was promised to its holder,
+// even across leader changes. etcd achieves this by restarting every lease's TTL on each election,
+// so repeated elections can keep a dead client's lease alive indefinitely. Portal preserves the
+// deadlines instead:
+//
+// 1. Every member sets a deadline on its own clock when it applies a grant or a renewal. That is
+//    after the client's request, so the deadline is never too early, and clocks need not be
+//    synchronized.
+// 2. The leader acknowledges a renewal only once it is in the log, or is covered by the slack of
+//    one that was logged just before. It also confirms that it still leads in the same term
+//    (lease-calls.ts).
+// 3. etcd leaders do not log renewals. A Portal leader therefore proposes a pledge, an empty
+//    transaction that says that all renewals of its term are logged. At the first entry of the next
+//    term, `Lessor.beginTerm` keeps the deadlines only if it saw a pledge, and otherwise restarts
+//    them as etcd does. A lease that ran out while there was no leader gets one grace period.
+// 4. A new leader starts to expire leases only after it has applied the first entry of its term
+//    (leader-tracker.ts). It has applied every acknowledged renewal by then.
+// 5. Expiry is a revoke in the log, so all members delete the keys at the same index.
+//
+// The proposals made here have no proposer, which marks them as valid only while this member leads.
+// The Raft loop drops the queued ones when it steps down (`Proposals.dropLeaderProposals`).
+// Forwarding them like client proposals would break the invariant. A deposed leader that missed
+// later renewals could then revoke a live lease through its successor. Expiring leases before step
+// 4, or trusting deadlines from a term without a pledge, would break it too.
 
 import { emptyBytes } from "../../../base/bytes.ts";
 import { writeVarintBig } from "../../../base/encoding/varint.ts";
@@ -7,7 +32,10 @@ import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
 import type { ReplicaDependencies } from "../replica-options.ts";
 import { CommandField, type Replica } from "../replica-types.ts";
 
-/** Revokes under way at a time: what another's write may have to wait for. More follow as these are applied. */
+/**
+ * Maximum number of revokes in flight, which bounds how long a client's write waits behind them.
+ * More are proposed as these are applied.
+ */
 const maxRevokes = 2048;
 
 type LeaseUpkeepDependencies = Pick<ReplicaDependencies, "clock" | "lessor" | "auth" | "metrics">;
@@ -15,7 +43,10 @@ type LeaseUpkeepDependencies = Pick<ReplicaDependencies, "clock" | "lessor" | "a
 export class LeaseUpkeep {
   readonly #replica: Pick<Replica, "propose">;
   readonly #parts: LeaseUpkeepDependencies;
-  /** A LeaseRevokeRequest: the tag of its id, and room for that. */
+  /**
+   * Reusable buffer for a LeaseRevokeRequest: the tag of the id field, followed by space for the
+   * varint.
+   */
   readonly #revoke = Buffer.alloc(11, 0x08);
 
   constructor(replica: Pick<Replica, "propose">, parts: LeaseUpkeepDependencies) {
@@ -23,7 +54,7 @@ export class LeaseUpkeep {
     this.#parts = parts;
   }
 
-  /** Cheap when nothing is due. */
+  /** Proposes the lease commands that are due. It is cheap when none is. */
   run(): void {
     const { clock, lessor, metrics } = this.#parts;
     if (!lessor.isPrimary || lessor.size === 0) return;
@@ -42,7 +73,10 @@ export class LeaseUpkeep {
     );
   }
 
-  /** Whoever's keys hang on a lease: the cluster itself asks. */
+  /**
+   * Proposes as the cluster's own principal, which may delete a lease's keys regardless of their
+   * permissions.
+   */
   #propose(field: CommandField, message: Uint8Array, end = message.length): void {
     this.#replica.propose(field, undefined, message, 0, end, this.#parts.auth.ownInfo);
   }

@@ -1,8 +1,39 @@
-// Lets linearizable reads pass entries that are committed and still being applied. Clients learn of an entry only from a
-// member that has applied it. So when every member has said how far it is, asked after a read began, the furthest of
-// them is all that the read must see. Without everybody's answer it waits for the leader's index, as in etcd.
-// A question also names, as its `commit`, the long entry that the asker works on, so that all can end it together. That
-// only shortens waits: no result depends on it.
+// Lets linearizable reads proceed while a long entry is committed but still being applied.
+//
+// With plain ReadIndex, a read waits until this member has applied the leader's commit index. One
+// large delete would then block every linearizable read for as long as it takes to apply. That wait
+// is stronger than necessary. A read must only see the entries that some client could have observed
+// before the read began, and a client observes an entry only through a member that has applied it.
+//
+// While the applier is busy and reads are waiting, the member does the following:
+//
+// 1. It notes the newest read round and sends `appliedPoll`, with a unique context, to every other
+//    member.
+// 2. Each member answers with its applied index.
+// 3. When all have answered, and this member has applied the highest answer, it serves the rounds
+//    up to the noted one. These rounds still need the leader's confirmation, but they no longer
+//    wait for their read index.
+//
+// Invariant: the highest answer covers every entry that any client had observed when those reads
+// began. It holds because the poll is sent after the reads began, applied indexes only grow, and
+// every member answers. Each of the following would break it:
+//
+// - Waiting only for a majority. Any single member, including a learner, can answer a client.
+// - Accepting a late answer to an earlier poll. The context prevents that.
+// - A restart. The member may have applied more before it stopped than it has replayed since. It
+//   therefore never reports less than the last index that its log had at startup
+//   (`#minReportedIndex`).
+// - A configuration change. A removed member is no longer polled but may have been ahead, and an
+//   added member was not polled. Applying a change cancels the poll and raises `#minReportedIndex`
+//   to the end of the log. A member that has not yet applied the poller's latest change answers
+//   with its last log index.
+//
+// If a member does not answer or does not support polls, as etcd members do not, reads wait for
+// their read index as usual. The poll can only shorten the wait.
+//
+// A poll also carries, in `commit`, the index of the long entry that its sender is still working
+// on. Faster members use it to delay making that entry visible (see applier.ts), since the sender's
+// reads would have to wait from then on. This is only an optimization, and no result depends on it.
 
 import type { Clock } from "../../../io/time/clock.ts";
 import type { Transport } from "../../peer/types.ts";
@@ -25,27 +56,38 @@ export interface AppliedPollDependencies {
 interface Poll {
   readonly context: Uint8Array;
   readonly askedMs: number;
-  /** The last round of reads that began before it. */
+  /** The newest read round that began before the poll was sent. */
   readonly round: number;
   readonly silent: Set<bigint>;
-  /** The highest answer so far. */
+  /** The highest index reported so far. */
   index: number;
 }
 
 const retryMs = 500;
-/** A member that has not asked for so long has no readers, or is gone. */
+/**
+ * A member that has not polled for this long is assumed to have no waiting reads, or to be down.
+ */
 const askerSilenceMs = 250;
 
 export class AppliedPoll {
-  /** Not before an entry of this member's own is applied: until then it may know only some of the founders. */
+  /**
+   * False until one of this member's own entries is applied. Before that, it may know only some of
+   * the initial members.
+   */
   mayAsk = false;
   readonly #parts: AppliedPollDependencies;
   #poll: Poll | undefined;
-  /** Up to here clients may have learnt of entries from somebody who is not asked: a removed member, or this one before its start. */
+  /**
+   * Lower bound for the index that this member reports. Clients may have observed entries up to it
+   * through a removed member, or through this member before it restarted.
+   */
   #unsureIndex = 0;
-  /** The members have been the same since this entry. */
+  /** Index since which the configuration has not changed. */
   #membersIndex = 0;
-  /** The entries that the last questions have named: this member's, and the others'. */
+  /**
+   * The unfinished entry that this member's last poll advertised, or 0. `#pollers` holds the same
+   * for the other members.
+   */
   #namedIndex = 0;
   readonly #askers = new Map<bigint, { readonly index: number; readonly askedMs: number }>();
 
@@ -54,7 +96,10 @@ export class AppliedPoll {
     this.onMembers(parts.applier.index);
   }
 
-  /** From the entry at `index` on the members may be others. A new one was not asked, and may be the furthest. */
+  /**
+   * Resets the poll because the configuration may have changed at `index`. A new member was not
+   * polled and may be the furthest ahead.
+   */
   onMembers(index: number): void {
     this.#poll = undefined;
     this.#askers.clear();
@@ -62,10 +107,14 @@ export class AppliedPoll {
     this.#unsureIndex = this.#parts.raw.lastIndex;
   }
 
-  /** Serves the reads that the answers allow, and asks for those that have come since. */
+  /**
+   * Serves the reads that the current poll allows, and starts a new poll for the reads that are
+   * still waiting.
+   */
   run(): void {
     const { applier, reads, clock } = this.#parts;
-    // The others wait to hear of this, and their answers mean nothing.
+    // Other members may be holding back the advertised entry, so notify them that it is finished
+    // here. The empty context matches no poll, so their answers are ignored.
     if (this.#namedIndex !== 0 && this.#namedIndex !== applier.unfinishedIndex) this.#send(noBytes);
     const poll = this.#poll;
     if (poll) {
@@ -78,19 +127,25 @@ export class AppliedPoll {
     if (round !== undefined && this.mayAsk && !applier.isIdle) this.#ask(round);
   }
 
-  /** Whether another member has readers, and is not ready to end the entry at `index`. */
+  /**
+   * Returns true if another member has waiting reads and is still working on the entry at `index`.
+   */
   isReadBefore(index: number): boolean {
     const sinceMs = this.#parts.clock.now() - askerSilenceMs;
     return [...this.#askers.values()].some((one) => one.index === index && one.askedMs > sinceMs);
   }
 
-  /** False for a message that is the core's. */
+  /**
+   * Handles a poll or an answer to one. Returns false for any other message, which belongs to the
+   * Raft core.
+   */
   take({ type, from, index, commit, context }: Message): boolean {
     if (type === MessageType.appliedPoll) {
       const { applier, raw, transport, clock } = this.#parts;
       if (this.#others().includes(from))
         this.#askers.set(from, { index: commit, askedMs: clock.now() });
-      // Behind a change of members, this one may still share its log with somebody whom the asker has removed.
+      // If this member has not applied the poller's latest configuration change, it may still be
+      // replicating with a member that the poller no longer polls. It then reports its whole log.
       const known = applier.index < index ? raw.lastIndex : this.#knownIndex();
       transport.send([
         { ...makeMessage(MessageType.appliedPollResp, from, raw.id), index: known, context },
@@ -131,7 +186,7 @@ export class AppliedPoll {
     return [...voters, ...learners, ...votersOutgoing].filter((other) => other !== id);
   }
 
-  /** The last entry that a client may know of through this member. */
+  /** Returns the highest index that this member must assume a client has observed. */
   #knownIndex(): number {
     return Math.max(this.#parts.applier.index, this.#unsureIndex);
   }

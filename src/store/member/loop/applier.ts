@@ -1,9 +1,36 @@
-// Applies committed entries, in order and each once, and tells who proposed them. What takes long, one entry or many,
-// is done in slices with a turn of the event loop between them: the core goes on, and reads see the state after the last
-// whole entry. The core hands out no more entries than its own bound before it hears that they are applied.
+// Applies committed entries in order, exactly once, and delivers each result to its proposer.
 //
-// A short entry can change many keys, so that bound does not limit memory. While the store is backlogged, the applier
-// waits between two entries until a flush has made room. This also holds on followers and during the replay at startup.
+// Long work is split into time slices with a turn of the event loop between them, so that
+// heartbeats and reads continue. A slice usually ends between two entries, but one entry can take
+// seconds, such as a delete of a million keys. The state machine returns such an entry as steps,
+// and the applier pauses its transaction:
+//
+// 1. The applier runs steps until the slice is over. The store's write transaction is open at every
+//    yield.
+// 2. It calls `WriteTxn.pause` before returning to the event loop. That hides the transaction's
+//    changes from all reads.
+// 3. The next slice calls `resume` and continues.
+// 4. The last step ends the transaction, which raises the revision and makes all its changes
+//    visible at once. Only then does `index` advance and the proposer get its reply.
+//
+// Invariant: outside a slice, readers and the database see exactly the state after entry `index`.
+// It holds because the pause happens synchronously after the last step of a slice, no other entry
+// starts before this one ends, and flushes and snapshots wait for the open transaction. An `await`
+// between a step and the pause would break it, and so would a yield outside a transaction (which is
+// asserted). Steps must also not depend on where they pause, because every member slices
+// differently.
+//
+// Applying a long entry in one piece would block heartbeats for long enough to trigger an election.
+// Splitting it into several entries would give up its atomicity and its single revision.
+//
+// Linearizable reads can be served during the pause (see applied-poll.ts), but only until some
+// member makes the entry visible. A member that finishes first therefore holds back the last step
+// for a bounded time while slower members still have reads waiting.
+//
+// The Raft core limits the bytes of entries that it hands out before they are applied. A short
+// entry can change many keys, so that limit does not bound memory. While the store is backlogged,
+// the applier waits between two entries until a flush has freed memory. This also holds on
+// followers and during the replay at startup.
 
 import { assert } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
@@ -18,7 +45,10 @@ import type { MemberMetrics } from "../member-metrics.ts";
 import type { Proposals } from "./proposals.ts";
 
 export interface ApplierOptions {
-  /** For simulations, where work takes no time: every step of an entry is a slice, and this time passes after it. */
+  /**
+   * Makes the applier pause for this long after every step of an entry. Used in simulations, where
+   * work takes no time.
+   */
   readonly applyPauseMs?: number | undefined;
 }
 
@@ -30,11 +60,16 @@ export interface ApplierDependencies {
   readonly metrics: MemberMetrics;
   readonly raw: { readonly term: number };
   readonly delivery: Pick<WatchDelivery, "admitsEntry">;
-  /** After a slice that has ended between two entries. */
+  /** Called after each slice that ends on an entry boundary. */
   onApplied(): void;
-  /** Whether another member serves reads from before the entry at `index` while it works on that. */
+  /**
+   * Returns true if another member has waiting reads and is still working on the entry at `index`.
+   */
   isReadBefore(index: number): boolean;
-  /** Runs a later slice, unless the member has stopped; what it throws ends the member. */
+  /**
+   * Runs a deferred slice unless the member has stopped. An exception from the slice is fatal to
+   * the member.
+   */
   guard(slice: () => void): void;
 }
 
@@ -43,30 +78,41 @@ interface Batch {
   readonly onDone: () => void;
 }
 
-/** Usual batches fit into the first slice, and cost no further turn. */
+/** Typical batches fit into one slice and need no extra turn of the event loop. */
 const maxSliceMs = 4;
 const minSliceMs = 0.25;
-/** Of short entries; a put takes hardly longer than reading the clock. */
+/**
+ * Short entries applied between two clock reads. A put takes little longer than reading the clock.
+ */
 const entriesPerLook = 64;
-/** The end of an entry that has taken so long waits for slower members: twice its own time and `maxHoldMs` at most. */
+/**
+ * An entry that has taken at least this long delays its last step for slower members. The delay is
+ * at most twice the time that the entry took, and at most `maxHoldMs`.
+ */
 const heldFromMs = 20;
 const maxHoldMs = 1000;
 const holdLookMs = 1;
 const backlogLookMs = 5;
 
 export class Applier {
-  /** Of the last entry that is applied. */
+  /** Index of the last applied entry. */
   index: number;
-  /** While nobody is served, nobody needs a turn. */
+  /** False during the replay at startup, when there are no clients to yield to. */
   takesTurns = false;
   readonly #pauseMs: number | undefined;
   readonly #parts: ApplierDependencies;
   readonly #batches: Batch[] = [];
-  /** Where it stands in the first batch, and what is left of that entry. */
+  /**
+   * Position of the current entry in the first batch. `#steps` holds its remaining steps while it
+   * is paused.
+   */
   #at = 0;
   #steps: Steps<Outcome> | undefined;
   #sliceEndMs = 0;
-  /** Of that entry: its first pause, and once only its end is left, how long that may wait. */
+  /**
+   * Time at which the current entry first paused. `#holdEndMs` is the deadline for holding back its
+   * last step.
+   */
   #firstPauseMs = 0;
   #holdEndMs: number | undefined;
   readonly #idleWaiters: (() => void)[] = [];
@@ -83,17 +129,20 @@ export class Applier {
     return this.#batches.length === 0;
   }
 
-  /** Of the entry that has paused with more than its end left; else 0. */
+  /** Index of the paused entry if it has more than its last step left, and otherwise 0. */
   get unfinishedIndex(): number {
     return this.#steps && !this.#parts.store.isAnnounced ? this.index + 1 : 0;
   }
 
-  /** Calls `onDone` when they are applied: mostly before it returns. */
+  /**
+   * Queues entries and calls `onDone` once they are applied. This usually happens before `add`
+   * returns.
+   */
   add(entries: readonly Entry[], onDone: () => void): void {
     if (this.#batches.push({ entries, onDone }) === 1) this.#runSlice(maxSliceMs);
   }
 
-  /** Never resolves for a member that stops first. */
+  /** Resolves when all queued entries are applied. Never resolves if the member stops first. */
   async whenIdle(): Promise<void> {
     while (!this.isIdle) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
   }
@@ -104,7 +153,8 @@ export class Applier {
     this.#sliceEndMs = this.takesTurns ? nowMs + ms : Number.POSITIVE_INFINITY;
     const { entries, onDone } = this.#batches[0] as Batch;
     if (this.#steps) {
-      // The slice ends with this entry: a flush must find a gap between long ones.
+      // Start no further entry in this slice, so that a flush gets a chance to run between two long
+      // entries.
       this.#parts.store.openTxn?.resume();
       this.#runSteps(this.#steps);
     } else {
@@ -154,7 +204,11 @@ export class Applier {
     this.#steps = steps;
   }
 
-  /** Once one member shows an entry, the readers of all others must wait for it; and who has readers is the slowest. */
+  /**
+   * Returns true while the last step of the paused entry should wait. Once any member makes the
+   * entry visible, reads on all other members must wait for it, and the members that serve reads
+   * tend to be the slowest.
+   */
   #isHeld(): boolean {
     const { store, clock } = this.#parts;
     if (!this.#steps || !store.isAnnounced) return false;
@@ -182,7 +236,11 @@ export class Applier {
     return this.#parts.clock.now() >= this.#sliceEndMs;
   }
 
-  /** Not by `TimeSlicer.rest`: a usual batch must cost no promise, and a paused entry must be hidden before anybody else runs. */
+  /**
+   * Schedules the next slice. It uses callbacks instead of awaiting a time slicer, because a
+   * typical batch must not allocate a promise, and a paused entry must be hidden before any other
+   * code runs.
+   */
   #askForTurn(): void {
     const { clock, guard, store } = this.#parts;
     const pausedMs = clock.now();

@@ -1,17 +1,21 @@
-// At a failpoint the state machine stands still while the core goes on: what there is to apply waits, in order. Of
-// entries that the core has handed out and not seen applied it hands out no more than its own bound.
+// Implements the `beforeApplyOneEntryNormal` failpoint, which blocks the state machine while the
+// Raft core keeps running. Batches wait here in order. The queue is bounded by the core's limit on
+// unapplied entries.
 
 import { failpoints } from "../../../base/failpoint.ts";
 
 export class HeldApply {
   #last: Promise<void> | undefined;
 
-  /** Whether what comes now has to wait. */
+  /**
+   * True if new batches must go through this queue, because the failpoint is armed or earlier
+   * batches are waiting.
+   */
   get isOn(): boolean {
     return failpoints.beforeApplyOneEntryNormal !== undefined || this.#last !== undefined;
   }
 
-  /** Runs `apply` after all that was added before, when the point lets it. */
+  /** Runs `apply` after all earlier batches, once the failpoint releases it. */
   add(apply: () => void): void {
     const mine = (this.#last ?? Promise.resolve()).then(async () => {
       await failpoints.beforeApplyOneEntryNormal?.reach();

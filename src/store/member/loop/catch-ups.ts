@@ -45,12 +45,12 @@ export interface CatchUpDependencies {
 
 interface CatchUp {
   readonly reader: LogReader;
-  /** The follower has everything up to this entry, or will have it with its snapshot. */
+  /** The follower has every entry up to this index, or will once its snapshot is installed. */
   index: number;
   snapshotBytes: number;
   heardMs: number;
   progressMs: number;
-  /** The entries that were read last. */
+  /** The entries most recently read from the WAL. */
   page: readonly Entry[];
   reading: Promise<void> | undefined;
   isCheckingSpace: boolean;
@@ -71,7 +71,10 @@ export class CatchUps implements Backlog {
     return Math.min(...Array.from(this.#catchUps.values(), ({ index }) => index));
   }
 
-  /** The follower is about to be sent a snapshot of entry `index` or of a later one. */
+  /**
+   * Starts retaining entries for a follower that is about to be sent a snapshot at `index` or
+   * later.
+   */
   begin(id: bigint, index: number): void {
     const { clock, log, databaseBytes } = this.#dependencies;
     this.end(id);
@@ -87,7 +90,10 @@ export class CatchUps implements Backlog {
     });
   }
 
-  /** A snapshot in etcd's format can be much larger than the database, and takes that much longer to send. */
+  /**
+   * Raises the backlog budget to match the snapshot's real size. A snapshot in etcd's format can be
+   * much larger than the database, and takes that much longer to send.
+   */
   onSnapshotBuilt(id: bigint, sizeBytes: number): void {
     const catchUp = this.#catchUps.get(id);
     if (catchUp) catchUp.snapshotBytes = Math.max(catchUp.snapshotBytes, sizeBytes);
@@ -123,12 +129,16 @@ export class CatchUps implements Backlog {
     return undefined;
   }
 
-  /** Follows each follower's progress. Call it before each tick of the core, which resets `recentActive`. */
+  /**
+   * Updates each follower's progress. Call it before each tick of the Raft core, which resets
+   * `recentActive`.
+   */
   tick(): void {
     if (this.#catchUps.size === 0) return;
     const { progress, commit } = this.#dependencies.raw.status();
     for (const [id, catchUp] of this.#catchUps) {
-      // There is no progress once the follower is removed or this member has lost the leadership.
+      // The progress record is missing once the follower is removed or this member is no longer the
+      // leader.
       const follower = progress.find((one) => one.id === id);
       if (follower === undefined || follower.match >= commit) this.end(id);
       else this.#check(catchUp, follower);
@@ -139,7 +149,8 @@ export class CatchUps implements Backlog {
     const { clock, log } = this.#dependencies;
     const nowMs = clock.now();
     if (recentActive) catchUp.heardMs = nowMs;
-    // The transport reports a transfer that stalls.
+    // A running transfer counts as progress, because the transport detects stalled transfers
+    // itself.
     if (state === "snapshot" || match > catchUp.index) catchUp.progressMs = nowMs;
     catchUp.index = Math.max(catchUp.index, match);
     const backlogBytes = log.bytesAfter(catchUp.index);
@@ -154,7 +165,10 @@ export class CatchUps implements Backlog {
     }
   }
 
-  /** The backlog may take at most half of the space that would be free without it. */
+  /**
+   * Abandons the catch-up if its backlog takes more than half of the space that would be free
+   * without it.
+   */
   async #checkSpace(id: bigint, catchUp: CatchUp, backlogBytes: number): Promise<void> {
     catchUp.isCheckingSpace = true;
     // The byte budget still applies on a file system that does not report its free space.

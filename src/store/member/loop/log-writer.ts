@@ -1,6 +1,9 @@
-// Hands what the core wants written to the log, one write at a time: what comes meanwhile goes out together
-// with the next. A full disk stops it until there is space again; nothing is skipped and the order is kept,
-// since other members may have been told already.
+// Writes the Raft core's entries, hard state and snapshots to the WAL, with one write in flight at
+// a time. Messages that arrive during a write are combined into the next one (group commit).
+//
+// If the disk is full, the writer retries until space is available. It never skips or reorders a
+// message, because other members may already have those entries. Only a single member may drop the
+// unwritten messages instead.
 
 import { type ArmedFailpoint, failpoints } from "../../../base/failpoint.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
@@ -10,15 +13,24 @@ import { WalFullError, WalRefusedError } from "../../wal/errors.ts";
 import type { Log } from "./log.ts";
 
 export interface LogWriterHandler {
-  /** The message's entries, hard state and snapshot are durable. */
+  /** Called when the message's entries, hard state and snapshot are durable. */
   onWritten(message: Message): void;
-  /** The messages just named were one write, which took `ms` for `bytes` of entries; the log is free again. */
+  /**
+   * Called after `onWritten` has run for every message of one write. The write took `ms` and held
+   * `bytes` of entries.
+   */
   onBatchWritten(ms: number, bytes: number): void;
-  /** Notes a snapshot and the hard state in the log, and goes on from the state that it stands for. */
+  /**
+   * Records the snapshot and the hard state in the WAL, and switches the member to the snapshot's
+   * state.
+   */
   installSnapshot(snapshot: Snapshot, hardState: HardState): Promise<void>;
-  /** No space, or no descriptor. True: it gave up what was not written (the core forgot it); false: try again later. */
+  /**
+   * Called when a write fails for lack of space or file descriptors. Returns true if the Raft core
+   * has discarded the unwritten entries, or false to retry the write later.
+   */
   onRefused(error: WalRefusedError): boolean;
-  /** The log can take nothing more. */
+  /** Called when the WAL has failed permanently. */
   onFailed(error: Error): void;
 }
 
@@ -35,9 +47,12 @@ export class LogWriter {
   #lacksSpace = false;
   #failed = false;
   #holds = 0;
-  /** Whose snapshot is installed, should what follows it have to be written again. */
+  /**
+   * Messages whose snapshot is already installed, so that a retry of their batch does not install
+   * it again.
+   */
   readonly #installed = new WeakSet<Message>();
-  /** What was written last, or is being written. */
+  /** The hard state that was most recently written. */
   #hardState: HardState;
 
   constructor(log: Log, hardState: HardState, clock: Clock, handler: LogWriterHandler) {
@@ -47,27 +62,30 @@ export class LogWriter {
     this.#handler = handler;
   }
 
-  /** A failpoint keeps a write from going on, or stands where one would be. */
+  /** True while a failpoint before or after the save is blocking. */
   get isHeld(): boolean {
     return this.#holds > 0;
   }
 
-  /** There is nothing to write: etcd comes past its save all the same, and a failpoint there holds it. */
+  /**
+   * Triggers the `raftBeforeSave` failpoint for a Ready that has nothing to write. etcd reaches
+   * that failpoint for every Ready.
+   */
   reachSave(): void {
     if (failpoints.raftBeforeSave !== undefined) void this.#hold(failpoints.raftBeforeSave);
   }
 
-  /** A write is under way. */
+  /** True while a write is in flight or waiting to be retried. */
   get isBusy(): boolean {
     return this.#writing !== undefined || this.#retry !== undefined;
   }
 
-  /** There is no space for what waits; it is tried again and again. */
+  /** True while a write is waiting to be retried because the disk is full. */
   get isFull(): boolean {
     return this.#retry !== undefined && this.#lacksSpace;
   }
 
-  /** Since when the write under way lasts, in the clock's milliseconds; undefined when none is. */
+  /** Clock time at which the current write started, or undefined if the writer is not busy. */
   get busySinceMs(): number | undefined {
     return this.isBusy ? this.#startedMs : undefined;
   }
@@ -76,14 +94,19 @@ export class LogWriter {
     return !this.isBusy && this.#queued.length === 0;
   }
 
-  /** Takes a storageAppend message of the core; its outcome comes through the handler. */
+  /**
+   * Queues a `storageAppend` message from the Raft core. The result is reported through the
+   * handler.
+   */
   add(message: Message): void {
     if (this.#failed) return;
     this.#queued.push(message);
     if (!this.isBusy) this.#writeNext();
   }
 
-  /** Gives up; nothing is written after what is under way. */
+  /**
+   * Drops the queued messages. A write that is in flight may finish, but no further write starts.
+   */
   stop(): void {
     this.#failed = true;
     this.#queued = [];
@@ -111,11 +134,12 @@ export class LogWriter {
       .catch((error: unknown) => this.#giveUp(error as Error));
   }
 
-  /** Returns the bytes of the entries. */
+  /** Writes one batch and returns the size of its entries in bytes. */
   async #write(batch: readonly Message[]): Promise<number> {
     if (failpoints.raftBeforeSave !== undefined) await this.#hold(failpoints.raftBeforeSave);
     const snapshotAt = batch.findLastIndex(hasSnapshot);
-    // Without one nothing is awaited first: the disk writes this batch while the loop applies the one before.
+    // Without a snapshot, the append starts synchronously. The disk then writes this batch while
+    // the loop applies the previous one.
     if (snapshotAt >= 0) await this.#install(batch, snapshotAt);
     const bytes = await this.#append(batch, Math.max(0, snapshotAt));
     if (failpoints.raftAfterSave !== undefined) await this.#hold(failpoints.raftAfterSave);
@@ -123,8 +147,9 @@ export class LogWriter {
   }
 
   /**
-   * What a full disk has held up may hold several snapshots: the last one stands for all that was to be written before
-   * it, and the files of the others may be gone.
+   * Installs the last snapshot of a batch. A batch that was delayed by a full disk can hold
+   * several. The last one supersedes everything before it, and the files of the others may already
+   * be deleted.
    */
   async #install(batch: readonly Message[], at: number): Promise<void> {
     const message = batch[at] as Message;
@@ -149,7 +174,8 @@ export class LogWriter {
       hardState = hardStateOf(message) ?? hardState;
     }
     if (entries.length === 0 && hardState === undefined) return 0;
-    // Only a term or a vote must be durable by itself; a commit index is a hint that may come later.
+    // Without entries, only a change of term or vote needs a sync. The commit index can be
+    // recovered and may be written later.
     const speaks =
       hardState !== undefined && (hardState.term !== before.term || hardState.vote !== before.vote);
     await this.#log.append(entries, hardState, speaks || entries.length > 0);
@@ -190,7 +216,7 @@ export class LogWriter {
   }
 }
 
-/** A message without a term carries no hard state. */
+/** Returns the hard state in a `storageAppend` message. A term of 0 means that it has none. */
 function hardStateOf(message: Message): HardState | undefined {
   if (message.term === 0) return undefined;
   return { term: message.term, vote: message.vote, commit: message.commit };

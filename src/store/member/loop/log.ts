@@ -1,4 +1,5 @@
-// What the replica needs of a log: the WAL on disk, or a stand-in for members that live in memory only.
+// The replica's interface to its log. It is implemented by the WAL, and by a no-op log for
+// in-memory members.
 
 import type { Entry, HardState } from "../../raft/types.ts";
 import type { EntryReader } from "../../wal/entry-reader.ts";
@@ -6,19 +7,22 @@ import type { EntryReader } from "../../wal/entry-reader.ts";
 export type LogReader = Pick<EntryReader, "read" | "close">;
 
 export interface Log {
-  /** Resolves when all of it is durable. A rejection means that nothing of it is in the log. */
+  /**
+   * Appends entries and a hard state. With `mustSync`, resolves once they are durable. If the write
+   * is refused, none of it is in the log.
+   */
   append(
     entries: readonly Entry[],
     hardState: HardState | undefined,
     mustSync: boolean,
   ): Promise<void>;
-  /** Notes that everything up to this entry is kept elsewhere. */
+  /** Records that the database holds everything up to the snapshot's index. */
   saveSnapshot(snapshot: LogSnapshot): Promise<void>;
-  /** May drop what is only needed for entries up to `index`. */
+  /** Allows the log to delete segments that are only needed for entries up to `index`. */
   release(index: number): Promise<void>;
-  /** Bytes of the segments that follow the one with entry `index`. */
+  /** Returns the total size of the segments after the one that contains entry `index`. */
   bytesAfter(index: number): number;
-  /** Reads committed entries that have not been released. */
+  /** Opens a reader for committed entries that have not been released. */
   openReader(): LogReader;
   close(): Promise<void>;
 }
@@ -32,7 +36,7 @@ export interface LogSnapshot {
 
 const done = Promise.resolve();
 
-/** Forgets everything at once: for members that keep nothing. */
+/** A log that discards everything, for members without a data directory. */
 export class MemoryLog implements Log {
   append(): Promise<void> {
     return done;

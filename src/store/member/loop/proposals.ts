@@ -1,6 +1,9 @@
-// What this member has proposed, from the call to its outcome: a proposal gets an id, waits for the core, and is known
-// again by that id when its entry is applied. Each proposer is told exactly once. Bounded in items and bytes, so that a
-// slow disk or a lost quorum turns into a clear refusal.
+// Tracks this member's proposals from submission to result. Each proposal gets a request id and is
+// queued for the Raft core. When its entry is applied, the id leads back to the proposer, which is
+// notified exactly once.
+//
+// The number and total size of proposals are bounded, so that a slow disk or a lost quorum leads to
+// a clear error instead of unbounded memory use.
 
 import { SlabAllocator } from "../../../base/encoding/slab-allocator.ts";
 import type { Counter } from "../../../base/metrics/instruments.ts";
@@ -13,9 +16,14 @@ import { EntryType, type Proposal } from "../../raft/types.ts";
 import { encodeCommand } from "../apply/command.ts";
 import { countersBetween, type RequestIds } from "./request-id.ts";
 
-/** Who waits for the outcome of a proposal. A server's call is one as it is. */
+/**
+ * Receives the result of a proposal. The server's call objects implement this interface directly.
+ */
 export interface Proposer {
-  /** The command is durable and applied; source[start, end) is the encoded response, until this returns. */
+  /**
+   * Called when the command is durable and applied. source[start, end) is the encoded response, and
+   * is valid only during this call.
+   */
   reply(source: Uint8Array, start: number, end: number): void;
   fail(code: StatusCode, message: string): void;
 }
@@ -29,7 +37,7 @@ export interface ProposalLimits {
 export interface ProposalsDependencies {
   readonly ids: RequestIds;
   readonly clock: Pick<Clock, "now">;
-  /** Counts those that end without an outcome. */
+  /** Counts the proposals that fail before they are applied, for example by timing out. */
   readonly failed: Counter;
 }
 
@@ -37,12 +45,12 @@ interface OwnProposal extends Proposal {
   data: Uint8Array;
   readonly counter: number;
   readonly startedMs: number;
-  /** Undefined once it is told, and for a leader's duties. */
+  /** Undefined once the proposer has been notified, and for a leader's internal proposals. */
   proposer: Proposer | undefined;
 }
 
 const nothing = new Uint8Array();
-/** In the place of a proposer that waits at another member. */
+/** Placeholder for the proposer of a forwarded proposal, which waits on another member. */
 const elsewhere: Proposer = { reply() {}, fail() {} };
 
 export class Proposals {
@@ -53,14 +61,14 @@ export class Proposals {
   readonly #memory = new SlabAllocator();
   #waiting: OwnProposal[] = [];
   #mayHoldDuties = false;
-  /** Since nothing waited. */
+  /** Bytes of forwarded proposals received since the queue was last empty. */
   #forwardedBytes = 0;
   /**
-   * All that have a proposer, oldest first, among some that are over. Outcomes mostly come in this order: a Map by id
-   * costs a busy member a tenth of its time.
+   * All proposals that have a proposer, oldest first, mixed with some that have finished. Results
+   * mostly arrive in this order. A Map by id would cost a busy member a tenth of its CPU time.
    */
   #awaited: OwnProposal[] = [];
-  /** Where in `#awaited` the next outcome is expected. */
+  /** Position in `#awaited` of the proposal that is expected to be applied next. */
   #next = 0;
   #pending = 0;
   #pendingBytes = 0;
@@ -72,12 +80,12 @@ export class Proposals {
     this.#failed = dependencies.failed;
   }
 
-  /** How many wait to be handed to the core. */
+  /** Number of proposals that have not been passed to the Raft core yet. */
   get waiting(): number {
     return this.#waiting.length;
   }
 
-  /** How many proposers have not been told yet. */
+  /** Number of proposers that are still waiting for a result. */
   get pending(): number {
     return this.#pending;
   }
@@ -88,7 +96,10 @@ export class Proposals {
     return items < maxPendingProposals && this.#pendingBytes < maxPendingBytes;
   }
 
-  /** Queues message[start, end) as the command `field`, or tells the proposer that it is too large. */
+  /**
+   * Queues message[start, end) as a command of type `field`. Fails the proposer if the command is
+   * too large.
+   */
   addCommand(
     field: number,
     proposer: Proposer | undefined,
@@ -113,8 +124,9 @@ export class Proposals {
   }
 
   /**
-   * Commands that another member has sent here while leadership changes hands. They go on to the next leader, as far
-   * as there is room: their member does not learn that they were dropped, and would wait until its time is over.
+   * Queues commands that another member forwarded here during a leadership change, as far as the
+   * limits allow. They are passed on to the next leader. If they were dropped, their member would
+   * not find out, and its clients would wait until they time out.
    */
   addForwarded(proposals: readonly Proposal[]): void {
     if (this.#waiting.length === 0) this.#forwardedBytes = 0;
@@ -127,7 +139,10 @@ export class Proposals {
     }
   }
 
-  /** The first that wait: `maxBytes` at most, but one in any case. They wait on until `handedOn` is called. */
+  /**
+   * Returns the oldest queued proposals, up to `maxBytes` but at least one. They stay queued until
+   * `dequeue` is called.
+   */
   firstWaiting(maxBytes?: number): readonly Proposal[] {
     if (maxBytes === undefined) return this.#waiting;
     let bytes = 0;
@@ -138,14 +153,15 @@ export class Proposals {
     return count < 0 ? this.#waiting : this.#waiting.slice(0, count);
   }
 
-  /** The core has made entries of the first `count`. */
+  /** Removes the first `count` queued proposals after the Raft core has accepted them. */
   handedOn(count: number): void {
     this.#waiting = this.#waiting.slice(count);
   }
 
   /**
-   * Forgets what waits and has no proposer. Those are the duties of a leader, as ending leases; one that leads no
-   * more must not hand them on: the next leader may have given those leases more time.
+   * Drops the queued proposals that have no proposer. These are a leader's internal proposals, such
+   * as revokes of expired leases. A former leader must not forward them, because the new leader may
+   * have extended those leases.
    */
   forgetDuties(): void {
     if (!this.#mayHoldDuties) return;
@@ -153,7 +169,10 @@ export class Proposals {
     this.#waiting = this.#waiting.filter(isAwaited);
   }
 
-  /** Whom to tell that the entry with this id is applied; undefined when it is another member's, or nobody waits. */
+  /**
+   * Removes and returns the proposer of the entry with this request id. Returns undefined if
+   * another member proposed the entry or the proposer is no longer waiting.
+   */
   take(idPrefix: number, counter: number): Proposer | undefined {
     if (idPrefix !== this.#ids.prefix || this.#pending === 0) return undefined;
     const at = this.#awaited[this.#next]?.counter === counter ? this.#next : this.#search(counter);
@@ -165,7 +184,7 @@ export class Proposals {
     return proposer;
   }
 
-  /** Whether `take` would find a proposer. */
+  /** Returns true if `take` would find a proposer for this request id. */
   has(idPrefix: number, counter: number): boolean {
     if (idPrefix !== this.#ids.prefix || this.#pending === 0) return false;
     const at = this.#awaited[this.#next]?.counter === counter ? this.#next : this.#search(counter);
@@ -173,10 +192,13 @@ export class Proposals {
     return proposal?.counter === counter && isAwaited(proposal);
   }
 
-  /** Refuses all that began at `startedMs` or before. What still waits will never be applied; the rest may be. */
+  /**
+   * Fails all proposals that started at or before `startedMs`. Those that were still queued will
+   * never be applied. The others may still be applied.
+   */
   endOlderThan(startedMs: number, refusalOf: (startedMs: number) => EtcdError): void {
     this.#waiting = this.#waiting.filter((proposal) => proposal.startedMs > startedMs);
-    // A copy, since who is refused may propose again at once.
+    // Iterate over a copy, because a failed proposer may propose again from its callback.
     for (const proposal of this.#awaited.filter((each) => each.startedMs <= startedMs)) {
       const proposer = this.#end(proposal);
       if (proposer === undefined) continue;
@@ -219,7 +241,7 @@ export class Proposals {
     this.#next = 0;
   }
 
-  /** The first place in `#awaited` whose counter is not before this one. */
+  /** Returns the first position in `#awaited` whose counter is not earlier than `counter`. */
   #search(counter: number): number {
     const first = (this.#awaited[0] as OwnProposal).counter;
     const wanted = countersBetween(first, counter);
@@ -234,7 +256,10 @@ export class Proposals {
   }
 }
 
-/** For rare calls: a copy of the reply that `propose` gets for its proposer, or its refusal as a StatusError. */
+/**
+ * Adapts the Proposer callbacks to a promise, for calls that are not on the hot path. Resolves to a
+ * copy of the reply, or rejects with a StatusError.
+ */
 export function outcomeOf(propose: (proposer: Proposer) => void): Promise<Uint8Array> {
   return new Promise((resolve, reject) =>
     propose({

@@ -1,6 +1,36 @@
-// The one loop of a member: proposals, reads, messages of peers and ticks go into the core; what the core wants
-// done comes out and is written, sent and applied. Nothing else touches the core. The leader's entries go
-// to the other members while its own disk still writes them.
+// The member's Raft loop. It feeds proposals, reads, peer messages and ticks into the Raft core,
+// and carries out the WAL writes, sends and applies that the core asks for.
+//
+// A write moves through this pipeline:
+//
+// 1. The proposal is queued in `Proposals`. `queueRun` defers the loop to the end of the event
+//    loop's turn, so the requests from all readable sockets form one batch.
+// 2. `run` passes the batch to the core. A follower forwards it to the leader. A leader appends it
+//    to its unstable log.
+// 3. The core emits a `storageAppend` for `LogWriter`, and append messages for the followers. Both
+//    start in the same turn, so replication overlaps the leader's own disk write.
+// 4. When the write is durable, `#onWritten` delivers the responses that were attached to the
+//    `storageAppend`. These are a follower's acknowledgement, a vote, or the leader's
+//    acknowledgement to itself.
+// 5. Once a quorum has acknowledged the entries, the core emits a `storageApply`. `Applier` applies
+//    the entries and replies to the proposers.
+//
+// The stages overlap. The disk writes one batch while the main thread applies the previous one and
+// collects the next.
+//
+// Group commit needs no timer. Only one WAL write is in flight, and the leader keeps new proposals
+// queued while it lasts (`#isBatching`). An idle member therefore writes immediately, and batches
+// grow with the load and with the disk's latency. A fixed batching delay would only add latency at
+// low load, and a sync per proposal would limit throughput to the disk's sync rate. In a cluster,
+// the leader stops waiting after `maxBatchDelayMs`, because its followers can form a quorum without
+// its slow disk.
+//
+// Invariant: no member acknowledges an entry or grants a vote before that is durable, so a client's
+// reply implies that a quorum has the entry on disk. It holds because those responses are released
+// only in step 4, and because `LogWriter` completes writes in order. Sending entries before the
+// leader's own write completes is safe, because the leader counts toward the quorum only after that
+// write (Raft thesis, section 10.2.1). Delivering a response early or reordering writes would break
+// the invariant, and a crash could then lose an acknowledged write.
 
 import { failpoints } from "../../../base/failpoint.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -27,25 +57,36 @@ import type { Proposals } from "./proposals.ts";
 import type { ReadRounds } from "./read-rounds.ts";
 
 export interface RaftLoopHandler {
-  /** The core has ticked and its heartbeats are about to be sent. `hasTimedOut`: the tick made it forget the leader. */
+  /**
+   * Called after each tick of the core, before its heartbeats are sent. `hasTimedOut` is true if
+   * the tick made the core forget the leader.
+   */
   onTick(hasTimedOut: boolean): void;
-  /** The leader or this member's role changed. */
+  /** Called when the leader or this member's role changes. */
   onSoftState(state: SoftState): void;
-  /** A follower needs a snapshot: builds its file and hands both to the transport. */
+  /**
+   * Builds a snapshot file for a follower, and passes the message and the file to the transport.
+   */
   sendSnapshot(message: Message): void;
-  /** Notes the snapshot and the hard state in the log, then goes on from the state that it stands for. */
+  /**
+   * Records the snapshot and the hard state in the WAL, and switches the member to the snapshot's
+   * state.
+   */
   installSnapshot(snapshot: Snapshot, hardState: HardState): Promise<void>;
-  /** A write to the log is done: its time in milliseconds, and the bytes of its entries. */
+  /** Called after each WAL write with its duration in milliseconds and the size of its entries. */
   onLogWritten(ms: number, bytes: number): void;
-  /** No space or no descriptor for the log. True when all that has no outcome was refused, and the core may forget it. */
+  /**
+   * Called when a WAL write fails for lack of space or file descriptors. Returns true if all
+   * pending proposals were failed, so that the core can discard its unstable entries.
+   */
   onLogRefused(error: WalRefusedError): boolean;
-  /** All there was to do is done, for now. */
+  /** Called at the end of each run of the loop. */
   onTurnDone(): void;
-  /** The member can not go on. */
+  /** Called after a fatal error has stopped the loop. */
   onFailed(error: Error): void;
 }
 
-/** How much of the applied log stays in memory for members that are behind. */
+/** Limits on the applied entries that stay in memory for lagging followers. */
 export interface KeptLog {
   readonly snapshotCatchupEntries: number;
   readonly keptBytes: number;
@@ -67,13 +108,19 @@ export interface RaftLoopDependencies {
   readonly catchUps: CatchUps;
 }
 
-/** After this long in one turn of the event loop, the rest waits for the next. */
+/**
+ * After running for this long, the loop defers the remaining work to the next turn of the event
+ * loop.
+ */
 const turnMs = 10;
-/** A leader gathers proposals while its disk is busy, but no longer than this when others could go on. */
+/**
+ * Longest time that a cluster's leader batches proposals behind one WAL write. Its followers can
+ * commit without its disk.
+ */
 const gatherMs = 20;
 /** A follower with more committed entries than this left to apply delays its acknowledgements. */
 const maxUnappliedEntries = 200_000;
-/** Of proposals that are forwarded to the leader in one message. */
+/** Maximum size of the proposals that are forwarded to the leader in one message. */
 const maxForwardedBytes = 1024 * 1024;
 
 export class RaftLoop {
@@ -90,15 +137,21 @@ export class RaftLoop {
   readonly #kept: KeptLog;
   readonly #catchUps: CatchUps;
   #outgoing: Message[] = [];
-  /** The newest acknowledgement that waits for the applier. It covers the earlier ones. */
+  /**
+   * The newest acknowledgement that is delayed until the applier catches up. It supersedes earlier
+   * ones.
+   */
   #delayedAck: Message | undefined;
   #isQueued = false;
   #isStopped = false;
   readonly #heldApply = new HeldApply();
-  /** The only voter, with no learners: nobody else sees the log. */
+  /**
+   * True if this member is the only voter and there are no learners, so that no other member sees
+   * its log.
+   */
   isAlone = false;
 
-  /** Alone, and nothing keeps it from going on. */
+  /** True if this is a single member and no failpoint is blocking its loop. */
   get isFreeAlone(): boolean {
     return this.isAlone && !this.#writer.isHeld;
   }
@@ -131,17 +184,20 @@ export class RaftLoop {
     });
   }
 
-  /** Nothing is being written or applied, and nothing waits to be. */
+  /** True if no write or apply is running or queued, or if the loop has stopped. */
   get isIdle(): boolean {
     return this.#isStopped || (this.#writer.isIdle && this.#applier.isIdle);
   }
 
-  /** There is no space for the log. */
+  /** True while the WAL cannot be written because the disk is full. */
   get isLogFull(): boolean {
     return this.#writer.isFull;
   }
 
-  /** Runs once at the end of this turn of the event loop: what all readable sockets bring is one batch. */
+  /**
+   * Schedules one run at the end of this turn of the event loop, so that input from all readable
+   * sockets forms one batch.
+   */
   queueRun(): void {
     if (this.#isQueued || this.#isStopped) return;
     this.#isQueued = true;
@@ -161,7 +217,7 @@ export class RaftLoop {
     this.run();
   }
 
-  /** Messages of peers. */
+  /** Processes messages from other members. */
   receive(messages: readonly Message[]): void {
     this.tell((raw) => {
       for (const message of messages) {
@@ -172,13 +228,19 @@ export class RaftLoop {
     });
   }
 
-  /** Tells the core something, and does what comes of it at the end of this turn of the event loop. */
+  /**
+   * Runs `action` on the Raft core now, and processes the core's output at the end of this turn of
+   * the event loop.
+   */
   tell(action: (raw: RawNode) => void): void {
     this.#guard(action);
     this.queueRun();
   }
 
-  /** What the core or its handler finds impossible ends the member, not the process. */
+  /**
+   * Runs `action` unless the loop has stopped. An exception fails this member instead of crashing
+   * the process.
+   */
   #guard(action: (raw: RawNode) => void): void {
     if (this.#isStopped) return;
     try {
@@ -188,16 +250,16 @@ export class RaftLoop {
     }
   }
 
-  /** Does all there is to do now. */
+  /** Feeds queued proposals and reads to the Raft core and processes its output. */
   run(): void {
-    // At a failpoint before or after a write the whole loop stands still, as etcd's does.
+    // As in etcd, a failpoint before or after a WAL write blocks the whole loop.
     if (this.#isStopped || this.#writer.isHeld) return;
     try {
       const startedMs = this.#clock.now();
       for (;;) {
         this.#offerProposals(startedMs);
         this.#offerReads(startedMs);
-        // Alone, nobody else could lead: there is nothing to wait for.
+        // A single member has no competitor, so it need not wait for the election timeout.
         if (this.isAlone && this.#raw.role === "follower" && !this.#raw.hasReady()) {
           this.#raw.campaign();
         }
@@ -219,7 +281,7 @@ export class RaftLoop {
     }
   }
 
-  /** Nothing is written, sent or applied any more, except for a write that is under way. */
+  /** Stops all writing, sending and applying. A WAL write that is in flight may still complete. */
   stop(): void {
     this.#isStopped = true;
     this.#writer.stop();
@@ -232,7 +294,8 @@ export class RaftLoop {
     while (this.#proposals.waiting > 0 && this.#raw.leader !== 0n) {
       if (leads && this.#isGathering(nowMs)) return;
       const batch = this.#proposals.firstWaiting(leads ? undefined : maxForwardedBytes);
-      // A transfer of leadership, or too much that is not committed yet: later.
+      // The core drops proposals during a leadership transfer or when too much is uncommitted. They
+      // stay queued for a later run.
       if (this.#raw.propose(batch) === "dropped") return;
       this.#proposals.handedOn(batch.length);
     }
@@ -251,7 +314,7 @@ export class RaftLoop {
   }
 
   #handle(ready: Ready): void {
-    // Also when there is nobody to send to.
+    // As in etcd, the failpoint is reached even if there is nothing to send.
     if (this.#raw.role === "leader") failpoints.raftBeforeLeaderSend?.reachSync();
     if (ready.softState !== undefined) this.#handler.onSoftState(ready.softState);
     for (const { context, index } of ready.readStates) this.#reads.confirm(context, index);
@@ -275,7 +338,8 @@ export class RaftLoop {
   }
 
   #apply(message: Message): void {
-    // The others may begin on what is to be written while this member applies.
+    // Send first, so that the other members can write these messages' entries while this member
+    // applies.
     this.#flush();
     this.#applier.add(message.entries, () => {
       this.#deliver(message.responses);
@@ -345,11 +409,13 @@ export class RaftLoop {
   }
 
   #onLogRefused(error: WalRefusedError): boolean {
-    // What is committed must not be refused with the rest: the write is tried again when that is applied.
+    // Committed entries must not be failed together with the unwritten ones. Retry the write after
+    // they are applied.
     if (this.isAlone && this.#raw.applied < this.#raw.commit) return false;
     if (!this.#handler.onLogRefused(error)) return false;
     this.#raw.abandonUnstable();
-    // Nothing is left to do until something comes: a run now would only find the disk full again.
+    // Report the end of the run without running again, since another run would only hit the full
+    // disk.
     setImmediate(() => this.#handler.onTurnDone());
     return true;
   }

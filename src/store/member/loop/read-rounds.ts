@@ -1,15 +1,18 @@
-// Linearizable reads that wait for the leader's word. All that gather share one round of the quorum; each
-// round, also a repeated one, has a context of its own, so that no late answer to an earlier question can
-// pass for an answer to a later one (etcd issue 20418). A change of leader voids the round under way.
+// Batches linearizable reads into ReadIndex rounds. All reads that arrive while one round is in
+// flight share the next round.
+//
+// Every round, including a retry, has a unique context, so that a late answer to an earlier round
+// is never mistaken for the answer to a later one (etcd issue 20418). A leader change cancels the
+// round in flight.
 
 import type { Counter } from "../../../base/metrics/instruments.ts";
 import type { StatusCode } from "../../../base/status.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
 import type { RequestIds } from "./request-id.ts";
 
-/** Who waits to read; is told exactly once. */
+/** A caller that waits for a linearizable read. Exactly one of its methods is called, once. */
 export interface Reader {
-  /** A linearizable read may now be served from the store. */
+  /** Called when the linearizable read can be served from the store. */
   onReadable(): void;
   fail(code: StatusCode, message: string): void;
 }
@@ -19,7 +22,7 @@ interface Waiter {
   readonly startedMs: number;
 }
 
-/** A round whose answer is not there yet, or whose index is not applied yet. */
+/** A round that is waiting for the leader's answer. */
 interface Round {
   readonly waiters: readonly Waiter[];
   readonly context: Uint8Array;
@@ -35,7 +38,7 @@ interface ConfirmedRound {
 
 type RoundCounters = Record<"readRounds" | "repeatedReadRounds" | "failedReadRounds", Counter>;
 
-/** After this time without an answer a round is asked again. */
+/** A round that has no answer after this long is retried. */
 const retryMs = 500;
 
 export class ReadRounds {
@@ -58,19 +61,25 @@ export class ReadRounds {
     return this.#gathering.length + (this.#asked?.waiters.length ?? 0) + this.#confirmedWaiters;
   }
 
-  /** The number of the newest round that is not served yet. No read joins a round later. */
+  /**
+   * Number of the newest round that has not been served. Reads never join a round after it has
+   * started.
+   */
   get lastRound(): number | undefined {
     return (this.#asked ?? this.#confirmed.at(-1))?.number;
   }
 
-  /** False when too many wait already. */
+  /** Queues a read for the next round. Returns false if too many reads are already waiting. */
   add(reader: Reader, nowMs: number): boolean {
     if (this.waiting >= this.#maxWaiters) return false;
     this.#gathering.push({ reader, startedMs: nowMs });
     return true;
   }
 
-  /** The context to ask the core with now; undefined when there is nothing to ask. */
+  /**
+   * Starts or retries a round and returns its ReadIndex context. Returns undefined if no request is
+   * due.
+   */
   nextQuestion(nowMs: number): Uint8Array | undefined {
     const asked = this.#asked;
     if (asked !== undefined) {
@@ -84,7 +93,7 @@ export class ReadRounds {
     return this.#ask(waiters, nowMs);
   }
 
-  /** The round under way was voided (the leader changed): its waiters are asked for again. */
+  /** Cancels the round in flight after a leader change. Its reads join the next round. */
   restart(): void {
     const asked = this.#asked;
     if (asked === undefined) return;
@@ -92,7 +101,10 @@ export class ReadRounds {
     this.#gathering = [...asked.waiters, ...this.#gathering];
   }
 
-  /** The core's answer: what was asked with `context` may be read once `index` is applied. */
+  /**
+   * Records the answer to the round with this context. Its reads can be served once `index` is
+   * applied.
+   */
   confirm(context: Uint8Array, index: number): void {
     const asked = this.#asked;
     if (asked === undefined || Buffer.compare(asked.context, context) !== 0) return;
@@ -101,18 +113,21 @@ export class ReadRounds {
     this.#confirmedWaiters += asked.waiters.length;
   }
 
-  /** Serves every read whose index is applied. */
+  /** Serves every read whose read index has been applied. */
   release(appliedIndex: number): void {
     while (this.#confirmed[0] && this.#confirmed[0].index <= appliedIndex) this.#releaseFirst();
   }
 
-  /** Serves the rounds up to this number, whatever their index. False while one still lacks the leader's word. */
+  /**
+   * Serves the confirmed rounds up to number `round`, regardless of their read index. Returns false
+   * if one of those rounds is not confirmed yet.
+   */
   releaseUpTo(round: number): boolean {
     while (this.#confirmed[0] && this.#confirmed[0].number <= round) this.#releaseFirst();
     return this.#asked === undefined || this.#asked.number > round;
   }
 
-  /** Refuses all that began at `startedMs` or before. */
+  /** Fails all reads that started at or before `startedMs`. */
   endOlderThan(startedMs: number, refusalOf: (startedMs: number) => EtcdError): void {
     const before = this.waiting;
     if (before === 0) return;

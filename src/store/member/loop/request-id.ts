@@ -1,13 +1,16 @@
-// Ids of requests: 64 bits that differ between all requests of all members, as etcd makes them. The upper
-// 16 bits say which member asked, the lower 48 count up. Kept as two numbers: a bigint for each request
-// would cost more than the rest of its encoding.
+// Generates 64-bit request ids in etcd's layout. The upper 16 bits come from the member id, and the
+// lower 48 bits are a counter. An id is kept as two numbers, because a bigint per request would
+// cost more than the rest of the encoding.
 
-/** The lower 48 bits begin at the wall clock, so that they differ from those of an earlier life. */
+/**
+ * The counter starts from the wall clock at this rate, so that ids differ from those used before a
+ * restart.
+ */
 const countersPerMs = 256;
 const counterLimit = 2 ** 48;
 
 export class RequestIds {
-  /** The upper 16 bits. */
+  /** The upper 16 bits of every id. */
   readonly prefix: number;
   #last: number;
 
@@ -16,13 +19,15 @@ export class RequestIds {
     this.#last = (Math.floor(wallNowMs) * countersPerMs) % counterLimit;
   }
 
-  /** The lower 48 bits of the next id. */
+  /** Returns the lower 48 bits of the next id. */
   next(): number {
     this.#last = this.#last + 1 === counterLimit ? 1 : this.#last + 1;
     return this.#last;
   }
 
-  /** The next id as bytes, to tell the answers to a question from those to any other, of any member. */
+  /**
+   * Returns the next id as 8 bytes, for use as a context that matches a response to its request.
+   */
   nextContext(): Uint8Array {
     const context = Buffer.allocUnsafe(8);
     context.writeBigUInt64BE(this.toBigInt(this.next()));
@@ -34,12 +39,12 @@ export class RequestIds {
   }
 }
 
-/** How many ids after `earlier` comes `later`, also when the counters have begun anew in between. */
+/** Returns the distance from `earlier` to `later`, allowing for the counter to wrap around. */
 export function countersBetween(earlier: number, later: number): number {
   return later >= earlier ? later - earlier : later - earlier + counterLimit;
 }
 
-/** Bytes that `writeRequestId` writes: a varint of ten bytes, shorter ids filled up with zero groups. */
+/** Encoded size of an id. `writeRequestId` always pads the varint to ten bytes. */
 export const requestIdSize = 10;
 
 export function writeRequestId(
@@ -63,12 +68,15 @@ export function writeRequestId(
   return position;
 }
 
-/** Reads an id as the two numbers that it is kept as. Reused between calls. */
+/** Decodes a request id into its prefix and counter. One reader is reused for every entry. */
 export class RequestIdReader {
   prefix = 0;
   counter = 0;
 
-  /** Reads the varint at source[at, end); returns where it ends, or -1 when there is none. */
+  /**
+   * Reads the varint that starts at `at`. Returns its end offset, or -1 if there is no complete
+   * varint before `end`.
+   */
   read(source: Uint8Array, at: number, end: number): number {
     let low = 0;
     let middle = 0;

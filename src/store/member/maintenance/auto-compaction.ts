@@ -1,22 +1,28 @@
-// When history is compacted without being asked, by etcd's rules: so that a period of it stays, or a number of
-// revisions. Pure: whoever drives it says what time it is and which revision is the newest.
+// etcd's two auto-compaction policies, which retain either a period of history or a number of
+// revisions. They are pure. The caller supplies the time and the current revision.
 
 export type AutoCompactionMode = "periodic" | "revision";
 
 export interface AutoCompactionSettings {
   readonly mode: AutoCompactionMode;
-  /** Milliseconds (periodic) or revisions; more than 0. */
+  /**
+   * History to retain, in milliseconds (periodic mode) or revisions (revision mode). Must be
+   * positive.
+   */
   readonly retention: number;
 }
 
-/** Asked once at the start, and then every `intervalMs`. */
+/** An auto-compaction policy. The caller runs one round every `intervalMs`. */
 export interface AutoCompaction {
   readonly intervalMs: number;
-  /** Notes the newest revision; called at the start and at the end of each round. */
+  /** Records the current revision. Called at startup and once per round. */
   observe(revision: number): void;
-  /** The revision to compact at now; undefined when nothing is due. */
+  /** Returns the revision to compact to now, or undefined if no compaction is due. */
   due(nowMs: number): number | undefined;
-  /** What `due` said is done, or was done by somebody else. What failed is due again in the next round. */
+  /**
+   * Records that the revision from `due` is compacted, by this member or by another client. A
+   * failed compaction is due again in the next round.
+   */
   succeeded(revision: number, nowMs: number): void;
 }
 
@@ -31,8 +37,9 @@ const roundsPerPeriod = 10;
 const revisionIntervalMs = 5 * 60_000;
 
 /**
- * Notes the revision ten times in a period, or ten times an hour if that is more often, and compacts at the one of a
- * period ago: first after one period, then at most every hour.
+ * Samples the revision ten times per period, or ten times per hour if that is more often, and
+ * compacts to the sample from one period ago. The first compaction runs after one period. Later
+ * ones run once per period or once per hour, whichever is shorter.
  */
 class PeriodicCompaction implements AutoCompaction {
   readonly intervalMs: number;
@@ -59,7 +66,8 @@ class PeriodicCompaction implements AutoCompaction {
   due(nowMs: number): number | undefined {
     const revision = this.#revisions[0];
     if (revision === undefined || revision === this.#lastRevision) return undefined;
-    // Timers may come a little early by another clock: a round must not be lost to that.
+    // Allow for a timer that fires slightly early, which would otherwise delay the compaction by a
+    // whole round.
     if (nowMs - this.#lastSuccessMs < this.#waitMs - this.intervalMs / 100) return undefined;
     this.#waitMs = Math.min(this.#periodMs, hourMs);
     return revision;
@@ -71,7 +79,7 @@ class PeriodicCompaction implements AutoCompaction {
   }
 }
 
-/** Every five minutes, keeping so many revisions. */
+/** Compacts every five minutes and retains a fixed number of revisions. */
 class RevisionCompaction implements AutoCompaction {
   readonly intervalMs = revisionIntervalMs;
   readonly #kept: number;

@@ -1,5 +1,6 @@
-// Drives automatic compaction: every round it looks whether a revision is due, and proposes it when this
-// member leads. All members keep count, so that a new leader goes on where the old one was.
+// Runs an auto-compaction policy on a timer, and proposes the due compactions while this member is
+// the leader. Followers sample revisions too, so that a new leader continues where the old one
+// stopped.
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
@@ -16,7 +17,7 @@ export interface AutoCompactorDependencies {
   readonly log: Logger;
   readonly isLeader: () => boolean;
   readonly currentRevision: () => number;
-  /** Rejects with a StatusError. */
+  /** Proposes a compaction. Rejects with a StatusError. */
   readonly compact: (revision: number) => Promise<unknown>;
 }
 
@@ -34,7 +35,8 @@ export class AutoCompactor {
   }
 
   start(): void {
-    // A number of revisions is counted from the newest one when the time has come, a period from where it began.
+    // Periodic mode needs this first sample, because its first compaction is to the revision at
+    // startup.
     this.#rule.observe(this.#parts.currentRevision());
     this.#schedule();
   }
@@ -85,7 +87,7 @@ export class AutoCompactor {
   }
 }
 
-/** Somebody else was quicker. */
+/** Returns true if the revision was already compacted, which counts as success. */
 function isCompacted(error: unknown): boolean {
   return error instanceof Error && error.message === EtcdErrors.compacted.message;
 }

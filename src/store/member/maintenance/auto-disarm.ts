@@ -1,10 +1,10 @@
-// When a member takes its own NOSPACE alarm back by itself: once a good part of its quota is free again, so
-// that it does not raise it again with the next few writes. Pure.
+// The rule for --auto-disarm. A member clears its own NOSPACE alarm once enough of its quota is
+// free that the next few writes will not raise it again.
 
 import { AlarmType } from "../apply/alarm-set.ts";
 import type { Alarm, ReplicaStatus } from "../replica-types.ts";
 
-/** How much of the quota must be free. */
+/** Fraction of the quota that must be free. */
 const freePart = 0.1;
 
 export function shouldDisarm(

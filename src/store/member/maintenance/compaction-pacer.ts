@@ -1,5 +1,6 @@
-// Runs the steps of compactions at the rate that is set. On a busy member timers come late; the steps that are due by
-// then are made up for, in a third of the time at most, or history would grow faster than it is compacted.
+// Runs compaction steps at the configured rate. Timers fire late on a busy member, so the pacer
+// makes up for the missed steps. Otherwise history could grow faster than it is compacted. Making
+// up for them uses at most a third of the thread's time.
 
 import { Backoff } from "../../../base/async/backoff.ts";
 import { maxDropsPerStep } from "../../mvcc/compaction/removal-batcher.ts";
@@ -12,7 +13,7 @@ type PacerDependencies = Pick<ReplicaDependencies, "store" | "clock" | "logger" 
 
 const maxSliceMs = 5;
 const maxSliceSteps = 128;
-/** Timers are no finer: a rest of this length does not say that the member is busy. */
+/** Resolution of timers. A pause of this length does not indicate that the member is busy. */
 const timerMs = 1;
 
 export class CompactionPacer {
@@ -26,12 +27,12 @@ export class CompactionPacer {
 
   constructor(options: PacerOptions, parts: PacerDependencies) {
     const { compactionSleepMs, compactionBatchLimit = maxDropsPerStep } = options;
-    // The pause is meant for a whole batch: each of its steps gets a share.
+    // The configured pause applies to a whole batch, so divide it among the batch's steps.
     this.#pauseMs = compactionSleepMs * Math.min(1, maxDropsPerStep / compactionBatchLimit);
     this.#parts = parts;
   }
 
-  /** Works until the store has nothing left to compact. */
+  /** Starts compacting, and continues until the store has nothing left to compact. */
   begin(): void {
     if (this.isUnderWay) return;
     this.isUnderWay = true;
@@ -41,7 +42,7 @@ export class CompactionPacer {
     setImmediate(() => unlessDamaged(() => this.#work(note, 0)));
   }
 
-  /** While it `isUnderWay`. */
+  /** Resolves when the current work finishes. Call it only while `isRunning` is true. */
   whenDone(): Promise<void> {
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
@@ -67,7 +68,11 @@ export class CompactionPacer {
     clock.setTimer(error ? this.#backoff.nextDelayMs() : this.#pauseMs, again, { unref: true });
   }
 
-  /** A write meets a slice twice, before the log and after it. So beside writes it is shorter, until compactions queue up. */
+  /**
+   * Returns the length of the next slice. A write can wait behind two slices, one before its WAL
+   * append and one after it. Slices are therefore shorter while writes are arriving, unless
+   * compactions are queuing up.
+   */
   #sliceMsAfter(restedMs: number): number {
     const { currentRevision, pendingCompactions } = this.#parts.store;
     const givesWay = currentRevision !== this.#seenRevision && pendingCompactions <= 1;
@@ -75,7 +80,7 @@ export class CompactionPacer {
     return Math.min(maxSliceMs, (givesWay ? restedMs - timerMs : restedMs) / 2);
   }
 
-  /** False when nothing is left to do. */
+  /** Runs the steps that are due. Returns false when no work is left. */
   #slice(note: CompactionNote, restedMs: number): boolean {
     const { store, clock, metrics } = this.#parts;
     const startedMs = clock.now();

@@ -1,4 +1,4 @@
-// Notes in the member's log when the space of compacted revisions is free again.
+// Logs each finished compaction and records its metrics.
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
@@ -15,7 +15,7 @@ export class CompactionNote {
   #dropped: number;
   #startedMs: number;
 
-  /** Made when the work begins. */
+  /** Create the reporter when compaction starts, because it measures the duration from then. */
   constructor(store: Store, clock: Clock, log: Logger, metrics: MemberMetrics) {
     this.#metrics = metrics;
     this.#store = store;
@@ -26,7 +26,9 @@ export class CompactionNote {
     this.#startedMs = clock.now();
   }
 
-  /** To be called after each step of the work. */
+  /**
+   * Reports a compaction if one has finished since the last call. Call it after each slice of work.
+   */
   afterStep(): void {
     const store = this.#store;
     const revision = store.finishedCompaction;
@@ -36,7 +38,8 @@ export class CompactionNote {
     this.#log.named("mvcc/compaction").info("finished scheduled compaction", {
       "compact-revision": revision,
       took: formatDuration(nowMs - this.#startedMs),
-      // Another database, as after a snapshot, counts anew.
+      // The counter restarts when a snapshot replaces the database, so the difference can be
+      // negative.
       "number-of-keys-compacted": Math.max(0, store.compactedVersions - this.#dropped),
       hash: store.compactionHashes.find((hash) => hash.revision === revision)?.hash ?? 0,
       "current-db-size-bytes": totalBytes,

@@ -1,5 +1,6 @@
-// Compares this member's data with the others', over their hashes: before it serves, now and then, and after
-// compactions. The rules are etcd's, whose members may be among the others; so are the words of the log.
+// Detects corruption by comparing this member's KV hash with those of its peers. The checks run
+// before the member serves, periodically, and for recent compactions. The rules and log messages
+// match etcd's, and the peers may be etcd members.
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
@@ -7,24 +8,32 @@ import { EtcdErrors } from "../../../wire/errors.ts";
 import type { KeyValueHash } from "../../mvcc/history-hash.ts";
 import { judgeCompaction, judgePeriodic, type PeerHash } from "./corruption-rules.ts";
 
-/** What the checks need of the member and of the network. */
+/** The member and network operations that the checks use. */
 export interface CheckedMember {
   readonly memberId: bigint;
   readonly requestTimeoutMs: number;
   readonly log: Logger;
   currentRevision(): number;
-  /** 0: the newest. Takes its time, and lets others work meanwhile. */
+  /**
+   * Hashes the store up to `revision`, or up to the current revision for 0. Yields to the event
+   * loop while it works.
+   */
   hash(revision: number): Promise<KeyValueHash>;
-  /** Of the last compactions. */
+  /** Returns the hashes that were recorded for the most recent compactions. */
   compactionHashes(): readonly KeyValueHash[];
-  /** The others' hashes up to a revision; never rejects. */
+  /** Fetches each peer's hash up to `revision`. Never rejects. */
   peerHashes(revision: number): Promise<readonly PeerHash[]>;
-  /** Resolves when this member has applied what was committed before; rejects when it leads no more. */
+  /**
+   * Waits until this member has applied everything that was committed before the call. Rejects if
+   * the linearizable read fails.
+   */
   catchUp(): Promise<void>;
   raiseCorrupt(id: bigint): void;
 }
 
-/** The member's data differ from those of the others: it must not serve. */
+/**
+ * Thrown when the member's data differs from its peers' data, so that it must not serve clients.
+ */
 export class DataInconsistencyError extends Error {
   override readonly name = "DataInconsistencyError";
 
@@ -35,14 +44,17 @@ export class DataInconsistencyError extends Error {
 
 export class CorruptionChecks {
   readonly #member: CheckedMember;
-  /** The newest compaction at which all members were the same. */
+  /** The newest compaction revision at which all members had the same hash. */
   #checkedRevision = 0;
 
   constructor(member: CheckedMember) {
     this.#member = member;
   }
 
-  /** Before the member serves. Rejects with DataInconsistencyError; who can not be asked is left out. */
+  /**
+   * Runs the check before the member serves, skipping unreachable peers. Rejects with
+   * DataInconsistencyError on a mismatch.
+   */
   async initial(): Promise<void> {
     const { memberId, log, requestTimeoutMs } = this.#member;
     const local = { "local-member-id": hex(memberId) };
@@ -79,7 +91,7 @@ export class CorruptionChecks {
     log.info("initial corruption checking passed; no corruption", local);
   }
 
-  /** At the leader. Rejects when the check could not be made. */
+  /** Runs the periodic check on the leader. Rejects if the check could not be completed. */
   async periodic(): Promise<void> {
     const { memberId: id, log } = this.#member;
     const before = await this.#member.hash(0);
@@ -94,7 +106,10 @@ export class CorruptionChecks {
     log.info("finished peer corruption check", { "number-of-peers-checked": checked });
   }
 
-  /** At the leader: compares what all members noted of the last compactions, which costs next to nothing. */
+  /**
+   * Runs the compaction hash check on the leader. It is cheap, because every member computed these
+   * hashes while compacting.
+   */
   async compactions(): Promise<void> {
     const { memberId, log, requestTimeoutMs } = this.#member;
     const timeout = formatDuration(requestTimeoutMs);
@@ -111,7 +126,10 @@ export class CorruptionChecks {
     log.info("finished compaction hash check", { "number-of-hashes-checked": checked });
   }
 
-  /** False when an older compaction should be looked at, since not everybody could answer for this one. */
+  /**
+   * Compares the hashes of one compaction. Returns false if some peers had no comparable hash, so
+   * that an older compaction should be tried.
+   */
   #compare(own: KeyValueHash, peers: readonly PeerHash[]): boolean {
     const { memberId, log } = this.#member;
     const { verdict, skipped } = judgeCompaction(memberId, own, peers);
@@ -163,7 +181,10 @@ export class CorruptionChecks {
   }
 }
 
-/** What a member that did not answer says of the two; undefined: nothing, it could not be reached. */
+/**
+ * Returns the log message for a peer's error, or undefined for errors that need none, such as an
+ * unreachable peer.
+ */
 function wordsFor(error: unknown): string | undefined {
   switch (error instanceof Error ? error.message : "") {
     case EtcdErrors.futureRevision.message:

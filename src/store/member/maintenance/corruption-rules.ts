@@ -1,9 +1,9 @@
-// What members' hashes say about each other, by etcd's rules: who has to be reported as corrupt. Pure; the numbers
-// come from corruption-checks.ts.
+// etcd's rules for deciding from the members' hashes which members to report as corrupt. The
+// functions are pure, and corruption-checks.ts supplies the hashes.
 
 import type { KeyValueHash } from "../../mvcc/history-hash.ts";
 
-/** What another member answered; undefined when it did not. */
+/** The result of asking a peer for its hash. `answer` is undefined if the request failed. */
 export interface PeerHash {
   readonly id: bigint;
   readonly urls: readonly string[];
@@ -25,14 +25,19 @@ export interface Finding {
 
 export interface OwnHashes {
   readonly id: bigint;
-  /** Taken before the others were asked. */
+  /** The leader's hash from before it queried the peers. */
   readonly before: KeyValueHash;
-  /** Taken after, once all that was committed meanwhile is applied here. */
+  /**
+   * The leader's hash from afterwards, once it had applied everything committed in the meantime.
+   */
   readonly after: KeyValueHash;
   readonly currentRevision: number;
 }
 
-/** At the leader, now and then. Everything found is worth a line; the first one names who is to be reported. */
+/**
+ * Returns the inconsistencies that a periodic check found. The caller logs all of them and raises
+ * an alarm for the first.
+ */
 export function judgePeriodic(own: OwnHashes, peers: readonly PeerHash[]): readonly Finding[] {
   const { before, after, currentRevision } = own;
   const findings: Finding[] = [];
@@ -96,11 +101,11 @@ export function judgePeriodic(own: OwnHashes, peers: readonly PeerHash[]): reado
 export type CompactionVerdict =
   /** All members have the same hash. */
   | { readonly kind: "same"; readonly checked: number }
-  /** What was compared is the same, but not all could be. */
+  /** The compared hashes match, but some members could not be compared. */
   | { readonly kind: "incomplete"; readonly checked: number }
   | {
       readonly kind: "different";
-      /** Who is to be reported; 0: nobody can say who is wrong. */
+      /** Ids of the members to report. It holds the single id 0 if no majority agrees on a hash. */
       readonly corrupt: readonly bigint[];
       readonly groups: readonly { readonly hash: number; readonly members: readonly bigint[] }[];
       readonly hasQuorum: boolean;
@@ -111,7 +116,9 @@ export interface Skipped {
   readonly reason: string;
 }
 
-/** The hashes of one compaction: what a majority has is right. */
+/**
+ * Compares the members' hashes of one compaction. The hash that a majority has is taken as correct.
+ */
 export function judgeCompaction(
   ownId: bigint,
   own: KeyValueHash,

@@ -1,5 +1,5 @@
-// What a member does beside commands, in bounded pieces between them: flushing the store and letting
-// go of the log behind it, compaction steps, ending leases.
+// Background work that a member runs in bounded steps between commands: flushing the memtable,
+// releasing the WAL behind each flush, compacting history and expiring leases.
 
 import type { Clock } from "../../../io/time/clock.ts";
 import { TimeSlicer } from "../../../io/time/time-slicer.ts";
@@ -19,10 +19,13 @@ import type { SnapshotExchange } from "../snapshot/snapshot-exchange.ts";
 import { CompactionPacer } from "./compaction-pacer.ts";
 import { LogRelease } from "./log-release.ts";
 
-/** About 6 ms of work for the main thread. */
+/**
+ * Number of unflushed keys that triggers a flush. Flushing this many takes about 6 ms on the main
+ * thread.
+ */
 const maxFlushKeys = 4000;
 
-/** What housekeeping needs of the replica that it serves. */
+/** The parts of the replica that housekeeping uses. */
 type HousekeptReplica = Pick<Replica, "memberId" | "propose" | "proposeAsync"> & {
   readonly appliedIndex: number;
 };
@@ -41,7 +44,7 @@ export class Housekeeping {
   readonly #metrics: MemberMetrics;
   readonly #stateMachine: StateMachine;
   #flushing: Promise<void> | undefined;
-  /** One was due in the middle of a long command. */
+  /** True if a flush was postponed because a long command had a transaction open. */
   #isFlushOwed = false;
   #flushedMs = Number.NEGATIVE_INFINITY;
   #compactRevision: number;
@@ -75,19 +78,21 @@ export class Housekeeping {
   afterApply(): void {
     this.#leases.run();
     this.#rush.afterApply();
-    // A flush that failed is tried again by the tick: not at once, and not for every batch.
+    // After a failed flush only `tick` retries, so that a failing disk is not retried after every
+    // batch.
     const isDue = this.#isMuchToFlush() && !this.disk.hasFlushFailed;
     const isAwaited = this.#store.isBacklogged && !this.disk.hasFlushFailed;
     if (this.#isFlushOwed || isAwaited || (isDue && !this.#rush.holdsFlush)) this.#flush();
     if (this.#store.compactRevision !== this.#compactRevision) {
       this.#compactRevision = this.#store.compactRevision;
       this.#compaction.begin();
-      // It begins when the database knows of it, and until it has ended members' hashes of its revision differ.
+      // A compaction starts only after it has been flushed. Until it finishes, members' hashes at
+      // its revision can differ, so flush now.
       this.#flush();
     }
   }
 
-  /** Called every flush interval. */
+  /** Called once per flush interval. */
   tick(): void {
     const hasWork = this.#store.dirty || this.#logRelease.isDue(this.#replica.appliedIndex);
     const isDue = (hasWork && this.#isFlushDue()) || this.#isLogLong();
@@ -98,8 +103,9 @@ export class Housekeeping {
   }
 
   /**
-   * The log makes changes durable, so a flush may wait: for enough changes to pack together, or for
-   * some intervals. Each one costs syncs that the log's own writes would have to wait for.
+   * Returns true if enough changes or enough time have accumulated for a flush. The WAL already
+   * makes changes durable, so a flush can wait. Fewer flushes pack better, and each one costs syncs
+   * that delay WAL writes.
    */
   #isFlushDue(): boolean {
     if (this.#isMuchToFlush()) return true;
@@ -115,14 +121,14 @@ export class Housekeeping {
     );
   }
 
-  /** Flushes what is left; nothing is done afterwards. */
+  /** Stops all background work and flushes the remaining changes. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#compaction.stop();
     this.#delivery.stop();
     await this.#flushing;
     if (!this.#store.dirty || this.#store.openTxn) return;
-    // A database that fails does not keep the member from closing: the log holds it all.
+    // A failed flush must not prevent shutdown. The WAL still holds every change.
     try {
       await this.#store.flush(this.#replica.appliedIndex);
     } catch (error) {
@@ -130,13 +136,16 @@ export class Housekeeping {
     }
   }
 
-  /** Commands that change nothing leave nothing to flush, but the log must not grow with them for ever. */
+  /**
+   * Returns true if many entries were applied since the last flush. Commands that change nothing
+   * leave the store clean, but they must not grow the WAL without bound.
+   */
   #isLogLong(): boolean {
     const { appliedIndex } = this.#replica;
     return appliedIndex - this.#store.consistentIndex >= this.#options.snapshotCount;
   }
 
-  /** The quota is used up: tells the cluster, once. */
+  /** Proposes a NOSPACE alarm for this member, unless that proposal is already in flight. */
   raiseNoSpace(): void {
     if (this.#noSpaceRaised) return;
     this.#noSpaceRaised = true;
@@ -172,7 +181,8 @@ export class Housekeeping {
       await this.#logRelease.onFlushed({ index, term, confState: encodeConfState(confState) });
     } catch (error) {
       if (!(error instanceof WalRefusedError)) {
-        // Nothing is lost: the log holds it all, the overlay stays, the next tick tries again.
+        // No data is lost. The changes stay in the WAL and in the memtable, and the next tick
+        // retries.
         this.disk.onFlushFailed(error);
         return;
       }
@@ -181,10 +191,10 @@ export class Housekeeping {
     this.disk.onFlushed();
   }
 
-  /** Resolves when the compactions asked for so far are done and flushed. */
+  /** Resolves when all compactions requested so far have finished and been flushed. */
   async whenCompacted(): Promise<void> {
     if (this.#compaction.isUnderWay) {
-      // It begins when the database knows of it.
+      // A compaction starts only after it has been flushed.
       this.#flush();
       await this.#compaction.whenDone();
     }

@@ -1,9 +1,12 @@
-// Hashes of a store's history, taken a little at a time, so that the member serves between.
+// Hashes the store's history in small steps, so that the member keeps serving in between.
 
 import { HashWalk, type KeyValueHash } from "../../mvcc/history-hash.ts";
 import type { HashFailure, Store } from "../../mvcc/store.ts";
 
-/** As Store.hashKv: exact at its revision, whatever is written meanwhile. Rejects with the signal's reason. */
+/**
+ * Computes the same hash as `Store.hashKv`. Concurrent writes do not affect the result. Rejects
+ * with the signal's reason if it is aborted.
+ */
 export async function hashKvInTurns(
   store: Pick<Store, "hashWalk" | "hold">,
   revision: number,

@@ -22,7 +22,10 @@ export interface LogReleaseDependencies {
 export class LogRelease {
   readonly #snapshotCount: number;
   readonly #dependencies: LogReleaseDependencies;
-  /** The index of the last record that this process wrote. The database holds it durably. */
+  /**
+   * Index of the last snapshot record that this process wrote. The database durably holds
+   * everything up to it.
+   */
   #snapshotIndex = 0;
   #releasedIndex = 0;
 
@@ -32,14 +35,18 @@ export class LogRelease {
   }
 
   /**
-   * Whether the size of the WAL calls for a flush up to `index`, even if the store has no changes. The number of entries
-   * does not: it counts from 0 after a start, and a record would then finish the takeover of etcd's data too early.
+   * Returns true if the size of the WAL calls for a flush up to `index`, even if the store has no
+   * changes. The entry count is not considered here. It is measured from index 0 after a start, so
+   * it would trigger a record that finishes the takeover of etcd's data too early.
    */
   isDue(index: number): boolean {
     return this.#isInNewSegment(index) || this.#limit() > this.#releasedIndex;
   }
 
-  /** The database durably holds everything up to this entry. Calls must not overlap. */
+  /**
+   * Called when the database durably holds everything up to the snapshot's index. Calls must not
+   * overlap.
+   */
   async onFlushed(snapshot: LogSnapshot): Promise<void> {
     const { clock, log, metrics, logger } = this.#dependencies;
     const { index } = snapshot;
@@ -60,9 +67,12 @@ export class LogRelease {
   }
 
   /**
-   * The store is ahead of the core's applied index while a received snapshot is installed. Until that is complete, a
-   * restart would open the old database and read the WAL from that database's last flush, which can be earlier than
-   * the applied index. Nothing more is therefore released until the core has reached the record.
+   * Returns the index up to which the WAL may be released.
+   *
+   * The store is ahead of the core's applied index while a received snapshot is installed. Until
+   * that is complete, a restart would open the old database and read the WAL from that database's
+   * last flush, which can be earlier than the applied index. Nothing more is therefore released
+   * until the core has reached the record.
    */
   #limit(): number {
     const { raw, catchUps } = this.#dependencies;

@@ -1,6 +1,6 @@
-// What a member does by itself for its data, now and then: automatic compaction, comparing data with the other
-// members, taking the alarm for space back. The rules are in the files beside; this one knows the clock and whom to
-// ask.
+// Schedules a member's periodic maintenance: auto-compaction, corruption checks and clearing the
+// NOSPACE alarm. The policies are in the neighboring files. This class supplies the timers, the
+// peer requests and the proposals.
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
@@ -19,7 +19,7 @@ import { hashKvInTurns } from "./incremental-hash.ts";
 
 export interface UpkeepOptions {
   readonly autoCompaction: AutoCompactionSettings | undefined;
-  /** 0: never. */
+  /** Interval of the periodic corruption check, or 0 to disable it. */
   readonly corruptCheckMs: number;
   readonly compactHashCheckMs: number;
   readonly autoDisarm: boolean;
@@ -30,7 +30,7 @@ export interface UpkeepDependencies {
   readonly replica: Replica & { readonly isLeader: boolean };
   readonly clock: Clock;
   readonly log: Logger;
-  /** Absent for a member that has no others. */
+  /** Undefined for a member without peers. */
   readonly peerClient?: PeerClient | undefined;
 }
 
@@ -76,7 +76,10 @@ export class Upkeep {
     });
   }
 
-  /** Before the member serves: rejects with a DataInconsistencyError when its data differ from the others'. */
+  /**
+   * Runs the initial corruption check. Rejects with a DataInconsistencyError if this member's data
+   * differs from its peers' data.
+   */
   checkBeforeServing(): Promise<void> {
     return this.#checks.initial();
   }
@@ -108,7 +111,10 @@ export class Upkeep {
     for (const timer of this.#timers.values()) timer.cancel();
   }
 
-  /** From the end of one round to the beginning of the next. A round never rejects. */
+  /**
+   * Runs `round` repeatedly, with `ms` between the end of one round and the start of the next.
+   * `round` must not reject.
+   */
   #every(name: string, ms: number, round: () => Promise<void>): void {
     const schedule = () => {
       if (this.#abort.signal.aborted) return;
@@ -180,7 +186,7 @@ export class Upkeep {
     await this.#alarm(alarmActions.deactivate, replica.memberId, AlarmType.noSpace);
   }
 
-  /** What does not get through is tried again by a later round. */
+  /** Proposes an alarm change. A failure is retried by a later round. */
   async #alarm(action: AlarmAction, memberID: bigint, alarm: number): Promise<void> {
     const request = AlarmRequest.fromPartial({ action, memberID, alarm: alarm as never });
     await this.#parts.replica

@@ -17,7 +17,10 @@ import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { responsesPerFlush, type WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
 
-/** After a delivery of live events: about what a response costs its reader. */
+/**
+ * Pause after a delivery of live events, per response sent. It approximates the time that a client
+ * needs to read one response.
+ */
 const pauseMsPerResponse = 0.01;
 const maxPauseMs = 10;
 
@@ -28,7 +31,10 @@ const maxSliceMs = 16;
 const maxSliceSteps = 256;
 
 export const pacedBytesPerTurn = 8 * 1024;
-/** Pacing that watchers have earned and that is not used yet. It has to outlast the draining of a full stream. */
+/**
+ * Cap on the pacing credit that watchers have earned but not used. The credit has to outlast the
+ * draining of a full stream.
+ */
 const maxPacingBytes = 4 * 1024 * 1024;
 /**
  * Longest delay that pacing adds to committed entries. Linearizable reads wait for them, and a follower's backlog
@@ -36,9 +42,12 @@ const maxPacingBytes = 4 * 1024 * 1024;
  */
 export const maxPacedMs = 100;
 
-/** History that is held for watchers is released when none of them has taken anything for one such interval. */
+/**
+ * History that is held for watchers is released if none of them consumes anything during one such
+ * interval.
+ */
 export const holdCheckMs = 500;
-/** It is also released when a compaction has waited this long for it. */
+/** Held history is also released once it has delayed a compaction for this long. */
 export const maxCompactionDelayMs = 10_000;
 
 export interface WatchDeliveryDependencies {
@@ -78,7 +87,10 @@ export class WatchDelivery {
     this.#holdTimer?.cancel();
   }
 
-  /** Whether the applier may take this entry now. If not, it must ask again in the next turn of the event loop. */
+  /**
+   * Returns true if the applier may apply this entry now. Otherwise the applier must ask again in
+   * the next turn of the event loop.
+   */
   admitsEntry(index: number, bytes: number): boolean {
     if (this.#pacingBytes <= 0) return true;
     const nowMs = this.#clock.now();
@@ -100,7 +112,7 @@ export class WatchDelivery {
     return true;
   }
 
-  /** The work runs after the replies of the current batch have been sent. */
+  /** Schedules delivery to run after the replies of the current batch have been sent. */
   #queue(): void {
     if (this.#isQueued || this.#isStopped) return;
     this.#isQueued = true;

@@ -1,5 +1,6 @@
-// How a member without data begins: founds a cluster together with those that --initial-cluster names, or
-// joins one that runs. Ids, first entries and refusals are etcd's, so members of both kinds agree on them.
+// Bootstraps a member that has no data. It either founds a cluster with the members in
+// --initial-cluster or joins a running one. The ids, the first log entries and the error messages
+// match etcd's, so that Portal and etcd members can form one cluster.
 
 import { firstMatch } from "../../../base/async/first-match.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
@@ -17,46 +18,62 @@ export interface NamedMember {
 
 export interface BootstrapOptions {
   readonly name: string;
-  /** Where the others are told to reach this member. */
+  /** The peer URLs that this member advertises. */
   readonly peerUrls: readonly string[];
-  /** All members, this one among them. */
+  /** All initial members, including this one. */
   readonly initialCluster: readonly NamedMember[];
   readonly clusterState: "new" | "existing";
   readonly clusterToken: string;
   readonly maxLearners: number;
   readonly requestTimeoutMs: number;
-  /** Of this program: "3.7.3". */
+  /** This server's etcd version, such as "3.7.3". */
   readonly version: string;
-  /** The id in its log, where it has joined before and was stopped ahead of the first entry. */
+  /**
+   * The member id in the existing WAL, if the member joined earlier but stopped before it received
+   * an entry.
+   */
   readonly joinedAs?: bigint | undefined;
 }
 
 export interface BootstrapDependencies {
   readonly peerClient: PeerClient;
-  /** An address of the host with this name; rejects when there is none. */
+  /** Resolves a host name to one address. Rejects if the name cannot be resolved. */
   readonly lookUpHost: (name: string) => Promise<string>;
-  /** Asks elsewhere who founds the cluster together with this member, which is all that `initialCluster` names then. */
+  /**
+   * Gets the initial members from a discovery service. If it is set, `initialCluster` lists only
+   * this member.
+   */
   readonly discover?: Discover | undefined;
 }
 
 export type Discover = (own: NamedMember, id: bigint) => Promise<readonly NamedMember[]>;
 
-/** What to begin with. The log is empty; its metadata are the two ids. */
+/**
+ * The identity and initial state of a new member. The two ids become the metadata of its empty WAL.
+ */
 export interface Beginning {
   readonly memberId: bigint;
   readonly clusterId: bigint;
-  /** The first entries of a new cluster's log, by id: `RawNode.bootstrap`. Empty for one that joins. */
+  /**
+   * The initial members of a new cluster, sorted by id, for `RawNode.bootstrap`. Empty when joining
+   * an existing cluster.
+   */
   readonly founders: readonly { readonly id: bigint; readonly context: Uint8Array }[];
-  /** Whom to connect to until the log says who the members are, this one included. */
+  /** The members to connect to until the log provides the membership. Includes this member. */
   readonly members: readonly Member[];
 }
 
 const lowestClusterVersion = "3.0.0";
-/** A founder asks for this long whether the others have begun without it. */
+/**
+ * Timeout for asking the other initial members whether this member has already been bootstrapped.
+ */
 const foundingTimeoutMs = 1000;
 const joiningTimeoutMs = 10_000;
 
-/** Rejects with a StatusError in etcd's words when the flags or the others forbid it. */
+/**
+ * Founds or joins a cluster. Rejects with a StatusError that has etcd's message if the flags are
+ * invalid or conflict with the running cluster.
+ */
 export async function beginMember(
   options: BootstrapOptions,
   dependencies: BootstrapDependencies,
@@ -65,13 +82,16 @@ export async function beginMember(
   return found(options, dependencies);
 }
 
-/** The facts that the flags alone give; --data-dir of a restored backup begins with them. */
+/** The options that determine a new cluster's identity. Restoring a backup uses them too. */
 export type FoundingOptions = Pick<
   BootstrapOptions,
   "name" | "peerUrls" | "initialCluster" | "clusterToken"
 >;
 
-/** What each founder of a new cluster begins with. Rejects with a StatusError when the flags contradict each other. */
+/**
+ * Computes the initial state of a new cluster from the flags. Rejects with a StatusError if the
+ * flags contradict each other.
+ */
 export async function foundingMembers(
   options: FoundingOptions,
   lookUpHost: BootstrapDependencies["lookUpHost"],
@@ -124,7 +144,8 @@ async function join(
   const named = initialMembers(options);
   const others = urlsOfOthers(named, options.name);
   const existing = await fetchCluster(others, peerClient);
-  // Its flags were right when it joined. Others may have come and gone since.
+  // A member that has already joined skips the --initial-cluster check, because the membership may
+  // have changed since then.
   const known = existing.members.find(({ ID }) => ID === options.joinedAs);
   const members = known ? existing.members : await assignIds(named, existing, lookUpHost);
   const local = known ?? (members.find((member) => member.name === options.name) as Member);
@@ -163,7 +184,10 @@ async function fetchCluster(
   return cluster;
 }
 
-/** The members that the flags name, under the ids that the cluster gave them: matched by their peer URLs. */
+/**
+ * Returns the members from --initial-cluster with the ids that the running cluster assigned.
+ * Members are matched by peer URL.
+ */
 async function assignIds(
   named: readonly Member[],
   existing: RemoteCluster,
@@ -175,7 +199,8 @@ async function assignIds(
   }
   const assigned: Member[] = [];
   for (const { ID, peerURLs } of existing.members) {
-    // Equal text needs no look-up. Names are compared concurrently, since a dead member's may get no answer.
+    // Identical URLs need no DNS lookup. The other comparisons run concurrently, because the lookup
+    // for a dead member may hang.
     const match =
       named.find((candidate) => sameUrlTexts(peerURLs, candidate.peerURLs)) ??
       (await firstMatch(named, (candidate) => sameUrls(peerURLs, candidate.peerURLs, lookUpHost)));
@@ -189,7 +214,10 @@ async function assignIds(
   return assigned;
 }
 
-/** One member at least must say a cluster version that this program can serve, and none another. */
+/**
+ * Returns true if at least one member reports a cluster version that this server supports, and no
+ * member reports an unsupported one.
+ */
 async function isCompatible(
   remotes: readonly Member[],
   options: BootstrapOptions,
@@ -226,7 +254,7 @@ async function asksForDowngrade(
     try {
       return await firstAnswer(peerURLs, (url) => peerClient.downgradeEnabled(url, timeoutMs));
     } catch {
-      // The next may know.
+      // Try the next member.
     }
   }
   return false;
@@ -240,7 +268,10 @@ function ownMember({ name, initialCluster }: FoundingOptions): NamedMember {
   );
 }
 
-/** What a member advertises must be what --initial-cluster says of it, or lead to the same addresses. */
+/**
+ * Rejects unless the advertised peer URLs equal this member's URLs in --initial-cluster, or resolve
+ * to the same addresses.
+ */
 async function refuseOtherUrls(
   { name, peerUrls }: FoundingOptions,
   own: NamedMember,
@@ -257,7 +288,7 @@ async function refuseOtherUrls(
     );
   }
   const extra = advertised.filter((url) => !own.peerUrls.includes(url));
-  // As in etcd, these are the advertised ones again.
+  // etcd's message repeats the advertised URLs here instead of the value of --initial-cluster.
   const given = advertised.map((url) => `${name}=${url}`).join(",");
   throw refusal(
     `--initial-advertise-peer-urls has ${extra.join(",")} but missing from --initial-cluster=${given}`,
@@ -271,7 +302,7 @@ function refuseRepeatedUrls(members: readonly NamedMember[]): void {
   throw refusal(`initial cluster ${pairs.sort().join(",")} has duplicate url`);
 }
 
-/** Sorted by id. */
+/** Returns the members of --initial-cluster with their ids, sorted by id. */
 function initialMembers({ initialCluster, clusterToken }: FoundingOptions): Member[] {
   return initialCluster
     .map(({ name, peerUrls }) => ({

@@ -1,19 +1,20 @@
-// The version that the cluster agrees on: the lowest of its members', so that nobody is sent what it does
-// not know. The leader asks the members over their peer URLs and proposes it; members may be etcd's.
+// Decides the cluster version. It is the lowest version among the members, so that no member
+// receives entries that it does not understand. The leader queries each member, which may be Portal
+// or etcd, at its peer URLs and proposes the result.
 
 import type { Logger } from "../../../base/log/logger.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import type { DowngradeInfo, Membership } from "./membership.ts";
 
-/** What a cluster begins with while not all of its members can be asked. */
+/** The initial cluster version if some members cannot be reached. */
 const lowestVersion = "3.0.0";
 const checkMs = 4000;
 
-/** What /version says. */
+/** The response of the /version endpoint. */
 export interface Versions {
   readonly server: string;
-  /** "not_decided" at first. */
+  /** The cluster version, or "not_decided" before one is agreed. */
   readonly cluster: string;
 }
 
@@ -22,18 +23,24 @@ export interface VersionMonitorDependencies {
   readonly membership: Membership;
   readonly memberId: bigint;
   readonly logger?: Logger;
-  /** Of this member's program. */
+  /** This member's server version. */
   readonly version: string;
   isLeader(): boolean;
-  /** Asks a member at its peer URLs; undefined when it does not answer. Never rejects. */
+  /**
+   * Queries a member at its peer URLs. Resolves to undefined if it does not answer, and never
+   * rejects.
+   */
   versionsOf(member: Member): Promise<Versions | undefined>;
-  /** Proposes the cluster's version; failures are tried again later. */
+  /** Proposes the cluster version. The next check retries after a failure. */
   setClusterVersion(version: string): Promise<unknown>;
-  /** Proposes the end of a downgrade; failures are tried again later. */
+  /** Proposes the end of a downgrade. The next check retries after a failure. */
   endDowngrade(): Promise<unknown>;
 }
 
-/** Compares versions by their numbers, major and minor only; undefined when one can not be read. */
+/**
+ * Compares the major and minor numbers of two versions. Returns undefined if either cannot be
+ * parsed.
+ */
 export function compareVersions(a: string, b: string): number | undefined {
   const left = partsOf(a);
   const right = partsOf(b);
@@ -41,21 +48,27 @@ export function compareVersions(a: string, b: string): number | undefined {
   return left[0] - right[0] || left[1] - right[1];
 }
 
-/** "3.7.3" -> "3.7.0"; undefined for what is no version. */
+/**
+ * Resets the patch number, so that "3.7.3" becomes "3.7.0". Returns undefined for an invalid
+ * version.
+ */
 export function clusterVersionOf(version: string): string | undefined {
   const parts = partsOf(version);
   return parts && `${parts[0]}.${parts[1]}.0`;
 }
 
-/** The one version that a cluster of `version` may be downgraded to. */
+/**
+ * Returns the only version that a cluster at `version` can be downgraded to, the previous minor
+ * version.
+ */
 export function downgradeTargetOf(version: string): string | undefined {
   const parts = partsOf(version);
   return parts && `${parts[0]}.${parts[1] - 1}.0`;
 }
 
 /**
- * The version to agree on next, or undefined when it stays. `servers` are the versions of all members, undefined
- * for one that does not answer.
+ * Returns the cluster version to propose, or undefined if it should not change. `servers` holds
+ * each member's version, or undefined for a member that did not answer.
  */
 export function nextClusterVersion(
   current: string,
@@ -90,7 +103,9 @@ function partsOf(version: string): readonly [number, number] | undefined {
   return match ? [Number(match[1]), Number(match[2])] : undefined;
 }
 
-/** Looks every 4 s while this member leads, and at once when it begins to. */
+/**
+ * Checks the members' versions when this member becomes the leader, and every 4 s while it leads.
+ */
 export class VersionMonitor {
   readonly #parts: VersionMonitorDependencies;
   #timer: Timer | undefined;
@@ -110,7 +125,10 @@ export class VersionMonitor {
     this.#timer?.cancel();
   }
 
-  /** To be called when the first entry of this leader's term is applied. Resolves when a check is done. */
+  /**
+   * Runs a check, or joins the one in progress. Call it when the first entry of this leader's term
+   * is applied.
+   */
   check(): Promise<void> {
     this.#checking ??= this.#check().finally(() => {
       this.#checking = undefined;
@@ -146,7 +164,7 @@ export class VersionMonitor {
         await this.#parts.endDowngrade();
       }
     } catch {
-      // No leader any more, or no quorum: whoever leads looks again.
+      // This member lost its leadership or its quorum. The current leader repeats the check.
     }
   }
 

@@ -1,4 +1,5 @@
-// Who votes, as a row of the meta table: raftpb.ConfState, encoded. The core starts from it.
+// Encodes the Raft configuration (raftpb.ConfState) as a row of the meta table. The Raft core is
+// initialized from this row.
 
 import { ConfState as WireConfState } from "../../../wire/generated/raft.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
@@ -22,7 +23,7 @@ export function encodeConfState(state: ConfState): Uint8Array {
   }).finish();
 }
 
-/** Lists come out sorted; no row is a state without members. */
+/** Decodes the row and sorts its id lists. A missing row gives the empty configuration. */
 export function decodeConfState(bytes: Uint8Array | undefined): ConfState {
   if (!bytes) return emptyConfState;
   const wire = WireConfState.decode(bytes);
@@ -35,7 +36,10 @@ export function decodeConfState(bytes: Uint8Array | undefined): ConfState {
   };
 }
 
-/** By the row, or else the members: databases of before there were clusters, and of etcd 3.4, have no more. */
+/**
+ * Returns the configuration in `row`, or derives it from `members` if the row has no voters.
+ * Databases from etcd 3.4 and from early single-member Portal have no such row.
+ */
 export function storedConfState(
   row: Uint8Array | undefined,
   members: readonly Member[],
@@ -44,7 +48,7 @@ export function storedConfState(
   return stored.voters.length > 0 ? stored : confStateOf(members);
 }
 
-/** The state of a cluster in which no change is half done. */
+/** Returns the non-joint configuration that consists of `members`. */
 export function confStateOf(members: readonly Member[]): ConfState {
   const idsOf = (isLearner: boolean) =>
     sorted(members.filter((one) => one.isLearner === isLearner).map((one) => one.ID));

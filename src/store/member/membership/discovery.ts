@@ -1,6 +1,7 @@
-// How the members of a new cluster find each other at another one (etcd's v3 discovery): each writes its name and peer
-// URLs under the cluster's token, and waits until as many have done so as the size there says. Keys and words are
-// etcd's, so that members and services of both kinds go together.
+// etcd's v3 discovery protocol, with which the members of a new cluster find each other through an
+// existing cluster. Each member registers its name and peer URLs under the cluster's token, and
+// waits until the configured number of members have registered. The keys and messages match etcd's,
+// so that Portal and etcd can be mixed on either side.
 
 import { Backoff } from "../../../base/async/backoff.ts";
 import type { Logger } from "../../../base/log/logger.ts";
@@ -8,11 +9,14 @@ import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import type { NamedMember } from "./bootstrap.ts";
 
-/** What is needed of the cluster that serves as the registry. All reject when it can not be reached. */
+/**
+ * A client of the cluster that acts as the discovery service. Requests reject if that cluster is
+ * unreachable.
+ */
 export interface Registry {
   get(key: string): Promise<string | undefined>;
   put(key: string, value: string): Promise<void>;
-  /** Of all keys that begin with `prefix`. */
+  /** Returns all keys that start with `prefix`. */
   list(
     prefix: string,
   ): Promise<
@@ -29,7 +33,10 @@ export interface DiscoveryDependencies {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What the registry says can not be used: asking again would not help. */
+/**
+ * A permanent discovery failure, such as a missing size key or a full cluster. Retrying does not
+ * help.
+ */
 export class DiscoveryError extends Error {
   override readonly name = "DiscoveryError";
 }
@@ -40,11 +47,14 @@ interface Registered {
   readonly createRevision: number;
 }
 
-/** How often it is looked who has come. */
+/** Interval between checks for newly registered members. */
 const pollMs = 500;
 const longestPauseMs = 256_000;
 
-/** Resolves to all members of the new cluster, this one among them. Rejects with a DiscoveryError. */
+/**
+ * Registers this member and resolves to all members of the new cluster, including this one. Rejects
+ * with a DiscoveryError.
+ */
 export async function discoverMembers(
   own: NamedMember,
   ownId: bigint,
@@ -113,7 +123,7 @@ class Lookup {
     return size;
   }
 
-  /** Who has come so far, in the order of coming. */
+  /** Returns the members that have registered so far, in registration order. */
   #found(): Promise<Registered[]> {
     const { registry, log } = this.#parts;
     return this.#persistently("cluster status check", async () => {
@@ -134,7 +144,10 @@ class Lookup {
     }
   }
 
-  /** Tries again while the registry can not be reached, 2 s after the first time, and longer each time. */
+  /**
+   * Retries a request while the registry is unreachable, with exponential backoff that starts at 2
+   * s.
+   */
   async #persistently<Result>(what: string, ask: () => Promise<Result>): Promise<Result> {
     const { log, clock, signal } = this.#parts;
     const backoff = new Backoff({ initialMs: 2_000, maxMs: longestPauseMs });
@@ -151,7 +164,10 @@ class Lookup {
   }
 }
 
-/** "a=http://1,a=http://2,b=http://3" -> two members. */
+/**
+ * Parses a list in the format of --initial-cluster. For example, "a=http://1,a=http://2,b=http://3"
+ * gives two members.
+ */
 function parseMembers(text: string): readonly NamedMember[] {
   const members = new Map<string, string[]>();
   for (const part of text.split(",")) {

@@ -1,6 +1,8 @@
-// --force-new-cluster: what is left of a cluster goes on as one member. Entries that were never known to be
-// committed are dropped; new ones remove all other members, and count as committed at once. Unsafe by
-// nature: what the lost majority acknowledged meanwhile is gone.
+// Implements --force-new-cluster, which restarts a surviving member as a single-member cluster. It
+// drops the entries that are not known to be committed, and appends entries that remove all other
+// members. Those entries count as committed immediately.
+//
+// This is inherently unsafe. Writes that only the lost majority knew to be committed are discarded.
 
 import { ConfChangeKind, encodeConfChange } from "../../../wire/conf-change.ts";
 import { ConfChange } from "../../../wire/generated/raft.ts";
@@ -9,37 +11,43 @@ import { type Entry, EntryType, type HardState } from "../../raft/types.ts";
 
 export interface ForcedLog {
   readonly memberId: bigint;
-  /** What the store has applied: committed for sure. */
+  /** The last entry that the store applied. It is certainly committed. */
   readonly applied: { readonly index: number; readonly term: number };
-  /** Members and learners as the store knows them. */
+  /** Ids of the voters and learners that are recorded in the store. */
   readonly memberIds: readonly bigint[];
   readonly hardState: HardState;
-  /** The log after `applied`. */
+  /** The log entries after `applied`. */
   readonly entries: readonly Entry[];
 }
 
 export interface ForcedStart {
-  /** Its commit covers all of `entries`. */
+  /** The new hard state. Its commit index covers all of `entries`. */
   readonly hardState: HardState;
-  /** The log after `applied` from now on. */
+  /** The new log entries after `applied`. */
   readonly entries: readonly Entry[];
-  /** The end of `entries` that must be written to the log before anything else, over what is there. */
+  /**
+   * The suffix of `entries` that the caller must write to the WAL first. It overwrites the dropped
+   * entries.
+   */
   readonly added: readonly Entry[];
-  /** How many entries were dropped. */
+  /** Number of uncommitted entries that were dropped. */
   readonly dropped: number;
 }
 
-/** Where a member says it is when it is not among its own members; as in etcd, to be updated by hand. */
+/**
+ * Peer URL for a member that is missing from its own membership. As in etcd, the operator must
+ * update it afterwards.
+ */
 const unknownPeerUrl = "http://localhost:2380";
 
 export function forceNewCluster(log: ForcedLog): ForcedStart {
   const { hardState, applied, memberId } = log;
-  // A commit alone is not always written; what was applied had one.
+  // The persisted commit index can lag, but every applied entry was committed.
   const commit = Math.max(hardState.commit, applied.index);
   const kept = log.entries.filter((entry) => entry.index <= commit);
   const ids = membersAfter(log.memberIds, kept);
   const changes: Uint8Array[] = [];
-  // First comes this member: there must never be a moment without one.
+  // Add this member before removing the others, so that the configuration is never empty.
   if (!ids.has(memberId)) {
     const context = Buffer.from(memberJson({ ID: memberId, peerURLs: [unknownPeerUrl] }));
     changes.push(encodeConfChange({ type: ConfChangeKind.addNode, nodeId: memberId, context }));

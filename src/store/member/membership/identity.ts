@@ -1,11 +1,11 @@
-// Who a member and its cluster are: ids as etcd computes them, so that the same flags give the same
-// ids on both.
+// Computes member and cluster ids as etcd does, so that the same flags give the same ids in both.
 
 import { createHash } from "node:crypto";
 
 /**
- * A member's id: the first 8 bytes (big-endian) of SHA-1 over its peer URLs in sorted order, the
- * cluster's token, and, for a member that is added later, the unix time in seconds as decimal text.
+ * Returns a member id: the first 8 bytes (big-endian) of a SHA-1 hash. The hash covers the sorted
+ * peer URLs, the cluster token and, for a member that is added later, the Unix time in seconds as
+ * decimal text.
  */
 export function memberIdOf(
   peerUrls: readonly string[],
@@ -19,7 +19,10 @@ export function memberIdOf(
   return hash.digest().readBigUInt64BE(0);
 }
 
-/** The cluster's id: the same over its first members' ids, sorted, 8 bytes each. */
+/**
+ * Returns the cluster id: the first 8 bytes (big-endian) of the SHA-1 hash of the sorted initial
+ * member ids.
+ */
 export function clusterIdOf(memberIds: readonly bigint[]): bigint {
   const bytes = Buffer.alloc(8 * memberIds.length);
   [...memberIds]

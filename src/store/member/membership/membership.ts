@@ -1,6 +1,6 @@
-// Who belongs to the cluster, by the log's word: members, their attributes, ids that may not come back,
-// the cluster's version. Changed only by logged commands, so it is the same on every member at the same
-// index; stored as one row of the meta table.
+// The cluster's membership: the members and their attributes, the ids of removed members, and the
+// cluster version. Only applied commands change it, so it is identical on all members at the same
+// log index. It is stored as one row of the meta table.
 
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import { type ConfChange, ConfChangeType } from "../../../wire/generated/raft.ts";
@@ -24,11 +24,11 @@ interface Stored {
 
 export interface DowngradeInfo {
   readonly enabled: boolean;
-  /** "3.6.0"; empty when not enabled. */
+  /** The version to downgrade to, such as "3.6.0". Empty if no downgrade is enabled. */
   readonly targetVersion: string;
 }
 
-/** What a change did, for those who keep connections to members. */
+/** The effect of an applied membership change, which the transport uses to update its peers. */
 export type MembershipEffect =
   | {
       readonly kind: "added" | "updated";
@@ -38,15 +38,17 @@ export type MembershipEffect =
   | { readonly kind: "promoted" | "removed"; readonly id: bigint };
 
 export interface AppliedConfChange {
-  /** Why nothing was changed; for whoever proposed it. */
+  /** The error for the proposer if the change was rejected. */
   readonly refusal: EtcdError | undefined;
   readonly effect: MembershipEffect | undefined;
-  /** What to hand to the raft core: the change itself, or one that names nobody when it was refused. */
+  /**
+   * The change to pass to the Raft core. A rejected change has node id 0, which the core ignores.
+   */
   readonly change: ConfChange;
 }
 
 export interface MembershipOptions {
-  /** Learners that the cluster may have at a time. */
+  /** Maximum number of learners in the cluster. */
   readonly maxLearners: number;
 }
 
@@ -65,7 +67,7 @@ export class Membership {
     this.load(stored);
   }
 
-  /** Takes over what another database says, as after a snapshot. */
+  /** Replaces the membership with a stored one, for example after a snapshot is installed. */
   load(stored: Uint8Array | undefined): void {
     this.#members.clear();
     this.#learners = 0;
@@ -88,7 +90,10 @@ export class Membership {
     }
   }
 
-  /** Takes over who is and was a member, from a database file. */
+  /**
+   * Replaces the current and removed members with those from a snapshot file. Also clears the
+   * cluster version and the downgrade state.
+   */
   restore(from: {
     readonly members: readonly Member[];
     readonly removed: readonly bigint[];
@@ -98,7 +103,7 @@ export class Membership {
     for (const id of from.removed) this.#removed.add(id);
   }
 
-  /** "3.7.0", or empty before the cluster has agreed on one. */
+  /** The cluster version, such as "3.7.0". Empty until the cluster has agreed on one. */
   get clusterVersion(): string {
     return this.#clusterVersion;
   }
@@ -107,12 +112,12 @@ export class Membership {
     return this.#downgrade;
   }
 
-  /** All members, by id. */
+  /** Returns all members, sorted by id. */
   list(): readonly Member[] {
     return [...this.#members.values()].sort((a, b) => (a.ID < b.ID ? -1 : 1));
   }
 
-  /** Members with a vote, by id. */
+  /** Returns the voting members, sorted by id. */
   voters(): readonly Member[] {
     return this.list().filter((member) => !member.isLearner);
   }
@@ -121,12 +126,15 @@ export class Membership {
     return this.#members.get(id);
   }
 
-  /** Quick where there are no learners, since it is asked for every call. */
+  /**
+   * Returns true if the member is a learner. This runs for every RPC, so it skips the lookup when
+   * the cluster has no learners.
+   */
   isLearner(id: bigint): boolean {
     return this.#learners > 0 && this.#members.get(id)?.isLearner === true;
   }
 
-  /** Ids that belonged to members once; by value. */
+  /** Returns the ids of removed members in ascending order. */
   removed(): readonly bigint[] {
     return [...this.#removed].sort((a, b) => (a < b ? -1 : 1));
   }
@@ -135,7 +143,10 @@ export class Membership {
     return this.#removed.has(id);
   }
 
-  /** Why a change must not be applied to the members as they are now; undefined when it may. */
+  /**
+   * Returns the reason why `change` is invalid for the current membership, or undefined if it is
+   * valid.
+   */
   validate(change: ConfChange): EtcdError | undefined {
     const id = change.nodeId ?? 0n;
     if (this.#removed.has(id)) return EtcdErrors.memberNotFound;
@@ -156,7 +167,8 @@ export class Membership {
       }
       case ConfChangeType.ConfChangeRemoveNode:
         if (!member) return EtcdErrors.memberNotFound;
-        // Without anybody to vote there would be no cluster, nor a way back to one.
+        // A cluster without voters could never commit anything again, including the addition of a
+        // voter.
         return !member.isLearner && this.voters().length === 1
           ? EtcdErrors.notEnoughStartedMembers
           : undefined;
@@ -170,21 +182,21 @@ export class Membership {
     }
   }
 
-  /** Refuses a cluster that has more learners than it may, with so many more to come. */
+  /** Returns an error if adding `more` learners would exceed the limit. */
   refuseLearners(more: number): EtcdError | undefined {
     return this.#learners + more > this.#options.maxLearners
       ? EtcdErrors.tooManyLearners
       : undefined;
   }
 
-  /** Applies a committed change, unless it does not hold (any more). */
+  /** Applies a committed configuration change, unless it is invalid for the current membership. */
   applyConfChange(change: ConfChange): AppliedConfChange {
     const refusal = this.validate(change);
     if (refusal) return { refusal, effect: undefined, change: { ...change, nodeId: 0n } };
     return { refusal, effect: this.#apply(change), change };
   }
 
-  /** What a member says of itself once it runs: its name and where clients reach it. */
+  /** Sets the name and client URLs that a member publishes when it starts. */
   setAttributes(id: bigint, name: string, clientUrls: readonly string[]): void {
     const member = this.#members.get(id);
     if (member) this.#put({ ...member, name, clientURLs: [...clientUrls] });

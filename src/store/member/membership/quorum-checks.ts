@@ -1,26 +1,30 @@
-// The strict checks before a change of members is proposed: would the cluster still have a quorum of
-// members that run and are connected? Pure; the numbers are etcd's.
+// The checks of --strict-reconfig-check, which run before a membership change is proposed. They
+// verify that a quorum of started and connected members would remain. The functions are pure, and
+// the thresholds match etcd's.
 
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { RaftStatus } from "../../raft/ready.ts";
 
-/** How long a connection must have stood to count. */
+/** A peer counts as healthy once it has been connected for this long. */
 const healthyMs = 5000;
-/** A learner may get its vote once it has this share of the leader's log. */
+/** A learner can be promoted once it has replicated this fraction of the leader's log. */
 const learnerReadyShare = 0.9;
 
-/** Who can be counted on, in the eyes of one member. */
+/** One member's view of the voters and of its connections to them. */
 export interface ClusterView {
   readonly self: bigint;
-  /** Members with a vote. */
+  /** The voting members. */
   readonly voters: readonly Member[];
   readonly health: readonly PeerHealth[];
   readonly nowMs: number;
 }
 
-/** Refuses an addition that could stop the cluster: the new member counts as one that does not run. */
+/**
+ * Returns an error if adding a member could cost the cluster its quorum. The new member counts as
+ * not started.
+ */
 export function refuseAddition(view: ClusterView, isLearner: boolean): EtcdError | undefined {
   const { voters } = view;
   if (!isLearner) {
@@ -30,12 +34,12 @@ export function refuseAddition(view: ClusterView, isLearner: boolean): EtcdError
       return EtcdErrors.notEnoughStartedMembers;
     }
   }
-  // A lone member may always get company.
+  // A single-member cluster may always add a member.
   if (voters.length === 1) return undefined;
   return connected(view) < quorumOf(voters.length + 1) ? EtcdErrors.unhealthy : undefined;
 }
 
-/** Refuses a removal after which those who run and are connected were too few. */
+/** Returns an error if too few started and connected voters would remain after the removal. */
 export function refuseRemoval(view: ClusterView, member: Member | undefined, id: bigint) {
   if (member?.isLearner) return undefined;
   const { voters, health, self } = view;
@@ -43,19 +47,25 @@ export function refuseRemoval(view: ClusterView, member: Member | undefined, id:
   if (rest.filter(isStarted).length < quorumOf(rest.length)) {
     return EtcdErrors.notEnoughStartedMembers;
   }
-  // Who is gone already is no part of the quorum that works.
+  // A disconnected member is not part of the active quorum, so removing it is safe.
   if (id !== self && activeSince(health, id) === undefined) return undefined;
   const needed = 1 + Math.trunc((voters.length - 1) / 2);
   return connected(view) - 1 < needed ? EtcdErrors.unhealthy : undefined;
 }
 
-/** Refuses a promotion after which the members that run were too few; the learner counts as running. */
+/**
+ * Returns an error if too few voters would be started after a promotion. The learner counts as
+ * started.
+ */
 export function refusePromotion(voters: readonly Member[]): EtcdError | undefined {
   const started = 1 + voters.filter(isStarted).length;
   return started < quorumOf(voters.length + 1) ? EtcdErrors.notEnoughStartedMembers : undefined;
 }
 
-/** What the leader's progress says against a learner's vote. `notLeader` when this member can not tell. */
+/**
+ * Returns an error if the learner has not caught up enough to be promoted. Only the leader tracks
+ * progress, so other members return `notLeader`.
+ */
 export function refuseLearner(status: RaftStatus, id: bigint): EtcdError | undefined {
   if (status.role !== "leader") return EtcdErrors.notLeader;
   const learner = status.progress.find((one) => one.id === id);
@@ -65,7 +75,7 @@ export function refuseLearner(status: RaftStatus, id: bigint): EtcdError | undef
   return share < learnerReadyShare ? EtcdErrors.learnerNotReady : undefined;
 }
 
-/** A member that has told its name. */
+/** A member counts as started once it has published its name. */
 function isStarted(member: Member): boolean {
   return member.name !== "";
 }

@@ -1,5 +1,6 @@
-// Changes of members on request: checks what can be checked before, proposes the change and waits until
-// it is applied here. Promotions need the leader's knowledge and are handed on to it.
+// Handles requests to change the membership. It validates a change, proposes it and waits until it
+// is applied on this member. Promotions are forwarded to the leader, because only the leader knows
+// a learner's progress.
 
 import { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -25,7 +26,10 @@ import {
 
 export interface PromoteOptions {
   readonly timeoutMs?: number;
-  /** Of who asks: the leader asks for it as well, where authentication is on. */
+  /**
+   * The caller's auth token. It is forwarded to the leader, which verifies it if authentication is
+   * enabled.
+   */
   readonly token?: string | undefined;
 }
 
@@ -37,30 +41,33 @@ export interface ConfChangeRequest {
 
 export interface ReconfigureOptions {
   readonly memberId: bigint;
-  /** Refuse changes that would lose the quorum. */
+  /** Rejects changes that could cost the cluster its quorum. */
   readonly strict: boolean;
-  /** How long a promotion or a transfer may take when the caller does not say. */
+  /** Default timeout for a promotion or a leadership transfer. */
   readonly requestTimeoutMs: number;
-  /** How often it is looked whether leadership has moved. */
+  /** Interval at which a leadership transfer is polled for completion. */
   readonly heartbeatMs: number;
 }
 
-/** What a change of members needs of the replica. */
+/** The parts of the replica that membership changes use. */
 export interface ReconfigureDependencies {
   readonly metrics: MemberMetrics;
   readonly clock: Clock;
   readonly membership: Membership;
-  /** How the other members fare. */
+  /** Returns the connection state of each peer. */
   health(): readonly PeerHealth[];
   raftStatus(): RaftStatus;
-  /** Resolves when the change is applied here and the core may take the next; rejects with a StatusError. */
+  /**
+   * Resolves when the change is applied on this member and the Raft core can accept another.
+   * Rejects with a StatusError.
+   */
   propose(change: ConfChangeRequest): Promise<void>;
   transferLeader(to: bigint): void;
-  /** Asks the member at these peer URLs, the leader, to promote; rejects with a StatusError. */
+  /** Forwards a promotion to the leader at the given peer URLs. Rejects with a StatusError. */
   promoteAt: PeerCalls["promote"];
 }
 
-/** What a leader may say of a promotion that settles it. Anything else is worth another try. */
+/** Errors from the leader that end a forwarded promotion. Any other StatusError is retried. */
 const settled: ReadonlySet<string> = new Set([
   EtcdErrors.learnerNotReady.message,
   EtcdErrors.memberNotFound.message,
@@ -68,13 +75,15 @@ const settled: ReadonlySet<string> = new Set([
 ]);
 
 const retryMs = 50;
-/** Changes that may wait for their turn. */
+/** Maximum number of queued membership changes. Further changes fail with "too many requests". */
 const maxWaiting = 64;
 
 export class Reconfigurer {
   readonly #options: ReconfigureOptions;
   readonly #parts: ReconfigureDependencies;
-  /** The core takes one change at a time; others of this member wait for their turn. */
+  /**
+   * Serializes this member's changes, because Raft allows only one configuration change at a time.
+   */
   readonly #changes = new SerialQueue();
   #waiting = 0;
 
@@ -83,7 +92,10 @@ export class Reconfigurer {
     this.#parts = parts;
   }
 
-  /** Adds a member that will be reached at `urls` (checked and sorted); resolves to it. */
+  /**
+   * Adds a member with the peer URLs `urls`, which the caller has validated and sorted. Resolves to
+   * the new member.
+   */
   async addMember(urls: readonly string[], isLearner: boolean): Promise<Member> {
     const seconds = Math.floor(this.#parts.clock.wallNow() / 1000);
     const id = memberIdOf(urls, "", seconds);
@@ -103,20 +115,24 @@ export class Reconfigurer {
     const { membership } = this.#parts;
     const refusal = () => {
       if (this.#options.strict) return refuseRemoval(this.#view(), membership.get(id), id);
-      // Even so, what nobody votes for any more is never to be had again.
+      // Even without the strict check, the last voter cannot be removed, because the cluster could
+      // never recover.
       const isLast = membership.voters().every((voter) => voter.ID === id);
       return isLast ? EtcdErrors.notEnoughStartedMembers : undefined;
     };
     return this.#change(refusal, { type: ConfChangeKind.removeNode, nodeId: id });
   }
 
-  /** Changes where the others reach a member. As in etcd, `urls` are taken as they are. */
+  /** Changes a member's peer URLs. As in etcd, `urls` are not validated here. */
   updateMember(id: bigint, urls: readonly string[]): Promise<void> {
     const context = Buffer.from(memberJson({ ID: id, peerURLs: [...urls] }));
     return this.#change(() => undefined, { type: ConfChangeKind.updateNode, nodeId: id, context });
   }
 
-  /** Gives a learner its vote; resolves to the members after it. A follower asks the leader. */
+  /**
+   * Promotes a learner to a voter and resolves to the new member list. A follower forwards the
+   * request to the leader.
+   */
   async promoteMember(id: bigint, options: PromoteOptions = {}): Promise<readonly Member[]> {
     if (this.#parts.raftStatus().role === "leader") return this.promoteHere(id);
     const { clock, membership } = this.#parts;
@@ -138,7 +154,10 @@ export class Reconfigurer {
     throw toStatusError(EtcdErrors.timeout);
   }
 
-  /** As `promoteMember` at the leader; refuses with "not leader" anywhere else. */
+  /**
+   * Promotes a learner without forwarding. Rejects with "not leader" if this member is not the
+   * leader.
+   */
   async promoteHere(id: bigint): Promise<readonly Member[]> {
     const { membership } = this.#parts;
     const refusal = () => {
@@ -159,7 +178,10 @@ export class Reconfigurer {
     return membership.list();
   }
 
-  /** Makes another member the leader; resolves when it is. Only the leader can. */
+  /**
+   * Transfers leadership to the member `to` and resolves once that member leads. Rejects if this
+   * member is not the leader.
+   */
   async moveLeader(to: bigint, timeoutMs = this.#options.requestTimeoutMs): Promise<void> {
     const { clock, membership } = this.#parts;
     if (this.#parts.raftStatus().leader !== this.#options.memberId) {

@@ -1,5 +1,5 @@
-// The replica's calls to other members, over HTTP: each member may have several peer URLs, and the first
-// that answers counts.
+// Implements PeerCalls over HTTP. A member can have several peer URLs, and the first answer is
+// used.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
@@ -62,7 +62,10 @@ async function settle<Answer>(answer: Promise<Answer>): Promise<Answer> {
   }
 }
 
-/** Whoever can not be reached, or says what nobody knows, does not lead for us: the caller looks again. */
+/**
+ * Maps connection failures and unrecognized errors to "no leader", which makes the caller look up
+ * the leader again and retry.
+ */
 function asStatusError(error: unknown): StatusError {
   if (error instanceof StatusError && error.code !== Status.UNAVAILABLE) return error;
   return toStatusError(EtcdErrors.noLeader, { cause: error });

@@ -1,4 +1,5 @@
-// Whether two lists of URLs lead to the same places: equal as texts, or after names were looked up.
+// Compares two lists of URLs. They match if they are textually equal or if their host names resolve
+// to the same addresses.
 
 import { errorText } from "../../../base/error-text.ts";
 import {
@@ -18,12 +19,12 @@ export async function sameUrls(
   return (await whyDifferent(left, right, lookUpHost)) === undefined;
 }
 
-/** Whether the lists are equal without looking up any name. */
+/** Returns true if the lists are equal without resolving any host name. */
 export function sameUrlTexts(left: readonly string[], right: readonly string[]): boolean {
   return left.length === right.length && firstDifference(left, right) === undefined;
 }
 
-/** Undefined when they lead to the same places; else the reason, in etcd's words. */
+/** Returns etcd's description of how the lists differ, or undefined if they match. */
 export async function whyDifferent(
   left: readonly string[],
   right: readonly string[],
@@ -36,7 +37,7 @@ export async function whyDifferent(
     const pair = firstDifference(a, b);
     return pair && `resolved urls: ${JSON.stringify(pair[0])} != ${JSON.stringify(pair[1])}`;
   } catch (error) {
-    // A name that nobody knows leads nowhere.
+    // A host name that cannot be resolved counts as a mismatch.
     return errorText(error);
   }
 }
@@ -54,7 +55,9 @@ function quoted(urls: readonly string[]): string {
   return `[${urls.map((url) => JSON.stringify(url)).join(" ")}]`;
 }
 
-/** Names of hosts are the same in upper and lower case. */
+/**
+ * Lowercases a URL, because host names are case-insensitive. Unix socket paths are left unchanged.
+ */
 function normalized(url: string): string {
   const [, scheme = "", rest = ""] = /^([^:]*:\/\/)(.*)$/.exec(url) ?? [undefined, "", url];
   return scheme.startsWith("unix") ? url : scheme + rest.toLowerCase();

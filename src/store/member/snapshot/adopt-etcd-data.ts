@@ -1,6 +1,9 @@
-// The data directory of an etcd, taken over in place: its log is ours to read and write as it is, and its database is
-// read into one of ours. etcd's file is put aside when the member serves: it would be out of date then, and etcd must
-// not mistake it for the state. Invariant: until then etcd can go on with the directory, whatever ends this member.
+// Takes over an etcd data directory in place. Portal uses etcd's WAL as it is, and imports etcd's
+// database into its own format. Once the member serves, etcd's database becomes stale, so it is
+// moved aside to keep etcd from starting on it.
+//
+// Invariant: until that point, etcd can still start from the directory, no matter how this member
+// exits.
 
 import { join } from "node:path";
 import type { Logger } from "../../../base/log/logger.ts";
@@ -26,10 +29,14 @@ export interface AdoptDependencies {
 }
 
 export interface Takeover {
-  /** The member goes on alone: puts etcd's database aside. Once, however often it is called. */
+  /**
+   * Completes the takeover by moving etcd's database aside. Repeated calls have no further effect.
+   */
   finish(): Promise<void>;
   readonly isFinished: boolean;
-  /** The member is closed: unless it was finished, what was made for it is removed. */
+  /**
+   * Removes the imported database unless the takeover was finished. Called when the member closes.
+   */
   undo(): Promise<void>;
 }
 
@@ -37,9 +44,12 @@ export interface Takeover {
 const adoptedName = "db.adopted";
 
 /**
- * At a start, with no database open: makes `db` out of etcd's, when there is one. Resolves to undefined when there is
- * none. `lastSegment` is the log's. Rejects with FAILED_PRECONDITION when an etcd is at work there, with DATA_LOSS when
- * its database is damaged, or its log missing; nothing has changed then.
+ * Imports etcd's database as `db`, or resolves to undefined if the directory has no etcd database.
+ * Call it at startup, before any database is open. `lastSegment` is the path of the newest WAL
+ * segment.
+ *
+ * Rejects with FAILED_PRECONDITION if etcd is using the directory, and with DATA_LOSS if its
+ * database is damaged or its WAL is missing. The directory is unchanged in those cases.
  */
 export async function adoptEtcdData(
   memberFolder: string,
@@ -64,8 +74,9 @@ export async function adoptEtcdData(
   const log = logger?.named("store/member/snapshot/adopt-etcd-data");
   const own = databasePath(memberFolder);
   const etcdIndex = await naming(path, indexOfEtcd(disk, path));
-  // An etcd whose first start failed has an empty database, and no log. Else a start that was killed left both: since
-  // then either may have gone on, and what it lacks is in the log.
+  // No import is needed in two cases. An etcd whose first start failed leaves an empty database and
+  // no WAL. A killed takeover leaves both databases, and either may have advanced since. Portal's
+  // is kept if it is at least as recent, and the WAL supplies the rest.
   const isMade =
     (lastSegment === undefined && etcdIndex === 0) ||
     ((await databases.exists(own)) && (await indexOf(databases, own)) >= etcdIndex);
@@ -100,13 +111,16 @@ export async function adoptEtcdData(
       return isAside;
     },
     undo: async () => {
-      await finished?.catch(() => {}); // told to whoever asked for it
+      await finished?.catch(() => {}); // The caller of `finish` receives this error.
       if (!isMade && !isAside) await databases.remove(own);
     },
   };
 }
 
-/** If etcd runs in another container, only its lock on the log is visible. */
+/**
+ * Returns true if a running etcd has locked its database or its WAL. If etcd runs in another
+ * container, only the WAL's lock is visible.
+ */
 export async function isUsedByEtcd(
   memberFolder: string,
   lastSegment: string | undefined,
@@ -116,8 +130,8 @@ export async function isUsedByEtcd(
 }
 
 /**
- * Gives the file a second name, so that the placeholder can replace the first without a moment in which no file has
- * it. On a file system without hard links the file is renamed instead.
+ * Hard-links the file to `keptPath`, so that the placeholder can replace `path` without that path
+ * ever being missing. On a file system without hard links, the file is renamed instead.
  */
 async function keepAs(disk: Disk, path: string, keptPath: string): Promise<void> {
   const draft = `${keptPath}.tmp`;
@@ -131,7 +145,9 @@ async function keepAs(disk: Disk, path: string, keptPath: string): Promise<void>
   }
 }
 
-/** Damage is told by page or row; whoever starts a member has to know of which file. */
+/**
+ * Adds the file's path to a DATA_LOSS error, which otherwise names only the damaged page or row.
+ */
 async function naming<T>(path: string, reading: Promise<T>): Promise<T> {
   try {
     return await reading;
@@ -155,7 +171,10 @@ async function indexOfEtcd(disk: Disk, path: string): Promise<number> {
   }
 }
 
-/** etcd can not go on with its own database once the log notes that another one holds more. */
+/**
+ * Wraps the WAL to finish the takeover before the first snapshot record is written. etcd cannot
+ * start from its own database once the WAL has a snapshot record that is ahead of it.
+ */
 export class LogTakenOver implements Log {
   readonly #log: Log;
   readonly #takeover: Takeover;
@@ -178,7 +197,10 @@ export class LogTakenOver implements Log {
     return this.#log.release(index);
   }
 
-  /** The size of etcd's log is no reason to write a snapshot record, which would finish the takeover early. */
+  /**
+   * Returns 0 until the takeover is finished. Otherwise the size of etcd's WAL would trigger a
+   * snapshot record, which would finish the takeover early.
+   */
   bytesAfter(index: number): number {
     return this.#takeover.isFinished ? this.#log.bytesAfter(index) : 0;
   }

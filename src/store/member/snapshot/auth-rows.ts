@@ -1,10 +1,10 @@
-// Checks the rows of users and roles on their way in: who opens the database afterwards takes them as they are.
+// Validates auth rows while a snapshot is imported. AuthStore later loads them without checking.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import { AuthKey, decodeRole, decodeUser, maxNameBytes } from "../../auth/auth-rows.ts";
 import { type authTables, damagedRow, decodeNumber } from "./schema.ts";
 
-/** Throws a StatusError for what can not be read, or not be kept. */
+/** Throws a StatusError if the row cannot be decoded or its name is too long to store. */
 export function checkAuthRow(table: (typeof authTables)[number], key: Buffer, value: Buffer): void {
   if (key.length > maxNameBytes) {
     throw new StatusError(
@@ -19,7 +19,7 @@ export function checkAuthRow(table: (typeof authTables)[number], key: Buffer, va
   }
 }
 
-/** undefined when the row is none. */
+/** Returns the user or role name in a row, or undefined if the row cannot be decoded. */
 function nameIn(table: "authUsers" | "authRoles", value: Buffer): string | undefined {
   try {
     return table === "authUsers" ? decodeUser(value).name : decodeRole(value).name;

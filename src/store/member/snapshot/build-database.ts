@@ -1,5 +1,6 @@
-// Makes a database of a member out of an etcd database file, whoever wrote it: a leader's, or a backup. All of it is
-// checked as it is read; damage is a StatusError that says where.
+// Builds a member's database from a file in etcd's format, such as a leader's snapshot or a backup.
+// The file is validated as it is read, and corruption is reported as a StatusError that gives its
+// location.
 
 import { latin1Bytes } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -36,34 +37,39 @@ import type { SnapshotPoint } from "./snapshot-files.ts";
 
 export interface BuildDatabaseDependencies {
   readonly disk: Disk;
-  /** The database file; a SHA-256 behind it does not matter, and is not looked at. */
+  /** Path of the etcd database file. A trailing SHA-256 hash is ignored. */
   readonly path: string;
-  /** Empty; durable when it is closed and synced by the caller. */
+  /** The empty database to fill. The caller makes it durable by closing and syncing it. */
   readonly backend: Backend;
   readonly clock: Clock;
   /**
-   * The place in the log that the file was sent for, which then counts; the file must not be ahead of it. Absent:
-   * the file's own word.
+   * The log position that the leader sent the file for. It overrides the position in the file,
+   * which must not be ahead of it. Defaults to the position in the file.
    */
   readonly point?: SnapshotPoint;
-  /** What to change on the way, for a backup that a new cluster begins with. Goes without `point`. */
+  /**
+   * Changes to make when a backup is restored as a new cluster. Cannot be combined with `point`.
+   */
   readonly edit?: DatabaseEdit;
   readonly signal?: AbortSignal;
 }
 
 export interface DatabaseEdit {
-  /** Where the new cluster's log is. */
+  /** The log position at which the new cluster starts. */
   readonly point: SnapshotPoint;
-  /** In the place of those in the file; ids that may not come back are forgotten. */
+  /** The members that replace those in the file. The list of removed members is cleared. */
   readonly members: readonly Member[];
-  /** Raises the revision by this, and marks all of history as compacted; 0 leaves both. */
+  /** Amount to add to the revision. If it is not 0, all history is also marked as compacted. */
   readonly bumpRevision: number;
 }
 
-/** More rows than etcd has members or alarms are no reason to fill the memory with them. */
+/**
+ * Limit on the rows of a bucket that is loaded into memory. It is far above any real number of
+ * members or alarms.
+ */
 const maxSmallBucketRows = 100_000;
 
-/** Resolves when all is in the database. */
+/** Imports the whole file and resolves to the log position of the new database. */
 export async function buildDatabase(parts: BuildDatabaseDependencies): Promise<SnapshotPoint> {
   const { disk, path, backend, clock, edit, signal } = parts;
   const file = await BboltFile.open({ disk, path });
@@ -80,14 +86,15 @@ export async function buildDatabase(parts: BuildDatabaseDependencies): Promise<S
       },
     });
     const lastChange = revisionOfKey(await file.lastKey(Bucket.key));
-    // A follower takes its leader's state at any revision. Refusing it would only cost the cluster a member.
+    // A follower accepts its leader's state at any revision. Rejecting it would only cost the
+    // cluster a member.
     if (!parts.point) checkStartRevision(lastChange);
     const { marks, point } = await readMeta(file, parts);
     const lastRevision = Math.max(lastChange, marks.scheduledCompaction);
     const bumped = edit?.bumpRevision ? bumpedRevision(lastRevision, edit.bumpRevision) : undefined;
     await importLeases(file, importer, leases, pace);
     await importHistory(file, importer, pace);
-    // A row without a key stands for the new revision, as etcdutl leaves it.
+    // As etcdutl does, record the bumped revision as a history row without a key.
     if (bumped && importer.add(encodeRevision(bumped), Buffer.alloc(0), 0, 0))
       await importer.write();
     for (const table of authTables) {
@@ -106,7 +113,8 @@ export async function buildDatabase(parts: BuildDatabaseDependencies): Promise<S
     await put(MetaKey.members, members);
     await put(MetaKey.alarms, alarms);
     await put(MetaKey.term, Buffer.from(String(point.term)));
-    // A database that etcdutl restored names the old cluster's voters until the members change. etcd, too, goes by the members.
+    // A database restored by etcdutl lists the old cluster's voters until the next membership
+    // change. Like etcd, derive the configuration from the members instead.
     const confState =
       edit || parts.point ? point.confState : confStateOf(new Membership(members).list());
     await put(MetaKey.confState, encodeConfState(confState));
@@ -147,7 +155,7 @@ async function readMeta(
   const scheduledCompaction = await revision(MetaRow.scheduledCompaction);
   const marks = {
     consistentIndex: point.index,
-    revision: 1, // the rows tell
+    revision: 1, // The importer raises this to match the history rows.
     finishedCompaction,
     scheduledCompaction: Math.max(finishedCompaction, scheduledCompaction),
   };
@@ -192,7 +200,7 @@ function idOf(key: Buffer, value: Buffer): bigint {
     const { ID } = Lease.decode(value);
     if (ID === key.readBigInt64BE(0)) return ID;
   } catch {
-    // told below
+    // Reported as a damaged row below.
   }
   throw damagedRow(`${Bucket.lease} ${key.toString("hex")}`);
 }
@@ -206,7 +214,7 @@ async function smallBucket(file: BboltFile, name: string): Promise<Row[]> {
   return rows;
 }
 
-/** The rows of a bucket, as copies. */
+/** Yields copies of the rows of a bucket. */
 async function* rowsOf(file: BboltFile, bucket: string): AsyncGenerator<Row> {
   for await (const batch of file.scan(bucket)) {
     for (let i = 0; i < batch.count; i++) {

@@ -1,6 +1,7 @@
-// Takes over a state that came as a database file: builds a database from it while everything goes on, and changes
-// to that one once the log says so. A file that can not be used is refused while it is built, before anyone relies
-// on it.
+// Installs a snapshot received from the leader. It builds a second database from the file while the
+// member keeps running, and switches to that database once the WAL has recorded the snapshot. An
+// unusable file is rejected during the build, before anything depends on it. snapshot-exchange.ts
+// describes the whole protocol.
 
 import { assert } from "../../../base/assert.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -25,10 +26,10 @@ export interface DatabaseInstallerDependencies {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly databases: DatabaseFiles;
-  /** Where `db` lies. */
+  /** The directory that contains `db`. */
   readonly memberFolder: string;
   readonly store: Store;
-  /** Gets the database that the store has left; it is open, and nobody's. */
+  /** Receives the replaced database, which is still open. The callee must close it. */
   readonly onReplaced: (old: Backend) => void;
 }
 
@@ -36,28 +37,35 @@ export class DatabaseInstaller {
   readonly #parts: DatabaseInstallerDependencies;
   readonly #abort = new AbortController();
   #building: Promise<void> | undefined;
-  /** What the built database was sent for. */
+  /** The log position of the database in `db.part`, once its build is complete. */
   #built: SnapshotPoint | undefined;
   #isInstalling = false;
-  /** Of the database in use. */
+  /** The running defragmentation of the current database, if any. */
   #defragmentation: { readonly abort: AbortController; readonly done: Promise<void> } | undefined;
 
   constructor(parts: DatabaseInstallerDependencies) {
     this.#parts = parts;
   }
 
-  /** Builds a database, so that `install` finds it done; the one that was built before is given up. */
+  /**
+   * Builds the database ahead of `install`. Discards a database that was prepared for a different
+   * position.
+   */
   async prepare(path: string, point: SnapshotPoint): Promise<void> {
-    while (this.#building) await this.#building.catch(() => {}); // told to whoever asked for it
+    // That build's caller receives its error.
+    while (this.#building) await this.#building.catch(() => {});
     if (!isSame(this.#built, point)) await this.#alone(this.#build(path, point));
   }
 
-  /** As SnapshotFiles has it. One at a time; nothing may be applied from the call of `note` on. */
+  /**
+   * Implements `SnapshotFiles.install`. Calls must not overlap, and no entry may be applied once
+   * `record` has been called.
+   */
   async install(path: string, point: SnapshotPoint, note: () => Promise<void>): Promise<void> {
     assert(!this.#isInstalling, "two snapshots are installed at once");
     this.#isInstalling = true;
     try {
-      // It would work on files that are about to go.
+      // Stop any defragmentation, because its files are about to be replaced.
       this.#defragmentation?.abort.abort(beingReplaced());
       await this.#defragmentation?.done;
       const { databases, memberFolder, store, onReplaced } = this.#parts;
@@ -76,13 +84,15 @@ export class DatabaseInstaller {
     }
   }
 
-  /** As Backend.defragment, for the database in use. Not while another one takes its place. */
+  /**
+   * Defragments the current database. Rejects with UNAVAILABLE while a snapshot is being installed.
+   */
   async defragment(): Promise<void> {
     if (this.#isInstalling) throw beingReplaced();
     const abort = this.#defragmentation?.abort ?? new AbortController();
     const work = this.#parts.store.backend.defragment(abort.signal);
     const done = work
-      .catch(() => {}) // told to whoever asked for it
+      .catch(() => {}) // The error is rethrown by `await work` below.
       .finally(() => {
         this.#defragmentation = undefined;
       });
@@ -90,12 +100,12 @@ export class DatabaseInstaller {
     await work;
   }
 
-  /** Gives up what is being built. */
+  /** Aborts any build or defragmentation and waits for it to stop. */
   async close(): Promise<void> {
     this.#abort.abort(toStatusError(EtcdErrors.stopped));
     this.#defragmentation?.abort.abort(toStatusError(EtcdErrors.stopped));
     await this.#defragmentation?.done;
-    await this.#building?.catch(() => {}); // told to whoever asked for it
+    await this.#building?.catch(() => {}); // That build's caller receives its error.
   }
 
   async #build(path: string, point: SnapshotPoint): Promise<void> {
@@ -113,7 +123,7 @@ export class DatabaseInstaller {
     this.#built = point;
   }
 
-  /** Keeps others from the database that is being built. */
+  /** Marks `db.part` as busy until `work` settles, so that other builds wait. */
   #alone(work: Promise<void>): Promise<void> {
     const done = work.finally(() => {
       this.#building = undefined;

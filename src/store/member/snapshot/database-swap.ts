@@ -1,7 +1,13 @@
-// How a member's database is replaced by another one as a whole, whatever crashes in between. In the member's folder,
-// `db` is the database in use; `db.part` is being built and worth nothing; `db.next` is complete and durable. The
-// log decides: once it notes the snapshot that `db.next` was made of, `db.next` is the member's state, and is given
-// the name `db`, now or at the next start. Until then it is worth nothing either.
+// Replaces a member's whole database in a crash-safe way. The member's directory holds up to three
+// databases:
+//
+// - `db` is in use.
+// - `db.part` is being built, and is discarded after a crash.
+// - `db.next` is complete and durable.
+//
+// The WAL's snapshot record is the commit point. Once it is written, `db.next` is the member's
+// state and is renamed to `db`, either immediately or at the next start. Without that record,
+// `db.next` is discarded too.
 
 import { join } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -12,7 +18,7 @@ import type { DatabaseFiles } from "../../storage/database-files.ts";
 const currentName = "db";
 const partName = "db.part";
 const nextName = "db.next";
-/** What a member of format 1 may have left beside them. */
+/** Files that a release with data format 1 may have left in the member's directory. */
 const formatOneNames = ["db.defrag", "db.defrag-lock", "db.part-lock", "db.next-lock", "db-lock"];
 
 export function databasePath(memberFolder: string): string {
@@ -23,7 +29,10 @@ export function nextDatabasePath(memberFolder: string): string {
   return join(memberFolder, nextName);
 }
 
-/** Fills a new database by `build` and makes it durable, as `db.part`; what had that name is gone. */
+/**
+ * Creates `db.part`, fills it with `build` and makes it durable. Any existing `db.part` is removed
+ * first.
+ */
 export async function buildDatabasePart<T>(
   files: DatabaseFiles,
   memberFolder: string,
@@ -37,7 +46,7 @@ export async function buildDatabasePart<T>(
     built = await build(backend);
   } catch (error) {
     await backend.close();
-    await files.remove(part).catch(() => {}); // the next start tries again
+    await files.remove(part).catch(() => {}); // If this fails, the next start removes it.
     throw error;
   }
   await backend.close();
@@ -45,12 +54,12 @@ export async function buildDatabasePart<T>(
   return built;
 }
 
-/** Makes what was built `db.next`. */
+/** Renames `db.part` to `db.next`. */
 export function completeDatabasePart(files: DatabaseFiles, memberFolder: string): Promise<void> {
   return files.rename(join(memberFolder, partName), join(memberFolder, nextName));
 }
 
-/** Fills a new database by `build` and makes it `db.next`. */
+/** Creates a database, fills it with `build`, makes it durable and names it `db.next`. */
 export async function buildNextDatabase<T>(
   files: DatabaseFiles,
   memberFolder: string,
@@ -65,14 +74,15 @@ export function openNextDatabase(files: DatabaseFiles, memberFolder: string): Pr
   return files.open(join(memberFolder, nextName));
 }
 
-/** Gives `db.next`, which may be open, the name `db`. */
+/** Renames `db.next` to `db`. The database may be open. */
 export function installNextDatabase(files: DatabaseFiles, memberFolder: string): Promise<void> {
   return files.rename(join(memberFolder, nextName), databasePath(memberFolder));
 }
 
 /**
- * At a start, with no database open: ends what a crash has interrupted. `snapshotIndex` is that of the newest
- * snapshot that the log holds (0: none). Rejects with DATA_LOSS when no database holds what the log says is in one.
+ * Completes an installation that a crash interrupted. Call it at startup with no database open.
+ * `snapshotIndex` is the index of the WAL's newest snapshot record, or 0. Rejects with DATA_LOSS if
+ * neither `db` nor `db.next` has reached that index.
  */
 export async function finishInstall(
   files: DatabaseFiles,
@@ -97,7 +107,10 @@ export async function finishInstall(
   await installNextDatabase(files, memberFolder);
 }
 
-/** At a start without anything to mend, with `db` open: what was built for a snapshot that the log does not know. */
+/**
+ * Removes databases that were built for a snapshot that the WAL never recorded. Call it at startup,
+ * after any interrupted installation is complete and `db` is open.
+ */
 export async function removeUnusedDatabases(
   files: DatabaseFiles,
   memberFolder: string,
@@ -108,7 +121,7 @@ export async function removeUnusedDatabases(
   await files.removeOthers?.(databasePath(memberFolder));
 }
 
-/** How far in the log a database has come; 0 for one that does not exist. */
+/** Returns the consistent index of the database at `path`, or 0 if it does not exist. */
 export async function indexOf(files: DatabaseFiles, path: string): Promise<number> {
   if (!(await files.exists(path))) return 0;
   const backend = await files.open(path);

@@ -33,12 +33,15 @@ To back up a running member:  portal snapshot save FILE
 To back up a stopped member:  portal snapshot save FILE --data-dir DIRECTORY
 `;
 
-/** Where etcd keeps its database, and Portal the placeholder. */
+/** Returns the path at which etcd keeps its database and Portal keeps the placeholder. */
 export function etcdDatabasePath(memberFolder: string): string {
   return join(memberFolder, "snap", "db");
 }
 
-/** False if there is no file at `path`. Rejects if there is one that cannot be read. */
+/**
+ * Returns true if the file at `path` is the placeholder, and false if it is not or is missing.
+ * Rejects if the file cannot be read.
+ */
 export function isPlaceholder(disk: Disk, path: string): Promise<boolean> {
   return withFile(disk, path, "read", (file) => readAt(file, 0, title.length)).then(
     (head) => String(head) === title,

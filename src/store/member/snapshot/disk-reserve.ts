@@ -1,10 +1,14 @@
-// Keeps a snapshot that is being written from taking the disk space that the log and the database need.
+// Keeps a snapshot that is being written from using up the disk space that the WAL and the database
+// need.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 
 const mebibyte = 1024 * 1024;
-/** The reserve is as large as the snapshot, within these bounds. The upper one is four log segments. */
+/**
+ * The reserve is as large as the snapshot, within these bounds. The upper bound is four WAL
+ * segments.
+ */
 const minReservedBytes = 4 * mebibyte;
 const maxReservedBytes = 256 * mebibyte;
 

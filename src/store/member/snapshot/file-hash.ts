@@ -1,4 +1,4 @@
-// The SHA-256 that follows a database file when it is a snapshot that a client was sent.
+// Writes and verifies the SHA-256 hash at the end of a snapshot file that was saved by a client.
 
 import { createHash } from "node:crypto";
 import { errorText } from "../../../base/error-text.ts";
@@ -7,10 +7,10 @@ import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 
 const hashBytes = 32;
-/** A database is a multiple of it, so what is left over tells whether a hash follows. */
+/** A database's size is a multiple of this, so the remainder shows whether a hash is appended. */
 const sectorBytes = 512;
 const readBytes = 1024 * 1024;
-/** How compressed files begin. */
+/** Magic numbers of common compression formats, in hex. */
 const packers = [
   ["1f8b", "gzip"],
   ["28b52ffd", "zstd"],
@@ -19,14 +19,15 @@ const packers = [
   ["504b0304", "zip"],
 ] as const;
 
-/** Whether a file of this size ends with a hash. */
+/** Returns true if a snapshot file of this size ends with a hash. */
 export function endsWithHash(sizeBytes: number): boolean {
   return sizeBytes % sectorBytes === hashBytes;
 }
 
 /**
- * Rejects with DATA_LOSS when the file does not match the hash behind it, with FAILED_PRECONDITION when there is
- * none. With `isSkipped` only that the file is there is checked.
+ * Verifies the file against its trailing hash. Rejects with DATA_LOSS on a mismatch, and with
+ * FAILED_PRECONDITION if there is no hash. With `isSkipped`, it only checks that the file can be
+ * opened.
  */
 export async function verifyFileHash(disk: Disk, path: string, isSkipped: boolean): Promise<void> {
   const file = await openFile(disk, path);
@@ -53,7 +54,10 @@ export async function verifyFileHash(disk: Disk, path: string, isSkipped: boolea
   }
 }
 
-/** etcd's words alone would send the owner of a file that is cut short to a flag that makes it worse. */
+/**
+ * Explains why the hash may be missing. etcd's message alone suggests --skip-hash-check, which is
+ * the wrong remedy for a truncated file.
+ */
 async function whyNoHash(file: DiskFile, path: string, sizeBytes: number): Promise<string> {
   if (sizeBytes === 0) return `${path} is empty`;
   const head = (await readAt(file, 0, 6)).toString("hex");

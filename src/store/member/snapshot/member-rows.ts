@@ -1,5 +1,5 @@
-// What a member knows of its cluster as rows of etcd's buckets, and back: members, ids that may not come back, the
-// cluster's version, a downgrade under way, alarms.
+// Converts cluster metadata to and from the rows of etcd's buckets. This covers members, removed
+// member ids, the cluster version, the downgrade state and alarms.
 
 import { AlarmMember, type Member } from "../../../wire/generated/rpc.ts";
 import { memberJson, parseChangeContext } from "../../../wire/member-json.ts";
@@ -14,10 +14,10 @@ import {
   parseObject,
 } from "./schema.ts";
 
-/** Key and value. */
+/** A key and its value in a bucket. */
 export type Row = readonly [key: Buffer, value: Buffer];
 
-/** The buckets that this file knows, by name; rows are sorted by key. */
+/** The rows of the cluster metadata buckets, by bucket name and sorted by key. */
 export type MemberRows = Record<"alarm" | "cluster" | "members" | "members_removed", Row[]>;
 
 const removedMark = Buffer.from("removed");
@@ -42,7 +42,10 @@ export function memberRows(membership: Membership, alarms: AlarmSet): MemberRows
   };
 }
 
-/** The rows of the meta table that say the same. Throws a StatusError for what no member writes. */
+/**
+ * Converts etcd's rows to the `members` and `alarms` rows of the meta table. Throws a StatusError
+ * for a malformed row.
+ */
 export function readMemberRows(rows: MemberRows): {
   readonly members: Uint8Array;
   readonly alarms: Uint8Array;

@@ -1,7 +1,9 @@
-// A running member's state as a database file, written and taken over. Files are written from snapshots of the
-// database, at most a few at a time; taking over another state goes through install-database.ts and leaves the
-// member's parts (store, leases, watch hub) in place.
-// Invariant: a database is closed only after everyone who reads a snapshot of it has ended.
+// Writes snapshot files of a running member and installs received ones. Each file is written from a
+// point-in-time view of the database, and only a few are written concurrently. An installation
+// replaces the database but keeps the same store, lessor and watch hub objects.
+//
+// Invariant: a replaced database is closed only after every snapshot write that reads from it has
+// finished.
 
 import { join } from "node:path";
 import { orAborted } from "../../../base/async/or-aborted.ts";
@@ -20,24 +22,29 @@ import type { SnapshotFiles, SnapshotPoint } from "./snapshot-files.ts";
 import { FileSnapshotReader, type SnapshotFormat, type SnapshotReader } from "./snapshot-reader.ts";
 import { type DatabaseFileFacts, snapshotWriters } from "./write-database-file.ts";
 
-/** Each holds on to a state of the database, whose files can not be removed meanwhile. */
+/**
+ * Maximum number of concurrent snapshot writes. Each one pins the database's current files on disk.
+ */
 const maxWrites = 2;
 const maxWaiting = 16;
-/** Files that are being read: each takes as much of the disk as the database. */
+/**
+ * Maximum number of snapshot files open for clients. Each one takes about as much disk space as the
+ * database.
+ */
 const maxReaders = 4;
 
 export interface MemberSnapshotsDependencies {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly databases: DatabaseFiles;
-  /** Where `db` lies. */
+  /** The directory that contains `db`. */
   readonly memberFolder: string;
-  /** For files that someone reads; made when it is missing. */
+  /** Directory for the temporary snapshot files that clients read. It is created on demand. */
   readonly tempFolder: string;
   readonly store: Store;
-  /** The last entry of the log that the store has applied. */
+  /** Returns the index of the last entry that the store has applied. */
   readonly appliedIndex: () => number;
-  /** Gets how long each file took to write. */
+  /** Records how long each file took to write. */
   readonly writeSeconds?: Histogram;
 }
 
@@ -47,7 +54,7 @@ export class MemberSnapshots implements SnapshotFiles {
   #writes = 0;
   readonly #waiting: { start(): void; fail(error: StatusError): void }[] = [];
   readonly #writing = new Map<Promise<unknown>, { backend: Backend; abort: AbortController }>();
-  /** Databases that are not used any more, until they are closed. */
+  /** Pending closes of replaced databases. */
   readonly #closing = new Set<Promise<void>>();
   #readers = 0;
   #sequence = 0;
@@ -62,8 +69,9 @@ export class MemberSnapshots implements SnapshotFiles {
   }
 
   /**
-   * Writes all that is applied now to a new file at `path`, which is not made durable. It is removed again when it can not be completed;
-   * rejects with a StatusError also when `signal` is aborted, when too many are waiting, or when the member closes.
+   * Writes the currently applied state to a new file at `path`, without syncing it. An incomplete
+   * file is removed. Rejects with a StatusError if the write fails, `signal` is aborted, too many
+   * writes are queued, or the member closes.
    */
   async write(
     path: string,
@@ -86,7 +94,10 @@ export class MemberSnapshots implements SnapshotFiles {
     return this.write(path, undefined, "archive");
   }
 
-  /** As `write`, to a temporary file that is the reader's. */
+  /**
+   * Writes a snapshot to a temporary file and returns a reader for it. Closing the reader removes
+   * the file.
+   */
   async open(signal: AbortSignal, format: SnapshotFormat = "etcd"): Promise<SnapshotReader> {
     if (this.#readers >= maxReaders) throw toStatusError(EtcdErrors.tooManyRequests);
     this.#readers++;
@@ -105,7 +116,7 @@ export class MemberSnapshots implements SnapshotFiles {
       return { sizeBytes, revision, read: (buffer, at) => reader.read(buffer, at), close };
     } catch (error) {
       this.#readers--;
-      await disk.remove(path).catch(() => {}); // the next start tries again
+      await disk.remove(path).catch(() => {}); // If this fails, the next start removes it.
       throw error;
     }
   }
@@ -126,7 +137,7 @@ export class MemberSnapshots implements SnapshotFiles {
     const { backend } = store;
     const snapshot = store.snapshot();
     const written = snapshotWriters[format]({ snapshot, disk, path, clock, signal: abort.signal })
-      // Whoever waits for it to end must find the snapshot closed.
+      // Close the view before `written` settles, because its waiters may close the database.
       .finally(() => snapshot.close());
     this.#writing.set(written, { backend, abort });
     try {
@@ -140,7 +151,8 @@ export class MemberSnapshots implements SnapshotFiles {
   }
 
   async prepare(path: string, point: SnapshotPoint): Promise<void> {
-    // The core does not go back: it will not ask for this one.
+    // The Raft core ignores a snapshot at or below the applied index, so there is no need to build
+    // it.
     if (point.index <= this.#parts.appliedIndex()) return;
     await this.#installer.prepare(path, point);
   }
@@ -153,7 +165,10 @@ export class MemberSnapshots implements SnapshotFiles {
     return this.#installer.defragment();
   }
 
-  /** Gives up what is being written and built; resolves when only the store's own database is open. */
+  /**
+   * Aborts all writes and builds. Resolves when the store's current database is the only one still
+   * open.
+   */
   async close(): Promise<void> {
     const stopped = toStatusError(EtcdErrors.stopped);
     this.#closed.abort(stopped);
@@ -163,7 +178,7 @@ export class MemberSnapshots implements SnapshotFiles {
     await Promise.allSettled([...this.#writing.keys(), ...this.#closing]);
   }
 
-  /** A snapshot must not take the space that the log needs to go on. */
+  /** Returns a disk for writing a snapshot that leaves enough free space for the WAL. */
   #diskFor(format: SnapshotFormat): Promise<Disk> {
     const { store, disk, databases, memberFolder: folder } = this.#parts;
     // An archive copies whole files, including the rows that a merge has yet to drop.
@@ -177,7 +192,7 @@ export class MemberSnapshots implements SnapshotFiles {
     const readers = [...this.#writing].filter(([, writing]) => writing.backend === backend);
     const closed = Promise.allSettled(readers.map(([written]) => written))
       .then(() => backend.close())
-      // Nothing is lost with it: its state is not the member's any more.
+      // A failure to close loses nothing, because the member no longer uses this database.
       .catch(() => {})
       .finally(() => this.#closing.delete(closed));
     this.#closing.add(closed);

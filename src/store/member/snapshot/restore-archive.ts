@@ -1,5 +1,8 @@
-// Makes the database of a new cluster out of an archive. Its files are taken as they are; one commit on top removes
-// what was the old cluster's. Invariant: it answers as the database that `buildDatabase` makes of the same state.
+// Restores an archive as the database of a new cluster. The archive's files are used unchanged, and
+// one commit on top replaces the old cluster's metadata.
+//
+// Invariant: the result answers every request like the database that `buildDatabase` creates from
+// the same state.
 
 import { assert } from "../../../base/assert.ts";
 import { emptyBytes, latin1Bytes } from "../../../base/bytes.ts";
@@ -15,7 +18,10 @@ import { Membership } from "../membership/membership.ts";
 import type { DatabaseEdit } from "./build-database.ts";
 import { bumpedRevision, checkStartRevision } from "./revision-limits.ts";
 
-/** `backend` is empty. Rejects with a DatabaseDamagedError that names the archive. */
+/**
+ * Restores the archive into `backend`, which must be empty. Rejects with a DatabaseDamagedError
+ * that names the archive if it is corrupt.
+ */
 export async function restoreArchive(
   backend: Backend,
   path: string,
@@ -48,7 +54,10 @@ function replaceCluster(backend: Backend, batch: WriteBatch, { members, point }:
   batch.put("meta", metaKeys.consistentIndex, uint64(point.index));
 }
 
-/** The time that the backup has lain does not count. */
+/**
+ * Removes the stored lease deadlines, so that the age of the backup does not count against the
+ * leases.
+ */
 function renewLeases(backend: Backend, batch: WriteBatch): void {
   for (const name of leaseClockRows) batch.delete("meta", name);
   backend.scan("lease", {}, (id, row) => {
@@ -57,7 +66,10 @@ function renewLeases(backend: Backend, batch: WriteBatch): void {
   });
 }
 
-/** A change without a key stands for the new revision, as etcdutl leaves it. */
+/**
+ * Records the bumped revision as a change without a key, as etcdutl does, and marks all history as
+ * compacted.
+ */
 function raiseRevision(batch: WriteBatch, revision: number): void {
   const chunks = new ChunkWriter();
   chunks.add(emptyBytes, 0, 0, revision, 0, false, undefined);

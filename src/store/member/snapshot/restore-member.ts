@@ -1,6 +1,9 @@
-// Makes a member's data directory out of a database file: a backup of Portal's or etcd's. The data stay, the cluster
-// is a new one: its members are those that the flags name, and its log holds nothing but them. Each member of the new
-// cluster is made so from the same file. The log comes last: a directory without one is refused by the server.
+// Creates a member's data directory from a Portal or etcd snapshot. The data is kept, but the
+// cluster is new. Its members come from the flags, and its WAL holds only the entries that add
+// them. Every member of the new cluster is restored from the same file.
+//
+// The WAL is written last. The server rejects a directory without one, so it never starts from an
+// interrupted restore.
 
 import { join } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -21,19 +24,26 @@ import { restoreArchive } from "./restore-archive.ts";
 import { snapshotFormatOf } from "./snapshot-format.ts";
 
 /**
- * The path of a snapshot in either format, or a function that writes one into a scratch directory and resolves to its
- * path. The scratch directory lies in the new data directory, the one place that is known to be writable.
+ * The path of a snapshot in either format, or a function that writes one into a scratch directory
+ * and resolves to its path. The scratch directory is inside the new data directory, the one place
+ * that is known to be writable.
  */
 export type RestoreSource = string | ((scratchFolder: string) => Promise<string>);
 
 export interface RestoreOptions extends FoundingOptions {
-  /** Missing, empty, or holding nothing but a copy of the placeholder. */
+  /**
+   * The directory to create. It must be missing or empty, or contain only a copy of the
+   * placeholder.
+   */
   readonly dataDir: string;
-  /** Where the log goes; <dataDir>/member/wal when absent. Must not exist. */
+  /** The WAL directory, which must not exist yet. Defaults to <dataDir>/member/wal. */
   readonly walDir?: string | undefined;
-  /** Also takes a file without a SHA-256 behind it, as copied from a data directory, and does not check one. */
+  /**
+   * Skips the SHA-256 check. This allows a file without a hash, such as one copied from etcd's data
+   * directory.
+   */
   readonly skipHashCheck: boolean;
-  /** Raises the revision by this, with all history marked as compacted. 0: it stays. */
+  /** Amount to add to the revision. If it is not 0, all history is also marked as compacted. */
   readonly bumpRevision: number;
 }
 
@@ -41,7 +51,7 @@ export interface RestoreDependencies {
   readonly disk: Disk;
   readonly databases: DatabaseFiles;
   readonly clock: Clock;
-  /** An address of the host with this name; rejects when there is none. */
+  /** Resolves a host name to one address. Rejects if the name cannot be resolved. */
   readonly lookUpHost: (name: string) => Promise<string>;
 }
 
@@ -50,10 +60,13 @@ export interface RestoredMember {
   readonly clusterId: bigint;
 }
 
-/** The first entries of every new cluster are of this term. */
+/** Term of the entries that add a new cluster's initial members. */
 const firstTerm = 1;
 
-/** Rejects with a StatusError; what was made until then is removed. */
+/**
+ * Restores a snapshot into a new data directory. On failure, removes what it created and rejects
+ * with a StatusError.
+ */
 export async function restoreMember(
   source: RestoreSource,
   options: RestoreOptions,
@@ -64,7 +77,8 @@ export async function restoreMember(
   const beginning = await foundingMembers(options, dependencies.lookUpHost);
   const hadPlaceholder = await hasOnlyPlaceholder(disk, dataDir);
   if (hadPlaceholder) {
-    // A running member with its own --wal-dir looks the same until its first flush.
+    // Check the lock, because a running member with a separate --wal-dir looks the same until its
+    // first flush.
     await (await lockMemberFolders(dataDir, undefined, dependencies)).release();
   } else if ((await disk.list(dataDir)).length > 0) {
     throw refusal(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`);
@@ -101,7 +115,10 @@ export async function restoreMember(
   return { memberId: beginning.memberId, clusterId: beginning.clusterId };
 }
 
-/** This is what remains of an attempt to restore a copy of member/snap/db, by hand or with etcdutl. */
+/**
+ * Returns true if the directory contains only the placeholder. An attempt to restore a copy of
+ * member/snap/db, by hand or with etcdutl, leaves it in that state.
+ */
 async function hasOnlyPlaceholder(disk: Disk, dataDir: string): Promise<boolean> {
   let path = dataDir;
   for (const name of ["member", "snap", "db"]) {
@@ -132,7 +149,10 @@ async function restoreDatabase(
   await installNextDatabase(databases, memberFolder);
 }
 
-/** A log in which the members have just been added, and applied. */
+/**
+ * Creates a WAL in which the entries that add the initial members are committed and covered by a
+ * snapshot record.
+ */
 async function writeLog(
   disk: Disk,
   folder: string,

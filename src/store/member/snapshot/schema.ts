@@ -1,5 +1,6 @@
-// The buckets of etcd's database file and the rows of theirs that are no user data: names, and how numbers, the
-// voters and the members are written in them. What etcd 3.7 writes is what comes out, byte for byte.
+// The schema of etcd's database file: the names of its buckets and metadata rows, and the encodings
+// of numbers, revisions, the Raft configuration and member keys. The output is byte-identical to
+// that of etcd 3.7.
 
 import { readUint64, writeUint64 } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -18,7 +19,7 @@ export const Bucket = {
   authRoles: "authRoles",
 } as const;
 
-/** Buckets whose rows are kept as they are, in tables of the same name. */
+/** Buckets whose rows are copied unchanged to and from the tables of the same name. */
 export const authTables = ["auth", "authUsers", "authRoles"] as const;
 
 export const MetaRow = {
@@ -46,7 +47,7 @@ export function decodeNumber(bytes: Buffer, row: string): number {
   return readUint64(bytes, 0);
 }
 
-/** A main revision as the compaction marks hold it. */
+/** Encodes a main revision in the 17-byte format of etcd's revision keys and compaction rows. */
 export function encodeRevision(main: number): Buffer {
   const bytes = Buffer.alloc(revisionBytes);
   writeUint64(bytes, 0, main);
@@ -54,7 +55,10 @@ export function encodeRevision(main: number): Buffer {
   return bytes;
 }
 
-/** The revision of a key in the bucket `key`, or 0 without one. It is rounded above 2^53, so check its range. */
+/**
+ * Returns the revision of a key in the `key` bucket, or 0 if there is no key. Values above 2^53 are
+ * rounded, so the caller must check the range.
+ */
 export function revisionOfKey(key: Buffer | undefined): number {
   return key !== undefined && key.length >= 8 ? Number(key.readBigUInt64BE(0)) : 0;
 }
@@ -65,7 +69,10 @@ export function decodeRevision(bytes: Buffer, row: string): number {
   return readUint64(bytes, 0);
 }
 
-/** As Go's JSON encoder writes a raftpb.ConfState; ids have more digits than a number keeps. */
+/**
+ * Formats a raftpb.ConfState as Go's JSON encoder does. It is built by hand because 64-bit ids do
+ * not fit in a JavaScript number.
+ */
 export function confStateJson(state: ConfState): string {
   const parts: string[] = [];
   const list = (name: string, ids: readonly bigint[]) => {
@@ -98,7 +105,7 @@ export function parseConfState(text: string): ConfState {
   };
 }
 
-/** The name of a member's rows. */
+/** Returns a member's key in the `members` and `members_removed` buckets. */
 export function memberKey(id: bigint): Buffer {
   return Buffer.from(id.toString(16));
 }
@@ -114,7 +121,7 @@ export function parseObject(text: string, row: string): Record<string, unknown> 
     const plain: unknown = JSON.parse(text);
     if (typeof plain === "object" && plain !== null) return plain as Record<string, unknown>;
   } catch {
-    // told below
+    // Reported as a damaged row below.
   }
   throw damagedRow(row);
 }

@@ -1,6 +1,34 @@
-// Snapshots between members. A follower that needs entries which are gone gets the whole state as a database
-// file: built once for all who ask about the same time, sent by the transport, removed when the last has it. A
-// member that gets one builds a database from it beside its own and goes over to it.
+// Sends and installs the snapshots that members exchange. A follower needs one when the leader has
+// discarded the entries that it lacks.
+//
+// On the leader, the Raft core's snapshot message carries only metadata. The file is built on
+// demand and may be of a later index, so the message is updated to match it. Followers that need a
+// snapshot at about the same time share one file, which is removed after the last transfer.
+//
+// On the follower, installation has these steps:
+//
+// 1. The transport saves the file. `received` validates it and builds `db.part` from it while the
+//    member keeps running.
+// 2. Only then does the message reach the Raft core. If the core accepts it, `LogWriter` calls
+//    `install` in order with the other WAL writes, once the applier is idle.
+// 3. The durable `db.part` is renamed to `db.next`.
+// 4. The hard state and a snapshot record are written to the WAL. This is the commit point.
+// 5. The store switches to `db.next`. The lessor, the auth store, the state machine and the watch
+//    hub reload in the same synchronous call, so no request sees a mix of the two states.
+// 6. `db.next` is renamed to `db`, and the core's acknowledgement goes to the leader.
+//
+// Invariant: if the WAL has a snapshot record at some index, then `db` or `db.next` durably holds
+// the state at that index or a later one. It holds because step 3 completes before step 4. After a
+// crash before step 4, the member restarts from its old state and the leader sends another
+// snapshot. After a crash later on, `finishInstall` completes the rename at startup.
+//
+// Writing the record before the database is durable would leave a WAL that no database matches.
+// Replacing `db` before writing the record would leave a database that is ahead of its WAL.
+// Applying an entry after step 4 has begun would change a database that is about to be discarded.
+//
+// The build could be left until the core accepts the snapshot, but the core cannot undo that
+// decision. A corrupt file would then be fatal instead of failing one transfer, and all WAL writes
+// would wait for the build.
 
 import { join } from "node:path";
 import { failpoints } from "../../../base/failpoint.ts";
@@ -17,32 +45,38 @@ import type { SnapshotFormat, SnapshotReader } from "./snapshot-reader.ts";
 
 export interface SnapshotExchangeDependencies {
   readonly disk: Disk;
-  /** Where files lie while they are built or sent; undefined for a member that lives in memory only. */
+  /**
+   * Directory for the snapshot files that are being sent or received. Undefined for an in-memory
+   * member.
+   */
   readonly folder: string | undefined;
   readonly files: SnapshotFiles;
   readonly log: Log;
   readonly transport: Transport;
   readonly metrics: MemberMetrics;
-  /** Gets a line for what goes wrong and is tried again. */
+  /** Receives a log line for each failure that will be retried. */
   readonly trace?: ((line: string) => void) | undefined;
 }
 
-/** What it needs of the member that it works for. */
+/** The callbacks through which the exchange reaches its member. */
 export interface SnapshotExchangeHost {
-  /** The last entry that this member has applied. */
+  /** Returns the index of the last entry that this member has applied. */
   appliedIndex(): number;
-  /** The snapshot for this member is built and is about to be sent. */
+  /** Called when the snapshot for follower `id` is built and about to be sent. */
   onBuilt(id: bigint, sizeBytes: number): void;
-  /** The snapshot for this member could not be built or sent. */
+  /** Called when the snapshot for follower `id` could not be built or sent. */
   onFailed(id: bigint): void;
 }
 
-/** Received files that are kept. A sender waits for the outcome of one before it sends the next. */
+/**
+ * Maximum number of received files to keep. Beyond it the oldest is removed. A sender waits for the
+ * result of one transfer before it starts the next.
+ */
 const maxReceived = 8;
 
 interface BuiltFile extends SnapshotFacts {
   readonly path: string;
-  /** To whom it is being sent. */
+  /** The followers that the file is being sent to. */
   readonly receivers: Set<bigint>;
 }
 
@@ -52,7 +86,7 @@ export class SnapshotExchange {
   #building: Promise<BuiltFile> | undefined;
   #built: BuiltFile[] = [];
   #sequence = 0;
-  /** Received and not yet taken over by the core, by index. */
+  /** Paths of the received files that have not been installed yet, by snapshot index. */
   readonly #received = new Map<number, string>();
   readonly #installWaiters: (() => void)[] = [];
   #isClosed = false;
@@ -65,7 +99,7 @@ export class SnapshotExchange {
     this.#host = host;
   }
 
-  /** Builds what `message` promises, or something newer, and hands it to the transport. */
+  /** Builds a snapshot at the index in `message` or a later one, and passes it to the transport. */
   send(message: Message): void {
     this.#send(message).catch((error: unknown) => {
       if (this.#isClosed) return;
@@ -74,13 +108,19 @@ export class SnapshotExchange {
     });
   }
 
-  /** The transport is done with what was sent to this member. */
+  /**
+   * Called when the transfer to follower `id` has ended. Removes the files that no other transfer
+   * uses.
+   */
   onSent(id: bigint): void {
     for (const file of this.#built) file.receivers.delete(id);
     void this.#removeUnused();
   }
 
-  /** Where a received file goes. */
+  /**
+   * Returns the path at which to save a received snapshot, or undefined if the member cannot accept
+   * one.
+   */
   pathFor(index: number): string | undefined {
     const { folder } = this.#parts;
     return folder && !this.#isClosed
@@ -89,13 +129,14 @@ export class SnapshotExchange {
   }
 
   /**
-   * The file of a snapshot has arrived. Its message may go to the core once this resolves; rejects when the file can
-   * not be used.
+   * Builds a database from a received snapshot file. The message may be passed to the Raft core
+   * once this resolves. Rejects if the file is unusable.
    */
   async received(message: Message, path: string): Promise<void> {
     const { metadata } = message.snapshot as Snapshot;
     const { index } = metadata;
-    // The core may have taken over several that wait for the disk: none is removed before it is installed.
+    // Keep older files up to the limit. The core may have accepted several snapshots that are still
+    // waiting for the disk.
     this.#received.delete(index);
     if (this.#received.size >= maxReceived) {
       const [oldest] = this.#received.keys();
@@ -110,7 +151,10 @@ export class SnapshotExchange {
     }
   }
 
-  /** Goes over to a received state: the log notes it first, so that a crash ends up before or behind it. */
+  /**
+   * Switches the member to a received snapshot. The WAL records it first, so that a restart after a
+   * crash finds either the old state or the new one.
+   */
   async install(snapshot: Snapshot, hardState: HardState): Promise<void> {
     const { index, term, confState } = snapshot.metadata;
     const path = this.#received.get(index);
@@ -131,7 +175,8 @@ export class SnapshotExchange {
       metrics.snapshotsInstalled.value += 1;
     } catch (error) {
       if (error instanceof WalRefusedError || error instanceof WalFailedError) throw error;
-      // Space or a descriptor is waited for as when the log lacks it: an installation can be done again from any step.
+      // Report a lack of space or file descriptors as a refused WAL write, so that `LogWriter`
+      // retries. An installation can be repeated after failing at any step.
       throw refusalOf(path, (error as Error).cause ?? error) ?? error;
     } finally {
       metrics.snapshotsBeingInstalled -= 1;
@@ -141,11 +186,11 @@ export class SnapshotExchange {
     }
     this.#received.delete(index);
     for (const resolve of this.#installWaiters.splice(0)) resolve();
-    await disk.remove(path).catch(() => {}); // the next start tries again
+    await disk.remove(path).catch(() => {}); // If this fails, the next start removes it.
     await failpoints.raftAfterWALRelease?.reach();
   }
 
-  /** Resolves when the member has gone over to a received state, the next time that it does. */
+  /** Resolves the next time that a snapshot has been installed. */
   nextInstalled(): Promise<void> {
     return new Promise((resolve) => {
       this.#installWaiters.push(resolve);
@@ -166,7 +211,9 @@ export class SnapshotExchange {
     if (path !== undefined) void this.#parts.disk.remove(path).catch(() => {});
   }
 
-  /** The state of now, for someone to read; rejects with a StatusError. */
+  /**
+   * Writes a snapshot of the current state and opens it for reading. Rejects with a StatusError.
+   */
   open(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader> {
     return this.#parts.files.open(signal, format);
   }
@@ -221,7 +268,8 @@ export class SnapshotExchange {
       : files.write(path));
     const built: BuiltFile = { ...facts, path, receivers: new Set() };
     this.#built.push(built);
-    // Those who waited for it add themselves first.
+    // Defer the cleanup until the senders that waited for this file have registered as its
+    // receivers.
     setImmediate(() => void this.#removeUnused());
     return built;
   }

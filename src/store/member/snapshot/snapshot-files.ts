@@ -1,10 +1,10 @@
-// A member's whole state as an etcd database file, and back: what snapshot-exchange.ts needs of
-// src/store/member/snapshot/, which does it.
+// The interface through which SnapshotExchange writes and installs snapshot files. MemberSnapshots
+// implements it.
 
 import type { ConfState } from "../../raft/message.ts";
 import type { SnapshotFormat, SnapshotReader } from "./snapshot-reader.ts";
 
-/** The last entry that a state contains, and who votes after it. */
+/** The last log entry that a snapshot includes, and the Raft configuration as of that entry. */
 export interface SnapshotPoint {
   readonly index: number;
   readonly term: number;
@@ -13,29 +13,39 @@ export interface SnapshotPoint {
 
 export interface SnapshotFacts extends SnapshotPoint {
   readonly sizeBytes: number;
-  /** The database's own files, which only a Portal of this format reads. */
+  /**
+   * True if the file is an archive of the database's own files. Only a Portal with the same data
+   * format can read it.
+   */
   readonly isArchive?: boolean;
 }
 
 export interface SnapshotFiles {
-  /** Writes the state of now, or a little older, to a new file; the member serves on meanwhile. */
+  /** Writes a recent state to a new file in etcd's format while the member keeps serving. */
   write(path: string): Promise<SnapshotFacts>;
-  /** The same as an archive, where the database can: no row has to be read or placed. */
+  /**
+   * Like `write`, but produces an archive if the database supports it. An archive copies whole
+   * files instead of converting rows.
+   */
   writeArchive?(path: string): Promise<SnapshotFacts>;
   /**
-   * Builds a database from a received file, durable beside the present one, so that `install` need not; the member
-   * goes on meanwhile. Rejects with a StatusError when the file is no such state.
+   * Builds a durable database from a received file, next to the current one, so that `install` is
+   * quick. The member keeps running meanwhile. Rejects with a StatusError if the file is corrupt or
+   * does not match `point`.
    */
   prepare(path: string, point: SnapshotPoint): Promise<void>;
   /**
-   * Builds a database from a file unless that is done; calls `note`, which makes the change known to
-   * the log; then puts it in the place of the present one, and the store and the leases go on from it.
+   * Builds the database unless `prepare` already has. Then calls `record`, which must write the
+   * snapshot record to the WAL, and switches the store to the new database.
    */
   install(path: string, point: SnapshotPoint, note: () => Promise<void>): Promise<void>;
-  /** Writes the state of now to a temporary file, for someone to read. */
+  /** Writes the current state to a temporary file and opens it for reading. */
   open(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader>;
-  /** Gives free space of the database back to the disk; the member serves on meanwhile. Rejects with a StatusError. */
+  /**
+   * Returns the database's free space to the file system while the member keeps serving. Rejects
+   * with a StatusError.
+   */
   defragment(): Promise<void>;
-  /** Gives up what is being written. */
+  /** Aborts the writes and builds in progress. */
   close(): Promise<void>;
 }

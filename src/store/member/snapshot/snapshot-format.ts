@@ -1,5 +1,5 @@
-// Identifies a file that the user passed as a snapshot. Every command that takes one asks here, so they all explain
-// the same mistakes in the same words.
+// Detects the format of a file that the user passed as a snapshot. All commands that take a
+// snapshot use this, so they report the same mistakes with the same messages.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
@@ -9,8 +9,9 @@ import { isPlaceholder } from "./db-placeholder.ts";
 import type { SnapshotFormat } from "./snapshot-reader.ts";
 
 /**
- * Rejects with INVALID_ARGUMENT for the two files of a data directory that are called `db` but hold no data. Anything
- * unrecognized counts as etcd's format, whose reader then reports what is wrong with it.
+ * Returns the format of the file at `path`. Rejects with INVALID_ARGUMENT for the two files of a
+ * data directory that are called `db` but hold no data. Anything unrecognized counts as etcd's
+ * format, whose reader then reports what is wrong with it.
  */
 export async function snapshotFormatOf(disk: Disk, path: string): Promise<SnapshotFormat> {
   if (await isArchive(disk, path)) return "archive";

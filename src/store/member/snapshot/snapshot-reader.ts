@@ -1,26 +1,34 @@
-// A member's state in a temporary file, for someone who reads it at leisure. The file is gone when the reader is
-// closed; what a crash leaves is removed at the next start.
+// Reads a snapshot from a temporary file at the client's pace. Closing the reader removes the file.
+// Files left by a crash are removed at the next start.
 
 import { join } from "node:path";
 import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 
-/** etcd's database file, or an archive of this database's own files where it has any. */
+/**
+ * The format of a snapshot: etcd's bbolt file, or an archive of Portal's own database files. An
+ * in-memory database falls back to etcd's format.
+ */
 export type SnapshotFormat = "etcd" | "archive";
 
-/** Closed once by whoever was given it. */
+/** An open snapshot. The caller must close it exactly once. */
 export interface SnapshotReader {
   readonly sizeBytes: number;
-  /** The store's revision in it. */
+  /** The store's revision in the snapshot. */
   readonly revision: number;
-  /** Fills `buffer` from `position` on; resolves to how many bytes there were. */
+  /**
+   * Reads into `buffer`, starting at file offset `position`. Resolves to the number of bytes read.
+   */
   read(buffer: Uint8Array, position: number): Promise<number>;
   close(): Promise<void>;
 }
 
-/** What ends in this is of no use to the next life of a member. */
+/** Matches the files that are useless after a restart. */
 const leftover = /\.(tmp|part|snap\.db)$/;
 
-/** Removes temporary files, and files received for snapshots that were not taken over: they are sent again. */
+/**
+ * Removes temporary files and received snapshots that were never installed. The leader sends those
+ * again if they are needed.
+ */
 export async function removeLeftovers(disk: Disk, folder: string): Promise<void> {
   for (const name of await disk.list(folder)) {
     if (leftover.test(name)) await disk.remove(join(folder, name));
@@ -47,7 +55,7 @@ export class FileSnapshotReader implements SnapshotReader {
     this.#file = file;
   }
 
-  /** Takes over a complete file. */
+  /** Opens a complete snapshot file and takes ownership of it. */
   static async open(
     facts: { readonly sizeBytes: number; readonly revision: number },
     disk: Disk,

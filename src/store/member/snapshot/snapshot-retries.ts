@@ -1,17 +1,18 @@
-// When the core hears that a snapshot has failed. It tries again at the next heartbeat, and each try writes and sends
-// the whole database: a member whose disk is full would keep its leader at that ten times a second.
+// Backs off between failed snapshot transfers by delaying the failure report to the Raft core. The
+// core retries at the next heartbeat, and each attempt writes and sends the whole database. Without
+// backoff, a follower with a full disk would make its leader do that ten times a second.
 
 import { backoffDelayMs } from "../../../base/async/backoff.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 
-/** A lost connection or two cost no time. */
+/** The first failures are reported immediately, so that a dropped connection causes no delay. */
 const failuresWithoutPause = 2;
 const pauses = { initialMs: 250, maxMs: 4000 };
 
 export class SnapshotRetries {
   readonly #clock: Clock;
   readonly #report: (id: bigint, ok: boolean) => void;
-  /** In a row, by member. */
+  /** Number of consecutive failures, by follower. */
   readonly #failures = new Map<bigint, number>();
 
   constructor(clock: Clock, report: (id: bigint, ok: boolean) => void) {
@@ -19,7 +20,10 @@ export class SnapshotRetries {
     this.#report = report;
   }
 
-  /** Passes the outcome on: at once, or after a pause that grows with the failures in a row. */
+  /**
+   * Reports the result of a transfer to the Raft core. Repeated failures are reported after an
+   * exponential backoff.
+   */
   onEnded(id: bigint, ok: boolean): void {
     const failures = this.#failures.get(id) ?? 0;
     if (ok) this.forget(id);

@@ -1,5 +1,6 @@
-// Writes the state of a member as an etcd database file: all buckets as etcd 3.7 has them. Works on a snapshot of
-// the database in small pieces, so the member serves on meanwhile; memory does not grow with the data.
+// Writes a member's state as an etcd database file, with the buckets of etcd 3.7. It reads a
+// point-in-time view of the database in small chunks, so the member keeps serving and memory use
+// does not grow with the data.
 
 import { latin1Bytes } from "../../../base/bytes.ts";
 import { storageVersionIn } from "../../../base/versions.ts";
@@ -31,10 +32,10 @@ import type { SnapshotFacts, SnapshotPoint } from "./snapshot-files.ts";
 import type { SnapshotFormat } from "./snapshot-reader.ts";
 
 export interface WriteDatabaseFileDependencies {
-  /** Stays the caller's to close. */
+  /** The view of the database to write. The caller remains responsible for closing it. */
   readonly snapshot: BackendSnapshot;
   readonly disk: Disk;
-  /** Must not exist yet; it is removed again when writing fails. */
+  /** Path of the file to create, which must not exist. The file is removed if writing fails. */
   readonly path: string;
   readonly clock: Clock;
   readonly signal?: AbortSignal;
@@ -44,7 +45,7 @@ export interface DatabaseFileFacts extends SnapshotFacts {
   readonly revision: number;
 }
 
-/** Bytes of history that are looked at in one piece of work. */
+/** Bytes of history that are exported in one step. */
 const pieceBytes = 64 * 1024;
 const pieceRows = 512;
 
@@ -52,7 +53,10 @@ export const snapshotWriters: Readonly<
   Record<SnapshotFormat, (parts: WriteDatabaseFileDependencies) => Promise<DatabaseFileFacts>>
 > = { etcd: writeDatabaseFile, archive: writeArchiveFile };
 
-/** Resolves when the file is complete and durable. */
+/**
+ * Writes the file in etcd's format. Resolves when it is complete and has been synced through
+ * `disk`.
+ */
 export async function writeDatabaseFile(
   parts: WriteDatabaseFileDependencies,
 ): Promise<DatabaseFileFacts> {
@@ -78,7 +82,10 @@ export async function writeDatabaseFile(
   }
 }
 
-/** As `writeDatabaseFile`, but an archive of the database's own files, where it has any. */
+/**
+ * Writes an archive of the database's own files. Falls back to `writeDatabaseFile` for an in-memory
+ * database.
+ */
 export async function writeArchiveFile(
   parts: WriteDatabaseFileDependencies,
 ): Promise<DatabaseFileFacts> {
@@ -91,7 +98,7 @@ export async function writeArchiveFile(
   return { ...point, sizeBytes, revision: marks.revision, isArchive: true };
 }
 
-/** How far the log had been applied. */
+/** Returns the log position and the Raft configuration that the database has applied. */
 function pointOf(
   { consistentIndex }: StoreMarks,
   meta: (key: string) => Buffer | undefined,
@@ -141,7 +148,10 @@ async function writeHistory(
   }
 }
 
-/** A table whose rows etcd keeps as they are. */
+/**
+ * Copies a table into the etcd bucket of the same name. Lease rows lose their deadline, which etcd
+ * does not store.
+ */
 async function copyTable(
   writer: BboltWriter,
   table: TableName,

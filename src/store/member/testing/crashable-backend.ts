@@ -1,16 +1,16 @@
-// A database in memory that outlives the member that uses it: what was committed stays over a crash,
-// what was on its way may or may not have landed. Its commits can be made to fail or to wait.
+// An in-memory database for crash tests. Committed batches survive a crash, and a batch that was in
+// flight may or may not survive. Tests can make commits fail or delay them.
 
 import type { Backend, WriteBatch } from "../../storage/backend.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { CommittedBackend } from "../../storage/testing/committed-backend.ts";
 
-/** What stays when a process dies. */
+/** The durable part of the database, which outlives each simulated process. */
 export class CrashableDatabase {
   readonly committed = new MemoryBackend();
-  /** While set, commits fail with it. */
+  /** While this is set, commits fail with this error. */
   commitError: Error | undefined;
-  /** Turns of the event loop before a commit reaches the disk. */
+  /** Number of event loop turns before a commit becomes durable. */
   commitDelayTurns = 0;
   commits = 0;
   #session: CrashableBackend | undefined;
@@ -20,7 +20,10 @@ export class CrashableDatabase {
     return this.#session;
   }
 
-  /** The process that had it open is gone. Resolves when what was under way has landed or is lost. */
+  /**
+   * Simulates a crash of the process that has the database open. Resolves once each commit in
+   * flight is either durable or lost.
+   */
   async crash(): Promise<void> {
     this.#session?.die();
     await this.committed.close();
@@ -50,7 +53,7 @@ class CrashableBackend extends CommittedBackend {
     if (database.commitError) throw database.commitError;
     database.commits++;
     await database.committed.commit(batch, () => {
-      // A dead process learns of nothing, but its batch has landed.
+      // The batch is durable, but a crashed process must not get the callback.
       if (!this.#isDead) onVisible?.();
     });
     if (this.#isDead) return forever();

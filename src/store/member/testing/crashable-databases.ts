@@ -1,20 +1,21 @@
-// The databases of a member's folder in memory: one in use, others that come to take its place.
+// An in-memory DatabaseFiles for crash tests. It holds the current database and those that are
+// built to replace it.
 
 import type { Backend } from "../../storage/backend.ts";
 import type { DatabaseFiles, OpenDatabaseOptions } from "../../storage/database-files.ts";
 import { CrashableDatabase } from "./crashable-backend.ts";
 
-/** Who holds the one that is called `db`. */
+/** The owner of the current database, `db`. */
 interface Holder {
   database: CrashableDatabase;
 }
 
 export class CrashableDatabases implements DatabaseFiles {
   readonly #holder: Holder;
-  /** All but the one in use, by path. */
+  /** All databases except the current one, by path. */
   readonly #others = new Map<string, CrashableDatabase>();
   readonly #notDurable = new Set<string>();
-  /** Asked before every step; what it throws fails that step. */
+  /** Called before every operation. Throwing from it makes that operation fail. */
   onStep: (step: string) => void = () => {};
 
   constructor(holder: Holder) {

@@ -1,5 +1,5 @@
-// A member on a disk, a database and a clock that a test holds in its hands: it can be crashed, reopened,
-// starved of space and time, and every reply is kept with the moment at which it came.
+// A test fixture that runs one member on an in-memory disk and database with a manual clock. Tests
+// can crash and reopen the member, fill or stall its disk, and record every reply in order.
 
 import { asBuffer } from "../../../base/bytes.ts";
 import { type Logger, silentLogger } from "../../../base/log/logger.ts";
@@ -60,11 +60,11 @@ export type Outcome =
   | { readonly ok: true; readonly reply: Buffer }
   | { readonly ok: false; readonly code: StatusCode; readonly message: string };
 
-/** Collects outcomes by ticket, and notices when one comes twice. */
+/** Collects the results of proposals by ticket number. Throws if a proposal is answered twice. */
 export class Outcomes {
   readonly byTicket = new Map<number, Outcome>();
   readonly order: number[] = [];
-  /** Tickets given out by `proposeAll`. */
+  /** Number of tickets that `proposeAll` has issued. */
   issued = 0;
   onOutcome: ((ticket: number, outcome: Outcome) => void) | undefined;
 
@@ -131,7 +131,10 @@ export class MemberWorld {
     await member?.close();
   }
 
-  /** The process dies and the machine loses power. What the member still does has no effect. */
+  /**
+   * Simulates a power failure. Anything that the old member does afterwards has no effect on the
+   * disk.
+   */
   async crash(): Promise<void> {
     this.#member = undefined;
     this.#life.isOver = true;
@@ -144,7 +147,7 @@ export class MemberWorld {
     return this.open();
   }
 
-  /** Lets time pass in steps, with the work that comes of it. */
+  /** Advances the clock in steps, and lets the resulting work run after each step. */
   async pass(ms: number, stepMs = 100): Promise<void> {
     for (let done = 0; done < ms; done += stepMs) {
       this.clock.advance(Math.min(stepMs, ms - done));
@@ -152,7 +155,7 @@ export class MemberWorld {
     }
   }
 
-  /** From now on, writes to the log wait until `resume`. */
+  /** Blocks all disk writes until `resume` is called. */
   stall(): void {
     let resolve = () => {};
     const promise = new Promise<void>((done) => {
@@ -199,7 +202,7 @@ export class MemberWorld {
     await this.replica.proposeAsync(...revokeCommand(id));
   }
 
-  /** The live value of a key. */
+  /** Returns the current value of a key. */
   get(key: string): string | undefined {
     return this.all().find((kv) => kv.key === key)?.value;
   }
@@ -209,10 +212,10 @@ export class MemberWorld {
   }
 }
 
-/** What one life of a process sees of a disk: nothing it still does reaches the disk after the life's end. */
+/** The lifetime of one simulated process. Once it is over, the process's disk operations fail. */
 interface Life {
   isOver: boolean;
-  /** Writes wait for this, if there is one. */
+  /** Returns a promise that writes must wait for, or undefined if the disk is not stalled. */
   stall(): Promise<void> | undefined;
 }
 
@@ -247,7 +250,7 @@ function diskOfLife(disk: Disk, life: Life): Disk {
   };
 }
 
-/** Proposes commands in one turn, with the next tickets of `outcomes`. */
+/** Proposes the commands in one turn of the event loop, using the next tickets of `outcomes`. */
 export function proposeAll(
   world: MemberWorld,
   outcomes: Outcomes,
@@ -287,7 +290,10 @@ export async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await nextTurn();
 }
 
-/** All live keys, decoded; keys and values have one char per byte. */
+/**
+ * Returns all keys at a revision (by default the current one), with keys and values decoded as
+ * latin1.
+ */
 export function dump(replica: MemberReplica, revision = 0) {
   const result = replica.store.range({ key: bytes("\0"), rangeEnd: bytes("\0"), revision });
   if ("error" in result) throw new Error(`can not read revision ${revision}: ${result.error}`);
