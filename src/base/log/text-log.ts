@@ -3,6 +3,7 @@
 
 import { inspect } from "node:util";
 import type { LogFields, Logger } from "./logger.ts";
+import { RateLimitedLogger } from "./rate-limited-logger.ts";
 
 /** What `console` and the usual loggers have in common. */
 export interface PlainLogger {
@@ -32,14 +33,17 @@ const maxKinds = 1_000;
 
 /** For what must not pass without a word where there is no log: lines from `minLevel` on, each kind once a minute at most. */
 export function warningLog(clock: { now(): number }, minLevel: "warn" | "error" = "error"): Logger {
-  const toldAtMs = new Map<string, number>();
+  const byKind = new Map<string, RateLimitedLogger>();
   return textLog((level, message, fields) => {
     if (level !== "error" && level !== minLevel) return;
     const kind = `${message} ${fields.topic} ${fields.group}`;
-    if (clock.now() - (toldAtMs.get(kind) ?? Number.NEGATIVE_INFINITY) < repeatIntervalMs) return;
-    if (toldAtMs.size >= maxKinds) toldAtMs.clear();
-    toldAtMs.set(kind, clock.now());
-    process.emitWarning(lineOf(message, fields));
+    let limited = byKind.get(kind);
+    if (limited === undefined) {
+      if (byKind.size >= maxKinds) byKind.clear();
+      limited = new RateLimitedLogger({ periodMs: repeatIntervalMs }, clock);
+      byKind.set(kind, limited);
+    }
+    limited.log(() => process.emitWarning(lineOf(message, fields)));
   }, {});
 }
 

@@ -2,6 +2,7 @@
 // snapshots, probes. Whatever this peer does stays with it: its queues are its own and bounded.
 
 import type { ServerResponse } from "node:http";
+import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import type { PeerContext } from "./peer-context.ts";
 import { linkTo, type PeerLink } from "./peer-link.ts";
@@ -31,12 +32,13 @@ export class Peer {
   /** Collected by `stage` for `flush`. */
   #appends: Message[] = [];
   #others: Message[] = [];
-  #quietUntilMs = 0;
+  readonly #dropLog: RateLimitedLogger;
 
   constructor(context: PeerContext, id: bigint, urls: readonly string[]) {
     this.id = id;
     const link = linkTo(context, id, urls);
     this.#link = link;
+    this.#dropLog = new RateLimitedLogger({ periodMs: dropLogIntervalMs }, context.clock);
     this.#writers = {
       message: new StreamWriter(link, "message"),
       msgapp: new StreamWriter(link, "msgapp"),
@@ -160,13 +162,12 @@ export class Peer {
   #onDropped(count: number): void {
     this.#link.counters.sendFailures.value += count;
     this.#link.context.reportUnreachable(this.id);
-    const nowMs = this.#link.context.clock.now();
-    if (nowMs < this.#quietUntilMs) return;
-    this.#quietUntilMs = nowMs + dropLogIntervalMs;
-    this.#link.context.log.warn("dropped internal Raft message since sending buffer is full", {
-      "remote-peer-id": formatId(this.id),
-      messages: count,
-      "remote-peer-active": this.#link.status.activeSinceMs !== undefined,
-    });
+    this.#dropLog.log(() =>
+      this.#link.context.log.warn("dropped internal Raft message since sending buffer is full", {
+        "remote-peer-id": formatId(this.id),
+        messages: count,
+        "remote-peer-active": this.#link.status.activeSinceMs !== undefined,
+      }),
+    );
   }
 }

@@ -1,6 +1,7 @@
 // Who a member's callers are: the kind of token that the settings name, passwords, and the guard before the services.
 
 import type { Logger } from "../../base/log/logger.ts";
+import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { AuthGuard } from "../api/auth/auth-guard.ts";
 import { AuthService } from "../api/auth/auth-service.ts";
@@ -9,7 +10,6 @@ import { JwtSigner } from "../api/auth/jwt-signer.ts";
 import { JwtKind } from "../api/auth/jwt-token-provider.ts";
 import { noTokenKind } from "../api/auth/no-token-provider.ts";
 import { PasswordWorkers } from "../api/auth/password-workers.ts";
-import { RareLog } from "../api/auth/rare-log.ts";
 import { SimpleTokenKind } from "../api/auth/simple-token-provider.ts";
 import type { TokenKind } from "../api/auth/token-provider.ts";
 import { type JwtKeys, readJwtKeys } from "../config/auth-token.ts";
@@ -37,7 +37,7 @@ export function memberAuth(
   logger: Logger,
   clock: Clock,
 ): MemberAuth {
-  const log = new RareLog(logger.named("api/auth"), clock, logLinesPerSecond);
+  const log = rateLimited(logger.named("api/auth"), clock);
   const tokens = tokenKind(replica, config, keys, clock);
   const callers = new Callers({
     auth: replica.auth,
@@ -72,4 +72,16 @@ function tokenKind(
   const appliedIndex = () => replica.status().appliedIndex;
   const options = { ttlMs: auth.tokenTtlMs, waitMs: 5000 + 2 * member.electionTimeoutMs };
   return new SimpleTokenKind(options, { ...parts, appliedIndex });
+}
+
+/** Unauthenticated clients can trigger these warnings, so their rate is limited. */
+function rateLimited(log: Logger, clock: Clock): Pick<Logger, "warn"> {
+  const limited = new RateLimitedLogger({ maxLines: logLinesPerSecond, periodMs: 1_000 }, clock);
+  return {
+    warn: (message, fields) =>
+      limited.log((suppressed) => {
+        if (suppressed > 0) log.warn("suppressed similar log lines", { lines: suppressed });
+        log.warn(message, fields);
+      }),
+  };
 }

@@ -4,18 +4,15 @@
 // provoking errors.
 
 import { AssertionError } from "../../../base/assert.ts";
+import { RateLimitedLogger } from "../../../base/log/rate-limited-logger.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { MethodInfo } from "../types.ts";
 
-const pauseMs = 1_000;
-
 export class HandlerErrors {
-  readonly #clock: Clock;
-  #quietUntilMs = Number.NEGATIVE_INFINITY;
-  #untold = 0;
+  readonly #limited: RateLimitedLogger;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
+    this.#limited = new RateLimitedLogger({ periodMs: 1_000 }, clock);
   }
 
   /**
@@ -33,16 +30,11 @@ export class HandlerErrors {
       });
       return;
     }
-    const nowMs = this.#clock.now();
-    if (nowMs < this.#quietUntilMs) {
-      this.#untold++;
-      return;
-    }
-    this.#quietUntilMs = nowMs + pauseMs;
-    const others = this.#untold === 0 ? "" : ` (and ${this.#untold} before)`;
-    this.#untold = 0;
-    const detail = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    const text = `the handler of ${method.path} failed${others}; the client was told "${told}"`;
-    process.emitWarning(text, { type: "HandlerWarning", detail });
+    this.#limited.log((suppressed) => {
+      const others = suppressed === 0 ? "" : ` (and ${suppressed} before)`;
+      const detail = error instanceof Error ? (error.stack ?? error.message) : String(error);
+      const text = `the handler of ${method.path} failed${others}; the client was told "${told}"`;
+      process.emitWarning(text, { type: "HandlerWarning", detail });
+    });
   };
 }

@@ -13,7 +13,6 @@ import type { TypedHandlers } from "../service-handlers.ts";
 import type { CallerSource } from "./callers.ts";
 import { senderOf } from "./fair-queue.ts";
 import type { PasswordAsker, PasswordWorkers } from "./password-workers.ts";
-import type { RareLog } from "./rare-log.ts";
 import type { TokenKind } from "./token-provider.ts";
 
 type Handlers = TypedHandlers<typeof rpc.AuthDefinition>;
@@ -29,7 +28,7 @@ export interface AuthServiceDependencies {
   readonly callers: CallerSource;
   readonly passwords: Pick<PasswordWorkers, "hash" | "isMatch">;
   readonly tokens: Pick<TokenKind, "newSeed" | "issue">;
-  readonly log: Pick<Logger, "warn"> | RareLog;
+  readonly log: Pick<Logger, "warn">;
 }
 
 /** Not one of etcd's known statuses: the text of an error that its server passes on as it is. */
