@@ -1,4 +1,5 @@
-// The answer counts, however early or long it is; and where there is none, the error says why.
+// A response reaches the caller however early or large it is. If there is no response, the error
+// explains why.
 
 import net from "node:net";
 import grpc from "@grpc/grpc-js";

@@ -1,4 +1,5 @@
-// Connections come and go, and many calls share one: neither is the callers' affair.
+// Callers are not affected when connections are replaced, or by other calls that share their
+// connection.
 
 import http2 from "node:http2";
 import net from "node:net";
@@ -8,7 +9,10 @@ import { Metadata } from "./metadata.ts";
 import { listenOnLoopback, never, openText, serveText } from "./testing/loopback.ts";
 import { ask, MemoryServices, settle } from "./testing/memory-services.ts";
 
-/** A server on node:http2. `onRequest` gets the number of the request on its connection; false leaves it unanswered. */
+/**
+ * Starts a node:http2 server. `onRequest` receives the request's number on its connection, and
+ * returns false to leave it unanswered.
+ */
 function foreignServer(
   onRequest: (session: http2.ServerHttp2Session, count: number) => unknown,
   settings: http2.Settings = {},

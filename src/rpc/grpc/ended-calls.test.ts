@@ -1,5 +1,6 @@
-// What is done with a call that is over does no harm, on either end: people seldom wait for a write or a cancel, and a
-// rejection that nobody waits for ends the process. Vitest fails when there is one.
+// Using a call after it has ended is harmless on both the client and the server. Programs rarely
+// await a write or a cancellation, and an unhandled rejection would terminate the process. Vitest
+// fails the run if one occurs.
 
 import { afterEach, expect, it } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
@@ -32,7 +33,10 @@ async function serve(
   return { channel, client: createClient(TextDefinition, channel) };
 }
 
-/** An unhandled rejection is told after the microtasks of a turn. */
+/**
+ * Waits one event loop turn, because Node reports unhandled rejections after the microtasks have
+ * run.
+ */
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
 it("a stream that the server has ended takes writes, and tells who waits", async () => {

@@ -1,4 +1,4 @@
-// How calls, channels and servers end when somebody is in a hurry, or did not do as expected.
+// Tests edge cases in how calls end and how channels and servers shut down.
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, expect, it, vi } from "vitest";
@@ -31,7 +31,7 @@ async function open(handlers: ServiceHandlers<typeof TextDefinition>) {
   return { server, channel, client: createClient(TextDefinition, channel), failures };
 }
 
-/** A call that its handler never answers. */
+/** Starts a call that its handler never answers. */
 async function openHanging() {
   let calls = 0;
   const opened = await open({

@@ -1,4 +1,5 @@
-// What a program gives wrongly is an error of its own call, at once: other calls of the connection and the channel go on.
+// Invalid input or a faulty callback fails only its own call, and does so immediately. Other calls
+// on the connection and the channel are not affected.
 
 import { afterEach, describe, expect, it } from "vitest";
 import { Status } from "../../base/status.ts";
@@ -44,7 +45,7 @@ function open(target: string, options: ChannelOptions = {}) {
 type Client = ReturnType<typeof open>;
 
 type Ask = (client: Client, options?: CallOptions) => Promise<string>;
-/** As a program without types asks. */
+/** Like Ask, but with the options that a plain JavaScript caller can pass. */
 type AskFreely = (client: Client, options?: CallInit) => Promise<string>;
 
 const typedKinds: Readonly<Record<string, Ask>> = {
@@ -62,7 +63,10 @@ const typedKinds: Readonly<Record<string, Ask>> = {
 };
 const kinds = typedKinds as Readonly<Record<string, AskFreely>>;
 
-/** The call fails with such a text, at once, and those beside and after it do not. */
+/**
+ * Checks that a call with these options fails with `text`, while concurrent and later calls
+ * succeed.
+ */
 async function expectOwnFailure(client: Client, options: CallInit, text: string | RegExp) {
   for (const ask of Object.values(kinds)) {
     const before = ask(client);

@@ -1,6 +1,6 @@
-// Seeded fuzzing of both ends: broken headers, framing, compression and protobuf. Every call must end,
-// nothing may be thrown into the void, and no partly received message may stay accounted for. A
-// failure prints its seed: run it again with FUZZ_SEED=<seed>.
+// Seeded fuzzing of the client and the server with malformed headers, framing, compression and
+// protobuf. Every call must end, no exception may go uncaught, and no partial message may stay
+// charged to the budget. A failure prints its seed, which can be replayed with FUZZ_SEED=<seed>.
 
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -17,7 +17,7 @@ import { GrpcServer } from "./server/server.ts";
 const seed = Number(process.env.FUZZ_SEED ?? 20_261_121);
 const callsPerTest = 400;
 
-/** mulberry32: small, and the same everywhere. */
+/** The mulberry32 generator, which is small and gives the same sequence on every platform. */
 class Chance {
   #state: number;
 
@@ -51,7 +51,7 @@ class Chance {
 
 const goodRequest = Buffer.from("0a06706f7274616c", "hex");
 
-/** A body that is nearly right, or not at all. */
+/** Returns a message body that is either slightly malformed or random. */
 function body(chance: Chance): Buffer {
   const frame = (flag: number, payload: Buffer, length = payload.length) => {
     const head = Buffer.alloc(5);
@@ -139,7 +139,7 @@ describe("a server under broken requests", () => {
     await server.shutdown(100);
   });
 
-  /** Resolves when the stream has ended, by whichever side. */
+  /** Sends one random request, and resolves when either side has ended the stream. */
   function call(chance: Chance): Promise<void> {
     return new Promise((resolve) => {
       const receiver: StreamReceiver = {
@@ -190,7 +190,7 @@ describe("a server under broken requests", () => {
 
   it("keeps nothing of what was never completed", async () => {
     const channel = new Channel(`127.0.0.1:${listener.port}`);
-    // Together these need nearly all that partly received messages may hold.
+    // Together, these requests need almost the whole budget for partial messages.
     const large = new Uint8Array(99_000);
     const replies = new Array(18).fill(0).map(() => channel.rawUnary("/f.F/Raw", large));
     for (const reply of await Promise.all(replies)) expect(reply.length).toBe(99_000);

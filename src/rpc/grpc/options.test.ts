@@ -1,4 +1,5 @@
-// Options and arguments as programs without types give them: understood, or refused by name.
+// Options and arguments from plain JavaScript callers are either interpreted correctly or rejected
+// by name.
 
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";

@@ -1,4 +1,5 @@
-// The small parts alone: framing, deadlines, metadata, status texts, targets, queues, keepalive.
+// Unit tests of the building blocks: framing, deadlines, metadata, status encoding, targets, queues
+// and keepalive.
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -345,7 +346,7 @@ describe("keepalive", () => {
     new Keepalive(asSession, { timeMs: 100, timeoutMs: 50, permitWithoutStream: false }, clock);
     clock.advance(100);
     expect(calls).toEqual(["ping"]);
-    // The answer stands behind a long message.
+    // The acknowledgement is queued behind a large message.
     for (let i = 0; i < 10; i++) {
       clock.advance(40);
       session.lastReceivedMs = clock.now();

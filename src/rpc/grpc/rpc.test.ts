@@ -1,4 +1,4 @@
-// Server and client against each other over loopback: what one end promises, as the other sees it.
+// End-to-end tests of the client and the server over loopback.
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
@@ -20,7 +20,7 @@ import type {
 
 ignoreStalls();
 
-/** A message that is its bytes, so that streams can be tested without a generated service. */
+/** A codec whose messages are raw bytes, so that streams can be tested without generated code. */
 const bytesType = {
   encode: (message: Uint8Array) => ({ finish: () => message }),
   decode(bytes: Uint8Array): Uint8Array {
@@ -229,7 +229,7 @@ describe("unary calls", () => {
     aborted.length = 0;
     const controller = new AbortController();
     const ending = failure(echo().hang(new Uint8Array(1), { signal: controller.signal }));
-    // Calls arrive in order: the one before is there too.
+    // Calls arrive in order, so once this one is answered the server has the previous one.
     await echo().unary(new Uint8Array(1));
     controller.abort();
     const error = await ending;

@@ -1,5 +1,5 @@
-// A stream handler that throws loses its call, and must hear of it like of any other end: whatever it holds for
-// the call would be kept for ever otherwise.
+// A stream handler that throws fails its call and must still receive `onCancel`. Otherwise it would
+// leak whatever it holds for the call.
 
 import { expect, it } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";

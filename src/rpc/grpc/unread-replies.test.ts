@@ -1,5 +1,5 @@
-// A client that asks for much and reads nothing costs a bounded amount of memory, also when all its
-// requests came at once.
+// A client that requests a lot of data and reads none of it uses a bounded amount of server memory,
+// even if all its requests arrive at once.
 
 import { expect, it } from "vitest";
 import { Status } from "../../base/status.ts";
@@ -25,7 +25,7 @@ it("refuses what a client that does not read asks for beyond the limit", async (
   try {
     const statuses: string[] = [];
     await new Promise<void>((resolve) => {
-      // All streams are let in before the first of them asks for anything.
+      // Open all streams first, so that they are admitted before any request message arrives.
       const streams = Array.from({ length: 100 }, () =>
         session.request(requestHeaders, false, new Statuses(statuses, resolve)),
       );

@@ -16,7 +16,7 @@ beforeEach(() => {
 });
 afterEach(() => world.close());
 
-/** A channel to servers that answer with their address, all connected. */
+/** Opens a channel and connects it to servers that respond with their own address. */
 async function open(
   endpoints: readonly (string | ResolvedEndpoint)[],
   options: ChannelOptions,
@@ -38,7 +38,7 @@ async function open(
   return channel;
 }
 
-/** Who answered how often. */
+/** Makes the calls and counts how many each server answered. */
 async function count(channel: Channel, calls: number): Promise<Record<string, number>> {
   const counts: Record<string, number> = {};
   const answers = await Promise.all(Array.from({ length: calls }, () => ask(channel)));
@@ -106,7 +106,7 @@ describe("least_request", () => {
     const before = held.length;
     expect(before).toBeGreaterThan(3);
     for (let i = 0; i < 100; i++) {
-      // Two choices: it is only taken if both are it, which never happens.
+      // The two sampled endpoints are always distinct, so the busy one always loses.
       expect(await ask(channel)).not.toBe("a:1");
     }
     expect(held.length).toBe(before);

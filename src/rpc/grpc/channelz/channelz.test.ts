@@ -18,7 +18,10 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
 
-/** A process with a server and channels, and somebody who asks about them. */
+/**
+ * Starts a server with channelz, and returns a channelz client and a function that opens more
+ * channels.
+ */
 async function open() {
   const server = new GrpcServer();
   server.addService(TextDefinition, {
@@ -87,7 +90,7 @@ describe("channelz", () => {
     const { socketId = 0 } = subchannel?.socketRef[0] ?? {};
     const { socket } = await asker.getSocket({ socketId });
     expect(socket).toMatchObject({ ref: { socketId, name: address } });
-    // The other end of it is one of the server's.
+    // The other end of that socket is one of the server's sockets.
     const { socketRef } = await asker.getServerSockets({ serverId: 1 });
     const port = (one: typeof socket) =>
       one?.local?.address?.$case === "tcpipAddress" && one.local.address.value.port;

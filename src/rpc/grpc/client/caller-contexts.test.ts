@@ -1,4 +1,5 @@
-// What a caller gives with a call is called in the caller's own asynchronous context, whoever opened the connection.
+// A call's callbacks run in the caller's async context, regardless of which call opened the
+// connection.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, expect, it } from "vitest";
@@ -19,7 +20,7 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
 
-/** Its calls fail once each before they get an answer. */
+/** Starts a server that fails each distinct unary request once before answering it. */
 async function serve(): Promise<number> {
   const server = new GrpcServer();
   const asked = new Set<string>();
@@ -45,7 +46,7 @@ function open(target: string, options: ChannelOptions = {}) {
   return { channel, client: createClient(TextDefinition, channel) };
 }
 
-/** Notes who is there when each of a call's callbacks is called. */
+/** Returns call options whose callbacks record the async context that they run in. */
 function watching() {
   const seen = new Map<string, Set<string | undefined>>();
   const note = (name: string) => {

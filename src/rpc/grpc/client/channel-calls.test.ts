@@ -1,4 +1,4 @@
-// What a channel's user can ask of a call and of the channel, on a clock that the test moves.
+// Tests call options and channel behaviour with a manual clock.
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -166,7 +166,7 @@ describe("channel", () => {
     await settle();
     await channel.close();
     await settle();
-    // A channel that has failed stays so until a connection works.
+    // A failed channel stays in TRANSIENT_FAILURE until a connection succeeds.
     expect(seen).toEqual(["IDLE", "CONNECTING", "TRANSIENT_FAILURE", "READY", "SHUTDOWN"]);
     await watching;
     await expect(channel.waitForReady()).rejects.toMatchObject({ code: Status.CANCELLED });

@@ -1,4 +1,4 @@
-// Channels: which endpoint a call goes to, and what happens when connections fail, end and come back.
+// Tests which endpoint a channel sends a call to, and how it handles failed and lost connections.
 
 import { afterEach, describe, expect, it } from "vitest";
 import { ignoreStalls } from "../../../../test/support/ignore-stalls.ts";
@@ -21,7 +21,7 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
 
-/** A server whose one method answers with its name. */
+/** Starts a server that responds with its name. */
 async function startServer(name: string, port = 0) {
   const server = new GrpcServer();
   server.addRawUnary("/t.T/Name", (call) => call.reply(Buffer.from(name), 0, name.length));
@@ -59,7 +59,7 @@ async function codeOf(promise: Promise<unknown>): Promise<number> {
   }
 }
 
-/** A port on which nothing listens. */
+/** Returns a port on which nothing listens. */
 async function deadPort(): Promise<number> {
   const { port, stop } = await startServer("dead");
   await stop();
@@ -148,7 +148,7 @@ describe("Channel", () => {
     const { channel } = open([server.port]);
     await ask(channel);
     const call = codeOf(channel.rawUnary("/t.T/Never", new Uint8Array(0)));
-    // Calls arrive in order: the one before is there too.
+    // Calls arrive in order, so once this one is answered the server has the previous one.
     await ask(channel);
     await server.stop(0);
     expect(await call).toBe(Status.UNAVAILABLE);
@@ -230,7 +230,7 @@ it("a writer goes on, whatever else HTTP/2 is told about waiting", async () => {
   closers.push(() => server.shutdown(0));
   const { channel } = open([port], { http2Options: { streamHighWaterBytes: 10_000_000 } });
   const call = createClient(TextDefinition, channel).up();
-  // More than the server takes unread.
+  // Write more than the server buffers while the handler is not reading.
   const writes = Array.from({ length: 15 }, () => call.write("x".repeat(100_000)));
   await writes[0];
   read();

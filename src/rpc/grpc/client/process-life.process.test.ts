@@ -1,5 +1,5 @@
-// A program with channels that it never closes lives as long as it waits for something, and no longer. Node ends a module
-// whose `await` nothing keeps alive with code 13.
+// A program that never closes its channels stays alive exactly as long as it waits for something.
+// Node exits with code 13 if nothing keeps a top-level `await` alive.
 
 import { execFile } from "node:child_process";
 import net from "node:net";

@@ -27,7 +27,10 @@ it.each([
   expect(new ProxyChoice(false, environment).covers(endpoint)).toBe(false);
 });
 
-/** Leads every name to one port, for the user "ann" with the password "p@ss". */
+/**
+ * Starts a CONNECT proxy that tunnels every host to one port. It requires the user "ann" with the
+ * password "p@ss".
+ */
 async function startProxy(port: number) {
   const asked: unknown[] = [];
   const server = http.createServer().on("connect", ({ url, headers }, socket) => {

@@ -1,4 +1,4 @@
-// Calls that begin before the channel's resolver has said anything.
+// Tests calls that start before the channel's resolver has reported a result.
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Status } from "../../../base/status.ts";

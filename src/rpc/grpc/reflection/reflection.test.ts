@@ -1,4 +1,5 @@
-// Server reflection as a client of it sees it: names, files with what they import, errors.
+// Tests server reflection from a client's side: service names, files with their imports, and
+// errors.
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -36,7 +37,7 @@ beforeAll(async () => {
   new HealthService().register(server);
   const { port } = await server.listen({ port: 0 });
   channel = new Channel(`127.0.0.1:${port}`);
-  // After the start: reflection knows it all the same.
+  // Reflection must also describe services that are added after the server starts.
   server.addService((await loadProto(join(folder, "shop.proto"))).service("Orders"), {});
   server.addRawUnary("/raw.Bytes/Get", (call) => call.reply(Buffer.alloc(0), 0, 0));
 });
@@ -47,7 +48,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** The answers to questions of one stream. */
+/** Sends the requests on one stream and returns the responses. */
 async function ask(...questions: Question[]) {
   const call = createClient(ServerReflectionDefinition, channel).serverReflectionInfo();
   for (const messageRequest of questions) await call.write({ host: "here", messageRequest });
@@ -61,11 +62,11 @@ async function ask(...questions: Question[]) {
   return answers;
 }
 
-/** Names of the files in an answer. */
+/** Returns the names of the files in a response. */
 function filesIn(answer: Awaited<ReturnType<typeof ask>>[number]): string[] {
   if (answer?.$case !== "fileDescriptorResponse") throw new Error(JSON.stringify(answer));
   const protos = answer.value.fileDescriptorProto;
-  // A file is the same as a set that has it as its field 1.
+  // Wrap each file as field 1 of a FileDescriptorSet, so that decodeFileSet can read it.
   return protos.map((bytes) => {
     const length = [(bytes.length & 127) | 128, bytes.length >> 7];
     const set = Buffer.concat([Buffer.from([10, ...length]), bytes]);

@@ -20,7 +20,7 @@ afterEach(async () => {
   for (const close of closers.splice(0)) close();
 });
 
-/** A name server that knows nothing but texts; names without any do not exist. */
+/** Starts a DNS server that serves only TXT records. It answers NXDOMAIN for any other name. */
 async function serveTexts(texts: Record<string, string>) {
   const socket = createSocket("udp4");
   socket.on("message", (query, { port, address }) => {
@@ -45,7 +45,7 @@ async function serveTexts(texts: Record<string, string>) {
   return createTextRecords([`127.0.0.1:${socket.address().port}`]);
 }
 
-/** For the name of the question, in pieces of 255 bytes. */
+/** Encodes a TXT record for the queried name, split into strings of at most 255 bytes. */
 function textRecord(text: string): Buffer {
   const pieces = text.match(/.{1,255}/gs) ?? [""];
   const data = Buffer.concat(pieces.map((one) => Buffer.from([one.length, ...Buffer.from(one)])));
@@ -88,7 +88,10 @@ const choices = [
   { serviceConfig: {} },
 ];
 
-/** A channel to "shop", whose server fails at first; resolves with how often it was asked, and the answer. */
+/**
+ * Calls "shop", whose server fails the first attempt. Resolves with the result and the number of
+ * attempts.
+ */
 async function callShop(record: string | undefined, options: ChannelOptions) {
   const texts = record === undefined ? {} : { "_grpc_config.shop": record };
   const textRecords = await serveTexts(texts);

@@ -10,7 +10,7 @@ beforeEach(() => {
 });
 afterEach(() => world.close());
 
-/** Names that the test decides about, and how often they were asked for. */
+/** Returns a fake DNS lookup that serves `addresses` and records each query. */
 function names(addresses: Record<string, readonly string[]>) {
   const asked: string[] = [];
   const hostNames: HostNames = {

@@ -15,7 +15,7 @@ import {
 import type { CallReport, ClientCallListener, RawUnaryCall } from "../types.ts";
 
 let world: MemoryServices;
-/** Calls that the server has got, and what it does with each one in turn; the last rule goes on. */
+/** The calls that the server has received. */
 let calls: RawUnaryCall[];
 let messages: string[];
 
@@ -60,7 +60,7 @@ const hedgingPolicy = {
   nonFatalStatusCodes: ["UNAVAILABLE"],
 } as const;
 
-/** Moves the clock, and lets what it starts arrive. */
+/** Advances the clock and waits for the resulting traffic to be delivered. */
 async function pass(ms: number): Promise<void> {
   await settle();
   world.clock.advance(ms);
@@ -76,13 +76,13 @@ describe("retry", () => {
     const answer = ask(channel, { onFinish: (report: CallReport) => reports.push(report) }, "hi");
     await pass(799);
     expect(calls.length).toBe(1);
-    await pass(401); // 1 s, give or take a fifth
+    await pass(401); // 1 s with 20% jitter
     expect(calls.length).toBe(2);
     await pass(1_599);
     expect(calls.length).toBe(2);
     await pass(801); // 2 s
     expect(calls.length).toBe(3);
-    await pass(3_600); // 4 s, but at most 3 s
+    await pass(3_600); // 4 s, capped at 3 s
     expect(await answer).toBe("done");
     expect(attemptHeaders()).toEqual([undefined, "1", "2", "3"]);
     expect(messages).toEqual(["hi", "hi", "hi", "hi"]);
@@ -117,7 +117,7 @@ describe("retry", () => {
     const first = ask(channel);
     await pass(1_200);
     expect([await first, calls.length]).toEqual(["UNAVAILABLE", 2]);
-    // A success gives back half a token, which is just enough.
+    // A success returns half a token, which is just enough.
     expect(await ask(channel)).toBe("done");
     calls = [];
     const second = ask(channel);
@@ -150,7 +150,7 @@ describe("retry", () => {
     const answers = [ask(channel, {}, "x".repeat(800)), ask(channel, {}, "x".repeat(800))];
     await pass(1_200);
     expect(await Promise.all(answers)).toEqual(["done", "UNAVAILABLE"]);
-    // What was kept is given back.
+    // Finished calls have returned their share of the buffer.
     expect(await ask(channel, {}, "x".repeat(800))).toBe("done");
   });
 
@@ -160,7 +160,7 @@ describe("retry", () => {
     const written = ["a", "b", "c"].map((text) => call.write(Buffer.from(text)));
     await settle();
     expect(received).toEqual(["attempt"]);
-    // Between attempts a writer has to wait.
+    // A write between attempts must wait for the next attempt.
     const late = call.write(Buffer.from("d"));
     call.end();
     await pass(1_200);
@@ -221,7 +221,10 @@ describe("hedging", () => {
   });
 });
 
-/** A method that refuses the first call and answers the next one with all it got. */
+/**
+ * Serves a client-streaming method that fails the first call. Later calls get their requests back,
+ * concatenated.
+ */
 function openUpload(initialBackoff: `${number}s`) {
   const received: string[] = [];
   const server = new GrpcServer({}, { clock: world.clock });
@@ -260,7 +263,7 @@ const UploadDefinition = {
   },
 } as const;
 
-/** What a stream tells its listener, until it ends. */
+/** Runs a raw stream, and resolves with the events that its listener received. */
 function stream(channel: Channel, requests: readonly string[]): Promise<string[]> {
   const events: string[] = [];
   return new Promise((resolve) => {

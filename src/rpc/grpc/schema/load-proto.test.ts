@@ -1,4 +1,5 @@
-// Services out of .proto files at run time, and the same files as descriptors for generated code.
+// Tests services loaded from .proto files at run time, and the same files as descriptors for
+// generated code.
 
 import * as protobuf from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -188,7 +189,7 @@ describe("serviceOf", () => {
   it("makes a service of what protoc-gen-es describes, with its files", async () => {
     const loaded = (await load()).service("Orders");
     const file = [...standardFiles(), ...(loaded.files?.() ?? []).map(makeFile)];
-    // As generated code does it: the registry checks and links the descriptors.
+    // Build a registry as generated code does, which validates and links the descriptors.
     const byName = new Map(file.map((one) => [one.name, one]));
     const registry = protobuf.createFileRegistry(
       byName.get("shop/orders.proto") as (typeof file)[number],
@@ -205,7 +206,7 @@ describe("serviceOf", () => {
     server.addService(adapted, { getOrder: (request) => request });
     const { port } = await server.listen({ port: 0 });
     channel = new Channel(`127.0.0.1:${port}`);
-    // One end has the file, the other the descriptors.
+    // The client uses the loaded .proto file, and the server uses the descriptors.
     const reply = await createClient(loaded, channel).getOrder?.(order);
     expect(reply).toEqual({ ...order, target: "boxNumber" });
   });

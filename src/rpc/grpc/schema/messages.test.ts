@@ -26,7 +26,7 @@ const sources = {
     message Holder { required Old old = 1; }`,
 };
 
-/** Sends a message, and returns what arrives. */
+/** Returns a function that encodes a message and decodes it again. */
 async function echoOf(name: string, options: LoadProtoOptions = {}) {
   const type = (await loadProto(Object.keys(sources), { sources, ...options })).message(name);
   return (given: unknown) => type.decode(type.encode(type.fromPartial(given)).finish());

@@ -1,4 +1,5 @@
-// What reflection tells of loaded files, beside what a real compiler makes of them.
+// Compares the descriptors that reflection serves for loaded files with the output of the buf
+// compiler.
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -6,7 +6,9 @@ import { expect, it, onTestFinished } from "vitest";
 import { DescriptorPool } from "../reflection/descriptor-pool.ts";
 import { type LoadedProto, loadProto } from "./load-proto.ts";
 
-/** Writes the files, and returns a function for their paths. */
+/**
+ * Writes the files to a temporary directory, and returns a function that maps their names to paths.
+ */
 function lay(files: Record<string, string | Buffer>) {
   const folder = mkdtempSync(join(tmpdir(), "portal-protos-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));

@@ -1,5 +1,5 @@
-// What code of a server's user enters in an AsyncLocalStorage is there for its own call, and for no other call of the same
-// connection: tracing, logs and the rights of users hang on it.
+// An AsyncLocalStorage store that server code enters is visible to its own call and to no other
+// call on the connection. Tracing, logging and authorization depend on this.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, expect, it } from "vitest";
@@ -22,7 +22,7 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
 
-/** Keeps the context that is there, or makes one: so do libraries for traces. */
+/** Enters a store unless there already is one, as tracing libraries do. */
 function enter(name: string): void {
   if (storage.getStore() === undefined) storage.enterWith(name);
 }
@@ -67,7 +67,7 @@ async function textClient(options: GrpcServerOptions = {}) {
   return createClient(TextDefinition, await connect(server));
 }
 
-/** Each user at once with the others, and again in turn. */
+/** Calls for all users concurrently and then sequentially, and returns all responses. */
 async function askAll(ask: (user: string) => Promise<string>): Promise<string[]> {
   const answers = await Promise.all(users.map(ask));
   for (const user of users) answers.push(await ask(user));

@@ -30,7 +30,7 @@ const handlers: ServiceHandlers<typeof TextDefinition> = {
   },
 };
 
-/** A client of a server with these interceptors; the first is the outermost. */
+/** Returns a client for a server with these interceptors, of which the first is the outermost. */
 async function open(
   intercept: CallInterceptor[],
   own: ServiceHandlers<typeof TextDefinition> = {},
@@ -153,7 +153,7 @@ describe("onCall", () => {
     const stream = client.down("");
     const replies = stream[Symbol.asyncIterator]();
     await replies.next();
-    // What fits into windows and queues, and no more: two equal counts in a row, some time apart.
+    // Wait until the windows and queues are full, which is when the count stops growing.
     let before = -1;
     await vi.waitFor(
       () => {

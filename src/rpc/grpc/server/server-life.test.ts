@@ -1,4 +1,5 @@
-// What becomes of a server's connections: age, idleness, limits, new certificates, the end; and what it tells of them.
+// Tests a server's lifecycle: connection age and idle limits, stream limits, certificate rotation,
+// shutdown and statistics.
 
 import { afterEach, expect, it, vi } from "vitest";
 import { Status } from "../../../base/status.ts";
@@ -20,7 +21,10 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
 
-/** A server whose calls of `One` wait until they are let go; "now" is answered at once. */
+/**
+ * Starts a server whose `One` calls block until the test releases them. The request "now" is
+ * answered immediately.
+ */
 async function open(options: GrpcServerOptions = {}, listenOptions: GrpcListenOptions = {}) {
   const clock = new ManualClock();
   const server = new GrpcServer(options, { clock, random: () => 0.5 });
@@ -75,13 +79,14 @@ it("maximum connection age: no call fails under load, however often connections 
   });
   const { address } = await server.listen({ port: 0 });
   closers.push(() => server.shutdown(0));
-  // Its clock runs a hundred times faster: to clients, connections that live for less than a second are failures.
+  // The client's clock runs 100 times faster, because it throttles reconnects after connections
+  // that last less than a second.
   const channel = new Channel(address, { connectTimeoutMs: 6_000_000 }, { clock: fastClock(100) });
   closers.push(() => channel.close());
   const client = createClient(TextDefinition, channel);
   let lastId = 0;
   const work = async () => {
-    // Until eight connections have come and gone, on a machine of any speed.
+    // Run until the eighth connection, however fast the machine is.
     while (lastId < 8) {
       expect(await client.one("abc")).toBe("abc");
       let letters = "";
@@ -160,7 +165,7 @@ it("graceful stop: does not wait for those who watch its health", async () => {
   const watches = Promise.allSettled([watch(""), watch("unknown")]);
   await vi.waitFor(() => expect(seen.length).toBe(2), patience);
   health.shutdown();
-  // The clock stands still: only an end of all calls ends the server.
+  // The clock does not advance, so the shutdown completes only if all calls end.
   await server.shutdown(10_000);
   expect(await watches).toMatchObject(
     Array(2).fill({ reason: { code: Status.UNAVAILABLE, message: "the server is shutting down" } }),

@@ -16,7 +16,7 @@ test.each(["Check", "Watch"])(
       session.destroy();
       return listener.close(0);
     });
-    // 10,000 bytes of an unknown field, again and again.
+    // A 10,000-byte message that repeats an unknown field.
     const message = Buffer.concat([Buffer.of(0, 0, 0, 0x27, 0x10), Buffer.alloc(10_000, 0x78)]);
     const begin = async () => {
       const stream = session.request({
