@@ -13,7 +13,7 @@ import { listenOnLoopback, never, openText, readAll, serveText } from "./testing
 import { MemoryServices, settle } from "./testing/memory-services.ts";
 
 it.each([1, 200_000])(
-  "who writes all and reads then gets an early answer of %i bytes",
+  "delivers an early response of %i bytes to a client that writes everything before reading",
   async (bytes) => {
     const answer = "a".repeat(bytes);
     const { address } = await serveText({
@@ -33,7 +33,7 @@ it.each([1, 200_000])(
   },
 );
 
-it("a long error text arrives whole, or with its code and beginning where the client takes less", async () => {
+it("delivers a long status message whole, or truncates it to the client's header limit", async () => {
   const message = " zu groß ".repeat(20_000);
   const { address } = await serveText({
     one: () => Promise.reject(new StatusError(Status.NOT_FOUND, message)),
@@ -49,7 +49,7 @@ it("a long error text arrives whole, or with its code and beginning where the cl
   }
 });
 
-it("metadata that the client can not take is named, and an error keeps its code", async () => {
+it("reports metadata that exceeds the client's limit, and keeps an error's code", async () => {
   const large = { note: "a".repeat(100_000) };
   const { address } = await serveText({
     one(text, context) {
@@ -68,7 +68,7 @@ it("metadata that the client can not take is named, and an error keeps its code"
   expect(await openText(address).client.one("trailers")).toBe("trailers");
 });
 
-it("grpc-js, which names no limit, gets the code of an error that is too long for it", async () => {
+it("delivers the code of an oversized error to grpc-js, which advertises no limit", async () => {
   const long = "X".repeat(100_000);
   const { address } = await serveText({
     one: (text) => Promise.reject(new RpcError(Status.NOT_FOUND, long, text ? { long } : {})),
@@ -85,7 +85,7 @@ it("grpc-js, which names no limit, gets the code of an error that is too long fo
   }
 });
 
-it("a deadline or a signal says what the call was waiting for", async () => {
+it("says what the call was waiting for when its deadline passes or its signal aborts", async () => {
   const secure = await serveText({}, {}, { tls: await makeCertificate("unknown") });
   const { channel, client } = openText(secure.address, { tls: {} });
   await expect(client.one("")).rejects.toThrow("certificate");
@@ -106,7 +106,7 @@ it("a deadline or a signal says what the call was waiting for", async () => {
   await expect(full.client.one("", { timeoutMs: 20 })).rejects.toThrow("takes 1 calls at once");
 });
 
-it("a deadline between two attempts tells how the last one failed", async () => {
+it("reports the last attempt's failure when the deadline passes between retries", async () => {
   const world = new MemoryServices();
   onTestFinished(() => world.close());
   world.serve("a:1", (call) => call.fail(Status.UNAVAILABLE, "the database is down"));
@@ -122,7 +122,7 @@ it("a deadline between two attempts tells how the last one failed", async () => 
   await failed;
 });
 
-it("closing a channel cancels streams, and keeps answers that have come", async () => {
+it("cancels open streams when the channel closes, but keeps responses already received", async () => {
   const { address } = await serveText({
     async *down() {
       yield* "a".repeat(100);

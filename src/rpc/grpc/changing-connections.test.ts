@@ -38,14 +38,17 @@ function foreignServer(
 const renewing = (settings?: http2.Settings) =>
   foreignServer((session, count) => count !== 3 || session.close(), settings);
 
-it.each(["pick_first", "round_robin"])("renewed connections fail no call: %s", async (balancer) => {
-  for (const settings of [{}, { maxConcurrentStreams: 2 }]) {
-    const { client } = openText(await renewing(settings), { balancer });
-    for (let i = 0; i < 40; i++) expect(await client.one("x")).toBe("");
-    const texts = Array.from({ length: 50 }, (_, i) => "x".repeat(i % 10 === 9 ? 400_000 : 1));
-    expect(await Promise.all(texts.map((text) => client.one(text)))).toHaveLength(50);
-  }
-});
+it.each(["pick_first", "round_robin"])(
+  "fails no calls when the server rotates its connections: %s",
+  async (balancer) => {
+    for (const settings of [{}, { maxConcurrentStreams: 2 }]) {
+      const { client } = openText(await renewing(settings), { balancer });
+      for (let i = 0; i < 40; i++) expect(await client.one("x")).toBe("");
+      const texts = Array.from({ length: 50 }, (_, i) => "x".repeat(i % 10 === 9 ? 400_000 : 1));
+      expect(await Promise.all(texts.map((text) => client.one(text)))).toHaveLength(50);
+    }
+  },
+);
 
 function memoryWorld() {
   const world = new MemoryServices();
@@ -53,7 +56,7 @@ function memoryWorld() {
   return world;
 }
 
-it("a server that restarts again and again is there for each next call", async () => {
+it("reconnects immediately each time a server restarts", async () => {
   const world = memoryWorld();
   world.serve("a:1");
   const channel = world.open(["a:1"]);
@@ -64,7 +67,7 @@ it("a server that restarts again and again is there for each next call", async (
   }
 });
 
-it("a server that closes every connection at once is asked once a second, and calls wait for that", async () => {
+it("limits reconnects to one per second if the server drops every connection, and queues calls meanwhile", async () => {
   const world = memoryWorld();
   world.serve("a:1");
   const channel = world.open(["a:1"], { balancer: "round_robin" });
@@ -79,7 +82,7 @@ it("a server that closes every connection at once is asked once a second, and ca
   expect(await asked).toBe("a:1");
 });
 
-it("an endpoint whose backoff ended while another one hung is tried again", async () => {
+it("retries an endpoint whose backoff ended while another attempt was hanging", async () => {
   const world = memoryWorld();
   let giveUp = (_error: Error) => {};
   const hanging = new Promise<never>((_, reject) => {
@@ -96,7 +99,7 @@ it("an endpoint whose backoff ended while another one hung is tried again", asyn
   expect(await asked).toBe("a:1");
 });
 
-it("GOAWAY with an error ends the calls with its reason, also when the server stays", async () => {
+it("fails calls with the reason of an error GOAWAY, even if the server keeps the connection open", async () => {
   const { client } = openText(
     await foreignServer((session, count) => {
       if (count === 2) session.goaway(2, 0, Buffer.from("out of order"));
@@ -109,7 +112,7 @@ it("GOAWAY with an error ends the calls with its reason, also when the server st
   expect(await client.one("x")).toBe("");
 });
 
-it("metadata over the server's limit fails its own call, named limit or not", async () => {
+it("fails only the call whose metadata exceeds the server's limit, whether advertised or not", async () => {
   const metadata = new Metadata({ token: "a".repeat(200_000) });
   const failure = { code: Status.RESOURCE_EXHAUSTED, message: expect.stringContaining("metadata") };
   const own = openText((await serveText()).address);
@@ -120,7 +123,7 @@ it("metadata over the server's limit fails its own call, named limit or not", as
   expect(own.channel.statistics().subchannels[0]?.connections).toMatchObject([{ id: 1 }]);
 });
 
-it("streams that nobody reads, at either end, leave the connection to the others", async () => {
+it("keeps the connection usable while streams go unread at either end", async () => {
   const piece = "x".repeat(100_000);
   const { server, address } = await serveText({
     up: never,
@@ -139,7 +142,7 @@ it("streams that nobody reads, at either end, leave the connection to the others
   expect(await client.one("still")).toBe("still");
 });
 
-it("a listener sends its clients away and takes them again; methods come and go", async () => {
+it("lets clients reconnect after a listener drains, and rejects calls to a removed method", async () => {
   const { server, listener, address } = await serveText({
     one: (_, { headers }) => headers.join(),
   });
@@ -154,7 +157,7 @@ it("a listener sends its clients away and takes them again; methods come and go"
   await expect(client.one("")).rejects.toMatchObject({ code: Status.UNIMPLEMENTED });
 });
 
-it("a server takes connections that others have accepted", async () => {
+it("serves connections that were accepted elsewhere", async () => {
   const { server } = await serveText();
   const { accept } = server.acceptor();
   const { client } = openText(await listenOnLoopback(net.createServer(accept)));

@@ -39,7 +39,7 @@ async function serve(
  */
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
-it("a stream that the server has ended takes writes, and tells who waits", async () => {
+it("rejects writes to an ended stream without causing an unhandled rejection", async () => {
   const { client } = await serve({
     // biome-ignore lint/correctness/useYield: it has nothing to say
     async *both(names) {
@@ -76,7 +76,7 @@ it("a stream that the server has ended takes writes, and tells who waits", async
   await expect(response).rejects.toMatchObject({ code: Status.NOT_FOUND });
 });
 
-it("a write that waits for room may be left alone when the call ends", async () => {
+it("causes no unhandled rejection when a call ends while a write is blocked", async () => {
   const { client } = await serve({
     async up(_, context) {
       await new Promise((resolve) => context.signal.addEventListener("abort", resolve));
@@ -93,7 +93,7 @@ it("a write that waits for room may be left alone when the call ends", async () 
   }
 });
 
-it("a handler may go on with a call that is over", async () => {
+it("lets a handler use its context after the call has ended", async () => {
   let context: CallContext | undefined;
   let next: Promise<unknown> | undefined;
   const { client } = await serve({
@@ -123,7 +123,7 @@ it("a handler may go on with a call that is over", async () => {
   await expect(next).rejects.toMatchObject({ code: Status.CANCELLED });
 });
 
-it("an interceptor need not wait for the handler that it has called", async () => {
+it("lets an interceptor ignore the promise that next() returns", async () => {
   const hasty = onCall(async (_, next) => {
     next();
     throw new StatusError(Status.ABORTED, "no time");
@@ -150,7 +150,7 @@ it("an interceptor need not wait for the handler that it has called", async () =
   for (let i = 0; i < 5; i++) await turn();
 });
 
-it("nobody has to wait for a channel that gets ready, or that is closed", async () => {
+it("lets the caller ignore the promises of waitForReady, watchState and close", async () => {
   const connector = () => new Promise<never>(() => {});
   const channel = new Channel("127.0.0.1:1", {}, { connector });
   const ready = channel.waitForReady({ timeoutMs: 60_000 });

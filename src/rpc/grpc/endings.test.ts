@@ -45,7 +45,7 @@ async function openHanging() {
   return { ...opened, call };
 }
 
-it("a channel that closes gracefully can be hurried", async () => {
+it("shortens a channel's grace period when close is called again", async () => {
   const { channel, call } = await openHanging();
   const closed = channel.close(3_600_000);
   await channel.close(0);
@@ -53,7 +53,7 @@ it("a channel that closes gracefully can be hurried", async () => {
   expect(await call).toBe(Status.CANCELLED);
 });
 
-it("a server that stops gracefully can be hurried", async () => {
+it("shortens a server's grace period when shutdown is called again", async () => {
   const { server, call } = await openHanging();
   const stopped = server.shutdown(3_600_000);
   await server.shutdown(0);
@@ -61,14 +61,14 @@ it("a server that stops gracefully can be hurried", async () => {
   expect(await call).toBe(Status.UNAVAILABLE);
 });
 
-it("a stream whose request can not be encoded never begins", async () => {
+it("does not start a stream whose request cannot be encoded", async () => {
   const { channel, client } = await open({});
   const broken = 5 as unknown as string;
   expect(() => client.down(broken)).toThrow();
   expect(channel.statistics().callsStarted).toBe(0);
 });
 
-it("a handler that stops because its client left has not failed", async () => {
+it("does not report a handler that aborts because its call was cancelled", async () => {
   const reasons: unknown[] = [];
   const { client, failures } = await open({
     async one(request, context) {
@@ -93,7 +93,7 @@ it("a handler that stops because its client left has not failed", async () => {
   expect(failures).toEqual([]);
 });
 
-it("a stream that succeeds without a message has headers, if only empty ones", async () => {
+it("resolves headers as empty when a stream succeeds without a message", async () => {
   const { client } = await open({
     // biome-ignore lint/correctness/useYield: there is nothing to say
     async *down(_request, context) {
@@ -105,7 +105,7 @@ it("a stream that succeeds without a message has headers, if only empty ones", a
   expect((await stream.headers).isEmpty).toBe(true);
 });
 
-it("many calls may share a signal", async () => {
+it("lets many calls share a signal without a listener warning", async () => {
   const { client } = await open({ one: () => new Promise(() => {}) });
   const warn = vi.spyOn(process, "emitWarning");
   try {

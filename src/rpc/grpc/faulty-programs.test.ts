@@ -77,7 +77,7 @@ async function expectOwnFailure(client: Client, options: CallInit, text: string 
   }
 }
 
-it("metadata and credentials may be plain, and say what they can not be", async () => {
+it("accepts plain objects as metadata and credentials, and reports invalid values", async () => {
   const target = await serve((text, { metadata }) => metadata.get("who") ?? text);
   for (const like of [{ who: "Ann" }, new Map([["who", "Ann"]]), new Headers({ who: "Ann" })]) {
     for (const ask of Object.values(kinds)) {
@@ -93,7 +93,7 @@ it("metadata and credentials may be plain, and say what they can not be", async 
   await expect(kinds.unary?.(open(target), { metadata: wrong })).rejects.toBeInstanceOf(RpcError);
 });
 
-it("a promise that nobody has waited for is neither a message nor metadata", async () => {
+it("rejects a promise that is passed as a message or as metadata", async () => {
   const client = open(await serve());
   const forgotten = Promise.resolve("x") as never;
   await expect(async () => client.one(forgotten)).rejects.toThrow("wait for it first");
@@ -101,7 +101,7 @@ it("a promise that nobody has waited for is neither a message nor metadata", asy
   await expectOwnFailure(client, { metadata: forgotten }, "can not be a Promise");
 });
 
-it("a handler's headers and trailers may be plain, and say what they can not be", async () => {
+it("accepts plain objects as a handler's headers and trailers, and reports invalid values", async () => {
   const target = await serve((text, context) => {
     if (text === "x") return text;
     const metadata = text === "plain" ? { who: "Ann" } : ({ who: 5 } as never);
@@ -122,7 +122,7 @@ it("a handler's headers and trailers may be plain, and say what they can not be"
   }
 });
 
-describe("an interceptor of a channel", () => {
+describe("a client interceptor", () => {
   const failing = (where: "start" | "onMessage" | "onEnd" | "result"): ClientInterceptor => {
     return (next) => (method, options, listener) => {
       if (options.hashKey !== "wrong") return next(method, options, listener);
@@ -140,31 +140,34 @@ describe("an interceptor of a channel", () => {
     };
   };
 
-  it.each(["start", "onMessage", "onEnd", "result"] as const)("that fails: %s", async (where) => {
-    const client = open(await serve(), { interceptors: [failing(where)] });
-    const text = where === "result" ? "returned no call" : "a bug";
-    for (const ask of [kinds.unary, kinds["bidi stream"]] as const) {
-      const before = ask?.(client);
-      const wrong = async () => {
-        const call = ask === kinds.unary ? undefined : client.both({ hashKey: "wrong" });
-        if (call === undefined) return client.one("x", { hashKey: "wrong" });
-        call.write("x");
-        call.end();
-        for await (const _ of call);
-        return "";
-      };
-      await expect(wrong()).rejects.toThrow(text);
-      expect([await before, await ask?.(client)]).toEqual(["x", "x"]);
-    }
-  });
+  it.each(["start", "onMessage", "onEnd", "result"] as const)(
+    "fails only its own call when it has a bug in %s",
+    async (where) => {
+      const client = open(await serve(), { interceptors: [failing(where)] });
+      const text = where === "result" ? "returned no call" : "a bug";
+      for (const ask of [kinds.unary, kinds["bidi stream"]] as const) {
+        const before = ask?.(client);
+        const wrong = async () => {
+          const call = ask === kinds.unary ? undefined : client.both({ hashKey: "wrong" });
+          if (call === undefined) return client.one("x", { hashKey: "wrong" });
+          call.write("x");
+          call.end();
+          for await (const _ of call);
+          return "";
+        };
+        await expect(wrong()).rejects.toThrow(text);
+        expect([await before, await ask?.(client)]).toEqual(["x", "x"]);
+      }
+    },
+  );
 
-  it("that is none is refused with the channel", () => {
+  it("is rejected by the constructor if it does not return a function", () => {
     const interceptors = [() => undefined as never];
     expect(() => new Channel("127.0.0.1:1", { interceptors })).toThrow("must return a function");
   });
 });
 
-it("an interceptor or observer of a server that fails does not keep its caller waiting", async () => {
+it("ends the call when a server interceptor or observer throws", async () => {
   const target = await serve(undefined, {
     interceptors: [
       {
@@ -192,7 +195,7 @@ it("an interceptor or observer of a server that fails does not keep its caller w
   }
 });
 
-describe("a balancer", () => {
+describe("a custom balancer", () => {
   const fail = () => {
     throw new Error("a bug");
   };
@@ -206,7 +209,7 @@ describe("a balancer", () => {
     "its state is rubbish": () => Object.defineProperty(spread({})(), "state", { value: "fine" }),
   };
 
-  it.each(Object.keys(faults))("whose %s fails calls at once", async (name) => {
+  it.each(Object.keys(faults))("fails calls immediately when %s", async (name) => {
     const balancers = { own: faults[name] as BalancerFactory };
     const client = open(await serve(), { balancer: "own", balancers });
     const failure = { code: Status.INTERNAL, message: expect.stringContaining("balancer failed") };
@@ -214,14 +217,14 @@ describe("a balancer", () => {
     await expect(client.one("x", { waitForReady: true })).rejects.toMatchObject(failure);
   });
 
-  it("that is none is refused with the channel", () => {
+  it("is rejected by the constructor if its factory returns no balancer", () => {
     const balancers = { own: () => undefined as never as Balancer };
     const make = () => new Channel("127.0.0.1:1", { balancer: "own", balancers });
     expect(make).toThrow("returned no balancer");
   });
 });
 
-it("a resolver that gives rubbish fails calls at once, and may do better later", async () => {
+it("fails calls immediately on an invalid resolution, and recovers on a valid one", async () => {
   const address = await serve();
   const answers: unknown[] = [undefined, { endpoints: 5 }, { endpoints: [null] }];
   for (const answer of answers) {

@@ -109,7 +109,7 @@ afterAll(() => {
   process.off("unhandledRejection", onUncaught);
 });
 
-describe("a server under broken requests", () => {
+describe("a server that receives malformed requests", () => {
   const unexpected: unknown[] = [];
   let server: GrpcServer;
   let listener: Listener;
@@ -188,7 +188,7 @@ describe("a server under broken requests", () => {
     expect([unexpected, uncaught]).toEqual([[], []]);
   });
 
-  it("keeps nothing of what was never completed", async () => {
+  it("releases the budget of messages that were never completed", async () => {
     const channel = new Channel(`127.0.0.1:${listener.port}`);
     // Together, these requests need almost the whole budget for partial messages.
     const large = new Uint8Array(99_000);
@@ -198,7 +198,7 @@ describe("a server under broken requests", () => {
   });
 });
 
-describe("a client under broken responses", () => {
+describe("a client that receives malformed responses", () => {
   it(`settles every call (seed ${seed})`, async () => {
     const chance = new Chance(seed);
     const listener = await listen({

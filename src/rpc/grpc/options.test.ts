@@ -12,7 +12,7 @@ import { never, openText, readAll, serveText } from "./testing/loopback.ts";
 import { TextDefinition } from "./testing/text-service.ts";
 import type { ClientInterceptor } from "./types.ts";
 
-it("what would not do what it says is refused by name", async () => {
+it("rejects invalid options and arguments, naming the problem", async () => {
   const { address, server } = await serveText();
   const { channel, client } = openText(address);
   const call = (given: never) => client.one("", given);
@@ -57,7 +57,7 @@ it("what would not do what it says is refused by name", async () => {
   expect(await client.one("x")).toBe("x");
 });
 
-it("one object serves server, address, channel and call; what one of them does not know is told once", async () => {
+it("accepts one options object for server, listener, channel and call, and warns once each about an unknown option", async () => {
   const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
   onTestFinished(() => warn.mockRestore());
   const shared = {
@@ -71,7 +71,7 @@ it("one object serves server, address, channel and call; what one of them does n
   expect(warn.mock.calls.filter(([text]) => String(text).startsWith('"region"'))).toHaveLength(4);
 });
 
-it("false is no option, and digits are their number", async () => {
+it("treats false as an unset option and numeric strings as numbers", async () => {
   const options = { keepalive: false, interceptors: [false], maxReceiveMessageBytes: "10" };
   const { address, server } = await serveText({}, options as never, { tls: false as never });
   const { client, channel } = openText(address, { keepalive: false, credentials: false } as never);
@@ -84,7 +84,7 @@ it("false is no option, and digits are their number", async () => {
   await server.shutdown("SIGTERM" as never);
 });
 
-it("a point in time ends a call, in each of its forms; one that has passed sends nothing", async () => {
+it("honours every form of deadline, and does not send a call whose deadline has passed", async () => {
   const { channel, client } = openText((await serveText({ one: never })).address);
   await channel.waitForReady();
   const code = Status.DEADLINE_EXCEEDED;
@@ -101,7 +101,7 @@ it("a point in time ends a call, in each of its forms; one that has passed sends
   await expect(client.one("", { timeoutMs: 0 })).rejects.toMatchObject({ code, notExecuted: true });
 });
 
-it("null is no option, a handler's context is options, and interceptors may add their own", async () => {
+it("treats null as unset, accepts a handler's context as options, and lets interceptors add options", async () => {
   const noting: ClientInterceptor = (next) => (method, options, listener) =>
     next(method, { ...options, ...{ note: 1 } }, listener);
   const { address } = await serveText(
@@ -117,7 +117,7 @@ it("null is no option, a handler's context is options, and interceptors may add 
   expect(await openText(front.address).client.one("", { metadata })).toBe("Ann");
 });
 
-it("handlers of the wrong shape fail their own call, and the server's owner hears why", async () => {
+it("fails the call of a handler that returns the wrong kind of result, and reports it to onHandlerError", async () => {
   const told: unknown[] = [];
   const down = async (text: string) => {
     if (text === "throws") throw new StatusError(Status.NOT_FOUND, "nobody");
@@ -144,7 +144,7 @@ it("handlers of the wrong shape fail their own call, and the server's owner hear
   await expect(both.write("lost")).rejects.toThrow("after end()");
 });
 
-it("a call has its metadata as it was given, also when it has to wait", async () => {
+it("snapshots a call's metadata, so that later changes do not affect a queued call", async () => {
   const { address } = await serveText({ one: (_, { metadata }) => `${metadata.get("who")}` });
   const { client } = openText(address);
   const metadata = new Metadata();
@@ -155,7 +155,7 @@ it("a call has its metadata as it was given, also when it has to wait", async ()
   expect(await Promise.all(calls)).toEqual(["Ann", "Bob"]);
 });
 
-it("an interceptor that fails after it has begun its call leaves none open", async () => {
+it("cancels the call that an interceptor started before it threw", async () => {
   const failing: ClientInterceptor = (next) => (method, options, listener) => {
     next(method, options, listener);
     throw new Error("a bug");
@@ -165,7 +165,7 @@ it("an interceptor that fails after it has begun its call leaves none open", asy
   await expect.poll(() => channel.statistics().callsFailed).toBe(1);
 });
 
-it("a caller's notes reach its interceptors, and known options are checked all the same", async () => {
+it("passes unknown options to interceptors, and still validates the known ones", async () => {
   const seen: unknown[] = [];
   const reading: ClientInterceptor = (next) => (method, options, listener) => {
     seen.push(options);

@@ -32,7 +32,7 @@ function readAll(reader: MessageReader): Buffer[] {
 }
 
 describe("MessageReader", () => {
-  it("reads the same messages however the bytes are cut", () => {
+  it("reads the same messages however the input is split into chunks", () => {
     const payloads = fc.array(fc.uint8Array({ maxLength: 40_000, size: "max" }), { maxLength: 6 });
     fc.assert(
       fc.property(payloads, fc.array(fc.nat(50_000)), (messages, cuts) => {
@@ -59,7 +59,7 @@ describe("MessageReader", () => {
     );
   });
 
-  it("hands over in place what lies whole in a chunk", () => {
+  it("does not copy a message that is contained in one chunk", () => {
     const reader = new MessageReader(100, new ByteBudget(0));
     const chunk = framed(Buffer.from("abc"));
     reader.push(chunk, 0, chunk.length);
@@ -68,7 +68,7 @@ describe("MessageReader", () => {
     expect([reader.start, reader.end]).toEqual([5, 8]);
   });
 
-  it("allocates what came, not what was announced", () => {
+  it("allocates for the bytes received, not for the announced length", () => {
     const budget = new ByteBudget(100_000_000);
     const reader = new MessageReader(90_000_000, budget);
     const chunk = Buffer.alloc(10);
@@ -80,7 +80,7 @@ describe("MessageReader", () => {
     expect(budget.usedBytes).toBe(0);
   });
 
-  it("fails over the limit, over the budget and on an unknown flag", () => {
+  it("fails on an oversized message, an exhausted budget and an unknown flag", () => {
     const fail = (limit: number, budget: number, bytes: Buffer) => {
       const reader = new MessageReader(limit, new ByteBudget(budget));
       reader.push(bytes, 0, bytes.length);
@@ -148,7 +148,7 @@ describe("DeadlineWheel", () => {
     );
   });
 
-  it("takes deadlines of years", () => {
+  it("accepts a deadline that is years away", () => {
     const clock = new ManualClock(1_000);
     const wheel = new DeadlineWheel(clock);
     const entry = wheel.add(clock.now() + 1e13, () => expect.unreachable());
@@ -159,7 +159,7 @@ describe("DeadlineWheel", () => {
 });
 
 describe("Metadata", () => {
-  it("is made of whatever holds names and values", () => {
+  it("is built from an object, a Map, pairs or Headers", () => {
     const bytes = new Uint8Array([1]);
     const expected = [
       ["a", "1"],
@@ -175,7 +175,7 @@ describe("Metadata", () => {
     expect(Metadata.from(metadata)).toBe(metadata);
   });
 
-  it("survives the wire", () => {
+  it("round-trips through a header list", () => {
     const name = fc.stringMatching(/^x-[a-z0-9_.-]{1,10}$/).filter((one) => !one.endsWith("-bin"));
     const entry = fc.oneof(
       fc.tuple(name, fc.stringMatching(/^[\x21-\x7e]{0,20}$/)),
@@ -201,13 +201,13 @@ describe("Metadata", () => {
     );
   });
 
-  it("splits joined binary values and takes padding", () => {
+  it("splits comma-joined binary values and accepts base64 padding", () => {
     const metadata = Metadata.fromHeaders(["a-bin", "AQ==,Ag", "b", "1,2"]);
     expect(metadata.getAll("a-bin").map((one) => [...one])).toEqual([[1], [2]]);
     expect(metadata.getAll("b")).toEqual(["1,2"]);
   });
 
-  it("of a received call can go on to another, whose body is of another length", () => {
+  it("omits content-length, so that received metadata can be forwarded", () => {
     const received = Metadata.fromHeaders(["content-length", "7", "a", "b"]);
     expect([...received]).toEqual([["a", "b"]]);
   });
@@ -218,7 +218,7 @@ describe("Metadata", () => {
     expect(metadata.getAll("a")).toEqual(["b", "b"]);
   });
 
-  it("refuses what can not be sent", () => {
+  it("rejects invalid names and values", () => {
     for (const name of ["", "a b", ":path", "grpc-status", "te", "content-length", "ä"]) {
       expect(() => new Metadata({ [name]: "x" })).toThrow("not allowed");
     }
@@ -233,8 +233,8 @@ describe("Metadata", () => {
   });
 });
 
-describe("texts", () => {
-  it("status messages survive the wire and are printable there", () => {
+describe("text formats", () => {
+  it("round-trips status messages through printable ASCII", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (message) => {
         const encoded = encodeStatusMessage(message);
@@ -247,7 +247,7 @@ describe("texts", () => {
     expect(["0", "16", "17", "-1", "1x", ""].map(parseStatusCode)).toEqual([0, 16, 2, 2, 2, 2]);
   });
 
-  it("timeouts", () => {
+  it("parses and formats grpc-timeout values", () => {
     expect(["1H", "2M", "3S", "4m", "5u", "6n"].map(parseTimeout)).toEqual([
       3_600_000, 120_000, 3_000, 4, 0.005, 0.000006,
     ]);
@@ -265,7 +265,7 @@ describe("texts", () => {
     expect(formatTimeout(-5)).toBe("1n");
   });
 
-  it("targets", () => {
+  it("parses targets and rejects invalid ones", () => {
     const short = (target: string | string[]) =>
       parseTargets(target).map(({ host, port, path, secure }) => [host, port, path, secure]);
     expect(short("localhost:2379")).toEqual([["localhost", 2379, undefined, undefined]]);
@@ -320,7 +320,7 @@ function fakeSession() {
 }
 
 describe("keepalive", () => {
-  it("pings after silence and destroys without an answer", () => {
+  it("pings after silence and destroys the connection if no acknowledgement arrives", () => {
     const clock = new ManualClock(1_000);
     const { calls, session, asSession } = fakeSession();
     const options = { timeMs: 100, timeoutMs: 50, permitWithoutStream: false };
@@ -339,7 +339,7 @@ describe("keepalive", () => {
     expect(calls[1]).toContain("destroy keepalive ping failed");
   });
 
-  it("does not take a connection for dead on which something still comes", () => {
+  it("keeps a connection open while data still arrives on it", () => {
     const clock = new ManualClock(1_000);
     const { calls, session, asSession } = fakeSession();
     session.lastReceivedMs = clock.now();
@@ -356,7 +356,7 @@ describe("keepalive", () => {
     expect(calls[1]).toContain("destroy keepalive ping failed");
   });
 
-  it("ends a connection that pings too often, unless something was sent between", () => {
+  it("sends GOAWAY to a client that pings too often, unless the server sent data in between", () => {
     const { calls, session, asSession } = fakeSession();
     const enforcement = new PingEnforcement({ minTimeMs: 100, permitWithoutStream: false });
     let nowMs = 0;

@@ -142,17 +142,17 @@ async function failure(promise: Promise<unknown>): Promise<RpcError> {
 }
 
 describe("unary calls", () => {
-  it("answers", async () => {
+  it("returns the response", async () => {
     expect(Buffer.from(await echo().unary(Buffer.from("hello"))).toString()).toBe("hello");
     expect((await echo().unary(new Uint8Array(0))).length).toBe(0);
   });
 
-  it("carries a message longer than every window", async () => {
+  it("carries a message larger than the flow-control windows", async () => {
     const big = Buffer.alloc(3_000_000, "portal");
     expect(Buffer.compare(Buffer.from(await echo().unary(big)), big)).toBe(0);
   });
 
-  it("carries metadata both ways, bytes too", async () => {
+  it("carries text and binary metadata in both directions", async () => {
     let headers = new Metadata();
     let trailers = new Metadata();
     await echo().unary(new Uint8Array(1), {
@@ -175,13 +175,13 @@ describe("unary calls", () => {
     expect(error.metadata.get("x-why")).toBe("gone");
   });
 
-  it("tells nothing of an unknown exception", async () => {
+  it("hides the details of an unexpected exception", async () => {
     const metadata = new Metadata({ "x-fail": "bug" });
     const error = await failure(echo().unary(new Uint8Array(1), { metadata }));
     expect([error.code, error.message]).toEqual([Status.INTERNAL, "internal error"]);
   });
 
-  it("answers UNIMPLEMENTED for what is not there", async () => {
+  it("returns UNIMPLEMENTED for a missing handler, method or service", async () => {
     expect((await failure(echo().missing(new Uint8Array(1)))).code).toBe(Status.UNIMPLEMENTED);
     const byPath = (path: string) => failure(channel.rawUnary(path, new Uint8Array(0)));
     expect((await byPath("/test.Echo/Nope")).message).toBe(
@@ -190,13 +190,13 @@ describe("unary calls", () => {
     expect((await byPath("/test.Nope/Nope")).message).toBe("unknown service test.Nope");
   });
 
-  it("answers INTERNAL for a request that can not be decoded", async () => {
+  it("returns INTERNAL for a request that cannot be decoded", async () => {
     const error = await failure(echo().unary(new Uint8Array([0xff])));
     expect(error.code).toBe(Status.INTERNAL);
     expect(error.message).toBe("grpc: failed to unmarshal the received message: invalid wire type");
   });
 
-  it("limits what it receives, on both ends", async () => {
+  it("enforces message size limits on both ends", async () => {
     const big = new Uint8Array(4 * 1024 * 1024 + 1);
     const atServer = await failure(echo().unary(big));
     expect(atServer.code).toBe(Status.RESOURCE_EXHAUSTED);
@@ -208,7 +208,7 @@ describe("unary calls", () => {
     expect(sending.message).toBe("trying to send message larger than max (11 vs. 10)");
   });
 
-  it("compresses both ways, and limits what a message expands to", async () => {
+  it("compresses in both directions, and limits the decompressed size", async () => {
     const message = Buffer.alloc(100_000, "x");
     const metadata = new Metadata({ "x-gzip": "1" });
     const reply = await echo().unary(message, { encoding: "gzip", metadata });
@@ -218,14 +218,14 @@ describe("unary calls", () => {
     expect(error.code).toBe(Status.RESOURCE_EXHAUSTED);
   });
 
-  it("ends at the deadline and tells the handler", async () => {
+  it("ends at the deadline and aborts the handler's signal", async () => {
     aborted.length = 0;
     const error = await failure(echo().hang(new Uint8Array(1), { timeoutMs: 30 }));
     expect(error.code).toBe(Status.DEADLINE_EXCEEDED);
     await expect.poll(() => aborted).toEqual(["Hang"]);
   });
 
-  it("ends by an AbortSignal and tells the handler", async () => {
+  it("ends on an AbortSignal and aborts the handler's signal", async () => {
     aborted.length = 0;
     const controller = new AbortController();
     const ending = failure(echo().hang(new Uint8Array(1), { signal: controller.signal }));
@@ -237,7 +237,7 @@ describe("unary calls", () => {
     await expect.poll(() => aborted).toEqual(["Hang"]);
   });
 
-  it("tells a raw handler of a cancel, once, and ignores its late answer", async () => {
+  it("notifies a raw handler of a cancellation once, and ignores its late reply", async () => {
     rawCalls.length = 0;
     const controller = new AbortController();
     const reply = failure(
@@ -256,7 +256,7 @@ describe("unary calls", () => {
     call.reply(new Uint8Array(1), 0, 1);
   });
 
-  it("asks interceptors first and tells them the end", async () => {
+  it("runs interceptors before the handler and reports the status to their observers", async () => {
     ended.length = 0;
     const metadata = new Metadata({ "x-refuse": "1" });
     const error = await failure(echo().unary(new Uint8Array(1), { metadata }));
@@ -267,20 +267,20 @@ describe("unary calls", () => {
 });
 
 describe("streams", () => {
-  it("down", async () => {
+  it("carry responses from the server", async () => {
     const received: number[] = [];
     for await (const message of echo().down(new Uint8Array([5]))) received.push(message[0] ?? -1);
     expect(received).toEqual([0, 1, 2, 3, 4]);
   });
 
-  it("up, with more than fits into the windows", async () => {
+  it("carry more requests than fit in the flow-control windows", async () => {
     const call = echo().up();
     for (let i = 0; i < 100; i++) await call.write(new Uint8Array(100_000));
     call.end();
     expect(Buffer.from(await call.response).toString()).toBe("10000000");
   });
 
-  it("both ways, in turn", async () => {
+  it("alternate requests and responses", async () => {
     const call = echo().both();
     const replies = call[Symbol.asyncIterator]();
     for (const text of ["a", "", "c".repeat(70_000)]) {
@@ -292,7 +292,7 @@ describe("streams", () => {
     expect((await replies.next()).done).toBe(true);
   });
 
-  it("push back from a slow reader to the writer", async () => {
+  it("apply backpressure from a slow reader to the writer", async () => {
     const call = echo().both();
     let written = 0;
     const writing = (async () => {
@@ -315,7 +315,7 @@ describe("streams", () => {
     await expect.poll(() => ended).toContainEqual(["/test.Echo/Both", Status.CANCELLED]);
   });
 
-  it("refuse a second request where one is due", async () => {
+  it("fail if a single-request method receives zero or two requests", async () => {
     const ends: number[] = [];
     const handler: ClientCallListener = {
       onHeaders() {},

@@ -26,7 +26,7 @@ const Definition = {
   },
 } as const;
 
-it("tells a stream handler that threw that its call is over", async () => {
+it("calls onCancel on a stream handler that threw", async () => {
   const server = new GrpcServer({ onHandlerError: () => {} });
   let cancels = 0;
   server.addRawStream("/test.Throws/Both", () => ({

@@ -10,7 +10,7 @@ import { GrpcServer } from "./server/server.ts";
 const reply = Buffer.alloc(1024 * 1024);
 const maxSessionBytes = 8 * reply.length;
 
-it("refuses what a client that does not read asks for beyond the limit", async () => {
+it("rejects requests once a client's unread responses exceed the limit", async () => {
   const server = new GrpcServer();
   server.addRawUnary("/test.Big/Get", (call) => call.reply(reply, 0, reply.length));
   const listener = await server.listen({

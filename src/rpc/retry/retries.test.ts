@@ -9,7 +9,7 @@ const rule = {
   backoff: { initialMs: 100, maxMs: 1_000 },
 };
 
-test("what may have been executed is repeated only when that does no harm", () => {
+test("retries a call that may have been executed only if it is idempotent", () => {
   const retries = new Retries(rule, { clock: new ManualClock() });
   const code = Status.UNAVAILABLE;
   expect(retries.allows({ code, notExecuted: false }, false)).toBe(false);
@@ -22,7 +22,7 @@ test.each([
   ["the attempts are used up", {}, [100, 300]],
   ["the deadline would come first", { deadlineMs: 250 }, [100]],
   ["the signal aborts", { signal: AbortSignal.abort() }, []],
-])("pauses end when %s", async (_why, limits, expected) => {
+])("stops retrying when %s", async (_why, limits, expected) => {
   const clock = new ManualClock();
   const retries = new Retries(rule, { clock });
   const timesMs: number[] = [];

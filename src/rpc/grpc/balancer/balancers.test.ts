@@ -47,7 +47,7 @@ async function count(channel: Channel, calls: number): Promise<Record<string, nu
 }
 
 describe("pick_first", () => {
-  it("stays with the first that works, and tries the next beside one that is slow", async () => {
+  it("sticks to the first endpoint that connects, and tries the next in parallel when one is slow", async () => {
     world.serve("b:1");
     const connect = world.connect.bind(world);
     world.connect = (options) => (options.host === "a" ? new Promise(() => {}) : connect(options));
@@ -60,7 +60,7 @@ describe("pick_first", () => {
     expect(await count(channel, 10)).toEqual({ "b:1": 10 });
   });
 
-  it("shuffles the list when told to", async () => {
+  it("shuffles the endpoints when shuffleAddressList is set", async () => {
     const addresses = Array.from({ length: 8 }, (_, i) => `s${i}:1`);
     for (const address of addresses) world.serve(address);
     const balancer = { pick_first: { shuffleAddressList: true } };
@@ -71,14 +71,14 @@ describe("pick_first", () => {
 });
 
 describe("round_robin", () => {
-  it("gives all the same", async () => {
+  it("spreads calls evenly", async () => {
     const channel = await open(["a:1", "b:1", "c:1"], { balancer: "round_robin" });
     expect(await count(channel, 300)).toEqual({ "a:1": 100, "b:1": 100, "c:1": 100 });
   });
 });
 
 describe("weighted_round_robin", () => {
-  it("gives each its share by the endpoints' weights, also when they change", async () => {
+  it("spreads calls in proportion to the weights, including after they change", async () => {
     const endpoints = [{ address: "a:1", weight: 3 }, { address: "b:1" }];
     const channel = await open(endpoints, { balancer: "weighted_round_robin" });
     const before = await count(channel, 400);
@@ -95,7 +95,7 @@ describe("weighted_round_robin", () => {
 });
 
 describe("least_request", () => {
-  it("keeps away from whoever is slow", async () => {
+  it("avoids an endpoint with many calls in flight", async () => {
     const channel = await open(["a:1", "b:1", "c:1"], { balancer: "least_request" });
     const held: (() => void)[] = [];
     world.serve("a:1", (call) => held.push(() => answerText(call, "a:1")));
@@ -118,7 +118,7 @@ describe("least_request", () => {
 describe("ring_hash", () => {
   const keys = Array.from({ length: 200 }, (_, i) => `user-${i}`);
 
-  it("sends a key to the same endpoint, by call option or header", async () => {
+  it("sends a key to the same endpoint, whether it comes from a call option or a header", async () => {
     const balancer = { ring_hash: { requestHashHeader: "x-user" } };
     const channel = await open(["a:1", "b:1", "c:1"], { balancer });
     const byOption = await Promise.all(keys.map((hashKey) => ask(channel, { hashKey })));
@@ -137,7 +137,7 @@ describe("ring_hash", () => {
     expect(moved.length).toBe(byOption.filter((one) => one === "b:1").length);
   });
 
-  it("gives owners places by their weights, and moves few keys when one comes", () => {
+  it("divides the ring by weight, and moves few keys when an endpoint is added", () => {
     const owners = Array.from({ length: 10 }, (_, i) => ({
       name: `o${i}`,
       weight: i === 0 ? 3 : 1,
@@ -155,8 +155,8 @@ describe("ring_hash", () => {
   });
 });
 
-describe("a balancer of one's own", () => {
-  it("is chosen by its name and told its config", async () => {
+describe("a custom balancer", () => {
+  it("is selected by name and receives its config", async () => {
     const seen: unknown[] = [];
     const options: ChannelOptions = {
       balancer: { last: { loud: true } },

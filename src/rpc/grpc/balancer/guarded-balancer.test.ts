@@ -4,7 +4,7 @@ import type { Subchannel } from "../client/subchannel.ts";
 import { openText, serveText } from "../testing/loopback.ts";
 import { type Picker, SpreadBalancer } from "./spread-balancer.ts";
 
-it("a balancer picks in the context of the caller, also for calls that have waited", async () => {
+it("runs a custom picker in the caller's async context, even for queued calls", async () => {
   const storage = new AsyncLocalStorage<string>();
   const seen: unknown[] = [];
   let first: Subchannel | undefined;

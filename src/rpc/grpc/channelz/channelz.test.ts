@@ -44,7 +44,7 @@ async function open() {
 }
 
 describe("channelz", () => {
-  it("tells of servers, and of who is connected", async () => {
+  it("reports servers and their sockets", async () => {
     const { address, asker } = await open();
     const { server: servers, end } = await asker.getServers({});
     expect(end).toBe(true);
@@ -59,7 +59,7 @@ describe("channelz", () => {
     expect(socket?.data?.lastMessageReceivedTimestamp).toBeInstanceOf(Date);
   });
 
-  it("tells of a channel, its subchannel and its socket", async () => {
+  it("reports a channel, its subchannel and its socket", async () => {
     const { address, service, dial, asker } = await open();
     const channel = dial(address);
     service.addChannel(channel);
@@ -147,7 +147,7 @@ describe("channelz", () => {
     }, patience);
   });
 
-  it("tells why a channel does not connect", async () => {
+  it("reports why a channel cannot connect", async () => {
     const { service, dial, asker } = await open();
     const channel = dial("127.0.0.1:1");
     service.addChannel(channel);
@@ -160,7 +160,7 @@ describe("channelz", () => {
     });
   });
 
-  it("goes on in pages, and forgets channels that are closed", async () => {
+  it("paginates, and drops closed channels", async () => {
     const { address, service, dial, asker } = await open();
     const channels = Array.from({ length: 5 }, () => dial(address));
     for (const channel of channels) service.addChannel(channel);
@@ -182,7 +182,7 @@ describe("channelz", () => {
     await expect(gone).rejects.toMatchObject({ code: Status.NOT_FOUND });
   });
 
-  it("does not know other ids", async () => {
+  it("returns NOT_FOUND for unknown ids", async () => {
     const { asker } = await open();
     const notFound = { code: Status.NOT_FOUND };
     await expect(asker.getServer({ serverId: 99 })).rejects.toMatchObject(notFound);

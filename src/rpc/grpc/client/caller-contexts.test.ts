@@ -67,7 +67,7 @@ function watching() {
 const toSeen = (names: readonly string[], user: string) =>
   new Map(names.map((name) => [name, new Set([user])]));
 
-it("callbacks and credentials belong to the caller, also when the call has waited", async () => {
+it("runs callbacks and credentials in the caller's context, even for queued calls", async () => {
   const port = await serve();
   let listener: ResolverListener | undefined;
   const { client } = open("late:///name", {
@@ -94,7 +94,7 @@ it("callbacks and credentials belong to the caller, also when the call has waite
   for (const user of users) await ask(user);
 });
 
-it("interceptors and their listeners belong to the caller", async () => {
+it("runs interceptors and their listeners in the caller's context", async () => {
   const port = await serve();
   const seen: (string | undefined)[] = [];
   const interceptor: ClientInterceptor = (next) => (method, options, listener) => {
@@ -121,7 +121,7 @@ it("interceptors and their listeners belong to the caller", async () => {
   }
 });
 
-it("a listener on bytes belongs to the caller, and news of the channel to who made it", async () => {
+it("runs a raw listener in the caller's context, and onStateChange in the channel creator's", async () => {
   const port = await serve();
   const states = new Set<string | undefined>();
   const { channel } = storage.run("the owner", () =>
@@ -150,7 +150,7 @@ it("a listener on bytes belongs to the caller, and news of the channel to who ma
   expect(states).toEqual(new Set(["the owner"]));
 });
 
-it("credentials are asked for in the caller's context at each attempt", async () => {
+it("invokes credentials in the caller's context on each attempt", async () => {
   const port = await serve();
   const retryPolicy = {
     maxAttempts: 3,

@@ -16,21 +16,21 @@ beforeEach(() => {
 });
 afterEach(() => world.close());
 
-describe("credentials of a call", () => {
+describe("call credentials", () => {
   const token = (text: string) => () => new Metadata({ authorization: text });
   const open = (options: ChannelOptions) => {
     world.serve("a:1", (call) => answerText(call, call.metadata.get("authorization") ?? "none"));
     return world.open(["a:1"], options);
   };
 
-  it("are refused without TLS, unless that is allowed", async () => {
+  it("are rejected without TLS by default", async () => {
     const channel = open({});
     const call = channel.rawUnary("/t.T/Ask", Buffer.alloc(0), { credentials: token("x") });
     await expect(call).rejects.toThrow("the connection no TLS");
     expect(await ask(channel)).toBe("none");
   });
 
-  it("are asked for with each call, and the call's go before the channel's", async () => {
+  it("are invoked for each call, and a call's own override the channel's", async () => {
     let count = 0;
     const credentials = async () => new Metadata({ authorization: `token ${++count}` });
     const channel = open({ allowPlainCredentials: true, credentials });
@@ -38,7 +38,7 @@ describe("credentials of a call", () => {
     expect(await ask(channel, { credentials: token("own") })).toBe("own");
   });
 
-  it("that can not be had end the call", async () => {
+  it("fail the call if they throw or time out", async () => {
     const channel = open({ allowPlainCredentials: true });
     const failing = (error: Error) => ({ credentials: () => Promise.reject(error) });
     expect(await ask(channel, failing(new Error("no key")))).toBe("UNAUTHENTICATED");
@@ -52,7 +52,7 @@ describe("credentials of a call", () => {
 });
 
 describe("onFinish", () => {
-  it("tells how a call went: status, times, attempts", async () => {
+  it("reports the status, timing and attempts of a call", async () => {
     const reports: CallReport[] = [];
     const options = { onFinish: (report: CallReport) => reports.push(report) };
     world.serve("a:1", (call, message) => {
@@ -84,7 +84,7 @@ describe("service config", () => {
   const open = (methodConfig: ServiceConfig["methodConfig"], options: ChannelOptions = {}) =>
     world.open(["a:1"], { serviceConfig: { ...(methodConfig && { methodConfig }) }, ...options });
 
-  it("sets a timeout, and the sooner of two counts", async () => {
+  it("sets a timeout, unless the call has a shorter one", async () => {
     world.serve("a:1", () => {});
     const channel = open([{ name: [{ service: "t.T" }], timeout: "2s" }]);
     const [ruled, sooner] = [ask(channel), ask(channel, { timeoutMs: 500 })];
@@ -105,7 +105,7 @@ describe("service config", () => {
     expect(await patient).toBe("a:1");
   });
 
-  it("bounds messages", async () => {
+  it("limits message sizes", async () => {
     world.serve("a:1", (call) => answerText(call, "x".repeat(100)));
     const channel = open([
       { name: [{}], maxRequestMessageBytes: 10, maxResponseMessageBytes: 1_000 },
@@ -117,7 +117,7 @@ describe("service config", () => {
 });
 
 describe("channel", () => {
-  it("ends everything at close, whatever it waits for", async () => {
+  it("cancels calls that wait for a retry or for credentials when it closes", async () => {
     world.serve("a:1", (call) => call.fail(Status.UNAVAILABLE, "not now"));
     const retryPolicy = {
       maxAttempts: 3,
@@ -135,7 +135,7 @@ describe("channel", () => {
     expect(await Promise.all(calls)).toEqual(["CANCELLED", "CANCELLED"]);
   });
 
-  it("is not harmed by a callback that throws", async () => {
+  it("keeps working when a callback throws", async () => {
     const warnings: Error[] = [];
     const onWarning = (warning: Error) => warnings.push(warning);
     process.on("warning", onWarning);
@@ -151,7 +151,7 @@ describe("channel", () => {
     expect(warnings.map((warning) => warning.message)).toContain("a bug of the user's");
   });
 
-  it("tells its states to who watches them", async () => {
+  it("reports state changes to watchState", async () => {
     const channel = world.open(["a:1"]);
     const seen: ChannelState[] = [channel.state];
     const watching = (async () => {
@@ -172,7 +172,7 @@ describe("channel", () => {
     await expect(channel.waitForReady()).rejects.toMatchObject({ code: Status.CANCELLED });
   });
 
-  it("waits for a connection no longer than it is told", async () => {
+  it("stops waiting for ready at the timeout or when the signal aborts", async () => {
     const channel = world.open(["a:1"]);
     const ready = channel.waitForReady({ timeoutMs: 500 });
     const failed = expect(ready).rejects.toThrow("still TRANSIENT_FAILURE: connection error");
@@ -186,7 +186,7 @@ describe("channel", () => {
     await up;
   });
 
-  it("rests after 30 minutes without a call, and connects again for the next", async () => {
+  it("becomes idle after 30 minutes without a call, and reconnects for the next call", async () => {
     world.serve("a:1");
     const channel = world.open(["a:1"]);
     expect(await ask(channel)).toBe("a:1");
@@ -199,7 +199,7 @@ describe("channel", () => {
     expect(await ask(channel)).toBe("a:1");
   });
 
-  it("tries again after 1 s, then later and later, up to 2 minutes", async () => {
+  it("backs off exponentially from 1 s to 2 minutes", async () => {
     const channel = world.open(["a:1"], {}, { random: () => 0.5 });
     void channel.waitForReady().catch(() => undefined);
     const delays: number[] = [];
@@ -217,7 +217,7 @@ describe("channel", () => {
     expect(delays.slice(-2)).toEqual([120, 120]);
   });
 
-  it("counts what it does", async () => {
+  it("counts calls in its statistics", async () => {
     world.serve("a:1", (call, message) => {
       if (message.length === 0) answerText(call, "ok");
     });
@@ -245,7 +245,7 @@ describe("channel", () => {
   });
 });
 
-it("takes another connection when one has used up its streams", async () => {
+it("opens a new connection when one runs out of stream ids", async () => {
   world.serve("a:1");
   const sessions: { draining: boolean }[] = [];
   const connect = createConnector({}, undefined, () => world);

@@ -78,7 +78,7 @@ describe("Channel", () => {
     expect(channel.state).toBe("SHUTDOWN");
   });
 
-  it("fails with UNAVAILABLE, or waits for a server when asked to", async () => {
+  it("fails with UNAVAILABLE, or waits for a server if waitForReady is set", async () => {
     const port = await deadPort();
     const { channel } = open([port]);
     expect(await codeOf(ask(channel))).toBe(Status.UNAVAILABLE);
@@ -91,14 +91,14 @@ describe("Channel", () => {
     expect(await waiting).toBe("late");
   });
 
-  it("bounds the calls that wait", async () => {
+  it("limits the number of queued calls", async () => {
     const { channel } = open([await deadPort()], { pendingCallsMax: 2 });
     const options = { waitForReady: true, timeoutMs: 60 };
     const codes = await Promise.all([1, 2, 3].map(() => codeOf(ask(channel, options))));
     expect(codes.sort()).toEqual([4, 4, 8]);
   });
 
-  it("pick_first takes the first that works and goes on to the next when it is lost", async () => {
+  it("uses the first reachable endpoint with pick_first, and fails over when it is lost", async () => {
     const first = await startServer("first");
     const second = await startServer("second");
     const { channel } = open([await deadPort(), first.port, second.port]);
@@ -107,7 +107,7 @@ describe("Channel", () => {
     await expect.poll(() => ask(channel).catch(() => "")).toBe("second");
   });
 
-  it("round_robin takes turns and leaves out what is lost", async () => {
+  it("rotates through the endpoints with round_robin, skipping lost ones", async () => {
     const servers = [await startServer("a"), await startServer("b"), await startServer("c")];
     const { channel } = open(
       servers.map((server) => server.port),
@@ -125,7 +125,7 @@ describe("Channel", () => {
     await expect.poll(seen).toBe("a,b,c");
   });
 
-  it("loses no call when a server goes away gracefully", async () => {
+  it("loses no calls when a server shuts down gracefully", async () => {
     const first = await startServer("first");
     const second = await startServer("second");
     const { channel } = open([first.port, second.port]);
@@ -188,7 +188,7 @@ describe("Channel", () => {
 });
 
 describe("Channel with TLS", () => {
-  it("checks a host's certificate by the name that was looked up, and lets credentials pass", async () => {
+  it("verifies the certificate against the resolved host name, and sends call credentials", async () => {
     const { key, certificate: cert } = await makeSelfSigned(["localhost"], 1, new Date());
     const server = new GrpcServer();
     server.addRawUnary("/t.T/Name", (call) => {
@@ -212,7 +212,7 @@ describe("Channel with TLS", () => {
   });
 });
 
-it("a writer goes on, whatever else HTTP/2 is told about waiting", async () => {
+it("resumes a blocked writer even if http2Options sets a different high-water mark", async () => {
   const server = new GrpcServer();
   let read = () => {};
   const mayRead = new Promise<void>((resolve) => {

@@ -30,7 +30,7 @@ const program = `
   await say(other.close(Infinity));
 `;
 
-it("calls and waits keep a process alive; idle, connecting and failing channels do not", async () => {
+it("keeps the process alive for calls and waits, but not for idle, connecting or failing channels", async () => {
   const addresses = [
     (await serveText({ one: () => sleep(50, "") })).address,
     (await serveText({}, {}, { tls: await makeCertificate("server") })).address,

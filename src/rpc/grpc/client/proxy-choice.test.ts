@@ -21,7 +21,7 @@ it.each([
   ["localhost:1", { https_proxy }, false],
   ["localhost:1", { grpc_proxy: https_proxy }, true],
   ["unix:socket", { grpc_proxy: https_proxy }, false],
-])("%s with %j: %s", (target, environment, isProxied) => {
+])("target %s with environment %j is proxied: %s", (target, environment, isProxied) => {
   const endpoint = parseTargets(target)[0] as Endpoint;
   expect(new ProxyChoice(undefined, environment).covers(endpoint)).toBe(isProxied);
   expect(new ProxyChoice(false, environment).covers(endpoint)).toBe(false);
@@ -45,7 +45,7 @@ async function startProxy(port: number) {
   return { asked, address: await listenOnLoopback(server) };
 }
 
-it("the proxy looks the name up, and a refusal names it without the password", async () => {
+it("lets the proxy resolve the name, and reports a refusal without the password", async () => {
   const server = await serveText();
   const { asked, address } = await startProxy(server.listener.port);
   const call = (target: string, login: string) => {
@@ -65,7 +65,7 @@ it("the proxy looks the name up, and a refusal names it without the password", a
   expect(() => openText(server.address, { proxy: "socks5://a" })).toThrow("option proxy");
 });
 
-it("TLS runs through the tunnel, and the certificate is the target's, not the proxy's", async () => {
+it("runs TLS through the tunnel and verifies the certificate against the target", async () => {
   const tls = await makeCertificate("server");
   const server = await serveText({}, {}, { tls });
   const { asked, address } = await startProxy(server.listener.port);

@@ -7,7 +7,7 @@ const method = (path: string) => {
 };
 
 describe("service config", () => {
-  it("gives a method the rules of its closest name", () => {
+  it("applies the most specific entry to a method", () => {
     const config = new CheckedServiceConfig(
       JSON.stringify({
         methodConfig: [
@@ -27,13 +27,13 @@ describe("service config", () => {
     expect(new CheckedServiceConfig({}).rulesFor(method("/x.Y/Z"))).toBeUndefined();
   });
 
-  it("takes five attempts at most", () => {
+  it("caps maxAttempts at five", () => {
     const hedgingPolicy = { maxAttempts: 50 };
     const config = new CheckedServiceConfig({ methodConfig: [{ name: [{}], hedgingPolicy }] });
     expect(config.rulesFor(method("/x.Y/Z"))?.repeat).toMatchObject({ attemptsMax: 5 });
   });
 
-  it("says what is wrong, and where", () => {
+  it("names the invalid field and the expected value", () => {
     const retryPolicy = {
       maxAttempts: 3,
       initialBackoff: "1s",

@@ -25,8 +25,8 @@ const open = (options: ChannelOptions = {}) =>
 const resolve = (methodConfig: ServiceConfig["methodConfig"] = []) =>
   listener.onResolved({ endpoints: [{ address: "a:1" }], serviceConfig: { methodConfig } });
 
-describe("a call that begins before the name is resolved", () => {
-  it("has the timeout of the resolver's service config", async () => {
+describe("a call that starts before the name is resolved", () => {
+  it("uses the timeout from the resolver's service config", async () => {
     world.serve("a:1", () => {});
     const answer = ask(open());
     resolve([{ name: [{}], timeout: "2s" }]);
@@ -35,7 +35,7 @@ describe("a call that begins before the name is resolved", () => {
     expect(await answer).toBe("DEADLINE_EXCEEDED");
   });
 
-  it("has its retry policy, and tells of its attempts", async () => {
+  it("uses the resolver's retry policy and reports its attempts", async () => {
     let calls = 0;
     world.serve("a:1", (call) => {
       calls++;
@@ -67,7 +67,7 @@ describe("a call that begins before the name is resolved", () => {
     expect(await answer).toBe("a:1");
   });
 
-  it("ends by its deadline, its signal and with the channel", async () => {
+  it("ends on its deadline, on its signal and when the channel closes", async () => {
     const channel = open();
     const late = ask(channel, { timeoutMs: 100 });
     const stop = new AbortController();
@@ -85,7 +85,7 @@ describe("a call that begins before the name is resolved", () => {
     expect(channel.statistics()).toMatchObject({ callsFailed: 5, callsWaiting: 0 });
   });
 
-  it("counts the time that it has waited", async () => {
+  it("counts the wait for the resolver against its timeout", async () => {
     world.serve("a:1", () => {});
     const answer = ask(open(), { timeoutMs: 1_000 });
     world.clock.advance(900);
@@ -95,7 +95,7 @@ describe("a call that begins before the name is resolved", () => {
     expect(await answer).toBe("DEADLINE_EXCEEDED");
   });
 
-  it("fails with the resolver, unless it waits for ready", async () => {
+  it("fails when resolution fails, unless it waits for ready", async () => {
     world.serve("a:1", () => {});
     const channel = open();
     const [hasty, patient] = [ask(channel), ask(channel, { waitForReady: true })];
@@ -115,7 +115,7 @@ describe("a call that begins before the name is resolved", () => {
     ]);
   });
 
-  it("is refused where too many wait", async () => {
+  it("is rejected when too many calls are queued", async () => {
     const channel = open({ pendingCallsMax: 1 });
     const first = ask(channel);
     expect(await ask(channel)).toBe("RESOURCE_EXHAUSTED");
@@ -125,7 +125,7 @@ describe("a call that begins before the name is resolved", () => {
     expect(channel.statistics()).toMatchObject({ callsSucceeded: 1, callsFailed: 1 });
   });
 
-  it("keeps what is written, in order, and pushes back", async () => {
+  it("buffers writes and applies backpressure", async () => {
     const events: string[] = [];
     const channel = open({ streamHighWaterBytes: 3 });
     const itsListener: ClientCallListener = {
@@ -145,7 +145,7 @@ describe("a call that begins before the name is resolved", () => {
   });
 });
 
-it("addresses need no resolver: calls to them begin at once", async () => {
+it("starts connecting synchronously when the target is a literal address", async () => {
   world.serve("10.0.0.1:80");
   for (const target of ["10.0.0.1:80", ["10.0.0.1:80"], "ipv4:10.0.0.1:80"]) {
     const channel = world.open(target);

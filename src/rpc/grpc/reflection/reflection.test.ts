@@ -74,7 +74,7 @@ function filesIn(answer: Awaited<ReturnType<typeof ask>>[number]): string[] {
   });
 }
 
-it("lists all services, by either version", async () => {
+it("lists all services, including both reflection versions", async () => {
   const [answer] = await ask({ $case: "listServices", value: "" });
   expect(answer).toMatchObject({ $case: "listServicesResponse" });
   const names = (answer as { value: { service: { name: string }[] } }).value.service;
@@ -87,7 +87,7 @@ it("lists all services, by either version", async () => {
   ]);
 });
 
-it("gives a symbol's file with what it imports, and each file once in a stream", async () => {
+it("returns a symbol's file with its imports, and sends each import once per stream", async () => {
   const answers = await ask(
     { $case: "fileContainingSymbol", value: "shop.Orders.Get" },
     { $case: "fileByFilename", value: "shop.proto" },
@@ -102,7 +102,7 @@ it("gives a symbol's file with what it imports, and each file once in a stream",
   ]);
 });
 
-it("knows extensions", async () => {
+it("finds extensions by number and by message", async () => {
   const [file, numbers, none] = await ask(
     {
       $case: "fileContainingExtension",
@@ -116,7 +116,7 @@ it("knows extensions", async () => {
   expect(none).toMatchObject({ value: { extensionNumber: [] } });
 });
 
-it("says what it does not know", async () => {
+it("returns NOT_FOUND for unknown symbols, files and messages", async () => {
   const answers = await ask(
     { $case: "fileContainingSymbol", value: "raw.Bytes" },
     { $case: "fileByFilename", value: "nothing.proto" },

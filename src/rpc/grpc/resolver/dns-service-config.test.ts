@@ -123,22 +123,22 @@ describe("service config from DNS", () => {
   const record = `grpc_config=${JSON.stringify(choices)}`;
   const none = { serviceConfig: { methodConfig: [] } };
 
-  it("is read when that is asked for, and replaces the channel's own", async () => {
+  it("replaces the channel's config when dns.serviceConfig is set", async () => {
     expect(record.length).toBeGreaterThan(255);
     const dns = { serviceConfig: true };
     expect(await callShop(record, { dns, ...none })).toMatchObject({ answer: "yes", calls: 2 });
   });
 
-  it("is not asked for otherwise", async () => {
+  it("is ignored by default", async () => {
     expect(await callShop(record, none)).toMatchObject({ answer: "UNAVAILABLE", calls: 1 });
   });
 
-  it("that is missing leaves the channel's own", async () => {
+  it("leaves the channel's config in effect if there is no record", async () => {
     const options = { dns: { serviceConfig: true }, serviceConfig: retrying };
     expect(await callShop(undefined, options)).toMatchObject({ answer: "yes", calls: 2 });
   });
 
-  it("that is wrong costs no address, and is told", async () => {
+  it("reports an invalid record, and still uses the addresses", async () => {
     const options = { dns: { serviceConfig: true }, serviceConfig: retrying };
     const { answer, channel } = await callShop("grpc_config={", options);
     expect(answer).toBe("yes");
@@ -146,14 +146,14 @@ describe("service config from DNS", () => {
   });
 });
 
-describe("choices of a service config", () => {
+describe("service config choices", () => {
   const choose = (list: unknown, percentile = 50) =>
     chooseServiceConfig(["v=spf1", `grpc_config=${JSON.stringify(list)}`], {
       hostName: "h1",
       percentile,
     });
 
-  it("the first that fits counts", () => {
+  it("selects the first choice that matches", () => {
     const canary = { serviceConfig: { a: 1 }, percentage: 10 };
     const list = [canary, { serviceConfig: { b: 1 }, clientHostName: ["h1"] }];
     expect(choose(list, 9.9)).toEqual({ a: 1 });
@@ -163,7 +163,7 @@ describe("choices of a service config", () => {
     expect(chooseServiceConfig(["v=spf1"], { hostName: "", percentile: 0 })).toBeUndefined();
   });
 
-  it("all must be right, also those that do not fit", () => {
+  it("validates every choice, including those that do not match", () => {
     expect(() => choose([{ serviceConfig: {}, percentage: 101 }])).toThrow("percentage is 101");
     expect(() => choose([{ percentage: 1 }])).toThrow("choice 1.serviceConfig is missing");
     expect(() => choose([{ serviceConfig: {}, clientLanguage: "go" }])).toThrow("must be a list");

@@ -26,7 +26,7 @@ function names(addresses: Record<string, readonly string[]>) {
 }
 
 describe("dns", () => {
-  it("uses all addresses of a host, under the host's name", async () => {
+  it("uses all addresses of a host, with the host name as authority", async () => {
     const { hostNames } = names({ shop: ["10.0.0.1", "10.0.0.2", "10.0.0.1"] });
     const authorities = new Set<string | undefined>();
     for (const address of ["10.0.0.1:80", "10.0.0.2:80"]) {
@@ -44,7 +44,7 @@ describe("dns", () => {
     expect(world.connects.sort()).toEqual(["10.0.0.1:80", "10.0.0.2:80"]);
   });
 
-  it("asks again from time to time, and soon after a loss, but not in quick succession", async () => {
+  it("resolves again periodically and after a lost connection, subject to the minimum interval", async () => {
     const { addresses, asked, hostNames } = names({ shop: ["10.0.0.1"] });
     world.serve("10.0.0.1:80");
     world.serve("10.0.0.2:80");
@@ -67,7 +67,7 @@ describe("dns", () => {
     expect(await ask(channel)).toBe("10.0.0.2:80");
   });
 
-  it("says why a name is of no use, and goes on trying", async () => {
+  it("reports why a lookup failed, and retries it", async () => {
     const { addresses, asked, hostNames } = names({});
     const channel = world.open("nobody:80", {}, { hostNames });
     await expect(channel.rawUnary("/t.T/Ask", Buffer.alloc(0))).rejects.toThrow(
@@ -84,14 +84,14 @@ describe("dns", () => {
 });
 
 describe("targets", () => {
-  it("ipv4 and ipv6 name several addresses", async () => {
+  it("accepts several addresses with ipv4 and ipv6", async () => {
     world.serve("10.0.0.2:80");
     expect(await ask(world.open("ipv4:10.0.0.1:80,10.0.0.2:80"))).toBe("10.0.0.2:80");
     expect(await ask(world.open("ipv6:[::1]:80,10.0.0.2:80"))).toBe("10.0.0.2:80");
     expect(world.connects).toContain("::1:80");
   });
 
-  it("unix and unix-abstract name sockets", async () => {
+  it("connects to Unix sockets with unix and unix-abstract", async () => {
     world.serve("/run/x.sock", (call) => call.reply(Buffer.from("file"), 0, 4));
     world.serve("\0x", (call) => call.reply(Buffer.from("abstract"), 0, 8));
     expect(await ask(world.open("unix:/run/x.sock"))).toBe("file");
@@ -99,7 +99,7 @@ describe("targets", () => {
     expect(await ask(world.open("unix-abstract:x"))).toBe("abstract");
   });
 
-  it("without a port have gRPC's, 443", async () => {
+  it("defaults to port 443", async () => {
     const { hostNames } = names({ shop: ["10.0.0.1"] });
     world.serve("10.0.0.1:443", (call) => {
       answerText(call, call.headers[call.headers.indexOf(":authority") + 1] ?? "");
@@ -115,14 +115,14 @@ describe("targets", () => {
     expect(() => world.open(["shop"])).toThrow("it is not host:port");
   });
 
-  it("of an unknown scheme are refused at once", () => {
+  it("rejects an unknown scheme or a custom DNS server in the constructor", () => {
     expect(() => world.open("consul://shop")).toThrow("the scheme is not known");
     expect(() => world.open("etcd:///shop")).toThrow("resolvers: channelResolvers(client)");
     expect(() => world.open("dns://8.8.8.8/shop:80")).toThrow("write dns:///host:port");
   });
 });
 
-describe("a resolver of one's own", () => {
+describe("a custom resolver", () => {
   let listener: ResolverListener;
   const targets: unknown[] = [];
   let closed = 0;
@@ -135,7 +135,7 @@ describe("a resolver of one's own", () => {
   const tell = (...addresses: string[]) =>
     listener.onResolved({ endpoints: addresses.map((address) => ({ address })) });
 
-  it("is chosen by its scheme, started by the first call and closed with the channel", async () => {
+  it("is selected by scheme, started by the first call and closed with the channel", async () => {
     const channel = world.open("list://a/b/c", options);
     expect(targets).toEqual([]);
     const answer = ask(channel);
@@ -152,7 +152,7 @@ describe("a resolver of one's own", () => {
     expect(channel.state).toBe("SHUTDOWN");
   });
 
-  it("changes the list: who stays keeps the connection, who goes finishes its calls", async () => {
+  it("keeps the connections of remaining endpoints, and lets removed ones finish their calls", async () => {
     const held: (() => void)[] = [];
     for (const address of ["a:1", "b:1", "c:1"]) {
       world.serve(address, (call, message) => {
@@ -181,7 +181,7 @@ describe("a resolver of one's own", () => {
     expect(channel.statistics().subchannels.map((one) => one.address)).toEqual(["b:1", "c:1"]);
   });
 
-  it("that fails later costs nothing; an empty list and a bad address are told", async () => {
+  it("keeps the last list after a failure, skips invalid addresses and reports an empty list", async () => {
     const channel = world.open("list:x", options);
     world.serve("a:1");
     const first = ask(channel);
@@ -197,7 +197,7 @@ describe("a resolver of one's own", () => {
     expect(await ask(channel)).toBe("a:1");
   });
 
-  it("may bring a service config, and a wrong one is not used", async () => {
+  it("can supply a service config, which is ignored if it is invalid", async () => {
     const channel = world.open("list:x", { resolvers: { list } });
     for (const address of ["a:1", "b:1"]) world.serve(address);
     channel.connect();
@@ -210,7 +210,7 @@ describe("a resolver of one's own", () => {
     expect(new Set([await ask(channel), await ask(channel)]).size).toBe(2);
   });
 
-  it("may change the balancer while calls are under way", async () => {
+  it("can change the balancer while calls are in flight", async () => {
     const held: (() => void)[] = [];
     for (const address of ["a:1", "b:1"]) {
       world.serve(address, (call) => {

@@ -70,7 +70,7 @@ async function pass(ms: number): Promise<void> {
 const attemptHeaders = () => calls.map((call) => call.metadata.get("grpc-previous-rpc-attempts"));
 
 describe("retry", () => {
-  it("tries again with growing delays, and tells the server how often", async () => {
+  it("retries with exponential backoff and sends grpc-previous-rpc-attempts", async () => {
     const channel = open({ retryPolicy }, {}, fail(14), fail(14), fail(14), succeed);
     const reports: CallReport[] = [];
     const answer = ask(channel, { onFinish: (report: CallReport) => reports.push(report) }, "hi");
@@ -97,7 +97,7 @@ describe("retry", () => {
     expect([await answer, calls.length]).toEqual(["UNAVAILABLE", 4]);
   });
 
-  it("does not try again after a status that the policy does not name", async () => {
+  it("does not retry a status that the policy does not list", async () => {
     const channel = open({ retryPolicy }, {}, fail(Status.NOT_FOUND));
     expect([await ask(channel), calls.length]).toEqual(["NOT_FOUND", 1]);
   });
@@ -111,7 +111,7 @@ describe("retry", () => {
     expect([await answer, calls.length]).toEqual(["UNAVAILABLE", 2]);
   });
 
-  it("is throttled when too much fails", async () => {
+  it("is throttled after too many failures", async () => {
     const retryThrottling = { maxTokens: 4, tokenRatio: 0.5 };
     const channel = open({ retryPolicy }, { retryThrottling }, fail(14), fail(14), succeed);
     const first = ask(channel);
@@ -125,7 +125,7 @@ describe("retry", () => {
     expect([await second, calls.length]).toEqual(["UNAVAILABLE", 1]);
   });
 
-  it("ends at the deadline and when it is cancelled, also between attempts", async () => {
+  it("ends at the deadline or on cancellation, even between attempts", async () => {
     const channel = open({ retryPolicy }, {}, fail(14));
     const late = ask(channel, { timeoutMs: 500 });
     await pass(600);
@@ -139,13 +139,13 @@ describe("retry", () => {
     expect(calls.length).toBe(2);
   });
 
-  it("does not repeat what is too large to keep", async () => {
+  it("does not retry a request that exceeds the per-call buffer", async () => {
     const channel = open({ retryPolicy }, {}, fail(14));
     expect(await ask(channel, {}, "x".repeat(1_001))).toBe("UNAVAILABLE");
     expect(calls.length).toBe(1);
   });
 
-  it("keeps no more for all calls together than the channel may", async () => {
+  it("limits the retry buffer across all of the channel's calls", async () => {
     const channel = open({ retryPolicy }, {}, fail(14), fail(14), succeed);
     const answers = [ask(channel, {}, "x".repeat(800)), ask(channel, {}, "x".repeat(800))];
     await pass(1_200);
@@ -154,7 +154,7 @@ describe("retry", () => {
     expect(await ask(channel, {}, "x".repeat(800))).toBe("done");
   });
 
-  it("repeats a stream of requests with all that was written", async () => {
+  it("replays all written messages when it retries a request stream", async () => {
     const { client, received } = openUpload("1s");
     const call = client.up();
     const written = ["a", "b", "c"].map((text) => call.write(Buffer.from(text)));
@@ -169,7 +169,7 @@ describe("retry", () => {
     expect(received).toEqual(["attempt", "attempt"]);
   });
 
-  it("stops keeping a stream that grows too large, and goes on with it", async () => {
+  it("commits a stream that outgrows the retry buffer, and completes it", async () => {
     const { client, received } = openUpload("0.001s");
     received.push("as if one had failed");
     const call = client.up();
@@ -178,7 +178,7 @@ describe("retry", () => {
     expect((await call.response).length).toBe(500_000);
   });
 
-  it("commits a stream with the first response headers", async () => {
+  it("commits a call when response headers arrive", async () => {
     const channel = open({ retryPolicy }, {}, (call) => {
       call.sendHeaders(new Metadata({ "x-seen": "1" }));
       call.fail(14, "too late");
@@ -190,7 +190,7 @@ describe("retry", () => {
 });
 
 describe("hedging", () => {
-  it("sends the call again beside the first, and takes the first answer", async () => {
+  it("starts a second attempt after the hedging delay, and uses the first response", async () => {
     const channel = open({ hedgingPolicy }, {}, hang, succeed);
     const answer = ask(channel);
     await pass(499);
@@ -203,7 +203,7 @@ describe("hedging", () => {
     expect(calls.length).toBe(2);
   });
 
-  it("does not wait after a failure that is not fatal, and ends with one that is", async () => {
+  it("hedges immediately after a non-fatal failure, and ends on a fatal one", async () => {
     const channel = open({ hedgingPolicy }, {}, hang, fail(14), fail(Status.INTERNAL));
     const answer = ask(channel);
     await pass(500);

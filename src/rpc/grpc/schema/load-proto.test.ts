@@ -72,13 +72,13 @@ const order = {
 };
 
 describe("loadProto", () => {
-  it("gives messages with all kinds of fields, 64-bit integers as bigints", async () => {
+  it("round-trips all kinds of fields, with 64-bit integers as bigints", async () => {
     const type = (await load()).message("shop.v1.Order");
     const bytes = type.encode(type.fromPartial(order)).finish();
     expect(type.decode(bytes)).toEqual({ ...order, target: "boxNumber" });
   });
 
-  it("refuses what does not fit its field, in messages within messages, too", async () => {
+  it("rejects invalid field values, including in nested messages", async () => {
     const type = (await load()).message("shop.v1.Order");
     const wrong: Record<string, unknown[]> = {
       orderId: [{}, Promise.resolve("o1")],
@@ -107,7 +107,7 @@ describe("loadProto", () => {
     expect(type.fromPartial({ orderId })).toMatchObject({ orderId: orderId.href });
   });
 
-  it("gives numbers or strings for 64-bit integers, numbers for enums, names as written, when asked", async () => {
+  it("honours the longs, enums and keepCase options", async () => {
     const type = (await load({ longs: "number", enums: "number", keepCase: true })).message(
       "shop.v1.Order",
     );
@@ -119,7 +119,7 @@ describe("loadProto", () => {
     expect(texts.decode(bytes).serial).toBe("9007199254740993");
   });
 
-  it("tells fields that have their default from those that were not set", async () => {
+  it("fills in defaults, but leaves fields with explicit presence unset", async () => {
     const type = (await load()).message("shop.v1.Order");
     const bytes = type.encode(type.fromPartial({ lines: [{}], prices: { a: {} } })).finish();
     expect(type.decode(bytes)).toEqual({
@@ -132,13 +132,13 @@ describe("loadProto", () => {
     });
   });
 
-  it("finds a service by its full name or its last part, and names those there are", async () => {
+  it("finds a service by full name or suffix, and lists the services if none matches", async () => {
     const proto = await load();
     expect(proto.service("Orders")).toBe(proto.service("shop.v1.Orders"));
     expect(() => proto.service("Order")).toThrow("no service Order. Services: shop.v1.Orders");
   });
 
-  it("says which file is missing, or broken, and what to do", async () => {
+  it("names a missing or malformed file and suggests a fix", async () => {
     const failing = async (file: string) => loadProto(file, {}, { disk });
     await expect(failing("protos/nowhere.proto")).rejects.toThrow(
       "Cannot load protos/nowhere.proto: it is not in protos. Give its folder as one of includeFolders",
@@ -152,7 +152,7 @@ describe("loadProto", () => {
     await expect(failing("protos/lonely.proto")).rejects.toThrow("Is an import missing?");
   });
 
-  it("calls and serves what it has loaded, streams too", async () => {
+  it("serves and calls a loaded service, including streams", async () => {
     const orders = (await load()).service("Orders");
     const server = new GrpcServer();
     server.addService(orders, {
@@ -186,7 +186,7 @@ describe("serviceOf", () => {
     await server?.shutdown(0);
   });
 
-  it("makes a service of what protoc-gen-es describes, with its files", async () => {
+  it("adapts a protoc-gen-es service, including its file descriptors", async () => {
     const loaded = (await load()).service("Orders");
     const file = [...standardFiles(), ...(loaded.files?.() ?? []).map(makeFile)];
     // Build a registry as generated code does, which validates and links the descriptors.

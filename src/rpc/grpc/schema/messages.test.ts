@@ -41,7 +41,7 @@ describe.each([false, true])("with keepCase %s", (keepCase) => {
     ? ["string_value", "type_url"]
     : ["stringValue", "typeUrl"];
 
-  it("well-known types have the promised names, and answer to those of protobufjs", async () => {
+  it("names the fields of well-known types accordingly, and accepts protobufjs's names as aliases", async () => {
     const send = await echoOf("t.All", { keepCase });
     const fields = { a: { string_value: "x" }, b: { stringValue: "y" } };
     const { struct, any } = send({ struct: { fields }, any: { [typeUrl]: "u" } });
@@ -50,7 +50,7 @@ describe.each([false, true])("with keepCase %s", (keepCase) => {
     expect([struct.fields.b.stringValue, any.type_url]).toEqual(["y", "u"]);
   });
 
-  it("what came can be sent on, also by way of JSON", async () => {
+  it("forwards a received message unchanged, directly or through JSON", async () => {
     const send = await echoOf("t.All", { keepCase });
     const came = send({
       struct: json,
@@ -64,7 +64,7 @@ describe.each([false, true])("with keepCase %s", (keepCase) => {
     expect(send(JSON.parse(JSON.stringify(came)))).toEqual(came);
   });
 
-  it("plain values make the round trip", async () => {
+  it("round-trips plain values", async () => {
     const send = await echoOf("t.All", { keepCase, wellKnown: "plain" });
     const any = { "@type": "type.googleapis.com/google.protobuf.Struct", value: json };
     const given = {
@@ -145,18 +145,18 @@ it.each<[unknown, string]>([
   [circle, "contain itself"],
   [{ struct: circle }, "contain itself"],
   [[{ small: 1 }], "t.All is All and can not be an Array"],
-])("refuses %o", (given, text) => {
+])("rejects %o", (given, text) => {
   expect(() => echo(given)).toThrow(text);
 });
 
-it("data stays data, whatever its names", async () => {
+it("treats keys such as __proto__ and constructor as ordinary data", async () => {
   const struct = JSON.parse('{ "fields": { "__proto__": { "stringValue": "x" } } }');
   expect(JSON.stringify(plain({ struct }).struct)).toBe(JSON.stringify(struct));
   expect((await echoOf("t.Tag"))({})).toEqual({ tagName: "", constructor: "" });
   expect(plain({ any: { typeUrl: "x/constructor" } }).any.typeUrl).toBe("x/constructor");
 });
 
-it("says once that a property is no field, or refuses it when asked", async () => {
+it("warns once about an unknown field, or rejects it if configured to", async () => {
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   const send = await echoOf("t.Tag");
@@ -167,7 +167,7 @@ it("says once that a property is no field, or refuses it when asked", async () =
   expect(() => strict({ all: [{ smal: 1 }] })).toThrow("t.All.all[0].smal is no field");
 });
 
-it("64-bit integers are texts in JSON, wherever they stand", () => {
+it("serializes 64-bit integers as JSON strings at any depth", () => {
   const came = plain({ all: [{ large: 2n ** 60n }], totals: { a: 1 }, steps: [2], maybe: 3 });
   expect(JSON.parse(JSON.stringify(came))).toMatchObject({
     all: [{ large: "1152921504606846976" }],
@@ -177,7 +177,7 @@ it("64-bit integers are texts in JSON, wherever they stand", () => {
   });
 });
 
-it("defaults of proto2 can be read, and are sent only once they are set", async () => {
+it("exposes proto2 defaults, but sends them only once they are set", async () => {
   const send = await echoOf("t.Old");
   const came = send({});
   expect([came.page, came.mood, String(came.magic), came.most, came.bare]).toEqual([

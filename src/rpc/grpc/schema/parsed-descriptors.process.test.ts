@@ -61,7 +61,7 @@ it.each([
     option features.field_presence = IMPLICIT;
     local message M { int32 id = 1; export enum E { E_ZERO = 0; } }`,
   ],
-])("%s", async (_, text) => {
+])("matches buf's descriptors for %s", async (_, text) => {
   const folder = mkdtempSync(join(tmpdir(), "portal-descriptors-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, "t.proto");

@@ -27,7 +27,7 @@ const filesOf = (loaded: LoadedProto) => loaded.service("S").files?.() ?? [];
 const importsOf = (loaded: LoadedProto) =>
   Object.fromEntries(filesOf(loaded).map(({ name, dependency }) => [name, dependency]));
 
-it("a file is one file, by whatever names and links it is imported", async () => {
+it("loads a file once, even if it is imported through different paths and links", async () => {
   const at = lay({
     "main.proto": proto(service, "./common/city.proto", "common/a.proto", "link/city.proto"),
     "common/a.proto": proto("", "city.proto", "../common/city.proto", "common/city.proto"),
@@ -41,7 +41,7 @@ it("a file is one file, by whatever names and links it is imported", async () =>
   });
 });
 
-it("finds imports from the root of a tree, unless folders are named", async () => {
+it("finds imports in ancestor directories, unless includeFolders is set", async () => {
   const at = lay({
     "shop/v1/main.proto": proto(service, "geo/v1/city.proto"),
     "geo/v1/city.proto": city,
@@ -51,7 +51,7 @@ it("finds imports from the root of a tree, unless folders are named", async () =
   await expect(loadProto(main, { includeFolders: [] })).rejects.toThrow("includeFolders");
 });
 
-it("keeps files of one name apart, loaded together or one by one", async () => {
+it("distinguishes files with the same name, whether loaded together or separately", async () => {
   const files = ["a", "b"].flatMap((name) => [
     [`${name}/service.proto`, proto(`package ${name}; ${service}`, "types.proto")],
     [`${name}/types.proto`, proto(`package ${name}; message City {}`)],
@@ -65,7 +65,7 @@ it("keeps files of one name apart, loaded together or one by one", async () => {
   expect(pool.fileOf("2/types.proto")?.package).toBe("b");
 });
 
-it("reads files as editors save them", async () => {
+it("reads files with different encodings and line endings", async () => {
   const text = `// café\n/* syntax = "proto2"; */${city}option go_package = "a//b/*";\n${service}`;
   const saved = {
     plain: text,
@@ -82,7 +82,7 @@ it("reads files as editors save them", async () => {
   }
 });
 
-it("names the cause when it can not load", async () => {
+it("reports why a file cannot be loaded", async () => {
   const at = lay({ "main.proto": "/* one\ntwo */\nmessage {}", "sub/city.proto": city });
   await expect(loadProto(at("main.proto"))).rejects.toThrow("line 3");
   await expect(loadProto(at("sub"))).rejects.toThrow("it is a folder");
@@ -93,7 +93,7 @@ it("names the cause when it can not load", async () => {
     await expect(loadProto(at("sub/City.proto"))).rejects.toThrow("other letter case");
 });
 
-it("has the files that come with protobuf", async () => {
+it("provides the standard protobuf files", async () => {
   const names = ["descriptor", "api", "type", "go_features"].map(
     (name) => `google/protobuf/${name}.proto`,
   );
@@ -106,7 +106,7 @@ it("has the files that come with protobuf", async () => {
   expect(type.decode(type.encode({ file_name: "a" }).finish())).toEqual({ file_name: "a" });
 });
 
-it("loads with an option of another loader, and takes an enum's number as digits", async () => {
+it("tolerates an option of @grpc/proto-loader, and accepts an enum number as a string", async () => {
   const sources = {
     "a.proto": 'syntax = "proto3"; enum E { A = 0; B = 1; } message M { E e = 1; }',
   };

@@ -74,7 +74,7 @@ async function askAll(ask: (user: string) => Promise<string>): Promise<string[]>
   return answers;
 }
 
-it("handlers of every kind have the context of their own call", async () => {
+it("runs every kind of handler in its own call's context", async () => {
   const client = await textClient();
   expect(await askAll(async (user) => client.one(user))).toEqual([...users, ...users]);
   const down = async (user: string) => {
@@ -108,7 +108,7 @@ it("handlers of every kind have the context of their own call", async () => {
   expect(await askAll(both)).toEqual([...users, ...users].map((user) => `1 ${user},2 ${user}`));
 });
 
-it("what an interceptor enters is there for the handler and at the end", async () => {
+it("makes an interceptor's store visible to the handler and the observer", async () => {
   const ended: string[] = [];
   const entering: ServerInterceptor = {
     begin(call) {
@@ -131,7 +131,7 @@ it("what an interceptor enters is there for the handler and at the end", async (
   );
 });
 
-it("a handler hears in its own context that its call was cancelled", async () => {
+it("notifies a handler of cancellation in its own context", async () => {
   const server = new GrpcServer();
   const aborted: string[] = [];
   const hang = async (name: string, context: CallContext) => {
@@ -164,7 +164,7 @@ it("a handler hears in its own context that its call was cancelled", async () =>
   expect([aborted.sort(), cancelled.sort()]).toEqual([users, users]);
 });
 
-it("a handler on bytes has its context with every message", async () => {
+it("runs a raw stream handler in its own context for every message", async () => {
   const server = new GrpcServer();
   const closed: string[] = [];
   const reply = (call: RawStreamCall) => {

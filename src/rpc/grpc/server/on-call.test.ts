@@ -51,7 +51,7 @@ async function collect(stream: AsyncIterable<string>): Promise<string[]> {
 }
 
 describe("onCall", () => {
-  it("sees and changes metadata and messages of unary calls, the first interceptor outermost", async () => {
+  it("changes the metadata and messages of unary calls, with the first interceptor outermost", async () => {
     const client = await open([
       async (context, next) => {
         context.metadata.set("x-user", "ann");
@@ -66,7 +66,7 @@ describe("onCall", () => {
     expect(trailers).toEqual(["One"]);
   });
 
-  it("changes every message of streams", async () => {
+  it("transforms every message of a stream", async () => {
     const client = await open([
       (_context, next) =>
         next({ request: (text: string) => text.toUpperCase(), response: (text) => `${text}.` }),
@@ -82,7 +82,7 @@ describe("onCall", () => {
     expect(await collect(both)).toEqual(["<ONE>."]);
   });
 
-  it("refuses calls, answers them itself, and turns one error into another", async () => {
+  it("can reject a call, answer it directly or translate its error", async () => {
     const client = await open(
       [
         async (context, next) => {
@@ -117,12 +117,12 @@ describe("onCall", () => {
     await expect(collect(client.down("a"))).rejects.toMatchObject({ message: "was: gone too" });
   });
 
-  it("says so when an interceptor of a unary call forgets next", async () => {
+  it("fails a unary call whose interceptor neither calls next nor returns a response", async () => {
     const client = await open([async () => undefined]);
     await expect(client.one("a")).rejects.toThrow("an interceptor of One gave no reply");
   });
 
-  it("slows a handler whose client does not read, and hears of a cancelled stream", async () => {
+  it("applies backpressure to the handler, and reports a cancelled stream to the interceptor", async () => {
     let made = 0;
     const heard: unknown[] = [];
     let isClosed = false;

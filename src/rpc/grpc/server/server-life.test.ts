@@ -51,7 +51,7 @@ function idsOf(server: GrpcServer): number[] {
   return server.statistics().connections.map((connection) => connection.id);
 }
 
-it("maximum connection age: the client moves to a new connection, its open call finishes", async () => {
+it("maximum connection age: moves the client to a new connection and lets its open call finish", async () => {
   const { clock, server, waiting, dial } = await open({ maxConnectionAgeMs: 60_000 });
   const client = dial();
   const late = client.one("a");
@@ -69,7 +69,7 @@ it("maximum connection age: the client moves to a new connection, its open call 
   await vi.waitFor(() => expect(idsOf(server)).toEqual([2]), patience);
 });
 
-it("maximum connection age: no call fails under load, however often connections end", async () => {
+it("maximum connection age: fails no calls under load while connections rotate", async () => {
   const server = new GrpcServer({ maxConnectionAgeMs: 20 });
   server.addService(TextDefinition, {
     one: (request) => request,
@@ -98,7 +98,7 @@ it("maximum connection age: no call fails under load, however often connections 
   await Promise.all(Array.from({ length: 20 }, work));
 });
 
-it("maximum connection age: what does not end in the grace is cut", async () => {
+it("maximum connection age: cancels calls that outlast the grace period", async () => {
   const limits = { maxConnectionAgeMs: 60_000, maxConnectionAgeGraceMs: 5_000 };
   const { clock, waiting, cancelled, dial } = await open(limits);
   const late = dial().one("a");
@@ -112,7 +112,7 @@ it("maximum connection age: what does not end in the grace is cut", async () => 
   await failure;
 });
 
-it("maximum connection idle: a connection ends when it is not used, and only then", async () => {
+it("maximum connection idle: closes a connection only when it is unused", async () => {
   const { clock, server, waiting, dial } = await open({ maxConnectionIdleMs: 1_000 });
   const client = dial();
   const late = client.one("a");
@@ -130,7 +130,7 @@ it("maximum connection idle: a connection ends when it is not used, and only the
   expect(idsOf(server)).toEqual([2]);
 });
 
-it("graceful stop: calls under way finish, new ones are refused, the rest is cancelled", async () => {
+it("graceful stop: lets calls in flight finish, rejects new ones and cancels the rest after the grace period", async () => {
   const { clock, server, waiting, cancelled, dial } = await open();
   const client = dial();
   const first = client.one("a");
@@ -151,7 +151,7 @@ it("graceful stop: calls under way finish, new ones are refused, the rest is can
   expect(cancelled).toEqual(["b"]);
 });
 
-it("graceful stop: does not wait for those who watch its health", async () => {
+it("graceful stop: does not wait for health watchers", async () => {
   const { server } = await open();
   const health = new HealthService();
   health.register(server);
@@ -173,7 +173,7 @@ it("graceful stop: does not wait for those who watch its health", async () => {
   expect(seen.slice(2)).toEqual([["", 2]]);
 });
 
-it("maximum concurrent streams: more calls wait at the client", async () => {
+it("maximum concurrent streams: queues further calls at the client", async () => {
   const { waiting, dial } = await open({ maxConcurrentStreams: 2 });
   const client = dial();
   expect(await client.one("now")).toBe("done");
@@ -186,7 +186,7 @@ it("maximum concurrent streams: more calls wait at the client", async () => {
   expect(await Promise.all(calls)).toEqual(["late a", "late b", "late c"]);
 });
 
-it("TLS: new certificates count for new connections, old connections stay", async () => {
+it("TLS: uses a new certificate for new connections and keeps existing ones open", async () => {
   const [first, second] = await Promise.all([makeCertificate("one"), makeCertificate("two")]);
   const { server, dial } = await open({}, { tls: first });
   const old = dial({ tls: { ca: first.cert } });
@@ -198,7 +198,7 @@ it("TLS: new certificates count for new connections, old connections stay", asyn
   await expect(stranger.one("now")).rejects.toMatchObject({ code: Status.UNAVAILABLE });
 });
 
-it("statistics: calls by method and status, messages, connections", async () => {
+it("statistics: counts calls by method and status, messages and connections", async () => {
   const { server, waiting, dial } = await open();
   const client = dial();
   await client.one("now");
@@ -217,7 +217,7 @@ it("statistics: calls by method and status, messages, connections", async () => 
   await late;
 });
 
-it("registration: a service twice, and a handler for no method, are errors", () => {
+it("registration: rejects a duplicate service and a handler that matches no method", () => {
   const server = new GrpcServer();
   server.addService(TextDefinition, {});
   expect(() => server.addService(TextDefinition, {})).toThrow("it is registered");
@@ -227,7 +227,7 @@ it("registration: a service twice, and a handler for no method, are errors", () 
   );
 });
 
-it("a handler that fails by mistake: the client hears nothing of it, a warning tells it", async () => {
+it("hides a handler's exception from the client and emits a rate-limited warning", async () => {
   const clock = new ManualClock();
   const server = new GrpcServer({}, { clock });
   server.addService(TextDefinition, {

@@ -6,7 +6,7 @@ import { HealthService } from "./health.ts";
 import { GrpcServer } from "./server.ts";
 
 test.each(["Check", "Watch"])(
-  "a whole message for %s counts as partly received until its request ends",
+  "charges a complete %s message to the partial message budget until the client half-closes",
   async (method) => {
     const server = new GrpcServer({ partialMessageBytesMax: 15_000 });
     new HealthService().register(server);
