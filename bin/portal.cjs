@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// Starts what the build made of src/main.ts. Written so that any Node can read it, and say that it is too old.
-// Package managers link to this file and not to bin/portal: Windows has no sh.
+// Runs the built form of src/main.ts. This file avoids new syntax so that an old Node can run it and report its version.
+// Package managers link to this file instead of bin/portal because Windows has no sh.
 const launch = `${__dirname}/../dist/program/launch.cjs`;
 const [major, minor] = process.versions.node.split(".").map(Number);
 
@@ -11,7 +11,7 @@ if (major < 20 || (major === 20 && minor < 19)) {
   );
 }
 if (!require("node:fs").existsSync(launch)) {
-  refuse("Portal is not built yet", "run `npm run build` in its folder");
+  refuse("Portal is not built yet", "run `npm run build` in Portal's directory");
 }
 require(launch);
 

@@ -1,6 +1,7 @@
 // bin/portal and bin/etcd, as people and their scripts meet them.
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { startPortal } from "./support/servers.mjs";
@@ -27,6 +28,18 @@ test.each(["bin/portal", "bin/etcd"])("%s tells an old Node which one it needs",
     /^Error: Portal needs Node 20.19 or newer; this is 20.18.3 .*\nHint: .*\n$/,
   );
   expect(status).toBe(1);
+});
+
+test("bin/portal runs through the shell and through Node, directly and through symlinks", () => {
+  const directory = mkdtempSync(join(tmpdir(), "portal links "));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  symlinkSync(join(root, "bin/portal"), join(directory, "absolute"));
+  symlinkSync("absolute", join(directory, "relative"));
+  for (const path of [join(root, "bin/portal"), join(directory, "relative")]) {
+    expect(spawnSync(path, ["version"]).status, path).toBe(0);
+    expect(spawnSync(process.execPath, [path, "version"]).status, path).toBe(0);
+  }
+  expect(spawnSync("sh", ["portal", "version"], { cwd: join(root, "bin") }).status).toBe(0);
 });
 
 const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
