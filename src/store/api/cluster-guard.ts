@@ -24,7 +24,7 @@ const electionsToWait = 2;
 
 export class ClusterGuard implements ServerInterceptor {
   readonly #parts: ClusterGuardDependencies;
-  /** Open streams that want a leader. */
+  /** Open streams that require a leader. */
   readonly #streams = new Set<ServerCallBase>();
   readonly #timer: Timer;
   #isClosed = false;
@@ -41,7 +41,7 @@ export class ClusterGuard implements ServerInterceptor {
       throw toStatusError(EtcdErrors.notSupportedForLearner);
     }
     const isUnary = call.method.kind === "unary";
-    // Metadata are read only where they matter: most calls are unary and there is a leader.
+    // Skip reading the metadata in the common case of a unary call on a member that has a leader.
     if (isUnary && leaderlessSinceMs === undefined) return undefined;
     // A client may reopen a stream before it reads the GOAWAY. That stream would delay the stop until it is cut.
     if (this.#isClosed && call.method.kind === "bidi") throw toStatusError(EtcdErrors.stopped);

@@ -1,16 +1,22 @@
-// How what a handler of raw calls throws becomes the failure of its call.
+// Converts the exceptions of raw handlers into call failures.
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
 import { CallerRefusedError } from "./auth/callers.ts";
 
-/** Ends a call with an error that was thrown; what is no StatusError is kept from the client. */
+/**
+ * Fails a call with a thrown error. Anything other than a `StatusError` is hidden behind "internal
+ * error".
+ */
 export function failWith(call: Pick<RawUnaryCall, "fail">, error: unknown): void {
   if (error instanceof StatusError) call.fail(error.code, error.message);
   else call.fail(Status.INTERNAL, "internal error");
 }
 
-/** For handlers that are called later, when no one is there to catch what they throw. */
+/**
+ * Wraps a handler so that a thrown `StatusError` fails the call. Use it for deferred handlers,
+ * which run outside the server's own try block.
+ */
 export function failing(handler: RawUnaryHandler): RawUnaryHandler {
   return (call, message, start, end) => {
     try {
@@ -22,7 +28,9 @@ export function failing(handler: RawUnaryHandler): RawUnaryHandler {
   };
 }
 
-/** A request that can not be read is the caller's error, said as grpc-go says it. */
+/**
+ * Wraps a handler so that a malformed request fails the call with grpc-go's unmarshalling error.
+ */
 export function guarded(handler: RawUnaryHandler): RawUnaryHandler {
   return (call, message, start, end) => {
     try {

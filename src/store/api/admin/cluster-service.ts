@@ -1,5 +1,5 @@
-// The Cluster service of one member: who belongs to the cluster, and changes of that. The rules are the
-// replica's; here stands what is checked of the requests themselves.
+// The Cluster service, which lists and changes the cluster's members. This file validates the
+// requests. The replica enforces the rules for reconfiguration.
 
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { ClusterDefinition } from "../../../wire/generated/rpc.ts";
@@ -32,14 +32,15 @@ export class ClusterService implements Handlers {
     return this.#reply();
   };
 
-  /** As in etcd, the URLs are not looked at: clients check them. */
+  /** Does not validate the URLs. etcd also leaves that check to the client. */
   readonly memberUpdate: NonNullable<Handlers["memberUpdate"]> = async (request) => {
     await this.#replica.reconfigurer.updateMember(request.ID, request.peerURLs);
     return this.#reply();
   };
 
   readonly memberPromote: NonNullable<Handlers["memberPromote"]> = async (request, call) => {
-    // The leader decides, and asks who it is as this member has done.
+    // A follower forwards the promotion to the leader, which needs the token to repeat the
+    // authorization check.
     const token = tokenOf(call.headers);
     const members = await this.#replica.reconfigurer.promoteMember(request.ID, { token });
     return { ...this.#reply(), members: [...members] };
@@ -52,7 +53,7 @@ export class ClusterService implements Handlers {
   };
 
   #reply() {
-    // As etcd, without a revision in the header.
+    // etcd omits the revision from the header of Cluster responses.
     const { clusterId, memberId, raftTerm } = this.#replica.header();
     return { header: { clusterId, memberId, raftTerm }, members: [...this.#replica.members()] };
   }

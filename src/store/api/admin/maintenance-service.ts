@@ -1,5 +1,5 @@
-// The Maintenance service of one member: status, hashes, alarms, snapshots, and etcd's answers to what a single
-// member has no use for.
+// The Maintenance service: status, hashes, alarms, snapshots, defragmentation, leadership transfer
+// and downgrades.
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -53,7 +53,10 @@ export class MaintenanceService implements Handlers {
     };
   };
 
-  /** Of the history, as HashKV gives it: what else is in the file is nobody's to compare. */
+  /**
+   * Returns the same hash as HashKV at the current revision. etcd hashes its whole backend here,
+   * but Portal's files are not comparable between members.
+   */
   readonly hash: NonNullable<Handlers["hash"]> = async (_request, { signal }) => {
     const result = await hashKvInTurns(this.#replica.store, 0, signal);
     return { header: this.#replica.header(), hash: "error" in result ? 0 : result.hash };
@@ -75,7 +78,7 @@ export class MaintenanceService implements Handlers {
       const response = await this.#replica.proposeAsync(CommandField.alarm, message);
       return { ...AlarmResponse.decode(response), header: this.#replica.header() };
     }
-    // With a full log a member applies nothing more, and would wait in vain to catch up.
+    // A member whose disk is full cannot apply entries, so a read index would never be reached.
     if (this.#replica.fullDisk === undefined) await this.#replica.readIndexAsync();
     const alarms = shownAlarms(this.#replica)
       .filter((alarm) => request.alarm === AlarmType.NONE || alarm.type === request.alarm)
@@ -88,7 +91,10 @@ export class MaintenanceService implements Handlers {
     return this.#snapshot(signal, wantsArchive ? "archive" : "etcd");
   };
 
-  /** Nobody waits for it but who asked. */
+  /**
+   * Defragments in the background. Only this call waits, and the member keeps serving other
+   * requests.
+   */
   readonly defragment: NonNullable<Handlers["defragment"]> = async () => {
     const before = this.#replica.status();
     this.#log.info("starting defragment", {
@@ -110,7 +116,7 @@ export class MaintenanceService implements Handlers {
     this.#log.info("finished defragment", {
       "current-db-size-bytes-diff": this.#replica.status().dbSizeBytes - before.dbSizeBytes,
     });
-    // etcd gives no header here.
+    // etcd sends no header in this response.
     return { header: undefined };
   };
 
@@ -140,7 +146,10 @@ export class MaintenanceService implements Handlers {
     return { header: replica.header(), version: `${major}.${minor}` };
   };
 
-  /** The cluster's version follows within seconds, so that members of an older etcd may join; and back again. */
+  /**
+   * Proposes the downgrade state. The cluster version follows within seconds, which lets members of
+   * an older etcd join. Cancelling the downgrade raises the version again.
+   */
   async #setDowngrade(enabled: boolean, ver: string): Promise<void> {
     const message = DowngradeInfoSetRequest.encode({ enabled, ver }).finish();
     await this.#replica.proposeAsync(CommandField.downgradeInfoSet, message);
@@ -157,7 +166,10 @@ export class MaintenanceService implements Handlers {
   }
 }
 
-/** Throws unless the cluster could be asked to become of version `text`: one minor version down. */
+/**
+ * Throws unless the cluster can be downgraded to the version in `text`, which must be exactly one
+ * minor version lower.
+ */
 async function checkDowngrade(text: string, replica: Replica): Promise<void> {
   const target = clusterVersionOf(text);
   if (target === undefined) throw toStatusError(EtcdErrors.wrongDowngradeVersionFormat);

@@ -1,14 +1,21 @@
-// Maintenance.Snapshot: a member's database file in pieces, and the SHA-256 of all of them as the last one. The
-// caller's pace is the pace of reading: nothing piles up here.
+// Streams the response of Maintenance.Snapshot: the database file in chunks, followed by the
+// SHA-256 of the whole file. The file is read only as fast as the client receives it, so no chunks
+// accumulate in memory.
 
 import { createHash } from "node:crypto";
 import type { ResponseHeader, SnapshotResponse } from "../../../wire/generated/rpc.ts";
 import type { SnapshotReader } from "../../member/snapshot/snapshot-reader.ts";
 
-/** etcd sends 32 KiB; fewer, larger pieces cost both sides less, and every client takes these. */
+/**
+ * etcd sends 32 KiB chunks. Larger chunks cost both sides less CPU time, and every client accepts
+ * this size.
+ */
 const pieceBytes = 128 * 1024;
 
-/** Closes `reader` in any case. The first piece's header names the revision that the file holds. */
+/**
+ * Yields the responses of a snapshot stream and always closes `reader`. The first response's header
+ * carries the snapshot's revision.
+ */
 export async function* snapshotPieces(
   reader: SnapshotReader,
   header: ResponseHeader,
@@ -18,7 +25,7 @@ export async function* snapshotPieces(
     const { sizeBytes, revision } = reader;
     const hash = createHash("sha256");
     for (let at = 0; at < sizeBytes; ) {
-      // A buffer for each: it is sent by reference.
+      // Each chunk needs its own buffer because the transport does not copy it.
       const blob = Buffer.allocUnsafe(Math.min(pieceBytes, sizeBytes - at));
       const count = await reader.read(blob, at);
       if (count !== blob.length) throw new Error("the snapshot's file was cut short");

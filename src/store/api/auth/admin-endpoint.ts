@@ -1,10 +1,13 @@
-// HTTP pages that show or change more than anybody may: for administrators only, once there are users.
+// Restricts HTTP endpoints to users with the root role while authentication is enabled.
 
 import { StatusError } from "../../../base/status.ts";
 import { type Page, textReply } from "../http/endpoint.ts";
 import type { CallerSource } from "./callers.ts";
 
-/** As `page`, for callers with root's token in `Authorization`. */
+/**
+ * Wraps an endpoint so that it answers 403 unless the `Authorization` header holds the token of a
+ * root user.
+ */
 export function adminPage(callers: Pick<CallerSource, "admin">, page: Page): Page {
   return (request) => {
     const token = request.headers.authorization;

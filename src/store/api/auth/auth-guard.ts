@@ -1,6 +1,6 @@
-// Stands before every method: waits for a token that may become known in a moment, and lets in only who may call.
-// What depends on keys is looked at by the service itself (or when its command is applied); which methods do so is
-// written down here, and a method that is not written down can not be registered.
+// The interceptor that enforces each method's `auth` rule from rpc-methods.ts. If a call's token
+// cannot be validated yet, the call is held until it can. Permissions on keys are not checked here:
+// the handler or the apply step checks them. Registering a method that has no rule throws.
 
 import { statusOfError } from "../../../rpc/grpc/rpc-error.ts";
 import type {
@@ -97,7 +97,10 @@ export class AuthGuard implements ServerInterceptor {
   }
 }
 
-/** A stream that begins when it is known whose it is. Nothing is read meanwhile. */
+/**
+ * Keeps a stream paused until its token has been validated or rejected, and then opens the real
+ * handler.
+ */
 class HeldStream implements RawStreamHandler {
   #handler: RawStreamHandler | undefined;
   #isOver = false;

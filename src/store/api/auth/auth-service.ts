@@ -1,5 +1,6 @@
-// The Auth service: users, roles and logins. All of it goes through the log, where it is decided who may; passwords
-// become hashes before, and are compared before. Neither a password nor a token is logged or put into an entry.
+// The Auth service: users, roles and logins. Requests go through the Raft log and are authorized
+// when they are applied. Passwords are hashed or verified before the proposal, so a log entry never
+// contains a plaintext password. Passwords and tokens are never logged.
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -31,15 +32,24 @@ export interface AuthServiceDependencies {
   readonly log: Pick<Logger, "warn">;
 }
 
-/** Not one of etcd's known statuses: the text of an error that its server passes on as it is. */
+/**
+ * etcd has no gRPC status for this error, so its server returns the bare text with the code
+ * UNKNOWN.
+ */
 const noPasswordUser = "auth: authentication failed, password was given for no password user";
-/** In practice the first is enough: it takes a change of users during a login for a second. */
+/**
+ * Maximum attempts of one login. A retry is needed only when users or roles change during the
+ * login.
+ */
 const maxAttempts = 10;
 
 export class AuthService implements Handlers {
   readonly #options: AuthServiceOptions;
   readonly #parts: AuthServiceDependencies;
-  /** Compared where there is no user, so that the time does not tell. */
+  /**
+   * The hash that is compared when the user does not exist, so that timing does not reveal which
+   * users exist.
+   */
   #hashOfNobody: Promise<string> | undefined;
 
   constructor(options: AuthServiceOptions, parts: AuthServiceDependencies) {
@@ -189,19 +199,22 @@ export class AuthService implements Handlers {
     return this.#parts.replica.proposeAsync(CommandField[field], message, asker);
   }
 
-  /** The request with a hash in the place of its password. */
+  /** Returns a copy of the request in which a bcrypt hash replaces the password. */
   async #hashed<Request extends { readonly password: string }>(
     request: Request,
     call: CallContext,
   ): Promise<Request> {
-    // Whoever has no valid token costs no hash.
+    // Reject an invalid token before spending CPU time on bcrypt.
     this.#parts.callers.of(call);
     const { bcryptCost } = this.#options;
     const hash = await this.#parts.passwords.hash(request.password, bcryptCost, askerOf(call));
     return { ...request, password: "", hashedPassword: Buffer.from(hash).toString("base64") };
   }
 
-  /** Again when users or roles were changed meanwhile: the password may have been. */
+  /**
+   * Verifies the password and issues a token. Retries if the auth revision changed in between,
+   * because the password may have changed.
+   */
   async #logIn(
     { name, password }: rpc.AuthenticateRequest,
     asker: PasswordAsker,
@@ -223,7 +236,9 @@ export class AuthService implements Handlers {
     throw toStatusError(EtcdErrors.authOldRevision);
   }
 
-  /** The revision at which the password was right; throws when it is not. */
+  /**
+   * Returns the auth revision at which the password was verified. Throws if the password is wrong.
+   */
   async #checkPassword(name: string, password: string, asker: PasswordAsker): Promise<number> {
     const { auth } = this.#parts.replica;
     if (!auth.enabled) throw toStatusError(EtcdErrors.authNotEnabled);

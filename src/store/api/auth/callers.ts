@@ -1,6 +1,8 @@
-// Who makes a call: the user of the token in its metadata, or of the certificate of its connection. Costs one look at
-// a boolean while authentication is off, and one at the identity of the header list where that repeats.
-// What a user may do is not decided here but by the auth store.
+// Identifies the user behind a call, from the token in its metadata or the certificate of its
+// connection. The auth store, not this file, decides what that user may do.
+//
+// This runs for every request. It costs one boolean check while authentication is disabled, and one
+// identity comparison when consecutive calls share a header list.
 
 import { StatusError } from "../../../base/status.ts";
 import type { Peer, ServerCall } from "../../../rpc/grpc/types.ts";
@@ -13,47 +15,62 @@ import { senderOf } from "./fair-queue.ts";
 import { fingerprintOf, type TokenHolder } from "./token-holder.ts";
 import type { TokenKind } from "./token-provider.ts";
 
-/** What is looked at of a call. */
+/** The parts of a call that identify its user. */
 export type Call = Pick<ServerCall, "headers" | "peer">;
 
-/** Why a call is refused for who makes it; never to be taken for a request that can not be read. */
+/**
+ * An authentication or authorization failure. It has its own class so that it is not mistaken for a
+ * decoding error.
+ */
 export class CallerRefusedError extends StatusError {
   constructor(error: EtcdError) {
     super(error.code, error.message);
   }
 }
 
-/** What services ask. All of it throws CallerRefusedError, and nothing while authentication is off. */
+/**
+ * Identifies callers for the services. Every method may throw `CallerRefusedError`, but none does
+ * while authentication is disabled.
+ */
 export interface CallerSource {
-  /** Undefined: nobody, or authentication is off. Throws when the call has a token that is not valid. */
+  /**
+   * Returns the call's user, or undefined if the call is anonymous or authentication is disabled.
+   * Throws if the token is invalid.
+   */
   of(call: Call): AuthInfo | undefined;
-  /** As `of`, and refuses nobody. */
+  /** Works like `of`, but also throws for an anonymous call. */
   known(call: Call): AuthInfo | undefined;
-  /** As `known`, and refuses all who may not do everything. */
+  /** Works like `requireUser`, but also throws unless the user has the root role. */
   admin(call: Call): AuthInfo | undefined;
-  /** Who opened a stream, to be asked again and again. */
+  /** Returns an object that checks the user of a long-lived stream repeatedly. */
   stream(call: Call): StreamCaller;
 }
 
-/** That the token of a stream expires while it is open does not matter; that it is taken away does. */
+/**
+ * The user of an open stream. The stream survives the expiry of its token, but not the token's
+ * revocation.
+ */
 export interface StreamCaller {
-  /** As CallerSource.known. */
+  /** Returns the stream's user, or throws like `CallerSource.requireUser`. */
   known(): AuthInfo | undefined;
 }
 
 export interface CallersDependencies {
   readonly auth: AuthStore;
   readonly tokens: Pick<TokenKind, "find" | "isUndecided" | "whenDecided">;
-  /** Clients are known by the common name of their certificates (--client-cert-auth). */
+  /** Whether the common name of a client certificate identifies the user (`--client-cert-auth`). */
   readonly byCertificate: boolean;
-  /** Told of each call with a token that is not valid. */
+  /** Called for each call that has an invalid token. */
   readonly onInvalidToken?: (fingerprint: string) => void;
 }
 
-/** What a header list says of who calls. */
+/** The credentials found in a header list. */
 interface Credentials {
   readonly token: string | undefined;
-  /** A gateway shows its own certificate, which says nothing about who uses it. */
+  /**
+   * Whether the call came through a gateway. A gateway's certificate does not identify the end
+   * user.
+   */
   readonly isThroughGateway: boolean;
   holder: TokenHolder | undefined;
 }
@@ -61,7 +78,8 @@ interface Credentials {
 export class Callers implements CallerSource {
   readonly #parts: CallersDependencies;
   readonly #auth: AuthStore;
-  // One is enough: calls of a connection come in rows, and reading a list costs less than remembering many.
+  // A cache of one entry is enough. Calls from one connection arrive in runs, and parsing a header
+  // list is cheaper than caching many.
   #lastHeaders: HeaderList = [];
   #last: Credentials = { token: undefined, isThroughGateway: false, holder: undefined };
   readonly #certificates = new WeakMap<Peer, AuthInfo>();
@@ -109,7 +127,7 @@ export class Callers implements CallerSource {
     return { known };
   }
 
-  /** The call has a token that is not known here and may turn out valid in a moment. */
+  /** Returns true if the call's token is not known to this member yet but may soon prove valid. */
   isUndecided(call: Call): boolean {
     if (!this.#auth.enabled) return false;
     const { token, holder } = this.#credentialsOf(call.headers);
@@ -117,7 +135,10 @@ export class Callers implements CallerSource {
     return this.#parts.tokens.isUndecided(token);
   }
 
-  /** Resolves when that is decided; rejects with a StatusError when too much waits for it. */
+  /**
+   * Resolves when the call's token has been validated or rejected. Rejects with a `StatusError` if
+   * too many calls are waiting.
+   */
   whenDecided(call: Call & Pick<ServerCall, "cancelled">): Promise<void> {
     const { token } = this.#credentialsOf(call.headers);
     if (token === undefined) return Promise.resolve();
@@ -155,13 +176,16 @@ export class Callers implements CallerSource {
   }
 }
 
-/** What was read is not handed out when users or roles were changed meanwhile: who asks may not see it any more. */
+/**
+ * Returns an error if users or roles have changed since the read was authorized, because the user
+ * may have lost access to the result.
+ */
 export function refuseStale(auth: AuthStore, asker: AuthInfo | undefined): EtcdError | undefined {
   if (asker === undefined || asker.revision === 0) return undefined;
   return asker.revision === auth.revision ? undefined : EtcdErrors.authOldRevision;
 }
 
-/** For tests: authentication is off. */
+/** A `CallerSource` for tests that behaves as if authentication were disabled. */
 export const anyCaller: CallerSource = {
   of: () => undefined,
   known: () => undefined,
@@ -169,7 +193,10 @@ export const anyCaller: CallerSource = {
   stream: () => ({ known: () => undefined }),
 };
 
-/** The first value counts; as in etcd `token` goes before `authorization`, and "Bearer " is taken off both. */
+/**
+ * Returns the call's token. As in etcd, the `token` header takes precedence over `authorization`,
+ * the first value is used, and a "Bearer " prefix is removed.
+ */
 export function tokenOf(headers: HeaderList): string | undefined {
   const value = firstValue(headers, "token") ?? firstValue(headers, "authorization");
   return value?.startsWith("Bearer ") ? value.slice("Bearer ".length) : value;
@@ -177,7 +204,7 @@ export function tokenOf(headers: HeaderList): string | undefined {
 
 function readCredentials(headers: HeaderList): Credentials {
   const token = tokenOf(headers);
-  // It matters where there is no token.
+  // The gateway marker matters only when the certificate would be used, that is, without a token.
   const isThroughGateway =
     token === undefined && firstValue(headers, "grpcgateway-accept") !== undefined;
   return { token, isThroughGateway, holder: undefined };

@@ -1,6 +1,9 @@
-// The common name of a certificate, as node:tls shows certificates.
+// Reads the common name from a certificate in the form that node:tls provides.
 
-/** Undefined without a certificate; "" when it has no common name. Of several, the last, as Go reads them. */
+/**
+ * Returns the common name, "" if the certificate has none, or undefined without a certificate. If
+ * there are several, returns the last, as Go does.
+ */
 export function commonNameOf(certificate: unknown): string | undefined {
   if (typeof certificate !== "object" || certificate === null) return undefined;
   const { subject } = certificate as { readonly subject?: { readonly CN?: string | string[] } };

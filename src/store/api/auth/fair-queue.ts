@@ -1,13 +1,16 @@
-// Costly jobs that strangers may ask for (comparing passwords, verifying signatures): a few at a time, one sender's
-// after the other's, so that a flood delays the sender of the flood and nobody else for longer than one job.
-// At the bound of one sender the job is refused; at the bound of all, the newest job of whoever has most waits no more.
+// A fair queue for expensive jobs that unauthenticated clients can trigger, such as password and
+// signature checks.
+//
+// A few jobs run concurrently, and senders are served round-robin. A sender that floods the queue
+// therefore delays each other sender by at most one job. A job that exceeds its sender's limit is
+// rejected. At the total limit, the newest job of the sender with the longest queue is rejected.
 
 import { hostOf } from "../../../base/text/address.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { clientOf } from "../limits/client-of.ts";
 
 export interface FairQueueOptions {
-  /** Jobs that run at the same time. */
+  /** Maximum number of jobs that run concurrently. */
   readonly atOnce: number;
   readonly waitingPerSenderMax: number;
   readonly waitingMax: number;
@@ -21,7 +24,7 @@ interface Job {
 
 export class FairQueue {
   readonly #options: FairQueueOptions;
-  /** Who waits next comes first. None is empty. */
+  /** Queued jobs by sender, in the order in which senders will be served. No list is empty. */
   readonly #waiting = new Map<string, Job[]>();
   #waitingCount = 0;
   #running = 0;
@@ -35,8 +38,8 @@ export class FairQueue {
   }
 
   /**
-   * Resolves as `job` does, once it had its turn; rejects with "too many requests" at the bound. When its turn comes
-   * and `isWanted` says no, nobody waits for it any more: it is refused without having run.
+   * Queues `job` and settles with its result. Rejects with "too many requests" at a queue limit. If
+   * `isWanted` returns false when the job reaches the front, the job is rejected without running.
    */
   run<Result>(
     sender: string,
@@ -82,7 +85,7 @@ export class FairQueue {
     for (const [sender, jobs] of this.#waiting) {
       const job = jobs.shift();
       this.#waitingCount--;
-      // Behind all others, if it has more.
+      // Move the sender to the back of the rotation, or drop it if it has no more jobs.
       this.#waiting.delete(sender);
       if (jobs.length > 0) this.#waiting.set(sender, jobs);
       return job;
@@ -104,8 +107,9 @@ export class FairQueue {
 }
 
 /**
- * Who sends, of an address as connections give it ("1.2.3.4:567", "[a::b]:567"): the port says nothing, and
- * of IPv6 everybody has a whole /64 to choose from.
+ * Returns the queue key for a remote address such as "1.2.3.4:567" or "[a::b]:567". The key omits
+ * the port. An IPv6 address is reduced to its /64 prefix, because one host can use any address in
+ * that prefix.
  */
 export function senderOf(address: string): string {
   if (!address.startsWith("[")) return clientOf(address);

@@ -1,5 +1,5 @@
-// JSON web tokens as etcd makes and takes them: claims username, revision and exp, signed with the method and key that
-// --auth-token names.
+// Issues and verifies etcd-compatible JSON Web Tokens. A token has the claims `username`,
+// `revision` and `exp`, and is signed with the method and key from `--auth-token`.
 
 import { Jwt, type JwtKeys, type UnverifiedJwt as UnverifiedClaims } from "../../../base/jwt.ts";
 
@@ -9,13 +9,13 @@ export interface JwtSettings extends JwtKeys {
 
 export interface JwtClaims {
   readonly user: string;
-  /** Of the auth store, when the token was made. */
+  /** The auth revision at which the token was issued. */
   readonly revision: number;
-  /** In the clock's wall time; Infinity when the token names no end. */
+  /** Expiry as wall-clock time, or Infinity if the token has no `exp` claim. */
   readonly expiresWallMs: number;
 }
 
-/** A token that may hold: its signature is not verified yet. */
+/** A parsed token whose signature has not been verified yet. */
 export type UnverifiedJwt = JwtClaims & Pick<UnverifiedClaims, "signed" | "signature">;
 
 export class JwtSigner {
@@ -27,13 +27,19 @@ export class JwtSigner {
     this.#ttlMs = settings.ttlMs;
   }
 
-  /** Rejects with a StatusError where this member only verifies. The signature is made off the main loop. */
+  /**
+   * Signs a token off the main thread. Rejects with a `StatusError` if this member has only a
+   * verification key.
+   */
   issue(user: string, revision: number, nowWallMs: number): Promise<string> {
     const exp = Math.floor((nowWallMs + this.#ttlMs) / 1000);
     return this.#jwt.sign({ exp, revision, username: user });
   }
 
-  /** What the token claims, when all but the signature is right at this time. */
+  /**
+   * Parses a token and checks everything except its signature. Returns undefined if it is malformed
+   * or not valid at this time.
+   */
   read(token: string, nowWallMs: number): UnverifiedJwt | undefined {
     const read = this.#jwt.read(token, nowWallMs);
     if (read === undefined) return undefined;
@@ -43,12 +49,12 @@ export class JwtSigner {
     return { ...rest, user, revision: Math.trunc(revision) };
   }
 
-  /** Verifies off the main loop. */
+  /** Verifies the signature off the main thread. */
   isSigned(token: UnverifiedJwt): Promise<boolean> {
     return this.#jwt.hasValidSignature(token);
   }
 
-  /** As `isSigned`, at once. */
+  /** Verifies the signature synchronously. */
   isSignedNow(token: UnverifiedJwt): boolean {
     return this.#jwt.hasValidSignatureSync(token);
   }

@@ -1,6 +1,7 @@
-// JSON web tokens of a cluster: nothing of them is in the log. Whoever has the key can make one, so each is verified
-// here, once: off the main loop, and one sender's after the other's, since a signature costs a hundred times a call.
-// Verified tokens are remembered until they expire, a bounded number of them.
+// The token provider for JSON Web Tokens. These tokens are not in the Raft log, so each member
+// verifies a token the first time it sees it. A signature check costs about a hundred times as much
+// as a call, so checks run off the main thread in a fair queue. Verified tokens are kept in a
+// bounded cache.
 
 import type { Clock } from "../../../io/time/clock.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
@@ -37,7 +38,10 @@ class JwtToken implements TokenHolder {
     return this.#clock.wallNow() < this.#expiresWallMs ? this.#info : undefined;
   }
 
-  /** Its revision is that of the token: after any change of users or roles it permits nothing any more. */
+  /**
+   * Returns the identity with the token's own auth revision, so any later change of users or roles
+   * still invalidates it.
+   */
   useExpired(): AuthInfo {
     return this.#info;
   }
@@ -46,7 +50,10 @@ class JwtToken implements TokenHolder {
 export class JwtKind implements TokenKind {
   readonly #parts: JwtDependencies;
   readonly #verified = new Map<string, JwtToken>();
-  /** So that who waited is not verified again when the call is served. */
+  /**
+   * Recently rejected tokens. This keeps a held call from verifying its token a second time when it
+   * is served.
+   */
   readonly #refused = new Set<string>();
   readonly #verifying = new Map<string, Promise<void>>();
   readonly #queue = new FairQueue({
@@ -75,7 +82,8 @@ export class JwtKind implements TokenKind {
   whenDecided(token: string, asker: PasswordAsker): Promise<void> {
     const verifying = this.#verifying.get(token);
     if (verifying !== undefined) return verifying;
-    // Others may wait for the same token, whatever becomes of this call.
+    // The job is not tied to this call's cancellation, because other calls may wait for the same
+    // token.
     const decided = this.#queue
       .run(asker.sender, () => this.#verify(token))
       .finally(() => this.#verifying.delete(token));

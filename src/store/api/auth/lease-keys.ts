@@ -1,16 +1,20 @@
-// Which leases there are, and what hangs on them, is for those who may read all of it.
+// Authorizes the calls that list leases or their keys. The user must be allowed to read every key
+// attached to those leases.
 
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 
-/** What takes about a millisecond. */
+/**
+ * Number of keys checked between yields to the event loop, which is about a millisecond of work.
+ */
 const keysAtOnce = 5000;
 
 /**
- * Rejects with a StatusError unless `asker` may read every key on these leases. Leases may have a million keys: the
- * loop turns meanwhile, and what users may do must not change until the end.
+ * Rejects with a `StatusError` unless `principal` may read every key on these leases. A lease can
+ * have a million keys, so the check yields to the event loop. It also rejects if users or roles
+ * change in the meantime.
  */
 export async function checkLeasesReadable(
   auth: AuthStore,

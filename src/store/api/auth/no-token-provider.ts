@@ -1,4 +1,5 @@
-// --auth-token="": nobody can log in, and only certificates tell who calls.
+// The token provider for `--auth-token=""`. Logins always fail, so only client certificates
+// identify users.
 
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { TokenKind } from "./token-provider.ts";

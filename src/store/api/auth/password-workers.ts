@@ -1,6 +1,6 @@
-// Hashes passwords and compares them, with bcrypt, in threads of their own: neither the main loop nor the threads that
-// write the log feel it. A job takes tens of milliseconds by intention, so who asks waits in a fair queue.
-// Passwords and hashes go to the worker and nowhere else.
+// Hashes and verifies passwords with bcrypt on dedicated worker threads, so that neither the event
+// loop nor the threads that write the WAL are slowed. A job deliberately takes tens of
+// milliseconds, so jobs wait in a fair queue. Passwords and hashes are sent only to the worker.
 
 import { availableParallelism } from "node:os";
 import { Worker } from "node:worker_threads";
@@ -10,7 +10,7 @@ import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { FairQueue } from "./fair-queue.ts";
 import { VerifiedPasswords } from "./verified-passwords.ts";
 
-/** What bcrypt looks at of a password. */
+/** bcrypt uses only this many bytes of a password. */
 const maxPasswordBytes = 72;
 const maxWaitingPerSender = 256;
 const maxWaiting = 4096;
@@ -26,9 +26,9 @@ interface Answer {
 }
 
 export interface PasswordAsker {
-  /** Whose turn it takes; see senderOf. */
+  /** The key under which the job is queued. See `senderOf`. */
   readonly sender: string;
-  /** False once nobody waits for the answer. */
+  /** Returns false once the caller no longer needs the result. */
   readonly isWanted?: () => boolean;
 }
 
@@ -48,7 +48,9 @@ export class PasswordWorkers {
     });
   }
 
-  /** Rejects as etcd does when the password is too long. */
+  /**
+   * Returns the bcrypt hash of a password. Rejects with etcd's error if the password is too long.
+   */
   async hash(password: string, cost: number, asker: PasswordAsker): Promise<string> {
     const bytes = Buffer.from(password);
     if (bytes.length > maxPasswordBytes) {
@@ -57,7 +59,10 @@ export class PasswordWorkers {
     return String(await this.#ask({ kind: "hash", password: bytes, cost }, asker));
   }
 
-  /** False also for what is no hash. What was right before is known without asking bcrypt again. */
+  /**
+   * Returns whether the password matches the hash. A malformed hash matches nothing. Successful
+   * checks are cached.
+   */
   async isMatch(password: string, hash: string, asker: PasswordAsker): Promise<boolean> {
     if (this.#verified.has(hash, password)) return true;
     const bytes = Buffer.from(password).subarray(0, maxPasswordBytes);
@@ -66,7 +71,7 @@ export class PasswordWorkers {
     return isRight;
   }
 
-  /** Nothing may be asked afterwards. */
+  /** Stops the workers. No job may be submitted afterwards. */
   async close(): Promise<void> {
     this.#closed = true;
     await Promise.all([...this.#all].map((worker) => worker.stop()));
@@ -96,7 +101,7 @@ export class PasswordWorkers {
   }
 }
 
-/** One thread, one question at a time. */
+/** A worker thread that runs one bcrypt job at a time. */
 class BcryptWorker {
   isAlive = true;
   readonly #worker: Worker;
@@ -105,7 +110,8 @@ class BcryptWorker {
   constructor() {
     const niceness = availableParallelism() > 1 ? 1 : 5;
     const library = installation.acquireAddon("@node-rs/bcrypt");
-    // As text, since the same code runs from TypeScript and from JavaScript. The thread sees no environment.
+    // The code is passed as a string so that it runs from both the TypeScript sources and the
+    // build. The thread gets an empty environment.
     this.#worker = new Worker(workerCode, {
       eval: true,
       env: {},
@@ -147,8 +153,9 @@ class BcryptWorker {
   }
 }
 
-// On Linux a priority of process 0 is that of the calling thread: this one yields to those that serve. Not by much where
-// they have a core of their own: on a machine that others keep busy, logins would hardly get a turn.
+// On Linux, setting the priority of process 0 affects only the calling thread, so the worker yields
+// to the threads that serve requests. With more than one core the niceness stays small. Otherwise
+// logins would starve on a machine that other programs keep busy.
 const workerCode = `
 "use strict";
 const { parentPort, workerData } = require("node:worker_threads");

@@ -1,6 +1,6 @@
-// Simple tokens of a cluster: a login carries a random word through the log, and every member makes the same token of
-// it and of the entry's place. A member that lags behind learns tokens late; calls with a token from further on in the
-// log wait for that, a while.
+// The token provider for simple tokens. A login proposes a random seed, and every member derives
+// the same token from that seed and the log index. A lagging member learns a token late, so a call
+// whose token refers to an unapplied entry waits for a limited time.
 
 import { randomInt } from "node:crypto";
 import { repeat } from "../../../base/async/repeat.ts";
@@ -14,14 +14,14 @@ const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const seedLength = 16;
 const sweepMs = 1000;
 const pollMs = 20;
-/** About 60 MB of memory. */
+/** This many tokens use about 60 MB of memory. */
 const maxTokens = 200_000;
 const manyPerUser = 1000;
 const maxWaiters = 10_000;
 
 export interface SimpleTokenOptions {
   readonly ttlMs: number;
-  /** How long a call waits for the log. */
+  /** Maximum time that a call waits for its token's log entry to be applied. */
   readonly waitMs: number;
 }
 
@@ -109,7 +109,8 @@ export class SimpleTokenKind implements TokenKind {
     else if (type === "userDeleted" || type === "passwordChanged") {
       this.#tokens.revokeUser(user ?? "");
     } else if (type === "adopted") {
-      // Another database took this one's place: which passwords changed meanwhile is only seen by them.
+      // A snapshot replaced the auth store, so changed passwords can be found only by comparing
+      // hashes.
       this.#tokens.revokeWhere((token) => {
         const now = auth.enabled ? auth.user(token.user) : undefined;
         return now?.passwordHash !== token.passwordHash;
@@ -135,7 +136,10 @@ export class SimpleTokenKind implements TokenKind {
   }
 }
 
-/** The place in the log that a token names: it is made by the entry after it. -1 for what is no such token. */
+/**
+ * Returns the log index in a simple token, or -1 if the text is not a simple token. The login is
+ * the entry after that index.
+ */
 function indexOf(token: string): number {
   const match = /^[^.]*\.(\d{1,16})$/.exec(token);
   return match === null ? -1 : Number(match[1]);

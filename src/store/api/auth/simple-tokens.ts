@@ -1,22 +1,24 @@
-// The simple tokens of this member: random words that every member learned from the log, each good for a user until it
-// has not been used for a while. The time is an argument. A token whose user's password changed, or who is gone, is
-// revoked. At the bound on their number the oldest goes, of the user who asks for one more and has many: who
-// logs in again and again ends own tokens, not those of others.
+// The simple tokens that this member has learned from the Raft log. A token expires after it has
+// been unused for its TTL. It is revoked when its user is deleted or the password changes.
+//
+// At the size limit, the oldest token is evicted. If the user who logs in already has many tokens,
+// that user's oldest token is evicted instead, so a client that logs in repeatedly cannot push out
+// other users' tokens.
 
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import type { TokenHolder } from "./token-holder.ts";
 
-/** One token; calls that use it keep it alive. */
+/** A simple token. Each use extends its lifetime. */
 export class SimpleToken implements TokenHolder {
   readonly text: string;
   readonly user: string;
-  /** Of the user, when the token was made. */
+  /** The user's password hash when the token was issued. */
   readonly passwordHash: string;
   isDropped = false;
-  /** Dropped for another reason than its time. */
+  /** Whether the token was revoked, as opposed to expired or evicted. */
   isRevoked = false;
-  /** Since the last sweep. */
+  /** Whether the token has been used since the last sweep. */
   wasUsed = false;
   expiresMs: number;
   #info: AuthInfo | undefined;
@@ -36,7 +38,7 @@ export class SimpleToken implements TokenHolder {
 
   useExpired(auth: AuthStore): AuthInfo | undefined {
     if (!this.isDropped) return this.use(auth);
-    // Nobody tells a token that has expired what became of its user.
+    // Revocation does not reach a token that was already dropped, so check its user here.
     const user = auth.user(this.user);
     if (this.isRevoked || user?.passwordHash !== this.passwordHash) return undefined;
     return this.#infoNow(auth);
@@ -51,14 +53,14 @@ export class SimpleToken implements TokenHolder {
 export interface SimpleTokensOptions {
   readonly ttlMs: number;
   readonly tokensMax: number;
-  /** A user with more than these gives up an own token at the bound. */
+  /** At the size limit, a user with more tokens than this loses one of their own. */
   readonly manyPerUser: number;
 }
 
 export class SimpleTokens {
   readonly #options: SimpleTokensOptions;
   readonly #tokens = new Map<string, SimpleToken>();
-  /** In the order in which they were made. None is empty. */
+  /** Each user's tokens, oldest first. No set is empty. */
   readonly #byUser = new Map<string, Set<SimpleToken>>();
 
   constructor(options: SimpleTokensOptions) {
@@ -83,7 +85,10 @@ export class SimpleTokens {
     return this.#tokens.get(text);
   }
 
-  /** Ends what has expired; to be called every second. What was used since the last time gets its whole time anew. */
+  /**
+   * Drops expired tokens and restarts the TTL of tokens used since the last sweep. Call it once a
+   * second.
+   */
   sweep(nowMs: number): void {
     for (const token of this.#tokens.values()) {
       if (token.wasUsed) {

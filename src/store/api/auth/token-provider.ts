@@ -1,18 +1,31 @@
-// What the kinds of token have in common, for those who make them, look them up, and wait for them.
+// The interface that the token types of `--auth-token` implement: issuing tokens, looking them up
+// and waiting for them.
 
 import type { PasswordAsker } from "./password-workers.ts";
 import type { TokenHolder } from "./token-holder.ts";
 
 export interface TokenKind {
-  /** What a token stands for, now; undefined when it is not valid. */
+  /** Returns the token's holder, or undefined if the token is not valid. */
   find(token: string): TokenHolder | undefined;
-  /** Not known here, but it may turn out valid in a moment: ask again after `whenDecided`. */
+  /**
+   * Returns true if the token is unknown but may soon prove valid. Call `find` after `whenDecided`
+   * resolves.
+   */
   isUndecided(token: string): boolean;
-  /** Resolves when that is decided, or when it takes too long; rejects with a StatusError when too many ask. */
+  /**
+   * Resolves when the token has been validated or rejected, or after a timeout. Rejects with a
+   * `StatusError` if too many calls are waiting.
+   */
   whenDecided(token: string, asker: PasswordAsker): Promise<void>;
-  /** What the log carries with a login, for members to make the token of; "" when they need not know it. */
+  /**
+   * Returns the seed that a login's log entry carries, from which members derive the token. Returns
+   * "" if they need none.
+   */
   newSeed(): string;
-  /** The token of a login that was just applied; `logged` is the one that the members made of the seed. */
+  /**
+   * Returns the token for a login that has just been applied. `logged` is the token that the
+   * members derived from the seed.
+   */
   issue(user: string, logged: string): Promise<string>;
   close(): void;
 }

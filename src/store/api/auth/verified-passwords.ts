@@ -1,6 +1,8 @@
-// Passwords that bcrypt has found right a short while ago, so that the hundredth login of the same program costs no
-// bcrypt. Kept as a keyed hash, under a key that is made anew in each process and never leaves it; bound to the stored
-// hash, so that a changed password is not known. A wrong password is never answered from here.
+// A cache of successful password checks, so that repeated logins by the same program skip bcrypt.
+//
+// The cache stores an HMAC of each password, under a random key that never leaves the process.
+// Entries are keyed by the stored bcrypt hash, so changing a password invalidates its entry. Wrong
+// passwords are never cached.
 
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 
@@ -11,7 +13,7 @@ export class VerifiedPasswords {
   readonly #key = randomBytes(keyBytes);
   readonly #byHash = new Map<string, Buffer>();
 
-  /** `hash` is what is stored for the user. */
+  /** Returns whether `password` has been verified against `hash`, the user's stored bcrypt hash. */
   has(hash: string, password: string): boolean {
     const known = this.#byHash.get(hash);
     return known !== undefined && timingSafeEqual(known, this.#digest(hash, password));

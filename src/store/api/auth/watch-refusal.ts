@@ -1,5 +1,5 @@
-// How etcd writes into a watch's answer why it was refused: as Go prints a gRPC status. Its client compares these texts
-// and logs in again for two of them.
+// Formats the reason for refusing a watch as etcd does, in Go's notation for a gRPC status. etcd's
+// client compares these texts and logs in again for two of them.
 
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 
@@ -9,7 +9,10 @@ const codeNames: ReadonlyMap<string, string> = new Map([
   [EtcdErrors.userEmpty.message, "InvalidArgument"],
 ]);
 
-/** Any other reason is told as a denied permission. */
+/**
+ * Returns the `cancel_reason` for an auth error. Errors that are not listed above are reported as
+ * "permission denied".
+ */
 export function watchRefusalText({ message }: EtcdError): string {
   const code = codeNames.get(message);
   if (code !== undefined) return `rpc error: code = ${code} desc = ${message}`;

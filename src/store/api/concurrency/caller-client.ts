@@ -1,6 +1,6 @@
-// A small client for services that stand on other services (Lock, Election): calls go to this member's own methods,
-// on behalf of whoever made the outer call and with that caller's token. As in etcd, what fails within arrives
-// outside as UNKNOWN, with the text of the inner error.
+// An in-process client with which the Lock and Election services call this member's KV, Lease and
+// Watch methods. Inner calls carry the credentials of the outer call. As in etcd, an inner failure
+// reaches the outer caller as UNKNOWN with the inner error's text.
 
 import type { PeerCertificate } from "node:tls";
 import { Wakeup } from "../../../base/async/wakeup.ts";
@@ -27,15 +27,19 @@ import { LocalCall, LocalSession } from "../gateway/local-call.ts";
 
 export type LocalServer = Pick<GrpcServer, "onStream">;
 
-/** What of the outer call goes along. */
+/** The metadata that inner calls inherit from the outer call. */
 const passedOn: ReadonlySet<string> = new Set([
   "token",
   "authorization",
-  // Says that the certificate is that of a gateway and not of who calls.
+  // This header marks the certificate as a gateway's, so that it is not used as the caller's
+  // identity.
   "grpcgateway-accept",
 ]);
 
-/** Changes that wait for a slow reader; with more it looks anew at what is there. */
+/**
+ * Maximum number of changes buffered for a slow reader. Beyond it the watch ends, and the reader
+ * reads the current state again.
+ */
 const maxWaiting = 1024;
 
 type Init<Type> = Type extends { fromPartial(partial: infer Partial): unknown } ? Partial : never;
@@ -46,7 +50,10 @@ export class CallerClient implements QueueStore {
   readonly #metadata: readonly string[];
   readonly #signal: AbortSignal | undefined;
 
-  /** `call`: on whose behalf. Inner calls end with it, unless another signal is given. */
+  /**
+   * Creates a client that acts on behalf of `call`. Inner calls are cancelled by `signal`, which
+   * defaults to the outer call's signal.
+   */
   constructor(
     server: LocalServer,
     call: CallContext,
@@ -162,12 +169,12 @@ export class CallerClient implements QueueStore {
   }
 }
 
-/** The header of a reply of this member. */
+/** Returns the header of a response from this member, which is always present. */
 export function headerOf(reply: { readonly header: ResponseHeader | undefined }): ResponseHeader {
   return reply.header as ResponseHeader;
 }
 
-/** An error as the outer caller sees it. */
+/** Returns an UNKNOWN error, which is how etcd reports every failure of these services. */
 export function unknown(text: string): StatusError {
   return new StatusError(Status.UNKNOWN, text);
 }

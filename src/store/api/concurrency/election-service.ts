@@ -1,5 +1,6 @@
-// The Election service: who has the oldest key of an election leads, and the key's value is what the leader
-// proclaims. A candidate that goes away while it waits leaves no key behind.
+// The Election service. The candidate with the oldest key under an election's name is the leader,
+// and that key's value is the proclaimed value. The key of a candidate that cancels while waiting
+// is deleted.
 
 import { StatusError } from "../../../base/status.ts";
 import { KeyQueue, leave, proclaim, type Seat } from "../../../client/recipes/key-queue.ts";
@@ -54,7 +55,7 @@ export class ElectionService implements Handlers {
     untilFailure(new KeyQueue(name, new CallerClient(this.#server, call)).observe());
 }
 
-/** The stream ends without an error when the election can not be followed. */
+/** Yields the leaders and ends without an error when observing the election fails. */
 async function* untilFailure(
   leaders: AsyncIterable<LeaderResponse>,
 ): AsyncGenerator<LeaderResponse> {

@@ -1,5 +1,6 @@
-// The Lock service: a mutex by name, held by a lease. A caller gets it when all keys that are older than its own are
-// gone; a caller that goes away while it waits leaves no key behind.
+// The Lock service: a named mutex that is held through a lease. A caller acquires the lock when all
+// keys older than its own have been deleted. The key of a caller that cancels while waiting is
+// deleted.
 
 import type { LockDefinition } from "../../../wire/generated/lock.ts";
 import type { TypedHandlers } from "../service-handlers.ts";

@@ -1,4 +1,5 @@
-// A call of the Lock or the Election service that waits for its turn. A caller that goes away meanwhile leaves no key behind.
+// Queues a Lock or Campaign call and waits until its key is the oldest. If the call is cancelled or
+// fails, its key is deleted.
 
 import {
   KeyQueue,
@@ -10,7 +11,10 @@ import type { CallContext } from "../../../rpc/grpc/types.ts";
 import type { ResponseHeader } from "../../../wire/generated/rpc.ts";
 import { CallerClient, type LocalServer } from "./caller-client.ts";
 
-/** The header is that of the answer which said that it is the caller's turn; undefined when its lease has ended before. */
+/**
+ * Returns the caller's queue entry and the header of the response that showed it to be first. The
+ * header is undefined if the lease expired earlier.
+ */
 export async function waitInQueue(
   server: LocalServer,
   call: CallContext,
@@ -21,7 +25,8 @@ export async function waitInQueue(
   }: { readonly name: Uint8Array; readonly lease: bigint; readonly value?: Uint8Array },
 ): Promise<{ readonly seat: TakenSeat; readonly header: ResponseHeader | undefined }> {
   const client = new CallerClient(server, call);
-  // Goes on when the caller has gone: a seat that nobody has heard of could not be given back.
+  // This client ignores cancellation. Otherwise a key could be created without this function
+  // learning of it, and it would not be deleted.
   const detached = new CallerClient(server, call, new AbortController().signal);
   const seat = await new KeyQueue(name, detached).enter(await leaseOrNew(client, lease), value);
   try {
@@ -33,7 +38,7 @@ export async function waitInQueue(
   }
 }
 
-/** The lease itself, or a new one for 0. */
+/** Returns `lease`, or grants a new lease if it is 0. */
 export async function leaseOrNew(client: CallerClient, lease: bigint): Promise<bigint> {
   return lease === 0n ? (await client.grant({ TTL: sessionTtlSeconds })).ID : lease;
 }

@@ -1,5 +1,5 @@
-// What of an HTTP request's headers becomes metadata of the call: the token, `Grpc-Metadata-*`, a deadline, and
-// where a trace comes from. All other headers stay behind.
+// Converts the headers of a gateway request to gRPC metadata. Only the token, `Grpc-Metadata-*`,
+// the timeout and the trace context are forwarded.
 
 import { Status, StatusError } from "../../../base/status.ts";
 
@@ -10,10 +10,13 @@ const nameForm = /^[0-9a-z_.-]+$/;
 const valueForm = /^[\x20-\x7e]*$/;
 const base64Form = /^[A-Za-z0-9+/]*={0,2}$/;
 
-/** They belong to the transport. */
+/** Transport headers, which a client may not set through `Grpc-Metadata-*`. */
 const reserved: ReadonlySet<string> = new Set(["connection", "content-type", "host", "te"]);
 
-/** name, value, name, value ... Throws a StatusError when a header can not be understood. */
+/**
+ * Returns the metadata as alternating names and values. Throws a `StatusError` if a header is
+ * malformed.
+ */
 export function metadataOf(headers: Headers): string[] {
   const metadata: string[] = [];
   const timeout = headers["grpc-timeout"];
@@ -40,7 +43,7 @@ function addOwn(metadata: string[], name: string, value: string): void {
   if (valueForm.test(value)) metadata.push(name, value);
 }
 
-/** The header as gRPC has it: eight digits at most. */
+/** Validates a `grpc-timeout` value and clamps it to the eight digits that gRPC allows. */
 function checkTimeout(text: string): string {
   const parts = /^([0-9]{1,18})([HMSmun])$/.exec(text);
   if (parts === null) {

@@ -1,4 +1,4 @@
-// How the status of a call looks over HTTP: a number for the head, a small object for the body.
+// Maps a gRPC status to an HTTP status code and a JSON error body.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HttpReply } from "../../../rpc/http2/http-handler.ts";
@@ -23,7 +23,10 @@ export function statusJson(code: StatusCode, message: string, cause?: string): s
   return JSON.stringify(message === "" ? { code } : { code, message, cause });
 }
 
-/** The body for a request that is refused with this HTTP status before it becomes a call. */
+/**
+ * Returns the JSON body for a request that is refused with this HTTP status before it becomes a
+ * gRPC call.
+ */
 export function refusalJson(httpStatus: number, reason: string): string {
   return statusJson(refusalCodes[httpStatus] ?? Status.INTERNAL, reason.trim());
 }

@@ -1,6 +1,10 @@
-// The JSON gateway: every gRPC call as a POST under /v3/, with etcd's paths, spelling and errors. It knows no
-// service: a request becomes the bytes of the call's message, goes through the same door as gRPC's own calls, and
-// what comes back becomes JSON. Bodies are bounded by the listener, replies by how fast they are read.
+// The JSON gateway, which serves gRPC methods as POST requests under /v3/ with etcd's routes, field
+// names and errors.
+//
+// The gateway has no code for individual services. It encodes the JSON request as protobuf, makes
+// an in-process call through the same interceptors as a network call, and converts the response to
+// JSON. The listener limits the size of requests, and responses are produced only as fast as the
+// client reads them.
 
 import { runSteps, type Steps } from "../../../base/async/steps.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -17,12 +21,14 @@ import { type Route, routes } from "./routes.ts";
 type Headers = Readonly<Record<string, string>>;
 
 const prefix = "/v3/";
-/** The prefix of etcd 3.3. */
+/** The route prefix that etcd 3.3 used. */
 const olderPrefix = "/v3beta/";
-/** What no body at all means. */
+/** An empty body stands for a message with no fields set. */
 const withoutFields = Buffer.alloc(0);
 const messagesPerStep = 64;
-/** With more of its answers unread, a stream's further requests wait. */
+/**
+ * A stream's remaining requests wait while more than this many bytes of its responses are unread.
+ */
 const maxUnreadBytes = 1 << 20;
 
 export class Gateway {
@@ -33,12 +39,15 @@ export class Gateway {
     this.#server = server;
   }
 
-  /** Whether a path belongs to the gateway. */
+  /** Returns whether the gateway serves this path. */
   static owns(path: string): boolean {
     return path.startsWith(prefix) || path.startsWith(olderPrefix);
   }
 
-  /** Answers one request, and resolves when its body is needed no more. `common` goes with every reply. */
+  /**
+   * Serves one request and resolves when its body is no longer needed. The `common` headers are
+   * added to the response.
+   */
   async handle(
     path: string,
     request: HttpRequest,
@@ -65,7 +74,7 @@ export class Gateway {
         answer.abandon();
         call.cancel("the client has gone");
       };
-      // What stands behind the first value is passed over.
+      // A method that takes one request ignores anything after the first JSON value.
       if (!route.streamsIn) return call.write(first ?? withoutFields, true);
       if (first !== undefined) call.write(first, false);
       const rest = writeRest(requests, call);
@@ -92,7 +101,10 @@ export class Gateway {
   }
 }
 
-/** A broken message ends the list. */
+/**
+ * Writes the remaining requests of a stream and half-closes it. Malformed JSON ends the stream of
+ * requests.
+ */
 function* writeRest(requests: JsonRequests, call: LocalCall): Steps {
   try {
     for (let count = 1; !call.ended; count++) {
@@ -107,7 +119,10 @@ function* writeRest(requests: JsonRequests, call: LocalCall): Steps {
   call.halfClose();
 }
 
-/** Forms may name another method; none but POST leads anywhere. */
+/**
+ * Returns true if a form request overrides its method with one other than POST, which no route
+ * accepts.
+ */
 function isOverridden({ headers }: HttpRequest): boolean {
   const override = headers["x-http-method-override"];
   const isForm = headers["content-type"] === "application/x-www-form-urlencoded";

@@ -1,5 +1,5 @@
-// Integers out of JSON: written as 5, 5.0, 50e-1 or "5", exact over all of 64 bits. Anything that is not a whole
-// number, or does not fit, is refused.
+// Parses JSON integers exactly over the full 64-bit range. 5, 5.0, 50e-1 and "5" are all accepted.
+// Fractions and values out of range are rejected.
 
 export interface IntegerRange {
   readonly least: bigint;
@@ -15,10 +15,10 @@ export const integerRanges: Readonly<
   uint64: { least: 0n, most: 2n ** 64n - 1n },
 };
 
-/** The longest number that can be within 64 bits. */
+/** Maximum number of decimal digits in a 64-bit integer. */
 const maxDigits = 20;
 
-/** The integer that a JSON number means; undefined when it is none within the range. */
+/** Returns the value of a JSON number, or undefined if it is not an integer within `range`. */
 export function parseInteger(text: string, range: IntegerRange): bigint | undefined {
   const parts = /^(-?)(0|[1-9][0-9]*)(?:\.([0-9]+))?(?:[eE]([+-]?[0-9]*))?$/.exec(text);
   if (parts === null) return undefined;
@@ -29,7 +29,10 @@ export function parseInteger(text: string, range: IntegerRange): bigint | undefi
   return value >= range.least && value <= range.most ? value : undefined;
 }
 
-/** The digits of whole.fraction times ten to the exponent; undefined when that is no whole number or too long. */
+/**
+ * Returns the digits of `whole.fraction` × 10^exponent, or undefined if the result is not an
+ * integer or is too long.
+ */
 function shift(whole: string, fraction: string, exponentText: string): string | undefined {
   if (whole === "" && fraction === "") return "";
   const exponent = exponentText === "" ? 0 : Number(exponentText);

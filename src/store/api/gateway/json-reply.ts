@@ -1,5 +1,6 @@
-// What a call answers, on its way to an HTTP reader that may be slow: one object, or a line for each message. What is
-// long becomes JSON in turns and as fast as it is read, and the call is held back meanwhile.
+// Writes a call's responses to an HTTP client that may be slow: one JSON object for a unary call,
+// or one line for each message of a stream. Large responses are converted in chunks as the client
+// reads them, and backpressure is applied to the call.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { frameHeaderBytes, writeFrameHeader } from "../../../rpc/grpc/message-reader.ts";
@@ -14,12 +15,15 @@ import type { Route } from "./routes.ts";
 type Headers = Readonly<Record<string, string>>;
 
 const maxUnreadBytes = 256 * 1024 * 1024;
-/** The reader of a unary reply takes something within this time, or is cut off. */
+/** The client of a unary call is disconnected if it reads nothing for this long. */
 const stallMs = 60_000;
-/** grpc-gateway shows the call's own headers. */
+/** grpc-gateway exposes the call's response headers with the `grpc-metadata-` prefix. */
 const okHeaders: Headers = { ...jsonHeaders, "grpc-metadata-content-type": "application/grpc" };
 
-/** What the replies of one gateway share. While too much of the unary ones is unread, calls are refused. */
+/**
+ * State shared by all responses of one gateway. New calls are refused while too many bytes of unary
+ * responses are unread.
+ */
 export class Replies {
   readonly turns = new Turns();
   readonly arePaced = true;
@@ -31,20 +35,23 @@ export class Replies {
 }
 
 export class JsonReply implements LocalCallListener {
-  /** Told how many bytes have come since all was last written, and 0 when it is again. */
+  /**
+   * Called with the number of bytes received since the backlog was last empty, and with 0 when it
+   * empties.
+   */
   onBuffered: (bytes: number) => void = () => {};
   readonly #route: Route;
   readonly #reply: HttpReply;
   readonly #common: Headers;
   readonly #all: Replies;
-  /** A unary reply that is short enough to be sent in one piece. */
+  /** The JSON of a unary response that is small enough to send in one write. */
   #short = "{}";
   #stream: JsonStream | undefined;
   #pumping: Promise<void> | undefined;
   #countedBytes = 0;
   #isGone = false;
 
-  /** `common` goes with every reply. */
+  /** The `common` headers are added to the response. */
   constructor(route: Route, reply: HttpReply, common: Headers, all: Replies) {
     this.#route = route;
     this.#reply = reply;
@@ -52,7 +59,7 @@ export class JsonReply implements LocalCallListener {
     this.#all = all;
   }
 
-  /** Resolves when all that has come is written. */
+  /** Resolves when everything received so far has been written. */
   get written(): Promise<void> | undefined {
     return this.#pumping;
   }
@@ -93,7 +100,7 @@ export class JsonReply implements LocalCallListener {
     else sendStatus(reply, common, code, message, cause);
   }
 
-  /** Nobody reads any more. */
+  /** Stops writing because the client has disconnected. */
   abandon(): void {
     this.#isGone = true;
   }
@@ -102,12 +109,13 @@ export class JsonReply implements LocalCallListener {
     const stall = this.#route.streamsOut
       ? undefined
       : setTimeout(() => this.#cutOff(), stallMs).unref();
-    // What the service writes in one go leaves in one piece.
+    // Wait for one microtask so that messages that the service writes together are sent together.
     await undefined;
     try {
       while (!this.#isGone) {
         const isLong = stream.waitingBytes > pieceBytes;
-        // After a turn without text, more bytes may have come.
+        // More bytes may have arrived while waiting for a queued step that produced no text, so try
+        // again.
         const text = (isLong && (await this.#all.turns.call(() => stream.next()))) || stream.next();
         if (text === "") break;
         await this.#reply.write(Buffer.from(text));
@@ -118,7 +126,8 @@ export class JsonReply implements LocalCallListener {
     }
     clearTimeout(stall);
     this.#pumping = undefined;
-    // Half a field does not count: the rest of it would never be sent.
+    // Report an empty backlog even if a partial field remains. Otherwise backpressure would keep
+    // the rest of that field from arriving.
     this.#count(0);
   }
 
@@ -136,7 +145,10 @@ export class JsonReply implements LocalCallListener {
     this.#reply.end();
   }
 
-  /** A second reply to one request ends its connection, so that nobody takes half a list for the whole. */
+  /**
+   * Aborts the response. Sending a second response to one request closes the connection, so the
+   * client cannot mistake a truncated body for a complete one.
+   */
   #cutOff(): void {
     this.abandon();
     this.#reply.send(500, {}, "");

@@ -1,4 +1,5 @@
-// The messages in a request's body, read in steps: a body of megabytes is a long piece of work.
+// Decodes the messages in a request body incrementally, so that a body of several megabytes does
+// not block the event loop.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { decodeTextFile } from "../../../base/text/decode-text-file.ts";
@@ -11,16 +12,22 @@ export class JsonRequests {
   readonly #body: Buffer;
   #at = 0;
 
-  /** Throws a StatusError for a body with a byte-order mark that is no text. */
+  /**
+   * Throws a `StatusError` if the body has a byte-order mark but is not valid text in that
+   * encoding.
+   */
   constructor(table: MessageTable, body: Buffer) {
     this.#table = table;
-    // A file saved on Windows, sent as it is.
+    // Files saved on Windows often start with a byte-order mark, and clients post them unchanged.
     const isMarked =
       (body[0] ?? 0) >= 0xef && /^(efbbbf|fffe|feff)/.test(body.toString("hex", 0, 3));
     this.#body = isMarked ? Buffer.from(decodeTextFile(body, "the request")) : body;
   }
 
-  /** Undefined at the end. Throws a JsonError. */
+  /**
+   * Returns the next message as protobuf, or undefined at the end of the body. Throws a `JsonError`
+   * for malformed input.
+   */
   *next(): Steps<Buffer | undefined> {
     const start = skipSpace(this.#body, this.#at);
     if (start === this.#body.length) return undefined;

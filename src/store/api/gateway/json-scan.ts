@@ -1,16 +1,17 @@
-// Finds where JSON values end in a request's body, which may hold several, and refuses what is not JSON with
-// the texts that Go's encoding/json has: clients compare them. Values are not kept; depth is bounded.
+// Finds the end of each JSON value in a request body, which may hold several. The scanner builds no
+// values and limits the nesting depth. Its errors use the texts of Go's encoding/json, because
+// clients compare them.
 
 import type { Steps } from "../../../base/async/steps.ts";
 
-/** What is wrong with the text; the message is what a client reads. */
+/** Malformed JSON input. The message is sent to the client. */
 export class JsonError extends Error {
   override readonly name = "JsonError";
 }
 
-/** Of JSON between two yields; a single string is not divided. */
+/** Bytes of JSON processed between yields. A single string is never split. */
 export const stepBytes = 16 * 1024;
-/** Deeper than this nothing is read. */
+/** Maximum nesting depth of arrays and objects. */
 const maxDepth = 10_000;
 
 const quote = 0x22;
@@ -23,24 +24,30 @@ const minus = 0x2d;
 const plus = 0x2b;
 const dot = 0x2e;
 
-/** Where the next thing that is not white space stands; `source.length` when there is none. */
+/** Returns the offset of the next non-whitespace byte, or `source.length` if there is none. */
 export function skipSpace(source: Buffer, at: number): number {
   let next = at;
   while (next < source.length && isSpace(source[next] as number)) next++;
   return next;
 }
 
-/** The offset behind the value that begins at `at`. Throws a JsonError when there is no whole value. */
+/**
+ * Returns the offset just past the value that starts at `at`. Throws a `JsonError` if the value is
+ * malformed or incomplete.
+ */
 export function scanValue(source: Buffer, at: number): Steps<number> {
   return new Scanner(source).value(at);
 }
 
-/** The same for a string, a number or a word. */
+/** Works like `scanValue` for a string, a number or a literal such as `true`. */
 export function scanScalar(source: Buffer, at: number): number {
   return new Scanner(source).scalar(source[at] as number, at);
 }
 
-/** Passes over ASCII that needs no escape in a string. Megabytes of base64 are left to the regular expression. */
+/**
+ * Skips ASCII characters that need no escape in a string. After 1 KiB it switches to a regular
+ * expression, which is faster for megabytes of base64.
+ */
 function skipPlain(source: Buffer, start: number): number {
   let at = start;
   for (const end = Math.min(source.length, start + 1024); at < end; at++) {
@@ -58,7 +65,7 @@ function skipPlain(source: Buffer, start: number): number {
 
 class Scanner {
   readonly #source: Buffer;
-  /** Open brackets, from the outside in. */
+  /** The brackets that are currently open, outermost first. */
   readonly #open: number[] = [];
 
   constructor(source: Buffer) {
@@ -98,7 +105,10 @@ class Scanner {
     }
   }
 
-  /** Where the next value begins; -1 - n when all is closed after n more bytes. */
+  /**
+   * Returns the offset of the next value. If the top-level value ends after n more bytes, returns
+   * -1 - n.
+   */
   #afterValue(start: number): number {
     let at = start;
     for (;;) {
@@ -119,7 +129,7 @@ class Scanner {
     }
   }
 
-  /** A key and its colon. */
+  /** Scans an object key and its colon, and returns the offset after the colon. */
   #name(at: number): number {
     const byte = this.#byte(at);
     if (byte !== quote) throw unexpected(byte, "looking for beginning of object key string");
@@ -211,7 +221,7 @@ function unexpected(byte: number, where: string): JsonError {
   return new JsonError(`invalid character ${quoteByte(byte)} ${where}`);
 }
 
-/** As Go quotes a byte. */
+/** Quotes a byte as Go's JSON errors do. */
 function quoteByte(byte: number): string {
   if (byte === 0x27) return "'\\''";
   const short = shortEscapes.get(byte);

@@ -1,14 +1,15 @@
-// JSON of framed messages while their bytes arrive, a bounded piece at a time. Only a single value is ever needed whole,
-// so a list of any length takes neither memory nor a long turn of the main thread.
+// Converts gRPC-framed messages to JSON as their bytes arrive, in chunks of bounded size. Only one
+// field value has to be buffered whole, so a list of any length needs little memory and does not
+// block the event loop.
 
 import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
 import { frameHeaderBytes } from "../../../rpc/grpc/message-reader.ts";
 import { type MessageTable, messageTable } from "./message-table.ts";
 import { JsonObject } from "./message-to-json.ts";
 
-/** Of protobuf; about a millisecond's work where the fields are small. */
+/** Protobuf bytes converted per chunk. With small fields this is about a millisecond of work. */
 export const pieceBytes = 32 * 1024;
-/** A tag and a number. */
+/** Maximum size of a field's tag plus its varint value or length. */
 const maxFieldHeadBytes = 15;
 
 interface OpenMessage {
@@ -19,14 +20,14 @@ interface OpenMessage {
 export class JsonStream {
   readonly #table: MessageTable;
   readonly #around: readonly [before: string, after: string];
-  /** From the outside in. */
+  /** The messages being converted, outermost first. */
   readonly #open: OpenMessage[] = [];
   readonly #later: Uint8Array[] = [];
   #source: Buffer = Buffer.alloc(0);
   #at = 0;
   #waitingBytes = 0;
 
-  /** `around`: what stands on both sides of each message. */
+  /** `around` holds the text to write before and after each message. */
   constructor(table: MessageTable, around: readonly [before: string, after: string]) {
     this.#table = table;
     this.#around = around;
@@ -40,7 +41,7 @@ export class JsonStream {
     return this.#open.length > 0;
   }
 
-  /** The bytes must not change afterwards. */
+  /** Adds received bytes without copying them. The caller must not modify them afterwards. */
   add(source: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end; at += pieceBytes) {
       this.#later.push(source.subarray(at, Math.min(end, at + pieceBytes)));
@@ -48,7 +49,7 @@ export class JsonStream {
     this.#waitingBytes += end - start;
   }
 
-  /** The next piece of text; "" when more bytes are needed. */
+  /** Returns the next chunk of JSON, or "" if more input is needed. */
   next(): string {
     const enough = this.#waitingBytes - pieceBytes;
     let text = "";
@@ -76,7 +77,8 @@ export class JsonStream {
     if (!this.#has(Math.min(message.leftBytes, maxFieldHeadBytes))) return undefined;
     const { object } = message;
     const start = this.#at;
-    // The reader looks at no more than the field's head, so the message's end may lie beyond what has come.
+    // The reader touches only the field's tag and length, so the end of the message need not have
+    // arrived yet.
     const reader = new FieldReader(this.#source, start, start + message.leftBytes);
     reader.next();
     const size = reader.position - start;
@@ -104,7 +106,7 @@ export class JsonStream {
     this.#waitingBytes -= bytes;
   }
 
-  /** Whether so many bytes have come; then they lie in one piece in the source. */
+  /** Returns whether this many bytes have arrived, and if so makes them contiguous in `#source`. */
   #has(bytes: number): boolean {
     let length = this.#source.length - this.#at;
     if (length >= bytes) return true;

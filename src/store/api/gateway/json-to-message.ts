@@ -1,6 +1,7 @@
-// JSON to protobuf bytes, by the message's table, under the rules of protobuf's JSON form: names in camelCase or
-// as in the .proto file, null for "not set", 64-bit integers as numbers or strings, bytes in either base64, names
-// that nobody knows are passed over. Errors carry the texts that Go's protojson has.
+// Encodes JSON as protobuf according to the proto3 JSON mapping. Field names may be in camelCase or
+// as in the .proto file. `null` means unset, 64-bit integers may be numbers or strings, and bytes
+// may use either base64 alphabet. Unknown fields are ignored. Errors use the texts of Go's
+// protojson.
 
 import { isAscii } from "node:buffer";
 import { unreachable } from "../../../base/assert.ts";
@@ -10,9 +11,9 @@ import { JsonError, scanScalar, scanValue, skipSpace, stepBytes } from "./json-s
 import { type Field, type MessageTable, messageTable } from "./message-table.ts";
 import { MessageWriter } from "./message-writer.ts";
 
-/** Messages nest no deeper; the services behind refuse less. */
+/** Maximum nesting depth of messages. The services apply lower limits of their own. */
 const maxNesting = 1000;
-/** Of a value in an error. */
+/** Longest value quoted in an error message. */
 const maxQuotedBytes = 4096;
 
 const quote = 0x22;
@@ -23,8 +24,8 @@ const closeBracket = 0x5d;
 const comma = 0x2c;
 
 /**
- * The message that source[start, end) says; there must be exactly one JSON value there, as `scanValue` found it.
- * Throws a JsonError.
+ * Encodes the JSON in source[start, end) as protobuf. The range must hold exactly one value that
+ * `scanValue` has accepted. Throws a `JsonError` if the value does not match the message type.
  */
 export function* messageOfJson(
   table: MessageTable,
@@ -117,7 +118,10 @@ class Reader {
     this.writer.end(start);
   }
 
-  /** One value, with its tag unless it is part of a run. A zero is written only when `keepsZero`. */
+  /**
+   * Writes one scalar, with its tag unless the field is packed. A default value is written only if
+   * `keepsZero` is true.
+   */
   #value(field: Field, keepsZero: boolean): void {
     const { writer } = this;
     const at = this.#at;
@@ -136,7 +140,10 @@ class Reader {
     writer.varintBig(value);
   }
 
-  /** Undefined for the name of an enum's value that nobody knows: as if it were not there. */
+  /**
+   * Reads a bool, enum or integer. Returns undefined for an unknown enum name, which is treated as
+   * unset.
+   */
   #integer(field: Field, at: number): bigint | undefined {
     const { kind } = field;
     switch (kind) {
@@ -173,7 +180,7 @@ class Reader {
     }
   }
 
-  /** A number or a word; a bracket or a string gives "", and nothing is read. */
+  /** Reads a number or a literal. Returns "" and consumes nothing at a string, array or object. */
   #token(): string {
     const byte = this.#source[this.#at];
     if (byte === quote || byte === openBrace || byte === openBracket) return "";
@@ -192,11 +199,11 @@ class Reader {
     return isPlain ? text : this.#decodeString(start, this.#at);
   }
 
-  /** Escapes and anything beyond ASCII. */
+  /** Decodes a string that contains escapes or non-ASCII characters. */
   #decodeString(start: number, end: number): string {
     const raw = this.#source.subarray(start, end);
     const text = raw.utf8Slice(0, raw.length);
-    // A byte that is no UTF-8 comes out as U+FFFD, which goes back as three bytes.
+    // Invalid UTF-8 decodes to U+FFFD, so it is detected by encoding the text again and comparing.
     if (
       Buffer.byteLength(text) !== raw.length ||
       (text.includes("\ufffd") && !raw.equals(Buffer.from(text)))
@@ -220,7 +227,7 @@ class Reader {
     return true;
   }
 
-  /** To the next key, value or closing bracket. */
+  /** Advances to the next key, value or closing bracket. */
   #skipTo(): void {
     this.#at = skipSpace(this.#source, this.#at);
     if (this.#source[this.#at] === comma) this.#at = skipSpace(this.#source, this.#at + 1);
@@ -235,7 +242,7 @@ class Reader {
     return end - start > maxQuotedBytes ? `${shown}...` : shown;
   }
 
-  /** What stands at the current place, as an error shows it. */
+  /** Returns the token at `at` for use in an error message. */
   #rawToken(at: number): string {
     const byte = this.#source[at];
     if (byte === openBrace || byte === openBracket) return String.fromCharCode(byte);
@@ -259,7 +266,7 @@ class Reader {
     return new JsonError(`proto: syntax error (line ${this.#position(at)}): ${text}`);
   }
 
-  /** line:column, from 1. */
+  /** Returns the position as "line:column", both counted from 1. */
   #position(at: number): string {
     let [line, column] = [1, 1];
     for (let before = 0; before < at; before++) {
@@ -273,10 +280,14 @@ class Reader {
   }
 }
 
-/** Undefined when it is no base64. The standard alphabet or the one for URLs, padded or not. */
+/**
+ * Decodes standard or URL-safe base64, with or without padding. Returns undefined for anything
+ * else.
+ */
 function parseBase64(text: string): Buffer | undefined {
   const bytes = Buffer.from(text, "base64");
-  // Node passes over what is no base64. Going back is ten times as quick as the regular expression.
+  // Node skips invalid characters, so the input must be validated. Encoding it again is ten times
+  // faster than the regular expression.
   if (bytes.toString("base64") === text) return bytes;
   if (!base64Form.test(text)) return parseWrappedBase64(text);
   const isPadded = text.endsWith("=");
@@ -286,7 +297,7 @@ function parseBase64(text: string): Buffer | undefined {
 
 const base64Form = /^(?:[A-Za-z0-9+/]*|[A-Za-z0-9_-]*)={0,2}$/;
 
-/** Line ends within are passed over. */
+/** Decodes base64 that contains line breaks. */
 function parseWrappedBase64(text: string): Buffer | undefined {
   const joined = text.replaceAll(/[\r\n]/g, "");
   return joined === text ? undefined : parseBase64(joined);

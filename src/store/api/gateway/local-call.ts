@@ -1,6 +1,6 @@
-// Calls a registered method from within the process, as if it had come over a connection of its own: the same
-// interceptors, deadlines, limits, metadata and counters. It is an HTTP/2 stream without HTTP/2: what the server
-// writes to it is taken apart and handed over at once.
+// Calls a registered gRPC method from within the process. The call passes through the same
+// interceptors, deadlines, limits and counters as a network call. `LocalCall` implements the HTTP/2
+// stream interface and delivers the server's output synchronously to a listener.
 
 import type { PeerCertificate } from "node:tls";
 import { ByteBudget } from "../../../base/limits/byte-budget.ts";
@@ -24,26 +24,34 @@ import {
 } from "../../../rpc/http2/types.ts";
 
 export interface LocalCallOptions {
-  /** "/package.Service/Method". */
+  /** The method's path, "/package.Service/Method". */
   readonly path: string;
-  /** name, value, name, value ... in lower case; with `grpc-timeout` for a deadline. */
+  /** Alternating lower-case names and values. A `grpc-timeout` entry sets the deadline. */
   readonly metadata: HeaderList;
-  /** On whose behalf. All calls of one session count as one connection. */
+  /** The caller. All calls of one session count as one connection. */
   readonly session: LocalSession;
 }
 
-/** Everything comes synchronously while the service writes; `onEnd` once and last. */
+/**
+ * Receives a call's output synchronously as the service writes it. `onEnd` is called once, after
+ * everything else.
+ */
 export interface LocalCallListener {
-  /** Response headers, before the first message. */
+  /** Receives the response headers before the first message. */
   onHeaders?(headers: HeaderList): void;
-  /** source[start, end) is only valid during the call. */
+  /**
+   * Receives a message. The bytes in source[start, end) are valid only until this method returns.
+   */
   onMessage(source: Buffer, start: number, end: number): void;
-  /** Who has this gets what the service frames by itself as it comes, and may keep all bytes. */
+  /**
+   * If defined, receives output that the service has already framed, without reassembly. The
+   * listener may keep these bytes.
+   */
   onFrames?(source: Uint8Array, start: number, end: number): void;
   onEnd(code: StatusCode, message: string, cause?: string): void;
 }
 
-/** What a service sees of whoever calls. */
+/** A stand-in for an HTTP/2 session, which presents an in-process caller to the services. */
 export class LocalSession implements Http2Session {
   readonly isServer = true;
   readonly remoteAddress: string;
@@ -68,7 +76,7 @@ export class LocalSession implements Http2Session {
   readonly #certificate: PeerCertificate | undefined;
   readonly #replies: { readonly isFull: boolean } | undefined;
 
-  /** `replies`: what has been answered and not read yet; while it is full, calls are refused. */
+  /** `replies` tracks unread responses. New calls are refused while it is full. */
   constructor(
     remoteAddress: string,
     secure: boolean,
@@ -86,7 +94,10 @@ export class LocalSession implements Http2Session {
     return this.#replies?.isFull ?? false;
   }
 
-  /** None for the gateway: as in etcd, who comes that way is not known by a certificate. */
+  /**
+   * Returns undefined for gateway calls. As in etcd, a certificate does not identify a user of the
+   * gateway.
+   */
   peerCertificate(): PeerCertificate | undefined {
     return this.#certificate;
   }
@@ -104,7 +115,7 @@ export class LocalSession implements Http2Session {
   destroy(): void {}
 }
 
-/** Messages of our own services are as long as they are; each is held once. */
+/** Responses come from this member's own services, so their size is effectively unlimited. */
 const maxReplyBytes = 0x7fffffff;
 
 export class LocalCall implements Http2Stream {
@@ -112,16 +123,21 @@ export class LocalCall implements Http2Stream {
   readonly session: LocalSession;
   receiver: StreamReceiver;
   context: unknown = undefined;
-  /** Told once, after the listener, however the call ends. */
+  /** Called once when the call ends for any reason, after the listener's `onEnd`. */
   whenEnded: (() => void) | undefined = undefined;
   readonly #listener: LocalCallListener;
-  /** Only for output that comes as raw bytes; made when first needed. */
+  /**
+   * Reassembles messages from output that the service framed itself. It is created on first use.
+   */
   #reader: MessageReader | undefined;
   #inputEnded = false;
   #ended = false;
   #bufferedBytes = 0;
 
-  /** Begins the call. Unknown paths and refusals end it within the constructor. */
+  /**
+   * Starts the call. If the path is unknown or the call is refused, it ends before the constructor
+   * returns.
+   */
   constructor(
     server: Pick<GrpcServer, "onStream">,
     options: LocalCallOptions,
@@ -139,12 +155,15 @@ export class LocalCall implements Http2Stream {
     return this.#ended;
   }
 
-  /** What the listener has taken and not yet got rid of. */
+  /** Bytes that the listener has received but not yet passed on. */
   get bufferedBytes(): number {
     return this.#bufferedBytes;
   }
 
-  /** The listener's own count of what waits; going down to nothing lets the service write on. */
+  /**
+   * The listener sets this to apply backpressure. Setting it back to 0 lets the service resume
+   * writing.
+   */
   set bufferedBytes(bytes: number) {
     const before = this.#bufferedBytes;
     this.#bufferedBytes = bytes;
@@ -155,7 +174,7 @@ export class LocalCall implements Http2Stream {
     return this.#ended;
   }
 
-  /** Sends one message; with `last` nothing follows. */
+  /** Sends one request message. If `last` is true, also half-closes the call. */
   write(message: Uint8Array, last: boolean): void {
     if (this.#inputEnded || this.#ended) return;
     this.#inputEnded = last;
@@ -171,7 +190,7 @@ export class LocalCall implements Http2Stream {
     this.receiver.onData(noBytes, 0, 0, true);
   }
 
-  /** Ends the call for both sides; the listener hears nothing more. */
+  /** Cancels the call. The listener receives no further callbacks. */
   cancel(reason: string): void {
     if (this.#ended) return;
     this.#ended = true;

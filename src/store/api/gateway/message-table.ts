@@ -1,5 +1,5 @@
-// The messages as the JSON codec looks them up: fields by either of their JSON names and by number. Made once
-// out of the generated rows; no message has code of its own.
+// Field tables for the JSON codec, indexed by field number and by both JSON names. They are built
+// once from generated rows, so no message type needs code of its own.
 
 import { assert } from "../../../base/assert.ts";
 import { WireType } from "../../../base/encoding/varint.ts";
@@ -12,23 +12,28 @@ import {
 
 export interface Field {
   readonly number: number;
-  /** As in the .proto file; what goes out. */
+  /** The name in the .proto file, which responses use. */
   readonly name: string;
-  /** In camelCase; comes in as well. */
+  /** The camelCase name, which requests may also use. */
   readonly jsonName: string;
   readonly kind: FieldKind;
   readonly repeated: boolean;
-  /** The oneof it belongs to, or "". Such a field is kept even when it is zero. */
+  /**
+   * The name of the field's oneof, or "". A oneof field is encoded even when it has the default
+   * value.
+   */
   readonly oneof: string;
-  /** Full name of a field of kind message. */
+  /** The full name of the field's message type, or "" for a scalar. */
   readonly messageName: string;
   readonly enumByName: ReadonlyMap<string, number> | undefined;
   readonly enumByNumber: ReadonlyMap<number, string> | undefined;
-  /** Key and wire type in front of each value. */
+  /** The protobuf tag (field number and wire type). */
   readonly tag: number;
-  /** `"name":` */
+  /** The JSON key with its quotes and colon, such as `"name":`. */
   readonly key: string;
-  /** A list of numbers travels as one run of bytes. */
+  /**
+   * Whether the field is a repeated number, which protobuf packs into one length-delimited value.
+   */
   readonly packed: boolean;
 }
 
@@ -38,7 +43,10 @@ export interface MessageTable {
   readonly byNumber: readonly (Field | undefined)[];
 }
 
-/** Every message that a call can carry. Asking for another one is a bug. */
+/**
+ * Returns the table of a message type. Only types that an RPC can carry have one, and any other
+ * name fails an assertion.
+ */
 export function messageTable(name: string): MessageTable {
   const table = tables.get(name);
   assert(table !== undefined, `no JSON table for message ${name}`);

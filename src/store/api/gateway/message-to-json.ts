@@ -1,11 +1,12 @@
-// Protobuf bytes to JSON, by the message's table: names as in the .proto file, 64-bit integers as strings, bytes in
-// base64, enums by name, fields with their default value left out. Reads what our own services wrote.
+// Converts protobuf responses from this member's services to JSON. Fields are named as in the
+// .proto file, 64-bit integers are strings, bytes are base64 and enums are names. Fields with
+// default values are omitted.
 
 import { unreachable } from "../../../base/assert.ts";
 import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
 import { type Field, type MessageTable, messageTable } from "./message-table.ts";
 
-/** JSON of the message source[start, end). Throws on bytes that are no such message. */
+/** Returns the JSON for the message in source[start, end). Throws if the bytes are malformed. */
 export function jsonOfMessage(
   table: MessageTable,
   source: Uint8Array,
@@ -24,7 +25,7 @@ function writeMessage(table: MessageTable, source: Buffer, start: number, end: n
   return text + object.end();
 }
 
-/** The text of one message behind its opening brace, field by field. */
+/** Produces the JSON of one message field by field, starting after its opening brace. */
 export class JsonObject {
   readonly table: MessageTable;
   #last: Field | undefined;
@@ -33,7 +34,7 @@ export class JsonObject {
     this.table = table;
   }
 
-  /** Of the field that `reader` stands at; "" for one that is left out. */
+  /** Returns the JSON for the reader's current field, or "" if the field is omitted. */
   field(source: Buffer, reader: FieldReader): string {
     const field = this.table.byNumber[reader.field];
     if (field === undefined) return "";
@@ -44,7 +45,7 @@ export class JsonObject {
     return value === undefined ? "" : this.lead(field) + value;
   }
 
-  /** What stands in front of a value of `field`. */
+  /** Returns the punctuation and key that precede the next value of `field`. */
   lead(field: Field): string {
     const last = this.#last;
     if (last === field && field.repeated) return ",";
@@ -58,7 +59,7 @@ export class JsonObject {
   }
 }
 
-/** Undefined for a default value that is not kept. */
+/** Returns the JSON of one value, or undefined for a default value unless `keepsZero` is true. */
 function writeValue(
   field: Field,
   source: Buffer,
@@ -117,10 +118,10 @@ function wideInteger({ low, high }: FieldReader, signed: boolean): string {
   return String(signed ? BigInt.asIntN(64, bits) : bits);
 }
 
-/** Numbers that stand back to back. */
+/** Returns the values of a packed field, separated by commas. */
 function writeRun(field: Field, source: Buffer, reader: FieldReader): string {
   const values: string[] = [];
-  // Each number is read as a field of its own, with the tag that the run has left out.
+  // Packed values have no tags, so add a tag to each one in order to read it with `FieldReader`.
   for (let at = reader.valueStart; at < reader.valueEnd; ) {
     let end = at;
     while (((source[end] as number) & 0x80) !== 0) end++;

@@ -1,5 +1,5 @@
-// A protobuf message being written into a buffer that grows. Nested messages are written in place and get
-// their length afterwards, in its shortest form.
+// Writes a protobuf message into a growing buffer. A nested message is written in place, and its
+// length is filled in afterwards as a minimal varint.
 
 import { varintSize, writeVarint, writeVarintBig } from "../../../base/encoding/varint.ts";
 
@@ -15,7 +15,7 @@ export class MessageWriter {
     return this.#at;
   }
 
-  /** What has been written; valid until the next write. */
+  /** Returns the bytes written so far. They are valid until the next write. */
   finish(): Buffer {
     return this.#target.subarray(0, this.#at);
   }
@@ -25,7 +25,7 @@ export class MessageWriter {
     this.#at = writeVarint(this.#target, this.#at, value);
   }
 
-  /** Negative numbers as their two's complement. */
+  /** Writes a 64-bit varint. Negative numbers are written in two's complement. */
   varintBig(value: bigint): void {
     this.#reserve(10);
     this.#at = writeVarintBig(this.#target, this.#at, BigInt.asUintN(64, value));
@@ -38,14 +38,14 @@ export class MessageWriter {
     this.#at += value.length;
   }
 
-  /** Begins a nested message; what comes back goes to `end`. */
+  /** Starts a nested message and returns the offset to pass to `end`. */
   begin(): number {
     this.#reserve(1);
     this.#at++;
     return this.#at;
   }
 
-  /** Writes the length of what was written since `begin`. */
+  /** Finishes a nested message by writing its length. */
   end(start: number): void {
     const length = this.#at - start;
     const extra = varintSize(length) - 1;
@@ -57,7 +57,7 @@ export class MessageWriter {
     writeVarint(this.#target, start - 1, length);
   }
 
-  /** Takes back everything behind `length`. */
+  /** Discards everything after the first `length` bytes. */
   truncate(length: number): void {
     this.#at = length;
   }

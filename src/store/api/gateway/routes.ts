@@ -1,21 +1,21 @@
-// The gateway's paths. They are part of etcd's interface: each leads to one gRPC method, some methods have two.
+// The gateway's routes, built from the `gateway` column of rpc-methods.ts.
 
 import { type MethodRow, methodRows } from "../../../wire/generated/json-tables.ts";
 import { rpcMethods } from "../rpc-methods.ts";
 import { type MessageTable, messageTable } from "./message-table.ts";
 
 export interface Route {
-  /** "/package.Service/Method". */
+  /** The gRPC method's path, "/package.Service/Method". */
   readonly method: string;
   readonly request: MessageTable;
   readonly response: MessageTable;
-  /** Takes any number of requests. */
+  /** Whether the method takes a stream of requests. */
   readonly streamsIn: boolean;
-  /** Answers with any number of lines. */
+  /** Whether the method returns a stream of responses, one per line. */
   readonly streamsOut: boolean;
 }
 
-/** By path. */
+/** The routes by URL path. */
 export const routes: ReadonlyMap<string, Route> = new Map(
   [...rpcMethods].flatMap(([method, { gateway }]) =>
     gateway.map((path) => [path, routeOf(method)] as const),

@@ -1,5 +1,5 @@
-// /debug/vars: what etcd publishes there, for scripts that read it. Of a command line only the names of the flags are
-// shown when their values may be secret.
+// The /debug/vars endpoint, which publishes the same variables as etcd for scripts that read them.
+// Credentials in URLs on the command line are masked.
 
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import type { ProcessStats } from "../../../io/runtime/process-stats.ts";
@@ -10,7 +10,7 @@ export const debugVarsPath = "/debug/vars";
 export interface DebugVarsDependencies {
   readonly commandLine: readonly string[];
   readonly facts: () => ProcessStats;
-  /** In the form of etcd's raft.status. */
+  /** Returns the values for the `raft.status` variable. */
   readonly raft: () => {
     readonly id: bigint;
     readonly term: number;
@@ -55,7 +55,10 @@ export function debugVarsPage({ commandLine, facts, raft }: DebugVarsDependencie
   });
 }
 
-/** `--auth-token=jwt,priv-key=...` and the like name files, not secrets; addresses may carry a password. */
+/**
+ * Masks the credentials in a URL. Other flags, such as `--auth-token=jwt,priv-key=...`, name files
+ * and hold no secrets.
+ */
 function withoutSecret(argument: string): string {
   return argument.replaceAll(/\/\/[^/@\s]*@/g, "//***@");
 }

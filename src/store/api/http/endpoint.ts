@@ -1,13 +1,13 @@
-// A page served over HTTP/1.1 or HTTP/2 beside gRPC: request and reply as plain values, and the few
-// replies that are the same everywhere. Header names are lower case.
+// Types and common replies for the HTTP endpoints that are served beside gRPC, over HTTP/1.1 or
+// HTTP/2. An endpoint is a function from a request to a reply. Header names are in lower case.
 
 export interface PageRequest {
   readonly method: string;
-  /** Without the query. */
+  /** The path without the query string. */
   readonly path: string;
   readonly query: URLSearchParams;
   readonly headers: Readonly<Record<string, string | undefined>>;
-  /** Whether it came over TLS. */
+  /** Whether the request arrived over TLS. */
   readonly secure: boolean;
 }
 
@@ -25,7 +25,7 @@ export function reply(status: number, body: string, contentType = plainText): Pa
   return { status, headers: { "content-type": contentType }, body };
 }
 
-/** Text that a browser must not take for anything else; ends with a line feed. */
+/** Returns a plain-text reply that ends with a newline and forbids content sniffing. */
 export function textReply(
   status: number,
   text: string,
@@ -40,7 +40,7 @@ export function textReply(
 
 export const notFound: PageReply = textReply(404, "404 page not found");
 
-/** Lets through GET only. */
+/** Wraps an endpoint so that it answers 405 to every method except GET. */
 export function getOnly(page: Page): Page {
   const refusal = textReply(405, "Method Not Allowed", { allow: "GET" });
   return (request) => (request.method === "GET" ? page(request) : refusal);

@@ -1,11 +1,11 @@
-// Tells the headers of every call in the words of Go's http2 package: what GODEBUG=http2debug=2 prints of etcd, and
-// what people who look for a wrong :authority ask for. Secrets are left out.
+// Prints the headers of every call in the format that etcd prints under GODEBUG=http2debug=2.
+// Operators use this to diagnose a wrong `:authority`. Tokens are masked.
 
 import type { ServerInterceptor } from "../../../rpc/grpc/types.ts";
 
 const secretNames: ReadonlySet<string> = new Set(["token", "authorization"]);
 
-/** Whether the environment asks for it. */
+/** Returns whether this value of GODEBUG enables the trace. */
 export function asksForHeaderTrace(godebug: string | undefined): boolean {
   return /(^|,)http2debug=[12](,|$)/.test(godebug ?? "");
 }

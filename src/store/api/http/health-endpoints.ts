@@ -1,5 +1,5 @@
-// /health, /livez and /readyz with etcd's bodies: whether this member can be used, and what is wrong
-// when it can not.
+// The /health, /livez and /readyz endpoints, with etcd's response bodies. They report whether this
+// member is usable and, if not, why.
 
 import { errorText } from "../../../base/error-text.ts";
 import type { Logger } from "../../../base/log/logger.ts";
@@ -7,15 +7,15 @@ import { Counter } from "../../../base/metrics/instruments.ts";
 import type { MetricRegistry, Sample } from "../metrics/metric-registry.ts";
 import { getOnly, type Page, type PageReply, reply, textReply } from "./endpoint.ts";
 
-/** What the checks ask of the member. */
+/** The member state that the health checks read. */
 export interface HealthSource {
-  /** Names of the raised alarms: "NOSPACE", "CORRUPT". */
+  /** Returns the names of the active alarms, such as "NOSPACE" and "CORRUPT". */
   alarms(): readonly string[];
-  /** Says so while the member's own disk is full; that counts as NOSPACE. */
+  /** Returns a description while this member's own disk is full, which is reported as NOSPACE. */
   fullDisk?(): string | undefined;
   hasLeader(): boolean;
   isLearner(): boolean;
-  /** Reads a key; rejects with the reason why that fails. */
+  /** Performs a test read and rejects with the reason if it fails. */
   read(serializable: boolean): Promise<void>;
 }
 
@@ -42,7 +42,9 @@ export class HealthPages {
   readonly #log: Logger;
   readonly #succeeded = new Counter();
   readonly #failed = new Counter();
-  /** By "type/name": how often each check ended how, and how it ended last. */
+  /**
+   * Counts of successes and failures, and the latest result, for each check, keyed by "type/name".
+   */
   readonly #results = new Map<string, { success: number; error: number; last: number }>();
 
   constructor(source: HealthSource, log: Logger) {
@@ -50,7 +52,7 @@ export class HealthPages {
     this.#log = log;
   }
 
-  /** The pages by their paths. */
+  /** Returns the endpoints by path. */
   pages(): ReadonlyMap<string, Page> {
     const pages = new Map<string, Page>();
     pages.set(
@@ -111,7 +113,7 @@ export class HealthPages {
     return textReply(503, body);
   }
 
-  /** Empty when all is well. */
+  /** Returns the reason why the member is unhealthy, or "" if it is healthy. */
   async #unhealthyReason(query: URLSearchParams): Promise<string> {
     const excluded = new Set(query.getAll("exclude"));
     const alarm = this.#source.alarms().find((name) => !excluded.has(name));

@@ -1,4 +1,4 @@
-// How a member answers the questions of the health pages.
+// Adapts a replica to the `HealthSource` interface of the health endpoints.
 
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { AlarmType } from "../../../wire/generated/rpc.ts";
@@ -10,12 +10,13 @@ const alarmNames = new Map<number, string>([
   [AlarmType.CORRUPT, "CORRUPT"],
 ]);
 
-/** `timeoutMs` bounds a linearizable read. */
+/** `timeoutMs` is the time limit for a linearizable read. */
 export function healthSourceOf(replica: Replica, timeoutMs: number): HealthSource {
   return {
     alarms: () => replica.alarms().map((alarm) => alarmNames.get(alarm.type) ?? "UNKNOWN"),
     fullDisk: () => replica.fullDisk,
-    // During a failover the check goes on to its linearizable read, which waits for the next leader.
+    // During a failover the check proceeds to its linearizable read, which waits for the next
+    // leader.
     hasLeader: () =>
       replica.isReady ? replica.leaderlessSinceMs === undefined : replica.status().leader !== 0n,
     isLearner: () => replica.status().isLearner,

@@ -1,5 +1,5 @@
-// Everything beside gRPC: health, version, metrics and the JSON gateway, with etcd's rules about who may ask
-// (hosts, browsers from elsewhere).
+// Routes a member's plain HTTP requests to the health, version and metrics endpoints and the JSON
+// gateway. It enforces etcd's host whitelist and CORS rules.
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { hostOf } from "../../../base/text/address.ts";
@@ -14,7 +14,7 @@ import { handlerOf, servePage } from "./serve-endpoint.ts";
 
 export interface Versions {
   readonly server: string;
-  /** "not_decided" until the cluster has agreed on one. */
+  /** The cluster version, or "not_decided" until the members have agreed on one. */
   readonly cluster: string;
   readonly storage: string;
 }
@@ -23,21 +23,24 @@ export interface HttpPagesOptions {
   readonly health: HealthSource;
   readonly registry: MetricRegistry;
   readonly versions: () => Versions;
-  /** What answers under /v3/; without it these paths are unknown. */
+  /** The handler for /v3/. Without it, those paths answer 404. */
   readonly gateway?: Pick<Gateway, "handle"> | undefined;
-  /** Whether a client's certificate with a common name would mislead: the gateway does not know it. */
+  /**
+   * Returns true if gateway requests with a common name in their client certificate must be
+   * refused. The gateway would ignore that identity.
+   */
   readonly refusesCommonNames?: () => boolean;
-  /** More pages, by path. */
+  /** Additional endpoints, by path. */
   readonly morePages?: ReadonlyMap<string, Page>;
   readonly log: Logger;
-  /** Origins that browsers may send requests from; "*" for all. */
+  /** Origins from which browsers may send requests. "*" allows all. */
   readonly corsOrigins: readonly string[];
-  /** Host names that requests without TLS may use; "*" or none for all. */
+  /** Host names that requests without TLS may use. "*" or an empty list allows all. */
   readonly hostWhitelist: readonly string[];
 }
 
 export class HttpPages {
-  /** For --listen-metrics-urls: metrics and health only. */
+  /** The handler for `--listen-metrics-urls`, which serves only metrics and health. */
   readonly metrics: HttpHandler;
   readonly #options: HttpPagesOptions;
   readonly #clientPages: ReadonlyMap<string, Page>;
@@ -56,9 +59,10 @@ export class HttpPages {
     ]);
   }
 
-  /** For the addresses of clients. */
+  /** The handler for the client URLs. */
   readonly client: HttpHandler = Object.assign(this.#serveClient.bind(this), {
-    // Only the gateway takes bodies, so these are its refusals.
+    // Only the gateway accepts request bodies, so the listener's refusals use the gateway's JSON
+    // format.
     refusal: (status: number, reason: string, { origin }: HttpRequest["headers"]) => ({
       headers: { ...this.#corsHeaders(origin), ...jsonHeaders },
       body: refusalJson(status, status === 413 ? `${reason}; see --max-request-bytes` : reason),
@@ -96,7 +100,11 @@ export class HttpPages {
     return servePage(this.#clientPages, path, query, request, reply, cors);
   }
 
-  /** A browser sends some requests without asking first: they would be done, though the page does not see the answer. */
+  /**
+   * Returns true for a cross-origin request that `--cors` does not allow. Browsers send simple
+   * requests without a preflight, so such a request would take effect even though the page cannot
+   * read the response.
+   */
   #isForeign(origin: string | undefined, authority: string): boolean {
     if (origin === undefined || allows(this.#options.corsOrigins, origin)) return false;
     return origin.replace(/^https?:\/\//, "") !== authority;
@@ -126,7 +134,10 @@ export class HttpPages {
   }
 }
 
-/** The page, and how often it was asked for, as Prometheus' own handlers count it. */
+/**
+ * Returns the /metrics endpoint, and counts scrapes under the names that Prometheus' promhttp
+ * handler uses.
+ */
 function countedPage(registry: MetricRegistry): Page {
   let served = 0;
   registry.labelled("counter", "promhttp_metric_handler_requests_total", "Scrapes.", () => [

@@ -1,5 +1,6 @@
-// The level of the log, read and changed while the member runs: GET and PUT /config/local/log?level=debug. For
-// administrators only, once there are users. etcd had such a page up to 3.4.
+// Reads and changes the log level at run time, through GET and PUT /config/local/log?level=debug.
+// It requires the root role while authentication is enabled. etcd had this endpoint up to version
+// 3.4.
 
 import { isLogLevel, type Logger, logLevels } from "../../../base/log/logger.ts";
 import { adminPage } from "../auth/admin-endpoint.ts";

@@ -1,6 +1,6 @@
-// What other members ask beside raft's messages, on the peer addresses: who belongs to the cluster,
-// versions, promotions, leases at the leader, hashes. Paths, formats and statuses are etcd's, whose
-// members ask and answer the same.
+// The endpoints on the peer URLs other than Raft transport: membership, versions, learner
+// promotion, lease calls forwarded to the leader, and hashes. Paths, formats and status codes match
+// etcd's, so etcd members can call them.
 
 import { varintSize, writeVarint } from "../../../base/encoding/varint.ts";
 import { errorText } from "../../../base/error-text.ts";
@@ -22,9 +22,9 @@ import type { Versions } from "./http-router.ts";
 
 export interface PeerPageRequest {
   readonly method: string;
-  /** Without the query. */
+  /** The path without the query string. */
   readonly path: string;
-  /** Lower-case names. */
+  /** The headers, with names in lower case. */
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly body: Uint8Array;
 }
@@ -35,7 +35,7 @@ export interface PeerPageReply {
   readonly body: string | Uint8Array;
 }
 
-/** What the pages tell of their member. */
+/** The member state that the peer endpoints read. */
 export interface PeerPagesSource {
   readonly replica: Pick<
     Replica,
@@ -46,9 +46,12 @@ export interface PeerPagesSource {
   readonly isDowngrading: () => boolean;
 }
 
-/** A lease's id and a flag need a few bytes. */
+/** A valid lease request holds only an id and a flag, so this limit is generous. */
 const maxLeaseRequestBytes = 64 * 1024;
-/** A member's own certificate says nothing about who asks it to do this. */
+/**
+ * A peer without a certificate. The forwarding member's certificate must not be taken for the
+ * user's identity.
+ */
 const unknownPeer = { address: "", secure: false, certificate: undefined };
 const promotePrefix = "/members/promote/";
 
@@ -61,7 +64,10 @@ export class PeerPages {
     this.#source = source;
   }
 
-  /** Answers any path; what it does not know is not found. Never rejects for what a peer sent. */
+  /**
+   * Serves a request, with 404 for an unknown path. Malformed input produces an error reply, never
+   * a rejection.
+   */
   readonly answer = async (request: PeerPageRequest): Promise<PeerPageReply> => {
     const { path, method } = request;
     if (path.startsWith(promotePrefix)) {
@@ -132,7 +138,7 @@ export class PeerPages {
       const known = result.error === "compacted" ? EtcdErrors.compacted : EtcdErrors.futureRevision;
       return failure(400, known.message.replace("etcdserver: ", ""));
     }
-    // Go leaves zeros out.
+    // Go's JSON encoding omits zero values.
     const plain = {
       header: { revision: store.currentRevision || undefined },
       hash: result.hash || undefined,
@@ -145,7 +151,8 @@ export class PeerPages {
   async #lease({ path, body }: PeerPageRequest): Promise<PeerPageReply> {
     if (body.length > maxLeaseRequestBytes) return failure(413, "request body too large");
     try {
-      // Who is not the leader must not pass it on: two members could send it to and fro.
+      // A member that is not the leader must not forward the call, or two members could pass it
+      // back and forth.
       if (!this.#source.replica.lessor.isPrimary) return notPrimary(path);
       const reply = path === "/leases" ? await this.#renew(body) : await this.#timeToLive(body);
       return { status: 200, headers: { "content-type": "application/protobuf" }, body: reply };
@@ -166,7 +173,7 @@ export class PeerPages {
     const times = await this.#source.replica.leaseCalls.times(ID, request?.keys ?? false);
     if (!times) throw new StatusError(Status.NOT_FOUND, EtcdErrors.leaseNotFound.message);
     const head = LeaseTimeToLiveResponse.encode({
-      // An etcd that forwards this to its client ends itself when there is none.
+      // An etcd member that forwards this response to its client crashes if the header is missing.
       header: ResponseHeader.fromPartial({}),
       ID,
       TTL: times.ttl,
@@ -175,7 +182,7 @@ export class PeerPages {
     }).finish();
     const parts = [head, ...(await encodeLeaseKeys(times.keys))];
     const length = parts.reduce((sum, part) => sum + part.length, 0);
-    // The response is field 1 of a LeaseInternalResponse.
+    // The response is field 1 of a `LeaseInternalResponse`.
     const prefix = Buffer.alloc(1 + varintSize(length), 0x0a);
     writeVarint(prefix, 1, length);
     return Buffer.concat([prefix, ...parts]);
@@ -211,7 +218,8 @@ function leaseFailure(path: string, error: unknown): PeerPageReply {
     case Status.NOT_FOUND:
       return failure(404, "lease not found");
     case Status.UNAVAILABLE:
-      // Another leader, or none: whoever asked looks again.
+      // Unless the call timed out, leadership has changed. The "not primary" reply makes the peer
+      // look for the leader again.
       return error.message.includes("timed out")
         ? failure(408, "waiting for node to catch up its applied index has timed out")
         : notPrimary(path);

@@ -1,16 +1,16 @@
-// /debug/pprof with --enable-pprof: what Node.js can tell of itself. A processor profile and a heap snapshot in the
-// forms that Chrome's and VS Code's tools open, and small texts. One profile at a time; a snapshot stops the member
-// while it is taken, so it is only on this page and never automatic.
+// The /debug/pprof endpoints of `--enable-pprof`. They serve a CPU profile and a heap snapshot in
+// the formats of Chrome DevTools and VS Code, and some short text reports. Only one profile runs at
+// a time. A heap snapshot pauses the member, so it is taken only on request.
 
 import { getHeapStatistics } from "node:v8";
 import { getOnly, type Page, type PageReply, reply, textReply } from "./endpoint.ts";
 
 const maxSeconds = 60;
 const defaultSeconds = 30;
-/** The text of a snapshot is held in memory. */
+/** Largest heap for which a snapshot is allowed, because the snapshot's text is held in memory. */
 const maxSnapshotHeapBytes = 256 * 1024 * 1024;
 
-/** Both resolve to the text of the file. */
+/** Takes profiles. Both methods resolve to the contents of the profile file. */
 export interface ProfileTakers {
   processor(ms: number): Promise<string>;
   heap(): Promise<string>;

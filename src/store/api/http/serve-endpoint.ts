@@ -1,11 +1,12 @@
-// Answers a request from a table of pages, for members and for the proxy. Metrics are packed for those who accept it.
+// Serves a request from a table of endpoints, for both members and the proxy. Metrics are
+// compressed with gzip if the client accepts it.
 
 import { promisify } from "node:util";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import { notFound, type Page, type PageRequest } from "./endpoint.ts";
 import { parseTarget } from "./request-target.ts";
 
-/** For an address that has these pages and no rules about who may ask. */
+/** Returns a handler that serves these endpoints without any host or origin checks. */
 export function handlerOf(pages: ReadonlyMap<string, Page>): HttpHandler {
   return (request, reply) => {
     const { path, query, location } = parseTarget(request.path);
@@ -14,7 +15,7 @@ export function handlerOf(pages: ReadonlyMap<string, Page>): HttpHandler {
   };
 }
 
-/** `common`: headers of every reply. */
+/** Serves the endpoint at `path`, or 404. The `common` headers are added to the reply. */
 export async function servePage(
   pages: ReadonlyMap<string, Page>,
   path: string,

@@ -1,5 +1,5 @@
-// Lets the usual transaction into the log without decoding it. It only ever says yes or "not sure": the rules, their
-// order and their errors are those of txn-check.ts.
+// A fast path that accepts common transactions without decoding them. It never rejects a request.
+// When it cannot prove a transaction valid, txn-check.ts applies the rules and produces the errors.
 
 import { updateCrc32c } from "../../../base/encoding/crc32c.ts";
 import {
@@ -18,7 +18,10 @@ export class FlatTxnCheck {
     this.#maxOperations = maxOperations;
   }
 
-  /** True when the encoded TxnRequest breaks no rule, and one of its branches writes. */
+  /**
+   * Returns true if the encoded TxnRequest is certainly valid and at least one of its branches
+   * writes.
+   */
   isSoundWrite(source: Uint8Array, start: number, end: number): boolean {
     if (!this.#request.read(source, start, end)) return false;
     const { compares, success, failure } = this.#request;
@@ -29,7 +32,10 @@ export class FlatTxnCheck {
     return onSuccess >= 0 && onFailure >= 0 && onSuccess + onFailure > 0;
   }
 
-  /** How many keys the branch writes; -1 when two of them may be the same. */
+  /**
+   * Returns the number of keys that the branch writes, or -1 if two of them have the same hash and
+   * so may be equal.
+   */
   #distinctWrites(operations: FlatList<FlatOperation>, source: Uint8Array): number {
     const hashes = this.#hashes;
     let count = 0;
