@@ -4,6 +4,7 @@
 
 import { runSteps, StepCounter, type Steps } from "../../../base/async/steps.ts";
 import { asBuffer, latin1Key } from "../../../base/bytes.ts";
+import { afterAllKeys, IntervalSet } from "../../../base/collections/interval-set.ts";
 import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type {
@@ -13,7 +14,6 @@ import type {
   RequestOp,
   TxnRequest,
 } from "../../../wire/generated/rpc.ts";
-import { IntervalSet } from "../interval-set.ts";
 
 /** The first rule that `request` breaks, or undefined. */
 export function checkTxn(request: TxnRequest, maxOperations: number): EtcdError | undefined {
@@ -209,9 +209,6 @@ function* collectWrites(operations: readonly RequestOp[], work: StepCounter): St
   }
   return { puts, deletes, error: undefined };
 }
-
-/** Above every key: those have one char per byte. */
-const afterAllKeys = "\u0100";
 
 function addDelete(deletes: IntervalSet, request: DeleteRangeRequest): void {
   const begin = keyOf(request.key);

@@ -1,5 +1,8 @@
-// A set of half-open intervals of keys (latin1 strings), kept merged and sorted, so that asking for a
-// key is a binary search however many intervals were added.
+// A set of keys, stored as sorted, disjoint half-open intervals. Keys are latin1 strings. Intervals that overlap or touch
+// are merged, so a lookup is one binary search.
+
+/** The end of an interval that has no upper bound. It sorts after every key, because keys have one character per byte. */
+export const afterAllKeys = "\u0100";
 
 export class IntervalSet {
   readonly #begins: string[] = [];
@@ -37,7 +40,17 @@ export class IntervalSet {
 
   has(key: string): boolean {
     const at = this.#countUntil(key) - 1;
-    return at >= 0 && key < (this.#ends[at] as string);
+    if (at < 0) return false;
+    const end = this.#ends[at] as string;
+    return end === afterAllKeys || key < end;
+  }
+
+  /** Returns whether the set contains every key of the non-empty interval [begin, end). */
+  covers(begin: string, end: string): boolean {
+    const at = this.#countUntil(begin) - 1;
+    if (at < 0) return false;
+    const ownEnd = this.#ends[at] as string;
+    return ownEnd === afterAllKeys || end <= ownEnd;
   }
 
   /** How many intervals begin at or before `key`. */
