@@ -1,5 +1,6 @@
-// What the logged commands on users and roles do, in etcd's order of checks. Each returns why it was refused, and has
-// changed nothing then; whether the caller may ask for it at all is not looked at here.
+// Applies the committed commands that change users and roles, with the checks in the same order as
+// etcd. A function that returns an error has changed nothing. The caller is responsible for
+// checking that the request is authorized.
 
 import type { Steps } from "../../base/async/steps.ts";
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
@@ -23,13 +24,19 @@ import { rootRole } from "./user-permissions.ts";
 
 type Refusal = EtcdError | undefined;
 
-/** Not one of etcd's known statuses: the text of an error that its server passes on as it is. */
+/**
+ * The error for an invalid password hash. etcd has no dedicated status for it and returns this text
+ * with code UNKNOWN.
+ */
 export const badPasswordHash: EtcdError = Object.freeze({
   code: Status.UNKNOWN,
   message: "auth: authentication failed, password was given for no password user",
 });
 
-/** Longer than a row can be named; etcd's limit is its own file's, and its member ends at it. */
+/**
+ * The error for a name that exceeds the backend's key size. etcd has no such check and exits at its
+ * own backend's limit.
+ */
 export const nameTooLong: EtcdError = Object.freeze({
   code: Status.INVALID_ARGUMENT,
   message: `etcdserver: the name is longer than ${maxNameBytes} bytes`,
@@ -132,7 +139,8 @@ export function grantPermission(
   if (!role) return EtcdErrors.roleNotFound;
   const permissions = [...role.permissions];
   const at = firstAtOrAbove(permissions, perm.key);
-  // Only the first one of this key is compared, as in etcd: a range that begins where another does may stand twice.
+  // Like etcd, compare only the first permission with this key. A range that shares its start key
+  // with another range can therefore be stored twice.
   const known = permissions[at];
   if (known && isSameRange(known, perm)) {
     permissions[at] = { ...known, permType: perm.permType };
@@ -163,8 +171,9 @@ function done(store: AuthStore, user?: string): undefined {
 }
 
 /**
- * The hash that a command brings, from base64; undefined when it can not be read. A clear password comes from members
- * of before etcd 3.5 only, each of which hashed it anew as it applied it; it is refused.
+ * Decodes the base64 password hash in a request. Returns undefined if the hash is invalid or if the
+ * request carries only a plaintext password. Only members older than etcd 3.5 propose plaintext
+ * passwords.
  */
 function hashIn(request: { readonly password: string; readonly hashedPassword: string }) {
   const { password, hashedPassword } = request;
@@ -178,7 +187,7 @@ function isTooLong(name: string): boolean {
   return Buffer.byteLength(name) > maxNameBytes;
 }
 
-/** The position of the first permission whose key is not below `key`. */
+/** Returns the position of the first permission whose key is at or above `key`. */
 function firstAtOrAbove(sorted: readonly Permission[], key: Uint8Array): number {
   let low = 0;
   let high = sorted.length;
@@ -190,7 +199,10 @@ function firstAtOrAbove(sorted: readonly Permission[], key: Uint8Array): number 
   return low;
 }
 
-/** What was decoded from a command would keep all of its entry in memory. */
+/**
+ * Copies a permission. A decoded one refers to the buffer of its log entry and would keep the whole
+ * entry in memory.
+ */
 function ownCopy({ permType, key, rangeEnd }: Permission): Permission {
   return { permType, key: Uint8Array.from(key), rangeEnd: Uint8Array.from(rangeEnd) };
 }
@@ -203,7 +215,9 @@ function isSameRange(a: Pick<Permission, "key" | "rangeEnd">, b: typeof a): bool
   return equalBytes(a.key, b.key) && equalBytes(a.rangeEnd, b.rangeEnd);
 }
 
-/** One key, from one key to a later one, or to the last key. */
+/**
+ * Returns whether the permission covers a single key, a non-empty range, or all keys from `key` on.
+ */
 function isValidRange({ key, rangeEnd }: Permission): boolean {
   if (key.length === 0) return false;
   if (rangeEnd.length === 0 || compareBytes(key, rangeEnd) < 0) return true;

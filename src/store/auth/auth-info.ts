@@ -1,5 +1,5 @@
-// Who asks: a user's name and the revision of the auth store at which the name was made sure of. Travels with a
-// command as fields 2 and 3 of etcdserverpb.RequestHeader.
+// The identity of an authenticated caller: a user name and the auth revision at which it was
+// verified. A command carries both in fields 2 and 3 of etcdserverpb.RequestHeader.
 
 import { varintSize, writeVarint } from "../../base/encoding/varint.ts";
 import type { UserPermissions } from "./user-permissions.ts";
@@ -7,13 +7,19 @@ import type { UserPermissions } from "./user-permissions.ts";
 const userTag = 0x12;
 const revisionTag = 0x18;
 
-/** Made once per user and revision and shared by all calls of that token: what is worked out for it stays with it. */
+/**
+ * One instance per user and revision is shared by all calls with the same token, so that they share
+ * its cached permissions.
+ */
 export class AuthInfo {
   readonly user: string;
   readonly revision: number;
-  /** Fields 2 and 3 of etcdserverpb.RequestHeader, encoded. */
+  /** The encoded fields 2 and 3 of etcdserverpb.RequestHeader. */
   readonly headerBytes: Uint8Array;
-  /** What an AuthStore worked out for this user last; it checks whether that still holds. */
+  /**
+   * The user's cached permissions. AuthStore checks that they are still current before it uses
+   * them.
+   */
   permissions: UserPermissions | undefined = undefined;
 
   constructor(user: string, revision: number) {
@@ -23,7 +29,7 @@ export class AuthInfo {
   }
 }
 
-/** A command that nobody signed: what etcd knows as the empty AuthInfo. */
+/** The identity of an unauthenticated request. It corresponds to etcd's empty AuthInfo. */
 export const nobody: AuthInfo = new AuthInfo("", 0);
 
 function encodeHeader(user: string, revision: number): Buffer {

@@ -1,40 +1,46 @@
-// How users, roles and the store's own facts are written: the rows of etcd's buckets auth, authUsers and authRoles,
-// byte for byte.
+// Encodes and decodes the persisted auth state. The rows are byte-compatible with etcd's `auth`,
+// `authUsers` and `authRoles` buckets.
 
 import { readUint64, writeUint64 } from "../../base/bytes.ts";
 import { type Permission, Role, User } from "../../wire/generated/auth.ts";
 
 export type AuthTable = "auth" | "authUsers" | "authRoles";
 
-/** Where rows go: they take effect with the command that is being applied. */
+/** Stages row writes, which are committed together with the command that is being applied. */
 export interface AuthRows {
   stage(table: AuthTable, key: Uint8Array, value: Uint8Array | undefined): void;
 }
 
-/** Where rows are read from when a database is opened. The buffers are valid only during the call. */
+/**
+ * Reads the stored rows when a database is opened. The buffers are valid only during the `visit`
+ * call.
+ */
 export interface AuthTables {
   scan(table: AuthTable, range: object, visit: (key: Buffer, value: Buffer) => undefined): void;
 }
 
 export interface AuthUser {
   readonly name: string;
-  /** As bcrypt writes it; "" without one. */
+  /** The bcrypt hash, or "" if the user has no password. */
   readonly passwordHash: string;
-  /** Sorted by their bytes. */
+  /** Role names, sorted in byte order. */
   readonly roles: readonly string[];
-  /** May only be known by a certificate. */
+  /** True if the user can authenticate only with a client certificate. */
   readonly noPassword: boolean;
-  /** Users of before etcd 3.4 have no options in their row, and keep it so. */
+  /**
+   * False for users created before etcd 3.4. Their rows have no options field, and rewriting a row
+   * does not add one.
+   */
   readonly hasOptions: boolean;
 }
 
 export interface AuthRole {
   readonly name: string;
-  /** Sorted by key. */
+  /** The role's permissions, sorted by key. */
   readonly permissions: readonly Permission[];
 }
 
-/** What a table takes as a key. */
+/** Maximum length of a user or role name, which is the backend's maximum key size. */
 export const maxNameBytes = 1978;
 
 export const AuthKey = {
@@ -87,16 +93,16 @@ export function encodeRole(role: AuthRole): Uint8Array {
   }).finish();
 }
 
-/** The permissions keep views of `bytes`. */
+/** Decodes a role. The keys of its permissions are views of `bytes`. */
 export function decodeRole(bytes: Uint8Array): AuthRole {
   const { name, keyPermission } = Role.decode(bytes);
   return { name: Buffer.from(name).toString(), permissions: keyPermission };
 }
 
-/** The order of Go's strings: by the bytes of their UTF-8. */
+/** Compares names by their UTF-8 bytes, as Go compares strings. */
 export function compareNames(a: string, b: string): number {
   if (a === b) return 0;
-  // The order of UTF-16 units is the same but for characters that take two of them.
+  // UTF-16 order differs from UTF-8 order only for strings that contain surrogate pairs.
   if (pairs.test(a) || pairs.test(b)) return Buffer.compare(Buffer.from(a), Buffer.from(b));
   return a < b ? -1 : 1;
 }

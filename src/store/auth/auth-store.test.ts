@@ -29,7 +29,7 @@ const text = (from: Uint8Array) => Buffer.from(from).toString("latin1");
 const none = bytes("");
 const hash = Buffer.from("$2a$10$hash").toString("base64");
 
-/** Stages into a batch, which `reopen` commits. */
+/** An AuthStore on an in-memory backend. Rows are staged in a batch, which `reopen` commits. */
 class World implements AuthRows {
   readonly backend = new MemoryBackend();
   batch = new WriteBatch();
@@ -100,7 +100,7 @@ describe("changes", () => {
     expect(enableAuth(store)).toBe(EtcdErrors.rootUserNotFound);
     world.addUser("root");
     expect(enableAuth(store)).toBe(EtcdErrors.rootRoleNotFound);
-    // The root role need not have been added to be granted.
+    // The root role can be granted without being added first.
     expect(grantRole(store, { user: "root", role: "root" })).toBeUndefined();
     const { revision } = store;
     expect(enableAuth(store)).toBeUndefined();
@@ -160,7 +160,7 @@ describe("changes", () => {
       expect(grantRole(store, { user: "ada", role: name })).toBeUndefined();
     }
     expect(addRole(store, { name: "z" })).toBe(EtcdErrors.roleExists);
-    // By the bytes of their UTF-8, not by UTF-16 units.
+    // Roles are sorted by UTF-8 bytes, not by UTF-16 code units.
     expect(store.user("ada")?.roles).toEqual(["a", "z", "\uffee", "\u{1f511}"]);
     const { revision } = store;
     expect(grantRole(store, { user: "ada", role: "z" })).toBeUndefined();

@@ -1,6 +1,10 @@
-// Users, roles, and whether authentication is on: changed by logged commands alone (see auth-changes.ts), so that every
-// member decides the same at the same entry. Pure: no clock, no crypto; passwords come as hashes.
-// Rows are staged with the command that changes them, so that they are as durable as its data.
+// The replicated auth state: users, roles and whether authentication is enabled. Only committed
+// commands change it (see auth-changes.ts), so all members make the same decision at the same log
+// index.
+//
+// The store is deterministic. It uses no clock or cryptography, and passwords arrive already
+// hashed. Rows are staged with the command that changes them, so they are as durable as the rest of
+// its writes.
 
 import type { Steps } from "../../base/async/steps.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
@@ -23,24 +27,24 @@ import {
 } from "./auth-rows.ts";
 import { endOf, keyText, PermissionCompiler, type UserPermissions } from "./user-permissions.ts";
 
-/** Has to exist, and to have the role of this name, for authentication to be turned on. */
+/** The user that must exist, and have the root role, before authentication can be enabled. */
 export const rootUser = "root";
 
-/** What a new store begins with. */
+/** The auth revision of a new store. */
 const firstRevision = 1;
 const usersPerStep = 64;
 
 export interface AuthChange {
-  /** "adopted": another database took the place of this one, and anything may have changed. */
+  /** "adopted" means that the database was replaced, so any user or role may have changed. */
   readonly type: "enabled" | "disabled" | "userDeleted" | "passwordChanged" | "adopted" | "other";
-  /** Whom it is about, where it is about one. */
+  /** The affected user, if the change concerns a single user. */
   readonly user?: string;
 }
 
 export class AuthStore {
-  /** Called after each change, in the turn in which it is applied. */
+  /** Called synchronously after each change is applied. */
   onChanged: ((change: AuthChange) => void) | undefined;
-  /** Called when the cluster has agreed on a simple token for a user, on every member and in the turn of its entry. */
+  /** Called on every member when it applies the entry that assigns a simple token to a user. */
   onTokenAssigned: ((user: string, token: string) => void) | undefined;
   readonly #rows: AuthRows;
   readonly #users = new Map<string, AuthUser>();
@@ -50,21 +54,24 @@ export class AuthStore {
   #enabled = false;
   #revision = 0;
   #ownInfo: AuthInfo | undefined;
-  /** Another object after each change: what was worked out for an earlier one holds no more. */
+  /**
+   * Replaced by a new object on every change, which invalidates the permissions cached in each
+   * AuthInfo.
+   */
   #state: object = {};
 
   constructor(rows: AuthRows) {
     this.#rows = rows;
   }
 
-  /** What `tables` hold. */
+  /** Opens a store with the state in `tables`. */
   static open(deps: { readonly rows: AuthRows; readonly tables: AuthTables }): AuthStore {
     const store = new AuthStore(deps.rows);
     store.#load(deps.tables);
     return store;
   }
 
-  /** The users and roles of another database take the place of these. */
+  /** Replaces the whole state with that of another database, such as a received snapshot. */
   adopt(tables: AuthTables): void {
     this.#load(tables);
     this.onChanged?.({ type: "adopted" });
@@ -74,7 +81,10 @@ export class AuthStore {
     return this.#enabled;
   }
 
-  /** Rises with each change of a user or a role, and when authentication is turned off. */
+  /**
+   * The auth revision. It increases when a user or role changes and when authentication is
+   * disabled.
+   */
   get revision(): number {
     return this.#revision;
   }
@@ -87,12 +97,18 @@ export class AuthStore {
     return this.#roles.get(name);
   }
 
-  /** Who asks, when somebody has made sure that it is `user`. Make one per user and revision, and share it. */
+  /**
+   * Creates the identity of a user that the caller has authenticated. Share one instance per user
+   * and revision.
+   */
   infoOf(user: string, revision = this.#revision): AuthInfo {
     return new AuthInfo(user, revision);
   }
 
-  /** The member itself, which may do everything; undefined while nobody has to say who asks. */
+  /**
+   * The root identity that the member uses for its own proposals, or undefined while authentication
+   * is disabled.
+   */
   get ownInfo(): AuthInfo | undefined {
     if (!this.#enabled) return undefined;
     if (this.#ownInfo?.revision !== this.#revision) {
@@ -101,7 +117,7 @@ export class AuthStore {
     return this.#ownInfo;
   }
 
-  /** By name, in byte order. */
+  /** Returns all users, sorted by name in byte order. */
   users(): AuthUser[] {
     return [...this.#users.values()].sort((a, b) => compareNames(a.name, b.name));
   }
@@ -115,15 +131,17 @@ export class AuthStore {
   }
 
   /**
-   * The checks return why not, or undefined. Without an `info` nobody asks, which is fine while authentication
-   * is off. One whose revision is old is refused: what it was allowed may have changed since.
+   * Checks permission to write `key`. Like the other checks, it returns the error to report, or
+   * undefined if the operation is allowed. While authentication is enabled, it rejects a missing
+   * `info` and one with an old revision, because the user's permissions may have changed since
+   * then.
    */
   checkPut(info: AuthInfo | undefined, key: Uint8Array): EtcdError | undefined {
     if (!this.#enabled) return undefined;
     return this.checkPutText(info, keyText(key));
   }
 
-  /** As `checkPut`, for a key made by latin1Key. */
+  /** Checks permission to write a key that is given as a latin1 string. */
   checkPutText(info: AuthInfo = nobody, key: string): EtcdError | undefined {
     if (!this.#enabled) return undefined;
     const refusal = this.#checkInfo(info);
@@ -134,7 +152,7 @@ export class AuthStore {
       : EtcdErrors.permissionDenied;
   }
 
-  /** Whether one key may be read, made by latin1Key. */
+  /** Checks permission to read a single key that is given as a latin1 string. */
   checkRangeText(info: AuthInfo = nobody, key: string): EtcdError | undefined {
     if (!this.#enabled) return undefined;
     const refusal = this.#checkInfo(info);
@@ -145,12 +163,17 @@ export class AuthStore {
       : EtcdErrors.permissionDenied;
   }
 
-  /** Whether it is somebody, and nothing has changed since it was made sure who. */
+  /**
+   * Checks that the caller is authenticated and that the auth revision has not changed since then.
+   */
   checkRevision(info: AuthInfo = nobody): EtcdError | undefined {
     return this.#enabled ? this.#checkInfo(info) : undefined;
   }
 
-  /** Whether the keys may be read; an empty `rangeEnd` means one key, one zero byte to the last. */
+  /**
+   * Checks permission to read a range. An empty `rangeEnd` means the single key, and "\0" means all
+   * keys from `key` on.
+   */
   checkRange(
     info: AuthInfo | undefined,
     key: Uint8Array,
@@ -167,7 +190,10 @@ export class AuthStore {
     return this.#checkRange(info, key, rangeEnd, "writes");
   }
 
-  /** Whether all is allowed, to change users and roles above all. An old revision does not matter. */
+  /**
+   * Checks that the user has the root role. Unlike the other checks, this one accepts an old
+   * revision.
+   */
   checkAdmin(info: AuthInfo = nobody): EtcdError | undefined {
     if (!this.#enabled) return undefined;
     if (info.user === "") return EtcdErrors.userEmpty;
@@ -176,7 +202,10 @@ export class AuthStore {
     return permissions.isRoot ? undefined : EtcdErrors.permissionDenied;
   }
 
-  /** What a user may do now; the same object until something changes. */
+  /**
+   * Returns the user's current permissions. The same object is returned until the auth state
+   * changes.
+   */
   permissionsOf(info: AuthInfo): UserPermissions {
     return this.#permissionsOf(info);
   }
@@ -196,7 +225,7 @@ export class AuthStore {
     this.#rows.stage("authRoles", Buffer.from(role.name), encodeRole(role));
   }
 
-  /** Takes it from its users as well. Nothing shows before the last step. */
+  /** Deletes a role and removes it from its users. Readers see no change until the last step. */
   *deleteRole(name: string): Steps {
     const changed: AuthUser[] = [];
     for (const holder of this.#users.values()) {
@@ -220,7 +249,10 @@ export class AuthStore {
     this.#rows.stage("auth", AuthKey.revision, encodeRevision(this.#revision));
   }
 
-  /** A command has changed something, and is done. */
+  /**
+   * Invalidates cached permissions and notifies the listener. Call this when a command has finished
+   * its changes.
+   */
   changed(change: AuthChange): void {
     this.#forget();
     this.onChanged?.(change);

@@ -18,7 +18,10 @@ function holds({ start, end }: KeyRange, one: string): boolean {
   return start <= one && (end === "" || one < end);
 }
 
-/** A gap in a range begins where the range does, or where one of the given ranges ends. */
+/**
+ * The reference model. A gap can begin only at the start of `wanted` or at the end of a range, so
+ * it tests those keys.
+ */
 function holdsAll(ranges: readonly KeyRange[], wanted: KeyRange): boolean {
   const critical = [wanted.start, ...ranges.map((one) => one.end)];
   return critical
@@ -62,12 +65,12 @@ describe("a range that ends before it begins", () => {
     const set = new KeyRanges([point, around]);
     expect(set.hasRange("h", "d")).toBe(false);
     expect(set.hasRange("h", "ge")).toBe(true);
-    // The other way round the root is the range that holds it.
+    // With the opposite insertion order, the range that contains the start is the root.
     expect(new KeyRanges([around, point]).hasRange("h", "d")).toBe(true);
   });
 
   test("is never in it when its start is not, whatever the tree", () => {
-    // As roles hold them; no other can be granted.
+    // Roles can hold only non-empty ranges.
     const forward = range.filter((one) => one.end === "" || one.start < one.end);
     fc.assert(
       fc.property(fc.array(forward, { maxLength: 40 }), key, key, (ranges, start, end) => {

@@ -1,5 +1,6 @@
-// A set of keys as ranges, merged and sorted once so that questions are cheap. Keys are latin1 strings, whose order is
-// that of their bytes. A range is half open; an end of "" is behind every key.
+// An immutable set of keys, stored as sorted and merged ranges for fast lookups. Keys are latin1
+// strings, which compare in byte order. Ranges are half-open, and an end of "" means that the range
+// is unbounded.
 
 import { afterAllKeys, IntervalSet } from "../../base/collections/interval-set.ts";
 import { ascending } from "../../base/collections/sorted-keys.ts";
@@ -15,7 +16,7 @@ export class KeyRanges {
   readonly #given: readonly KeyRange[];
   #tree: RangeTree | undefined;
 
-  /** Ranges that hold no key are passed over. */
+  /** Builds the set. Empty ranges are ignored. */
   constructor(ranges: readonly KeyRange[]) {
     this.#given = ranges;
     // In sorted order, each range is appended to the sets instead of being inserted.
@@ -31,7 +32,10 @@ export class KeyRanges {
     return this.#keys.has(key) || this.#wide.has(key);
   }
 
-  /** Whether every key from `start` to below `end` ("": to the last) is in the set. A range without keys: as in etcd. */
+  /**
+   * Returns whether the set contains every key in [start, end), where an `end` of "" is unbounded.
+   * If `end` is not above `start`, the result is the one that etcd gives (see range-tree.ts).
+   */
   hasRange(start: string, end: string): boolean {
     if (end !== "" && end <= start) {
       this.#tree ??= new RangeTree(this.#given);
@@ -41,7 +45,7 @@ export class KeyRanges {
   }
 }
 
-/** The end of the range that holds `key` alone. */
+/** Returns the smallest key above `key`, which is the end of the range that contains only `key`. */
 export function keyAfter(key: string): string {
   return `${key}\0`;
 }

@@ -1,16 +1,20 @@
-// etcd's interval tree, for the one question whose answer depends on the tree's shape: whether a range that ends
-// before it begins is permitted. It holds no key, but a transaction that names one is carried out or refused as a whole,
-// so in a cluster with etcd members all have to answer alike.
+// A red-black interval tree with the same shape as etcd's. It is used only to decide whether an
+// inverted range (one whose end is not above its start) is permitted, because etcd's answer depends
+// on the shape of its tree.
+//
+// An inverted range contains no keys, but the answer decides whether a whole transaction is
+// applied. In a cluster that includes etcd members, all members must therefore give the same
+// answer.
 
 export interface KeyRange {
   readonly start: string;
-  /** Exclusive; "": open. */
+  /** The exclusive end, or "" if the range is unbounded. */
   readonly end: string;
 }
 
 interface Node {
   readonly range: KeyRange;
-  /** The last end of all ranges in the subtree. */
+  /** The greatest end of any range in this subtree. */
   max: string;
   parent: Node | undefined;
   readonly children: [lower: Node | undefined, upper: Node | undefined];
@@ -22,13 +26,19 @@ type Side = 0 | 1;
 export class RangeTree {
   #root: Node | undefined;
 
-  /** In the order in which etcd puts them in: role by role, each role's permissions as they are stored. */
+  /**
+   * Builds the tree. `ranges` must be in etcd's insertion order: role by role, with each role's
+   * permissions in stored order.
+   */
   constructor(ranges: Iterable<KeyRange>) {
     for (const range of ranges) this.#insert(range);
     setMax(this.#root);
   }
 
-  /** Whether etcd finds a range around `start` when it looks for one from `start` to an `end` that is not above it. */
+  /**
+   * Returns whether etcd's search for the inverted range [start, end) finds a range that contains
+   * `start`.
+   */
   holdsBackwards(start: string, end: string): boolean {
     return finds(this.#root, start, end);
   }
@@ -52,11 +62,11 @@ export class RangeTree {
     this.#balance(node);
   }
 
-  /** As in every red-black tree: no two red nodes in line, as many black ones on each way down. */
+  /** Restores the red-black invariants after an insertion. */
   #balance(inserted: Node): void {
     let node = inserted;
     while (node.parent?.isRed) {
-      // A red node has a parent, since the root is black.
+      // The red parent cannot be the root, so a grandparent exists.
       const grandparent = node.parent.parent as Node;
       const side = sideOf(node.parent);
       const other: Side = side === 0 ? 1 : 0;
@@ -79,7 +89,7 @@ export class RangeTree {
     (this.#root as Node).isRed = false;
   }
 
-  /** Moves a node down to `side`; its child on the other side takes its place. */
+  /** Rotates `node` down to `side`. Its child on the other side takes its place. */
   #rotate(node: Node, side: Side): void {
     const other: Side = side === 0 ? 1 : 0;
     const child = node.children[other] as Node;
@@ -112,13 +122,13 @@ function finds(node: Node | undefined, start: string, end: string): boolean {
   const { range, max } = node;
   if (compare(start, range.start) < 0) return finds(lower, start, end);
   if (compare(start, range.end) < 0) return true;
-  // What lies beside a range between `end` and `start` is passed over: etcd compares what it looks for as if it
-  // went forwards.
+  // etcd prunes the search as if the range were not inverted, so it can skip a subtree that
+  // contains `start`.
   const isPassedOver = compare(max, start) <= 0 || compare(range.start, end) >= 0;
   return !isPassedOver && (finds(lower, start, end) || finds(upper, start, end));
 }
 
-/** By bytes; "" is behind everything. */
+/** Compares keys in byte order, with "" above every key. */
 function compare(a: string, b: string): number {
   if (a === b) return 0;
   if (a === "") return 1;

@@ -1,4 +1,5 @@
-// What one user may do, worked out once from the user's roles and kept until any user or role changes.
+// Compiles a user's roles into the key ranges that the user may read and write. The result is valid
+// until any user or role changes.
 
 import { asBuffer } from "../../base/bytes.ts";
 import { type Permission, Permission_Type } from "../../wire/generated/auth.ts";
@@ -6,11 +7,14 @@ import type { AuthRole, AuthUser } from "./auth-rows.ts";
 import { KeyRanges, keyAfter } from "./key-ranges.ts";
 import type { KeyRange } from "./range-tree.ts";
 
-/** The role that may do everything, whatever is stored for it. */
+/** The role that permits every operation, regardless of the permissions stored for it. */
 export const rootRole = "root";
 
 export interface UserPermissions {
-  /** Stands for the state of the store for which this was worked out; compared by identity. */
+  /**
+   * Identifies the auth state from which these permissions were compiled. It is compared by
+   * identity.
+   */
   readonly state: object;
   readonly exists: boolean;
   readonly isRoot: boolean;
@@ -23,17 +27,21 @@ const nothing = new KeyRanges([]);
 type Granted = Pick<UserPermissions, "reads" | "writes">;
 type Roles = readonly (AuthRole | undefined)[];
 
-/** Beyond so many sets of roles all are forgotten. */
+/** Maximum number of cached role sets. The cache is cleared when it is full. */
 const maxRoleSets = 4096;
 
 /**
- * Users with the same roles share their ranges, and those outlast changes of other users and roles: else every change
- * would have each user's next request sort all the keys of its roles again.
+ * Caches compiled ranges by set of roles. Users with the same roles share an entry, which survives
+ * changes to other users and roles. Without the cache, every auth change would make each user's
+ * next request sort all its ranges again.
  */
 export class PermissionCompiler {
   readonly #known = new Map<string, { readonly roles: Roles; readonly granted: Granted }>();
 
-  /** A role that has changed must be another object. */
+  /**
+   * Returns the permissions of `user`. Roles are compared by identity, so a changed role must be a
+   * new object.
+   */
   compile(
     state: object,
     user: AuthUser | undefined,
@@ -77,7 +85,7 @@ function rangeOf(permission: Permission): KeyRange {
   return { start, end: end === "" ? keyAfter(start) : endOf(end) };
 }
 
-/** An end of one zero byte means: to the last key. */
+/** Converts etcd's unbounded range end, a single zero byte, to the "" that KeyRanges uses. */
 export function endOf(end: string): string {
   return end === "\0" ? "" : end;
 }
