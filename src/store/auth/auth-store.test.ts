@@ -87,8 +87,8 @@ beforeEach(() => {
   store = world.store;
 });
 
-describe("changes", () => {
-  test("a new store is off, at revision 1, and writes that down", () => {
+describe("auth changes", () => {
+  test("a new store is disabled and persists revision 1", () => {
     expect(store.enabled).toBe(false);
     expect(store.revision).toBe(1);
     const row = world.batch.operations[0];
@@ -96,7 +96,7 @@ describe("changes", () => {
     expect(row?.value).toEqual(Buffer.from([0, 0, 0, 0, 0, 0, 0, 1]));
   });
 
-  test("authentication goes on only with a root user that has the root role", () => {
+  test("enabling authentication requires a root user with the root role", () => {
     expect(enableAuth(store)).toBe(EtcdErrors.rootUserNotFound);
     world.addUser("root");
     expect(enableAuth(store)).toBe(EtcdErrors.rootRoleNotFound);
@@ -119,7 +119,7 @@ describe("changes", () => {
     ]);
   });
 
-  test("users are added, changed and deleted, or refused as etcd does", () => {
+  test("adds, changes and deletes users, with the same errors as etcd", () => {
     const add = (name: string, more: object = {}) =>
       addUser(store, { name, password: "", hashedPassword: hash, options: undefined, ...more });
     expect(add("")).toBe(EtcdErrors.userEmpty);
@@ -150,7 +150,7 @@ describe("changes", () => {
     ]);
   });
 
-  test("roles are granted and revoked, or refused as etcd does", () => {
+  test("grants and revokes roles, with the same errors as etcd", () => {
     world.addUser("ada");
     expect(grantRole(store, { user: "eve", role: "no" })).toBe(EtcdErrors.userNotFound);
     expect(grantRole(store, { user: "ada", role: "no" })).toBe(EtcdErrors.roleNotFound);
@@ -174,7 +174,7 @@ describe("changes", () => {
     expect(store.revision).toBe(revision + 2);
   });
 
-  test("what root needs stays while authentication is on", () => {
+  test("the root user and role cannot be removed while authentication is enabled", () => {
     world.enable();
     expect(deleteUser(store, { name: "root" })).toBe(EtcdErrors.invalidAuthMgmt);
     expect(runSteps(deleteRole(store, { role: "root" }))).toBe(EtcdErrors.invalidAuthMgmt);
@@ -186,7 +186,7 @@ describe("changes", () => {
     expect(deleteUser(store, { name: "root" })).toBeUndefined();
   });
 
-  test("permissions are granted, changed and revoked, or refused as etcd does", () => {
+  test("grants, changes and revokes permissions, with the same errors as etcd", () => {
     const grant = (name: string, perm?: Partial<Permission>) =>
       grantPermission(store, {
         name,
@@ -220,7 +220,7 @@ describe("changes", () => {
   });
 });
 
-describe("checks", () => {
+describe("permission checks", () => {
   const put = (info: AuthInfo | undefined, key: string) => store.checkPut(info, bytes(key));
   const range = (info: AuthInfo | undefined, key: string, end = "") =>
     store.checkRange(info, bytes(key), bytes(end));
@@ -234,13 +234,13 @@ describe("checks", () => {
     world.grant("r", READWRITE, "x", "\0");
   });
 
-  test("while it is off, everybody may do everything", () => {
+  test("allow everything while authentication is disabled", () => {
     expect(put(undefined, "a")).toBeUndefined();
     expect(range(world.as("eve"), "a", "\0")).toBeUndefined();
     expect(store.checkAdmin()).toBeUndefined();
   });
 
-  test("a user may do what the roles say", () => {
+  test("allow only what the user's roles permit", () => {
     world.enable();
     const ada = world.as("ada");
     expect(put(ada, "a")).toBe(EtcdErrors.permissionDenied);
@@ -262,7 +262,7 @@ describe("checks", () => {
     expect(store.checkAdmin(root)).toBeUndefined();
   });
 
-  test("who is not known, or comes with an old revision, is told so", () => {
+  test("reject anonymous callers, unknown users and old revisions", () => {
     world.enable();
     const ada = world.as("ada");
     expect(put(undefined, "w")).toBe(EtcdErrors.userEmpty);
@@ -278,7 +278,7 @@ describe("checks", () => {
     expect(store.checkAdmin(root)).toBeUndefined();
   });
 
-  test("a change holds at once for who asks with a new revision", () => {
+  test("reflect a change immediately for an identity with a current revision", () => {
     world.enable();
     const later = new AuthInfo("ada", store.revision + 10);
     expect(put(later, "w")).toBeUndefined();
@@ -291,8 +291,8 @@ describe("checks", () => {
   });
 });
 
-describe("rows", () => {
-  test("are etcd's, and say all that there is to know after a restart", async () => {
+describe("stored rows", () => {
+  test("match etcd's format and restore the whole state after a restart", async () => {
     world.addUser("ada", "r");
     addUser(store, {
       name: "bob",
@@ -324,7 +324,7 @@ describe("rows", () => {
     expect(backend.get("auth", bytes("authEnabled"))).toEqual(Buffer.from([0]));
   });
 
-  test("of another database take the place of these", () => {
+  test("of an adopted database replace the current state", () => {
     world.enable();
     const info = world.as("root");
     expect(store.checkPut(info, bytes("k"))).toBeUndefined();
@@ -335,13 +335,13 @@ describe("rows", () => {
   });
 });
 
-test("the header is what etcd encodes", () => {
+test("AuthInfo encodes the same header bytes as etcd", () => {
   const info = new AuthInfo("root", 300);
   expect(Buffer.from(info.headerBytes).toString("hex")).toBe("1204726f6f7418ac02");
   expect(new AuthInfo("", 0).headerBytes).toHaveLength(0);
 });
 
-test("a role of many users is deleted in steps, and for all at once", () => {
+test("a role with many users is deleted in steps and disappears for all users at once", () => {
   const store = new AuthStore({ stage: () => {} });
   addRole(store, { name: "many" });
   for (let i = 0; i < 200; i++) {

@@ -29,7 +29,7 @@ function holdsAll(ranges: readonly KeyRange[], wanted: KeyRange): boolean {
     .every((one) => ranges.some((given) => holds(given, one)));
 }
 
-test("a key is in the set when one of the ranges holds it", () => {
+test("contains a key if one of the ranges contains it", () => {
   fc.assert(
     fc.property(fc.array(range, { maxLength: 8 }), key, (ranges, one) => {
       const expected = ranges.some((given) => holds(given, one));
@@ -39,7 +39,7 @@ test("a key is in the set when one of the ranges holds it", () => {
   );
 });
 
-test("a range is in the set when no key of it is missing", () => {
+test("contains a range if it contains every key in it", () => {
   fc.assert(
     fc.property(fc.array(range, { maxLength: 8 }), key, end, (ranges, start, end) => {
       fc.pre(end === "" || start < end);
@@ -50,8 +50,8 @@ test("a range is in the set when no key of it is missing", () => {
   );
 });
 
-describe("a range that ends before it begins", () => {
-  test("is in the set when its start is", () => {
+describe("an inverted range", () => {
+  test("is contained in a single range that contains its start", () => {
     const set = new KeyRanges([{ start: "b", end: "d" }]);
     expect(set.hasRange("c", "a")).toBe(true);
     expect(set.hasRange("c", "c")).toBe(true);
@@ -59,7 +59,7 @@ describe("a range that ends before it begins", () => {
     expect(set.hasRange("a", "a")).toBe(false);
   });
 
-  test("is not, though, when etcd passes its start over on the way down its tree", () => {
+  test("is not contained if etcd's tree search skips the range that contains its start", () => {
     const point = { start: "gce", end: "gceb" };
     const around = { start: "ggb", end: "hbh" };
     const set = new KeyRanges([point, around]);
@@ -69,7 +69,7 @@ describe("a range that ends before it begins", () => {
     expect(new KeyRanges([around, point]).hasRange("h", "d")).toBe(true);
   });
 
-  test("is never in it when its start is not, whatever the tree", () => {
+  test("is never contained if its start is not, regardless of the tree's shape", () => {
     // Roles can hold only non-empty ranges.
     const forward = range.filter((one) => one.end === "" || one.start < one.end);
     fc.assert(
@@ -84,7 +84,7 @@ describe("a range that ends before it begins", () => {
   });
 });
 
-test("ranges without keys, and without a start, are passed over", () => {
+test("ignores empty ranges and ranges with an empty start", () => {
   const set = new KeyRanges([
     { start: "", end: "" },
     { start: "d", end: "b" },

@@ -7,7 +7,7 @@ const writerOf = (key: string): AuthRole => ({
   permissions: [{ permType: 1, key: Buffer.from(key), rangeEnd: Buffer.alloc(0) }],
 });
 
-test("the keys of a role are sorted once for all its users, until the role changes", () => {
+test("users with the same role share its compiled ranges until the role changes", () => {
   const compiler = new PermissionCompiler();
   const roles = new Map([["writer", writerOf("a")]]);
   const writesOf = (name: string) => {
