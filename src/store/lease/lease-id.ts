@@ -1,7 +1,9 @@
-// Ids for leases that clients do not name. Decided before proposing, so that all members apply the same:
-// 16 bits of the member, 40 bits of wall time in milliseconds, 8 bits of counter that carries into the time.
-// Unique as long as one member gives out fewer than 256 a millisecond on average and its clock is not set
-// back over a restart.
+// Generates ids for leases that clients grant without one. The id is chosen before the grant is
+// proposed, so all members apply the same id.
+//
+// An id consists of 16 bits of the member id, 40 bits of wall-clock milliseconds and an 8-bit
+// counter that carries into the time. Ids are unique as long as a member generates fewer than 256
+// per millisecond on average and its clock is not set back across a restart.
 
 const bits63 = (1n << 63n) - 1n;
 
@@ -14,7 +16,7 @@ export class LeaseIdGenerator {
     this.#next = BigInt(Math.floor(wallNowMs)) << 8n;
   }
 
-  /** A positive id. */
+  /** Returns the next id, which is always positive. */
   next(): bigint {
     this.#next++;
     const id = (this.#prefix | (this.#next & 0xffff_ffff_ffffn)) & bits63;

@@ -1,12 +1,15 @@
-// The rows of table `leaseKeys`: one for every key on a lease. A row is named lease id + key and holds nothing; a
-// key that is too long for a name is held by its row instead, under a number.
-// Invariant: a name of full length belongs to a long key, any shorter one is id + key.
+// Encodes the `leaseKeys` table, which has one row for each key that is attached to a lease. A
+// row's name is normally the lease id followed by the key, and its value is empty. If the key is
+// too long for that, the name holds the lease id and a sequence number, and the value holds the
+// key.
+//
+// Invariant: exactly the rows of long keys have a name of `maxNameBytes` bytes.
 
 import { readUint64, writeUint64 } from "../../base/bytes.ts";
 import { decodeLeaseKey, encodeLeaseKey } from "./lease.ts";
 import { LeaseKeySet } from "./lease-key-set.ts";
 
-/** The longest name that a table takes. */
+/** The backend's maximum key size. */
 const maxNameBytes = 1978;
 const idBytes = 8;
 
@@ -22,7 +25,10 @@ export class LeaseKeyRows {
   readonly #numbers = new LeaseKeySet();
   #nextNumber = 0;
 
-  /** The row of a key (latin1) that comes to a lease; a key comes to the same lease once at a time. */
+  /**
+   * Returns the row for a key (latin1) that is being attached. The key must not be attached to the
+   * lease already.
+   */
   add(id: bigint, key: string): LeaseKeyRow {
     if (key.length < maxNameBytes - idBytes) {
       return { name: encodeLeaseKey(id, key), value: empty };
@@ -32,7 +38,7 @@ export class LeaseKeyRows {
     return { name: longName(id, number), value: Buffer.from(key, "latin1") };
   }
 
-  /** The name of the row of a key that leaves its lease. */
+  /** Returns the name of the row to delete for a key that is being detached. */
   remove(id: bigint, key: string): Buffer {
     if (key.length < maxNameBytes - idBytes) return encodeLeaseKey(id, key);
     const prefix = prefixOf(key);
@@ -41,7 +47,7 @@ export class LeaseKeyRows {
     return longName(id, Number(entry.slice(prefix.length)));
   }
 
-  /** Reads a row of the database; `load` gets what a row of this name holds. */
+  /** Decodes a stored row. For a long key, it calls `load` to fetch the row's value. */
   read(
     name: Buffer,
     load: (name: Buffer) => Buffer | undefined,
@@ -70,7 +76,7 @@ function longName(id: bigint, number: number): Buffer {
   return name;
 }
 
-/** The length in front makes sure that only the entry of this key begins with the result. */
+/** Prefixes a key with its length, so that no other key's entry starts with the result. */
 function prefixOf(key: string): string {
   return `${key.length}/${key}`;
 }

@@ -1,10 +1,11 @@
-// Grants and renewals carry the clocks of the member that proposed them, in a field that etcd passes over. Only that
-// member makes use of it: when it replays its log after a crash, it knows how long ago they were asked for.
+// Appends a clock stamp to grants and renewals, in a protobuf field that etcd ignores. Only the
+// member that proposed the request uses the stamp. When it replays its log after a crash, the stamp
+// shows how long ago the request was made.
 
 import type { Moment } from "./lease-timeline.ts";
 
 const stampBytes = 24;
-/** The tag of field 2000, and its length. */
+/** The tag and length of the stamp, which is field 2000. */
 const head = Buffer.of(0x82, 0x7d, stampBytes);
 
 export function withStamp(request: Uint8Array, { memberId, wallMs, uptimeMs }: Moment): Buffer {
@@ -14,7 +15,10 @@ export function withStamp(request: Uint8Array, { memberId, wallMs, uptimeMs }: M
   return stamped;
 }
 
-/** Of the request source[start, end); the stamp is its last field. */
+/**
+ * Returns the stamp of the request in source[start, end), if it has one. The stamp is always the
+ * last field.
+ */
 export function stampOf(source: Buffer, start: number, end: number): Moment | undefined {
   const at = end - stampBytes;
   if (at - head.length < start || head.compare(source, at - head.length, at) !== 0)

@@ -1,17 +1,21 @@
-// The time in which the ends of leases are stored. A process's clock begins anew with each start; the timeline goes on
-// from an anchor in the database, by as much as has surely passed since. Clocks of different members are never compared.
-// Invariant: it runs no faster than real time, so what it gets wrong makes leases longer.
+// The time scale on which lease deadlines are stored. A process's monotonic clock restarts with the
+// process, so the database holds an anchor that pairs a timeline value with the member's wall clock
+// and uptime. After a restart, the timeline continues from the anchor plus the time that has
+// certainly elapsed. Clocks of different members are never compared.
+//
+// Invariant: the timeline never runs faster than real time, so any error lengthens leases instead
+// of shortening them.
 
-/** What the clocks of a member show at one moment, in milliseconds. */
+/** The readings of a member's clocks at one instant, in milliseconds. */
 export interface Moment {
   readonly memberId: bigint;
   readonly wallMs: number;
-  /** Since the machine was started. */
+  /** Time since the machine booted. */
   readonly uptimeMs: number;
 }
 
 export interface ClockReading extends Moment {
-  /** Monotonic, of this process. */
+  /** The process's monotonic clock. */
   readonly nowMs: number;
 }
 
@@ -22,12 +26,15 @@ interface Anchor {
   readonly uptimeMs: number;
 }
 
-/** Another member that gets this database goes on from the anchor, so it must not be much older than any end. */
+/**
+ * A member that receives this database resumes the timeline at the anchor, so the anchor's age is
+ * added to every lease.
+ */
 const maxAnchorAgeMs = 500;
 
 export class LeaseTimeline {
   readonly #read: () => ClockReading;
-  /** From the process's clock to the timeline. */
+  /** The timeline's value minus the process's monotonic clock. */
   readonly #offsetMs: number;
   readonly #opened: ClockReading;
   #anchoredMs = Number.NEGATIVE_INFINITY;
@@ -50,16 +57,23 @@ export class LeaseTimeline {
     return ms - this.#offsetMs;
   }
 
-  /** A moment from before this process, by its clock; undefined for any other. */
+  /**
+   * Converts a stamp that this member made before the process started to the process's clock.
+   * Returns undefined for other stamps.
+   */
   whenWas(moment: Moment): number | undefined {
     const agoMs = passedMs(moment, this.#opened);
-    // The wall clock may have been set back since the start.
+    // Uptime identifies stamps from this process even if the wall clock has been set back since it
+    // started.
     const isOwn =
       moment.uptimeMs >= this.#opened.uptimeMs && moment.uptimeMs <= this.#read().uptimeMs;
     return agoMs > 0 && !isOwn ? this.#opened.nowMs - agoMs : undefined;
   }
 
-  /** The row to be stored together with a time; undefined while the last one will do. */
+  /**
+   * Returns a new anchor row to store with a deadline, or undefined if the stored anchor is recent
+   * enough.
+   */
   dueAnchor(atMs: number): Buffer | undefined {
     if (atMs - this.#anchoredMs < maxAnchorAgeMs) return undefined;
     this.#anchoredMs = atMs;
@@ -74,7 +88,10 @@ export class LeaseTimeline {
   }
 }
 
-/** A wall clock may have been set forward; uptime can not, but begins anew with the machine. */
+/**
+ * Returns a lower bound on the time between two stamps. It takes the smaller result of two clocks,
+ * because the wall clock can be set forward, while uptime cannot be set but restarts at boot.
+ */
 function passedMs(since: Moment, { memberId, wallMs, uptimeMs }: Moment): number {
   if (since.memberId !== memberId) return 0;
   const byUptime = uptimeMs >= since.uptimeMs ? uptimeMs - since.uptimeMs : uptimeMs;

@@ -1,12 +1,15 @@
-// One lease as the lessor holds it, and its rows in the database: table `lease` maps the id (8 bytes,
-// big-endian) to an encoded leasepb.Lease with one more field, its end; table `leaseKeys` see lease-key-rows.ts.
+// The in-memory state of one lease and its encoding. The `lease` table maps the id (8 bytes,
+// big-endian) to a leasepb.Lease with an extra field for the deadline. The `leaseKeys` table is
+// described in lease-key-rows.ts.
 
 import { writeUint64Big } from "../../base/bytes.ts";
 import { FieldReader, writeVarint, writeVarintBig } from "../../base/encoding/varint.ts";
 import { Lease as LeaseMessage } from "../../wire/generated/lease.ts";
 import type { LeaseTimeline } from "./lease-timeline.ts";
 
-/** The last field of a row: the end x 4 + these flags. */
+/**
+ * The number of the extra field. Its value is the stored deadline times 4, plus the flags below.
+ */
 const endField = 15;
 const renewedFlag = 1;
 const sparedFlag = 2;
@@ -14,30 +17,39 @@ const maxRowBytes = 44;
 
 export class Lease {
   readonly id: bigint;
-  /** Seconds. */
+  /** The granted TTL, in seconds. */
   readonly ttl: number;
-  /** Checkpointed seconds that were left; 0: none, the full TTL counts. */
+  /** The remaining TTL at the last checkpoint, in seconds. 0 means that the full TTL applies. */
   remainingTtl: number;
-  /** Infinity while this member is not the one that lets leases expire. */
+  /** When the primary expires the lease. It is Infinity while this member is not the primary. */
   expiryMs = Number.POSITIVE_INFINITY;
-  /** Its end as the log has it, by this member's clock: no client was promised more. Infinity: not known. */
+  /**
+   * The expiry derived from the log, on this member's clock. No client was promised a later one. It
+   * is Infinity if unknown.
+   */
   endMs = Number.POSITIVE_INFINITY;
-  /** Somebody keeps it alive, or did. */
+  /** True once a renewal has been applied. */
   isRenewed = false;
-  /** Since its last renewal a new term has moved its end. */
+  /** True if a new term has extended the deadline since the last renewal. */
   isSpared = false;
-  /** At the primary: renewals up to this time are covered by the last one in the log. */
+  /**
+   * Until this time, the primary can acknowledge renewals without logging them, because the last
+   * logged one covers them.
+   */
   coveredUntilMs = Number.NEGATIVE_INFINITY;
   awaitsCheckpoint = false;
-  /** Reported as expired by this primary. */
+  /** True once this primary has reported the lease as expired. */
   isEnding = false;
   isRevoked = false;
   keyCount = 0;
   /** Most leases have one short key, which is kept here. If this is undefined, all keys are in the lessor's LeaseKeySet. */
   onlyKey: string | undefined;
-  /** For whom all its keys are known to be permitted, see `Lessor.vouch`. */
+  /** The permissions that are known to cover all attached keys. See `Lessor.markAuthorized`. */
   vouchedFor: object | undefined;
-  /** Called once the lease is gone, or can no longer expire here (then with false). */
+  /**
+   * Callbacks that receive true when the lease is revoked, or false when this member stops being
+   * the primary.
+   */
   waiters: ((isGone: boolean) => void)[] | undefined;
 
   constructor(id: bigint, ttl: number, remainingTtl: number) {
@@ -46,7 +58,7 @@ export class Lease {
     this.remainingTtl = remainingTtl;
   }
 
-  /** Seconds that count when its time starts anew without a renewal. */
+  /** The TTL, in seconds, that applies when the countdown restarts without a renewal. */
   get effectiveTtl(): number {
     return this.remainingTtl > 0 ? this.remainingTtl : this.ttl;
   }
@@ -97,7 +109,7 @@ export function decodeLease(row: Uint8Array, minTtl: number, timeline: LeaseTime
   return lease;
 }
 
-/** The row as etcd has it. */
+/** Converts a stored row to etcd's format by dropping the deadline field. */
 export function withoutEnd(row: Uint8Array): Buffer {
   return Buffer.from(LeaseMessage.encode(LeaseMessage.decode(row)).finish());
 }

@@ -16,7 +16,10 @@ import {
   renewalSlackMs,
 } from "./lessor.ts";
 
-/** Rows that take effect at once, and the scans with which a lessor is opened on them. */
+/**
+ * An in-memory store whose writes take effect immediately, with the reads that a lessor needs to
+ * load it.
+ */
 class Rows implements LeaseRows {
   readonly tables = {
     lease: new Map<string, Buffer>(),
@@ -61,7 +64,7 @@ function open(
 
 const readClocks = () => ({ memberId: 1n, nowMs: 0, wallMs: 1e12, uptimeMs: 1e6 });
 
-/** What a member goes through when it is elected. */
+/** Makes the calls that a member makes when it becomes the leader. */
 function lead(lessor: Lessor, nowMs: number): void {
   runSteps(lessor.beginTerm(nowMs));
   lessor.promote(nowMs);
@@ -389,6 +392,7 @@ test("leases that were revoked long before their time are not kept until then", 
     lessor.grant(id, 600, 0);
     lessor.revoke(id);
   }
-  // One call looks at some thousands only.
+  // One call examines only a few thousand heap entries, so it would miss lease 1 if the others were
+  // still there.
   expect(lessor.expired(601_000, 10)).toEqual([1n]);
 });

@@ -1,8 +1,9 @@
-// The lessor: which leases there are, which keys hang on them, and when they end. Pure: commands come from
-// the log in the same order on every member, time is an argument (milliseconds, monotonic).
-// Only a primary (the leader) lets leases expire. Every member counts from when it applied a grant or a renewal, which
-// is after the client asked, so whoever leads next knows an end that is late enough.
-// Rows are staged with the command that changes them, so that they are as durable as its data.
+// The lessor tracks leases, their attached keys and their expiry. Every member applies the same
+// lease commands in log order, but only the primary (the Raft leader) expires leases.
+// lease-deadline.ts explains why a lease never expires early when the leader changes.
+//
+// The lessor does no I/O and sets no timers. Callers pass the time, in monotonic milliseconds. Rows
+// are staged with the command that changes them, so they are as durable as the rest of its writes.
 
 import { assert } from "../../base/assert.ts";
 import { type Steps, sortInSteps } from "../../base/async/steps.ts";
@@ -15,31 +16,40 @@ import { LeaseKeySet } from "./lease-key-set.ts";
 import { stampOf, withStamp } from "./lease-stamp.ts";
 import { type ClockReading, LeaseTimeline } from "./lease-timeline.ts";
 
-/** Seconds; a longer one is refused. */
+/** Maximum TTL of a lease, in seconds. */
 export const maxLeaseTtl = 9_000_000_000;
 
-/** A renewal in the log counts for this much longer, and those that follow within it need no entry. */
+/**
+ * A logged renewal extends the deadline by this much more than the TTL, so renewals within this
+ * time need no log entry.
+ */
 export const renewalSlackMs = 250;
 
 const maxCheckpointBatch = 1000;
 /** The longest key that is kept in a Lease object. It bounds the heap that one lease takes. */
 const maxOnlyKeyBytes = 128;
 const leasesPerStep = 256;
-/** Of a heap's entries, in one call: most belong to leases that were renewed since. */
+/**
+ * Maximum number of heap entries that one call of `expired` examines. Most belong to leases that
+ * have since been renewed.
+ */
 const maxLooks = 8192;
 const anchorRow = latin1Bytes("leaseAnchor");
 const pledgeRow = latin1Bytes("leasePledge");
-/** Of the table `meta`: what the ends of leases are reckoned by. */
+/** The keys of the rows in the `meta` table that are needed to interpret stored deadlines. */
 export const leaseClockRows = [anchorRow, pledgeRow] as const;
 
 export interface LessorOptions {
-  /** A shorter TTL is raised to this many seconds. etcd: one and a half election timeouts, rounded up. */
+  /** Shorter TTLs are raised to this value. etcd uses 1.5 election timeouts, rounded up. */
   readonly minTtlSeconds: number;
-  /** How often the time that is left is put in the log, for leases that have longer to live. 0: never. */
+  /**
+   * How often the remaining TTL of a lease is logged, if it is longer than this interval. 0
+   * disables periodic checkpoints.
+   */
   readonly checkpointIntervalMs?: number;
-  /** An expired lease that is still there after this time is reported again. */
+  /** The time after which an expired lease that has not been revoked is reported again. */
   readonly revokeRetryMs?: number;
-  /** What clients need to find a new leader. */
+  /** The grace period that clients get to reconnect after a leader change. */
   readonly graceMs?: number;
 }
 
@@ -49,7 +59,7 @@ export interface LessorDependencies {
   readonly readClocks: () => ClockReading;
 }
 
-/** Where rows go: they take effect with the command that is being applied. */
+/** Stages row writes, which are committed together with the command that is being applied. */
 export interface LeaseRows {
   stage(
     table: "lease" | "leaseKeys" | "meta",
@@ -58,28 +68,36 @@ export interface LeaseRows {
   ): void;
 }
 
-/** Answers of `renew` that are not a TTL. */
+/** The results of `Lessor.renew` other than a TTL. */
 export const RenewResult = {
   notFound: -1,
-  /** Past its time, its revoke is on the way: wait for it with `whenRevoked`. */
+  /** The lease has expired but is not revoked yet. Wait for the outcome with `whenRevoked`. */
   expired: -2,
-  /** Only the primary renews. */
+  /** This member is not the primary. */
   notPrimary: -3,
-  /** Renewed here. Before anybody is told, a checkpoint of 0 must go through the log: see `renewed`. */
+  /**
+   * The lease was renewed in memory. Before replying, the caller must commit a checkpoint of 0 and
+   * call `renewalApplied`.
+   */
   needsCheckpoint: -4,
 } as const;
 
 export interface LeaseCheckpoint {
   readonly id: bigint;
-  /** Seconds. */
+  /** The remaining TTL, in seconds. */
   readonly remainingTtl: number;
 }
 
 export interface LeaseTimes {
-  /** Whole seconds that are left, towards zero; negative when its revoke is late. */
+  /**
+   * The remaining time in seconds, rounded toward zero. It is negative if revocation is overdue.
+   */
   readonly ttl: number;
   readonly grantedTtl: number;
-  /** Latin1 strings in byte order; empty unless asked for. */
+  /**
+   * The attached keys as latin1 strings in byte order. It is empty unless the caller requested
+   * keys.
+   */
   readonly keys: Iterable<string>;
 }
 
@@ -95,17 +113,23 @@ export class Lessor {
   readonly #revokeRetryMs: number;
   readonly #graceMs: number;
   readonly #readClocks: () => ClockReading;
-  /** Reported as expired, and when they are reported again; in that order. */
+  /**
+   * Batches of leases that were reported as expired, ordered by the time at which they are reported
+   * again.
+   */
   readonly #reports: { readonly leases: readonly Lease[]; readonly retryMs: number }[] = [];
-  /** How many of those are not revoked yet. */
+  /** The number of leases that were reported as expired and are not revoked yet. */
   #ending = 0;
   #timeline: LeaseTimeline;
   #isPrimary = false;
-  /** Whether the leader of the last applied entry's term puts renewals in the log. An etcd does not. */
+  /**
+   * True if the leader of the last applied entry's term has pledged to log its renewals. An etcd
+   * leader never does.
+   */
   #isPledged = false;
   #pledgeDueMs = 0;
 
-  /** The leases that `backend` holds; none of them expires before `promote`. */
+  /** Loads the leases from `backend`. None of them expires until `promote` is called. */
   constructor(options: LessorOptions, { rows, backend, readClocks }: LessorDependencies) {
     assert(options.minTtlSeconds >= 1, "leases must live for a second at least");
     this.#rows = rows;
@@ -150,7 +174,9 @@ export class Lessor {
     return onlyKey === undefined ? this.#keys.bounds(id) : [onlyKey, onlyKey];
   }
 
-  /** Remembers that `permissions` cover all keys on a lease, until it gets another key. */
+  /**
+   * Records that `permissions` cover all keys of a lease. Attaching another key clears the record.
+   */
   vouch(id: bigint, permissions: object): void {
     const lease = this.#leases.get(id);
     if (lease) lease.vouchedFor = permissions;
@@ -160,18 +186,24 @@ export class Lessor {
     return this.#leases.get(id)?.vouchedFor === permissions;
   }
 
-  /** A grant or a renewal as it is to be proposed. */
+  /** Appends this member's clock stamp to a grant or renewal that is about to be proposed. */
   stamp(request: Uint8Array): Buffer {
     return withStamp(request, this.#readClocks());
   }
 
-  /** When this member proposed the request source[start, end), if that was before its start. */
+  /**
+   * Returns when this member proposed the request in source[start, end), or undefined unless it did
+   * so before the process started.
+   */
   proposedAtMs(source: Buffer, start: number, end: number): number | undefined {
     const stamp = stampOf(source, start, end);
     return stamp && this.#timeline.whenWas(stamp);
   }
 
-  /** Applies LeaseGrant. `id` is not 0: who proposes gives one. Returns the TTL granted, in seconds. */
+  /**
+   * Applies a LeaseGrant and returns the granted TTL in seconds. The proposer must have chosen a
+   * non-zero `id`.
+   */
   grant(
     id: bigint,
     ttl: number,
@@ -187,7 +219,7 @@ export class Lessor {
     return { ttl: lease.ttl };
   }
 
-  /** Applies LeaseRevoke: the lease is gone. Its keys are the caller's to delete. */
+  /** Applies a LeaseRevoke. The caller deletes the lease's keys from the store. */
   revoke(id: bigint): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
@@ -197,13 +229,17 @@ export class Lessor {
     if (lease.isEnding && --this.#ending === 0) this.#reports.length = 0;
     this.#rows.stage("lease", encodeLeaseId(id), undefined);
     release(lease, true);
-    // Else leases that are revoked long before their time would stay in memory until then.
+    // Purge the heaps occasionally. Otherwise a lease that is revoked early stays in memory until
+    // its original expiry.
     for (const heap of [this.#expiries, this.#checkpoints]) {
       if (heap.size > 2 * this.size + maxLooks) heap.retain((one) => !one.isRevoked);
     }
   }
 
-  /** Applies one entry of LeaseCheckpoint: the seconds that are left, or 0 for a renewal. Unknown leases are passed over. */
+  /**
+   * Applies one item of a LeaseCheckpoint. A `remainingTtl` of 0 records a renewal. Unknown leases
+   * are ignored.
+   */
   checkpoint(id: bigint, remainingTtl: number, nowMs: number): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
@@ -218,24 +254,23 @@ export class Lessor {
     if (this.#isPrimary) this.#scheduleCheckpoint(lease, nowMs);
   }
 
-  /** Applies a leader's pledge: every renewal of its term is in the log. */
+  /** Applies the leader's pledge to log the renewals of its term. */
   pledge(): void {
     this.#isPledged = true;
     this.#rows.stage("meta", pledgeRow, emptyBytes);
   }
 
-  /** Whether the primary is to propose its pledge now. Says so again when none is applied. */
+  /**
+   * Returns whether the primary should propose its pledge now. It returns true once per retry
+   * interval until a pledge is applied.
+   */
   isPledgeDue(nowMs: number): boolean {
     if (this.#isPledged || nowMs < this.#pledgeDueMs) return false;
     this.#pledgeDueMs = nowMs + this.#revokeRetryMs;
     return true;
   }
 
-  /**
-   * Applies the first entry of a term. After a leader without a pledge every lease starts anew, as in etcd. Else ends
-   * stay, but nobody could renew while there was no leader: a lease that is over, or nearly, is spared once. A holder
-   * that has tried in vain for long tries less often, so it gets longer.
-   */
+  /** Applies the first entry of a term, adjusting deadlines as lease-deadline.ts describes. */
   *beginTerm(nowMs: number): Steps {
     const wasPledged = this.#isPledged;
     this.#isPledged = false;
@@ -255,7 +290,7 @@ export class Lessor {
     }
   }
 
-  /** Hangs a key (latin1) on a lease, which must exist. */
+  /** Attaches a key (latin1) to a lease, which must exist. */
   attach(id: bigint, key: string): void {
     const lease = this.#leases.get(id);
     assert(lease !== undefined, "a key is attached to a lease that does not exist");
@@ -264,7 +299,9 @@ export class Lessor {
     this.#rows.stage("leaseKeys", name, value);
   }
 
-  /** Takes a key off a lease; nothing happens when the lease is gone or the key is not on it. */
+  /**
+   * Detaches a key from a lease. Does nothing if the lease does not exist or does not have the key.
+   */
   detach(id: bigint, key: string): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
@@ -274,7 +311,7 @@ export class Lessor {
     this.#rows.stage("leaseKeys", this.#keyRows.remove(id, key), undefined);
   }
 
-  /** Starts a lease's time anew. Returns its TTL in seconds, or one of `RenewResult`. */
+  /** Restarts a lease's countdown. Returns its TTL in seconds, or a `RenewResult`. */
   renew(id: bigint, nowMs: number): number {
     if (!this.#isPrimary) return RenewResult.notPrimary;
     const lease = this.#leases.get(id);
@@ -284,15 +321,19 @@ export class Lessor {
     return nowMs <= lease.coveredUntilMs ? lease.ttl : RenewResult.needsCheckpoint;
   }
 
-  /** The checkpoint for a renewal at `renewedMs` is applied. */
+  /**
+   * Records that a renewal proposed at `renewedMs` has been applied. It covers further renewals for
+   * `renewalSlackMs`.
+   */
   renewed(id: bigint, renewedMs: number): void {
     const lease = this.#leases.get(id);
     if (lease?.isRenewed) lease.coveredUntilMs = renewedMs + renewalSlackMs;
   }
 
   /**
-   * Calls back when an expired lease has been revoked (true), or when this member stops being primary, so that
-   * it may live on (false). Calls at once when there is no such lease.
+   * Calls `callback` with true when the lease is revoked, or with false when this member stops
+   * being the primary and the lease may survive. If either is already the case, the call is
+   * immediate.
    */
   whenRevoked(id: bigint, callback: (isGone: boolean) => void): void {
     const lease = this.#leases.get(id);
@@ -304,7 +345,7 @@ export class Lessor {
     lease.waiters.push(callback);
   }
 
-  /** Without the keys. */
+  /** Returns the remaining and granted TTL of a lease, without its keys. */
   timeToLive(id: bigint, nowMs: number): LeaseTimes | undefined {
     const lease = this.#leases.get(id);
     if (lease === undefined) return undefined;
@@ -313,20 +354,23 @@ export class Lessor {
     return { ttl, grantedTtl: lease.ttl, keys: [] };
   }
 
-  /** All ids. */
+  /** Returns the ids of all leases. */
   leases(): bigint[] {
     return [...this.#leases.keys()];
   }
 
-  /** The ids of now; the one that expires first comes first, as far as none is renewed meanwhile. */
+  /**
+   * Returns the ids of the current leases, sorted by expiry. A lease that is renewed during the
+   * sort may be out of order.
+   */
   *leasesInOrder(): Steps<bigint[]> {
     const leases = yield* sortInSteps([...this.#leases.values()], byExpiry);
     return leases.map((lease) => lease.id);
   }
 
   /**
-   * Leases past their time, so many that at most `limit` are reported and not yet gone. Each must be revoked
-   * through the log; one that is still there later is reported again.
+   * Returns expired leases, which the caller must revoke through the log. At most `limit` leases
+   * await revocation at a time. A lease that still exists after `revokeRetryMs` is returned again.
    */
   expired(nowMs: number, limit: number): bigint[] {
     const due: Lease[] = [];
@@ -348,7 +392,7 @@ export class Lessor {
     return due.map((lease) => lease.id);
   }
 
-  /** Leases whose remaining time is due to be put in the log. */
+  /** Returns the leases whose remaining TTL is due to be logged. */
   dueCheckpoints(nowMs: number, limit = maxCheckpointBatch): LeaseCheckpoint[] {
     const due: LeaseCheckpoint[] = [];
     if (!this.#isPrimary) return due;
@@ -358,7 +402,7 @@ export class Lessor {
       if (lease.isRevoked || lease.expiryMs <= nowMs) continue;
       const remainingTtl = Math.ceil((lease.expiryMs - nowMs) / 1000);
       if (remainingTtl >= lease.ttl) {
-        // Renewed in this very moment; its time is full, look again later.
+        // The lease was just renewed and has its full TTL, so there is nothing to log yet.
         this.#scheduleCheckpoint(lease, nowMs);
       } else {
         due.push({ id: lease.id, remainingTtl });
@@ -367,7 +411,10 @@ export class Lessor {
     return due;
   }
 
-  /** This member lets leases expire from now on, each at its end. Its term has begun. */
+  /**
+   * Makes this member the primary, which expires each lease at its deadline. The first entry of its
+   * term must be applied.
+   */
   promote(nowMs: number): void {
     this.demote();
     this.#isPrimary = true;
@@ -375,7 +422,7 @@ export class Lessor {
     for (const lease of this.#leases.values()) this.#start(lease, nowMs);
   }
 
-  /** Another member is in charge now. */
+  /** Stops expiring leases because this member is no longer the leader. */
   demote(): void {
     if (!this.#isPrimary) return;
     this.#isPrimary = false;
@@ -391,7 +438,10 @@ export class Lessor {
     }
   }
 
-  /** The leases of another database take the place of these; this member is not in charge of them. */
+  /**
+   * Demotes this member and replaces all leases with those of another database, such as a received
+   * snapshot.
+   */
   adopt(backend: Backend): void {
     this.demote();
     this.#leases.clear();
@@ -413,7 +463,8 @@ export class Lessor {
 
   #start(lease: Lease, nowMs: number): void {
     lease.expiryMs = lease.endMs;
-    // A renewal may bring it nearer than that.
+    // A renewal sets the expiry to one TTL from then, which can be before the deadline. The heap
+    // entry must not be later.
     this.#expiries.push(lease, Math.min(lease.endMs, nowMs + lease.ttl * 1000));
     this.#scheduleCheckpoint(lease, nowMs);
   }
