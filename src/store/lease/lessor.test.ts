@@ -77,7 +77,7 @@ function expectEnd(lessor: Lessor, endMs: number): void {
 }
 
 describe("grant, renew, revoke", () => {
-  test("bounds and refusals, in etcd's order", () => {
+  test("validates grants in the same order as etcd", () => {
     const { lessor } = open();
     expect(lessor.grant(0n, maxLeaseTtl + 1, 0)).toEqual({ error: "notFound" });
     expect(lessor.grant(1n, maxLeaseTtl + 1, 0)).toEqual({ error: "ttlTooLarge" });
@@ -87,7 +87,7 @@ describe("grant, renew, revoke", () => {
     expect(lessor.grant(3n, -7, 0)).toEqual({ ttl: 2 });
   });
 
-  test("time runs only at the primary", () => {
+  test("only the primary renews and expires leases", () => {
     const { lessor } = open();
     lessor.grant(1n, 10, 0);
     expect(lessor.renew(1n, 0)).toBe(RenewResult.notPrimary);
@@ -100,7 +100,7 @@ describe("grant, renew, revoke", () => {
     expect(lessor.expired(1e9, 10)).toEqual([]);
   });
 
-  test("a renewal moves the end, an expired lease waits for its revoke", () => {
+  test("a renewal extends the expiry, and an expired lease is reported until it is revoked", () => {
     const { lessor } = open();
     lessor.promote(0);
     lessor.grant(1n, 10, 0);
@@ -123,7 +123,7 @@ describe("grant, renew, revoke", () => {
     expect(answers).toEqual([true, true, false]);
   });
 
-  test("keys come back in byte order and only once", () => {
+  test("returns keys in byte order without duplicates", () => {
     const { lessor, rows } = open();
     lessor.grant(1n, 10, 0);
     for (const key of ["b", "a\xff", "a", "b", "\x00"]) lessor.attach(1n, key);
@@ -137,7 +137,7 @@ describe("grant, renew, revoke", () => {
     expect(() => lessor.attach(1n, "a")).toThrow("does not exist");
   });
 
-  test("leases are listed by their end", () => {
+  test("lists leases in order of expiry", () => {
     const { lessor } = open();
     lessor.promote(0);
     lessor.grant(1n, 30, 0);
@@ -150,7 +150,7 @@ describe("grant, renew, revoke", () => {
   });
 });
 
-test("leases that end together go as fast as they are revoked, also at a new primary", () => {
+test("reports simultaneous expiries in batches, each after the previous one is revoked", () => {
   const { lessor } = open();
   for (let i = 1n; i <= 5000n; i++) lessor.grant(i, 10, 0);
   lead(lessor, 0);
@@ -163,7 +163,7 @@ test("leases that end together go as fast as they are revoked, also at a new pri
   expect(lessor.size).toBe(0);
 });
 
-describe("over terms and restarts", () => {
+describe("across terms and restarts", () => {
   const options = { graceMs: 1000 };
   const granted = () => {
     const opened = open(options);
@@ -172,13 +172,13 @@ describe("over terms and restarts", () => {
     return opened;
   };
 
-  test("an end stays where it is, and is moved once when it comes between two leaders", () => {
+  test("leader changes keep a deadline, except for one grace period when it is nearly due", () => {
     const { lessor } = granted();
     for (let nowMs = 500; nowMs <= 10_000; nowMs += 500) lead(lessor, nowMs);
     expectEnd(lessor, 10_500);
   });
 
-  test("a renewal in the log covers those that follow it closely", () => {
+  test("a logged renewal covers the renewals within the slack after it", () => {
     const { lessor } = granted();
     lessor.checkpoint(1n, 0, 4000);
     lessor.renewed(1n, 4000);
@@ -188,14 +188,14 @@ describe("over terms and restarts", () => {
     expectEnd(lessor, 14_000 + renewalSlackMs);
   });
 
-  test("after a leader without a pledge, which may have renewed anything, all start anew", () => {
+  test("all leases restart their countdown after a term without a pledge", () => {
     const { lessor } = granted();
     runSteps(lessor.beginTerm(1000));
     lead(lessor, 50_000);
     expectEnd(lessor, 61_000);
   });
 
-  test("after a long outage who kept a lease alive gets its TTL to come back, once", () => {
+  test("after a long outage, a renewed lease gets one extra TTL, only once", () => {
     const { lessor, rows } = granted();
     lessor.checkpoint(1n, 0, 0);
     lead(lessor, 600_000);
@@ -204,7 +204,7 @@ describe("over terms and restarts", () => {
     expectEnd(again, 611_000);
   });
 
-  test("a member knows how long before its start it proposed what it replays, and no other does", () => {
+  test("only the proposing member uses a request's stamp, and only after a restart", () => {
     const request = open().lessor.stamp(Buffer.of(8, 10));
     const later = { nowMs: 70, wallMs: 1e12 + 4000, uptimeMs: 1e6 + 4000 };
     const timeAt = (clocks: Partial<ClockReading>) =>
@@ -223,7 +223,7 @@ describe("over terms and restarts", () => {
     ["one that was set back only adds the pause", { wallMs: 0, uptimeMs: 1e6 + 4000 }, 10_000],
     ["after a boot the time since counts", { wallMs: 2e12, uptimeMs: 3000 }, 7000],
     ["another member's clocks say nothing", { memberId: 2n, wallMs: 2e12, uptimeMs: 1e9 }, 10_000],
-  ])("at a restart %s", (_, clocks, leftMs) => {
+  ])("after a restart, %s", (_, clocks, leftMs) => {
     const { lessor } = open(options, granted().rows, { ...clocks, nowMs: 70 });
     lead(lessor, 70);
     expectEnd(lessor, 70 + leftMs);
@@ -231,7 +231,7 @@ describe("over terms and restarts", () => {
 });
 
 describe("checkpoints", () => {
-  test("the time that is left survives a change of primary", () => {
+  test("the remaining TTL survives a change of primary", () => {
     const { lessor, rows } = open({ checkpointIntervalMs: 300_000 });
     lessor.promote(0);
     lessor.grant(1n, 1000, 0);
@@ -251,7 +251,7 @@ describe("checkpoints", () => {
     expect(again.timeToLive(1n, 0)?.ttl).toBe(1000);
   });
 
-  test("none without an interval", () => {
+  test("are disabled without an interval", () => {
     const { lessor } = open();
     lessor.promote(0);
     lessor.grant(1n, 1000, 0);
@@ -259,7 +259,7 @@ describe("checkpoints", () => {
   });
 });
 
-test("ids are positive, distinct and carry on over a restart", () => {
+test("generated ids are positive and unique, also across a restart", () => {
   const ids = new LeaseIdGenerator(0xffff_ffff_ffff_ffffn, 1_700_000_000_000);
   const seen = new Set<bigint>();
   for (let i = 0; i < 1000; i++) seen.add(ids.next());
@@ -288,7 +288,7 @@ const steps: fc.Arbitrary<Step> = fc.oneof(
   fc.record({ kind: fc.constant("reopen" as const) }),
 );
 
-test("agrees with a plain model", () => {
+test("agrees with a reference model", () => {
   fc.assert(
     fc.property(fc.array(steps, { maxLength: 60 }), (sequence) => {
       let { lessor, rows } = open();
@@ -350,7 +350,7 @@ test("agrees with a plain model", () => {
   );
 });
 
-test("keys that are too long for a row's name are kept all the same", async () => {
+test("persists keys that are too long for a row name", async () => {
   const backend = new MemoryBackend();
   const store = Store.open({}, { backend });
   let lessor = new Lessor({ minTtlSeconds: 1 }, { rows: store, backend, readClocks });
@@ -384,7 +384,7 @@ test("keys that are too long for a row's name are kept all the same", async () =
   expect(rows).toBe(0);
 });
 
-test("leases that were revoked long before their time are not kept until then", () => {
+test("purges revoked leases from the heap before their original expiry", () => {
   const { lessor } = open();
   lead(lessor, 0);
   lessor.grant(1n, 601, 0);
