@@ -1,11 +1,12 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { formatDuration } from "../base/text/durations.ts";
 import { Keyspace } from "../client/keyspace.ts";
 import { resolveGlobalOptions } from "./commands/global-options.ts";
 import { rangeCall } from "./commands/range-flags.ts";
 import { parseCondition, parseStep } from "./commands/txn-syntax.ts";
 import { parseWatchLine, watchCall } from "./commands/watch-arguments.ts";
-import { formatDuration, parseDurationMs } from "./duration.ts";
+import { parseDurationMs } from "./duration.ts";
 import { goQuote, goUnquote } from "./go-quote.ts";
 import { humanBytes } from "./human-bytes.ts";
 import { splitWords } from "./words.ts";
@@ -24,7 +25,7 @@ describe("durations", () => {
     ["7", 7_000],
   ])("%s is %d ms", (input, expected) => expect(parseDurationMs(input)).toBeCloseTo(expected, 9));
 
-  test.each(["", "s", "5 s", "-5s", "5sec", "1e3s"])("%j is none", (input) =>
+  test.each(["", "s", "5 s", "-5s", "5sec", "1e3s", "+5s", ".5s", "5.s"])("%j is none", (input) =>
     expect(parseDurationMs(input)).toBeUndefined(),
   );
 

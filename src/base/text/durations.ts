@@ -25,18 +25,19 @@ export function parseDuration(text: string): number | undefined {
 
 /** As Go prints it: 90000 -> "1m30s", 0.25 -> "250µs". */
 export function formatDuration(durationMs: number): string {
-  if (durationMs === 0) return "0s";
-  if (durationMs < 0) return `-${formatDuration(-durationMs)}`;
-  if (durationMs < 1e-3) return `${round(durationMs * 1e6)}ns`;
-  if (durationMs < 1) return `${round(durationMs * 1e3)}µs`;
-  if (durationMs < 1_000) return `${round(durationMs)}ms`;
-  const hours = Math.floor(durationMs / 3_600_000);
-  const minutes = Math.floor((durationMs % 3_600_000) / 60_000);
-  const seconds = `${round((durationMs % 60_000) / 1_000)}s`;
+  const nanoseconds = Math.round(durationMs * 1e6);
+  if (nanoseconds === 0) return "0s";
+  if (nanoseconds < 0) return `-${formatDuration(-durationMs)}`;
+  if (nanoseconds < 1e3) return `${nanoseconds}ns`;
+  if (nanoseconds < 1e6) return `${round(nanoseconds / 1e3, 3)}µs`;
+  if (nanoseconds < 1e9) return `${round(nanoseconds / 1e6, 6)}ms`;
+  const hours = Math.floor(nanoseconds / 3.6e12);
+  const minutes = Math.floor((nanoseconds % 3.6e12) / 6e10);
+  const seconds = `${round((nanoseconds % 6e10) / 1e9, 9)}s`;
   if (hours > 0) return `${hours}h${minutes}m${seconds}`;
   return minutes > 0 ? `${minutes}m${seconds}` : seconds;
 }
 
-function round(value: number): number {
-  return Math.round(value * 1e6) / 1e6;
+function round(value: number, digits: number): number {
+  return Number(value.toFixed(digits));
 }

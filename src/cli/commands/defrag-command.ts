@@ -1,7 +1,7 @@
 // portal defrag
 
 import { type Command, Option } from "commander";
-import { formatDuration } from "../duration.ts";
+import { formatDuration } from "../../base/text/durations.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { goJson } from "../output/go-json.ts";
 import { withSpinner } from "../progress-bar.ts";

@@ -1,5 +1,6 @@
 // Every field on a line of its own, `"Name" : value`, as etcdctl prints it.
 
+import { formatDuration } from "../../base/text/durations.ts";
 import type { AuthStatus, RolePermissions, UserRoles } from "../../client/auth.ts";
 import type { Member, MemberList } from "../../client/cluster.ts";
 import type { KeyValue } from "../../client/key-value.ts";
@@ -8,7 +9,6 @@ import type { LeaseList } from "../../client/leases.ts";
 import type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "../../client/results.ts";
 import type { WatchBatch } from "../../client/watch-event.ts";
 import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
-import { formatDuration } from "../duration.ts";
 import { goQuote } from "../go-quote.ts";
 import { CLUSTER_COLUMNS, clusterRows } from "./cluster-rows.ts";
 import type { PrinterOptions } from "./printer.ts";

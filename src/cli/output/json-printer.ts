@@ -1,5 +1,6 @@
 // One JSON document a result, with etcdctl's field names, order and omissions.
 
+import { formatDuration } from "../../base/text/durations.ts";
 import type { AuthStatus, PermissionType, RolePermissions, UserRoles } from "../../client/auth.ts";
 import type { Member, MemberList } from "../../client/cluster.ts";
 import type { KeyValue } from "../../client/key-value.ts";
@@ -9,7 +10,6 @@ import type { AlarmName } from "../../client/maintenance.ts";
 import type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "../../client/results.ts";
 import type { WatchBatch, WatchEvent } from "../../client/watch-event.ts";
 import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
-import { formatDuration } from "../duration.ts";
 import { clusterStatusJson } from "./cluster-rows.ts";
 import { type GoJson, goJson, nonEmpty } from "./go-json.ts";
 import type {

@@ -1,7 +1,7 @@
 // The columns that the simple and the table format share.
 
+import { formatDuration } from "../../base/text/durations.ts";
 import type { Member } from "../../client/cluster.ts";
-import { formatDuration } from "../duration.ts";
 import { humanBytes } from "../human-bytes.ts";
 import {
   type EndpointHash,

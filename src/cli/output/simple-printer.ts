@@ -1,6 +1,7 @@
 // The default format, byte for byte etcdctl's when no colours are on: keys and values on lines of their
 // own, one sentence for everything else.
 
+import { formatDuration } from "../../base/text/durations.ts";
 import type { AuthStatus, RolePermissions, UserRoles } from "../../client/auth.ts";
 import type { MemberList } from "../../client/cluster.ts";
 import type { KeyValue } from "../../client/key-value.ts";
@@ -9,7 +10,6 @@ import type { LeaseList } from "../../client/leases.ts";
 import type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "../../client/results.ts";
 import type { WatchBatch } from "../../client/watch-event.ts";
 import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
-import { formatDuration } from "../duration.ts";
 import { goQuote } from "../go-quote.ts";
 import { ByteLines } from "./byte-lines.ts";
 import { clusterHealthText, clusterStatusText } from "./cluster-rows.ts";

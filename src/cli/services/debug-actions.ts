@@ -1,6 +1,7 @@
 // What `portal services stats`, `logs` and `trace` do: they ask every instance of a service, each by its address.
 
 import { Status, StatusError, statusName } from "../../base/status.ts";
+import { formatDuration } from "../../base/text/durations.ts";
 import type { ClientMethods } from "../../micro/client/client.ts";
 import { createClient } from "../../micro/client/create-client.ts";
 import { NetworkClient } from "../../micro/client/network-client.ts";
@@ -9,7 +10,6 @@ import { serviceNotFound } from "../../micro/registry/not-found.ts";
 import type { ServiceNode } from "../../micro/registry/registry.ts";
 import { standardTransports } from "../../micro/transport/standard-transports.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { formatDuration } from "../duration.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import { humanBytes } from "../human-bytes.ts";
 import { onInterrupt } from "../interrupt.ts";
