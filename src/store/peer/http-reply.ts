@@ -1,4 +1,4 @@
-// Short replies of peers: read with a bound on size and time, and told apart by what they mean.
+// Reads and classifies short HTTP replies from peers, with limits on their size and idle time.
 
 import type { IncomingMessage } from "node:http";
 import type { Clock } from "../../io/time/clock.ts";
@@ -7,7 +7,10 @@ import { IdleTimer } from "./peer-context.ts";
 const maxReplyBytes = 64 << 10;
 const replyIdleMs = 5000;
 
-/** The body as text; what came until then when it ends badly, is too long or too slow. Never rejects. */
+/**
+ * Reads the body as text. If the reply fails, stalls or exceeds the limit, it resolves to the text
+ * so far. Never rejects.
+ */
 export function readReply(clock: Clock, response: IncomingMessage): Promise<string> {
   return new Promise((resolve) => {
     let text = "";
@@ -18,7 +21,7 @@ export function readReply(clock: Clock, response: IncomingMessage): Promise<stri
       text += part;
       if (text.length > maxReplyBytes) response.destroy();
     });
-    response.on("error", () => undefined); // "close" follows
+    response.on("error", () => undefined); // A "close" event follows.
     response.once("close", () => {
       timer.cancel();
       resolve(text);
@@ -26,9 +29,13 @@ export function readReply(clock: Clock, response: IncomingMessage): Promise<stri
   });
 }
 
-/** Whether the peer says that this member was removed: 410 to a stream, 403 to a message. */
+/**
+ * Returns whether a reply says that this member was removed from the cluster: 410 for a stream, or
+ * 403 for a message.
+ */
 export function isRemovalNotice(status: number, text: string): boolean {
   if (status === 410) return true;
-  // etcd answers 403 also to a message for somebody else, which only means that an address is out of date.
+  // etcd also returns 403 for a message addressed to another member, which only means that a peer
+  // URL is stale. The two cases differ only in their text.
   return status === 403 && !text.includes("mismatch member");
 }

@@ -1,4 +1,4 @@
-// The network between members as the rest of Portal uses it.
+// The exports of the peer transport that the rest of Portal uses.
 
 export { defaultPeerLimits, type PeerLimits } from "./peer-context.ts";
 export { PeerDialer, type PeerDialTls, type PeerRequest } from "./peer-dialer.ts";

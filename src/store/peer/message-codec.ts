@@ -1,7 +1,9 @@
-// raftpb.Message and what it holds, on bytes. Written: fields in order of their numbers, zeros and
-// empty bytes left out, as etcd 3.7 mostly does. Read: any order, zeros present or not (older etcds
-// write them all). Bytes that are read are views of the source, never copies. Malformed input throws a
-// StatusError; numbers beyond 2^53 (terms, indexes) count as malformed.
+// Encodes and decodes raftpb.Message and its nested types.
+//
+// The encoder writes fields in numeric order and omits zero values, as etcd 3.7 mostly does. The
+// decoder accepts any field order and explicit zeros, which older etcd versions write. Decoded
+// bytes are views of the source buffer. Malformed input throws a StatusError, and so does a term or
+// index above 2^53.
 
 import { emptyBytes } from "../../base/bytes.ts";
 import {
@@ -23,11 +25,11 @@ import {
 } from "../raft/message.ts";
 import type { Entry } from "../raft/types.ts";
 
-/** Responses hold responses only by mistake. */
+/** Maximum nesting depth of `responses`. Valid messages do not nest responses inside responses. */
 const maxNesting = 3;
 const maxMessageType = 23;
 
-/** More than an entry takes beside its data, whatever its numbers. */
+/** An upper bound on the encoded size of an entry, excluding its data. */
 export const entryOverheadBytes = 32;
 
 const noEntries: readonly Entry[] = [];
@@ -39,8 +41,6 @@ const noVoters: ConfState = {
   learnersNext: [],
   autoLeave: false,
 };
-
-// ---- sizes -------------------------------------------------------------------------------------
 
 export function entrySize(entry: Entry): number {
   const { type, term, index, data } = entry;
@@ -100,9 +100,7 @@ function confStateSize(state: ConfState): number {
   return size;
 }
 
-// ---- writing -----------------------------------------------------------------------------------
-
-/** Writes `entrySize` bytes at `at`; returns the offset after them. */
+/** Writes `entrySize(entry)` bytes at `at` and returns the offset after them. */
 export function writeEntry(target: Uint8Array, at: number, entry: Entry): number {
   const { type, term, index, data } = entry;
   let next = at;
@@ -121,7 +119,7 @@ export function writeEntry(target: Uint8Array, at: number, entry: Entry): number
   return data.length === 0 ? next : writeBytes(target, next, 0x22, data);
 }
 
-/** Writes `messageSize` bytes at `at`; returns the offset after them. */
+/** Writes `messageSize(message)` bytes at `at` and returns the offset after them. */
 export function writeMessage(target: Uint8Array, at: number, message: Message): number {
   let next = at;
   target[next++] = 0x08;
@@ -199,7 +197,7 @@ function writeConfState(target: Uint8Array, at: number, state: ConfState): numbe
   return next;
 }
 
-/** A repeated field of proto2: not packed, zeros written too. */
+/** Writes a proto2 repeated field, unpacked and including zero values. */
 function writeIds(target: Uint8Array, at: number, tag: number, ids: readonly bigint[]): number {
   let next = at;
   for (const id of ids) {
@@ -209,14 +207,14 @@ function writeIds(target: Uint8Array, at: number, tag: number, ids: readonly big
   return next;
 }
 
-// ---- reading -----------------------------------------------------------------------------------
-
-/** Reads messages and entries; keeps its field readers between calls, nothing else. */
+/**
+ * Decodes messages and entries. It reuses its field readers and keeps no other state between calls.
+ */
 export class MessageReader {
   readonly #entryFields = new FieldReader(emptyBytes);
   readonly #messageFields = new FieldReader(emptyBytes);
 
-  /** The entry in source[start, end). Its data is a view. */
+  /** Decodes the entry in source[start, end). Its data is a view of `source`. */
   entry(source: Buffer, start: number, end: number): Entry {
     const fields = this.#entryFields.reset(source, start, end);
     let type = 0;
@@ -239,7 +237,7 @@ export class MessageReader {
     return { term, index, type, data };
   }
 
-  /** The message in source[start, end). Its bytes are views. */
+  /** Decodes the message in source[start, end). Its byte fields are views of `source`. */
   message(source: Buffer, start: number, end: number): Message {
     return this.#read(this.#messageFields.reset(source, start, end), source, 0);
   }
@@ -276,7 +274,10 @@ export class MessageReader {
   }
 }
 
-/** A message being read. A class, so that all messages have one shape. */
+/**
+ * A message that is being decoded. It is a class so that all decoded messages share one V8 hidden
+ * class.
+ */
 class MutableMessage {
   type: MessageType = 0;
   to = 0n;
@@ -293,7 +294,10 @@ class MutableMessage {
   context: Uint8Array = emptyBytes;
   responses: readonly Message[] = noMessages;
 
-  /** False for a field that holds no number. */
+  /**
+   * Stores the current varint field. Returns false if it is not one of the message's numeric
+   * fields.
+   */
   setNumber(fields: FieldReader): boolean {
     switch (fields.field) {
       case 1:
@@ -339,7 +343,10 @@ function messageType(fields: FieldReader): MessageType {
   return type as MessageType;
 }
 
-/** An empty snapshot, which older etcds write into every message, counts as none. */
+/**
+ * Decodes a snapshot. Returns undefined for the empty snapshot that older etcd versions write into
+ * every message.
+ */
 function readSnapshot(source: Buffer, start: number, end: number): Snapshot | undefined {
   let data: Uint8Array = emptyBytes;
   let metadata: SnapshotMetadata = { index: 0, term: 0, confState: noVoters };
@@ -396,7 +403,10 @@ function sortedIds(ids: bigint[]): bigint[] {
   return ids.sort((a, b) => (a < b ? -1 : a > b ? 1 : 0));
 }
 
-/** Some writers pack repeated numbers; readers of proto2 take both forms. */
+/**
+ * Decodes a packed repeated field. A proto2 reader must accept both the packed and the unpacked
+ * form.
+ */
 function readPacked(fields: FieldReader, list: bigint[]): void {
   let value = 0n;
   let shift = 0n;
@@ -420,7 +430,10 @@ function safe(fields: FieldReader): number {
   return value;
 }
 
-/** Fields that are not known yet are skipped; a known one of another kind is refused. */
+/**
+ * Throws if a known field has an unexpected wire type. Fields with higher numbers are unknown and
+ * are skipped.
+ */
 function refuseKnown(fields: FieldReader, known: number): void {
   if (fields.field <= known) throw malformed(`wire type ${fields.wireType} in ${fields.field}`);
 }

@@ -1,5 +1,6 @@
-// What one member asks another for beside raft's messages: who the members are, versions, promotion,
-// leases at the leader, hashes. The pages and their formats are etcd's, so either side may be etcd.
+// The client for peer requests other than Raft messages: membership, versions, learner promotion,
+// lease calls to the leader and hashes. The endpoints and formats are etcd's, so either side may be
+// an etcd member.
 
 import { FieldReader } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -14,7 +15,7 @@ import { parseMembers } from "../../wire/member-json.ts";
 import type { PeerDialer } from "./peer-dialer.ts";
 import { askPeer, type PeerReply } from "./peer-request.ts";
 
-/** A cluster as one of its members sees it. */
+/** The cluster as another member reports it. */
 export interface RemoteCluster {
   readonly clusterId: bigint;
   readonly members: readonly Member[];
@@ -22,7 +23,7 @@ export interface RemoteCluster {
 
 export interface RemoteVersions {
   readonly server: string;
-  /** "not_decided" at first. */
+  /** The cluster version, or "not_decided" until the cluster has agreed on one. */
   readonly cluster: string;
 }
 
@@ -37,26 +38,28 @@ export interface RemoteHash {
   readonly hash: number;
   readonly compactRevision: number;
   readonly hashRevision: number;
-  /** The newest revision there. */
+  /** The remote member's current revision. */
   readonly currentRevision: number;
 }
 
 /**
- * Calls to the peer URL of one member. All reject when it does not answer, and with a StatusError when it refuses in
- * words that are known.
+ * Makes requests to a member's peer URL. Each method rejects if the member does not reply. An error
+ * reply that corresponds to an etcd error rejects with that StatusError.
  */
 export interface PeerClient {
   members(url: string, timeoutMs: number): Promise<RemoteCluster>;
   versions(url: string, timeoutMs: number): Promise<RemoteVersions>;
   downgradeEnabled(url: string, timeoutMs: number): Promise<boolean>;
-  /** Promotes a learner; only the leader can. Resolves to the members after it. */
+  /**
+   * Promotes a learner and resolves to the updated member list. The request must go to the leader.
+   */
   promote(
     url: string,
     id: bigint,
     timeoutMs: number,
     token?: string | undefined,
   ): Promise<readonly Member[]>;
-  /** Renews a lease at the leader; resolves to its TTL in seconds. */
+  /** Renews a lease on the leader and resolves to its TTL in seconds. */
   renewLease(url: string, id: bigint, timeoutMs: number): Promise<number>;
   leaseTimeToLive(
     url: string,
@@ -64,17 +67,22 @@ export interface PeerClient {
     withKeys: boolean,
     timeoutMs: number,
   ): Promise<RemoteLeaseTimes>;
-  /** The hash of the other's history up to `revision`; 0: up to its newest. */
+  /**
+   * Fetches the hash of the member's key history up to `revision`, or up to its current revision if
+   * that is 0.
+   */
   hashKv(url: string, clusterId: bigint, revision: number, timeoutMs: number): Promise<RemoteHash>;
 }
 
-/** The reply lists the keys of a lease, and the client's reply may be this long. */
+/**
+ * A lease reply lists all attached keys, so it may be as large as the largest reply to a client.
+ */
 const maxLeaseReplyBytes = 2 ** 31 - 1;
 /** Field numbers of LeaseTimeToLiveResponse. */
 const TimesField = { id: 2, ttl: 3, grantedTtl: 4, keys: 5 } as const;
 const protobuf = { "content-type": "application/protobuf" };
 
-/** A refusal that says nothing about the request: ask again, perhaps another member. */
+/** A transient error. The caller may retry, possibly at another member. */
 const noAnswer: EtcdError = { code: Status.UNAVAILABLE, message: "the member did not answer" };
 
 export class HttpPeerClient implements PeerClient {
@@ -195,7 +203,10 @@ export class HttpPeerClient implements PeerClient {
   }
 }
 
-/** Asks one URL after the other; the first answer counts. A refusal in words that are known ends it. */
+/**
+ * Tries each URL in turn and returns the first successful reply. A StatusError other than
+ * UNAVAILABLE ends the attempts.
+ */
 export async function firstAnswer<Answer>(
   urls: readonly string[],
   ask: (url: string) => Promise<Answer>,

@@ -1,5 +1,5 @@
-// What all parts of the transport share: who we are, the limits, and the inputs (clock, disk, chance,
-// log). Nothing here has a state of its own.
+// The context that all parts of the transport share: the local identity, the limits, and the clock,
+// disk, random source and logger.
 
 import { assert } from "../../base/assert.ts";
 import type { Logger } from "../../base/log/logger.ts";
@@ -12,24 +12,39 @@ import type { PeerCounters, PeerMetrics } from "./peer-metrics.ts";
 import type { PeerIdentity } from "./peer-protocol.ts";
 import type { TransportHandler } from "./types.ts";
 
-/** Times in milliseconds. The defaults are etcd's, where etcd has such a limit. */
+/**
+ * Timeouts and size limits of the transport. The defaults match etcd's where it has an equivalent
+ * limit.
+ */
 export interface PeerLimits {
-  /** A connection that carries nothing for so long is cut; heartbeats of the link go three times as often. */
+  /**
+   * A connection that is idle for this long is closed. Link heartbeats are sent three times per
+   * period.
+   */
   readonly silenceMs: number;
   readonly dialTimeoutMs: number;
-  /** Between attempts to reach a peer: from the first to the second value, doubling. */
+  /** The redial backoff starts at this delay and doubles up to `maxRedialMs`. */
   readonly redialMinMs: number;
   readonly redialMaxMs: number;
-  /** After a stream that has worked for a while: its end tells at once, mostly, whether the peer still is there. */
+  /**
+   * The redial delay after a stable stream ends. It is short because the attempt usually reveals
+   * whether the peer has exited.
+   */
   readonly firstRedialMs: number;
   readonly probeIntervalMs: number;
-  /** For the reply to one POST of a message. */
+  /** Timeout for the reply to a message that is sent as a POST. */
   readonly postTimeoutMs: number;
-  /** A snapshot's transfer may stand still for so long, as when a disk is slow. */
+  /** How long a snapshot transfer may stall, for example on a slow disk. */
   readonly snapshotSilenceMs: number;
-  /** For the reply to a snapshot, from its last byte: the peer takes it over meanwhile. */
+  /**
+   * Timeout for the reply after the last byte of a snapshot. The peer installs the snapshot during
+   * this time.
+   */
   readonly snapshotReplyTimeoutMs: number;
-  /** What may wait for one stream: more is dropped and reported as unreachable. */
+  /**
+   * The limits of one stream's send queue. Further messages are dropped, and the peer is reported
+   * as unreachable.
+   */
   readonly queuedMessagesMax: number;
   readonly queuedBytesMax: number;
   readonly messageBytesMax: number;
@@ -63,17 +78,25 @@ export interface PeerContext {
   readonly log: Logger;
   readonly metrics: PeerMetrics;
   readonly dialer: PeerDialer;
-  /** Asserts that the transport was started. */
+  /** The member's handler. Reading it before the transport has started fails an assertion. */
   readonly handler: TransportHandler;
-  /** Tells the handler, soon: never from inside a call of the member. */
+  /**
+   * Notifies the handler asynchronously, so that it is never re-entered from one of the member's
+   * own calls.
+   */
   reportUnreachable(id: bigint): void;
   reportGone(id: bigint): void;
   reportSnapshotSent(id: bigint, ok: boolean): void;
-  /** Hands over what a peer sent, without what no peer may send. */
+  /**
+   * Delivers a peer's messages to the handler, dropping those that a peer is not allowed to send.
+   */
   receive(messages: readonly Message[], from: PeerCounters): void;
 }
 
-/** Calls back once when `touch` was not called for a while. Cheap to touch: the timer is armed at most once a period. */
+/**
+ * Calls `onIdle` once when `touch` has not been called for `idleMs`. `touch` is cheap because it
+ * does not reset the timer.
+ */
 export class IdleTimer {
   readonly #clock: Clock;
   readonly #idleMs: number;

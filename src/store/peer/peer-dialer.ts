@@ -1,5 +1,5 @@
-// Opens requests to peers over HTTP/1.1, with and without TLS. Connections that finished a request are kept
-// for a few seconds, shorter than a peer keeps them. A connection that is not made in time fails.
+// Opens HTTP/1.1 requests to peers, with or without TLS, and enforces a connect timeout. Idle
+// connections are pooled for slightly less time than the peer keeps them open.
 
 import http from "node:http";
 import https from "node:https";
@@ -13,7 +13,7 @@ import type { PeerAddress } from "./peer-url.ts";
 /** A peer closes idle connections after 5 s. */
 const idleConnections = { keepAlive: true, timeout: 4500, maxFreeSockets: 8 };
 
-/** How to dial https and unixs addresses: certificate, key, `ca`, and what else TLS takes. */
+/** TLS options for dialing https and unixs URLs, such as `cert`, `key` and `ca`. */
 export type PeerDialTls = ConnectionOptions;
 
 export interface PeerRequest {
@@ -29,7 +29,10 @@ export class PeerDialer {
   readonly #localAddress: string | undefined;
   #secure: https.Agent;
 
-  /** `localAddress`: where connections begin, unless the system is to choose. */
+  /**
+   * `localAddress` is the source address of outgoing connections. By default the operating system
+   * chooses it.
+   */
   constructor(
     clock: Clock,
     timeoutMs: number,
@@ -43,20 +46,21 @@ export class PeerDialer {
     this.#secure = secureAgent(tls, this.#timeoutMs);
   }
 
-  /** From now on new connections use these certificates. */
+  /** Sets the TLS options for new connections and closes idle connections that use the old ones. */
   setTls(tls: PeerDialTls | undefined): void {
     const old = this.#secure;
     this.#secure = secureAgent(tls, this.#timeoutMs);
     dropIdle(old);
   }
 
-  /** Failures come as the request's "error" event. */
+  /** Starts a request. Failures are emitted as its "error" event. */
   open(address: PeerAddress, request: PeerRequest): http.ClientRequest {
     const { host, port, socketPath, secure } = address;
     const localAddress = this.#localAddress;
     const from = localAddress === undefined ? {} : { localAddress };
     const place = socketPath === undefined ? { host, port, ...from } : { socketPath };
-    // As the URL names it: its certificate must carry this name, too.
+    // Use the host from the URL instead of the dialed address, because the peer's certificate is
+    // verified against it.
     const headers = { Host: hostOf(address.url), ...request.headers };
     const options = { ...place, ...request, headers };
     const made = secure

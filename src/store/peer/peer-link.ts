@@ -1,4 +1,4 @@
-// What all ways to one peer share: who it is, where it is reached, how it fares and what was counted of it.
+// The state that all connections to one peer share: its id, addresses, status and counters.
 
 import type { PeerContext } from "./peer-context.ts";
 import type { PeerCounters } from "./peer-metrics.ts";

@@ -1,6 +1,6 @@
-// One address on which peers reach this member: HTTP/1.1 with or without (mutual) TLS. Requests under /raft go to the
-// PeerServer, all others to a page. Certificates and the names they must carry can be changed while it
-// runs; connections keep what they began with.
+// Listens on one peer address for HTTP/1.1, optionally with mutual TLS. Requests under /raft go to
+// the PeerServer, and all others go to the HTTP handler. Certificates and allowed names can be
+// replaced at runtime, which affects only new connections.
 
 import http, { type IncomingMessage, type ServerResponse } from "node:http";
 import https from "node:https";
@@ -27,12 +27,15 @@ import type { PeerServer } from "./peer-server.ts";
 const maxBodyBytes = 4 << 20;
 const maxConnections = 1024;
 const handshakeMs = 10_000;
-/** A member that is refused gets so long to ask something, and to be told why. */
+/**
+ * How long a rejected connection stays open, so that the peer can send a request and receive the
+ * reason.
+ */
 const farewellMs = 1000;
-/** Of a page's request: nothing comes for so long. */
+/** Idle timeout for reading the body of a request outside /raft. */
 const bodySilenceMs = 5000;
 
-/** What other pages of a member see of a request. */
+/** A request for a peer endpoint outside /raft, with its complete body. */
 export interface PeerPageRequest {
   readonly method: string;
   readonly path: string;
@@ -48,15 +51,20 @@ export interface PeerPageReply {
   readonly body: string | Uint8Array;
 }
 
-/** A rejection is answered with status 500. */
+/** Handles the peer endpoints outside /raft. If it throws or rejects, the reply has status 500. */
 export type PeerPage = (request: PeerPageRequest) => PeerPageReply | Promise<PeerPageReply>;
 
 export interface PeerListenTls {
-  /** Certificate and key; for mutual TLS also `requestCert`, `rejectUnauthorized`, `ca`. */
+  /**
+   * The certificate and key. Mutual TLS also needs `requestCert`, `rejectUnauthorized` and `ca`.
+   */
   readonly options: TlsOptions;
-  /** Before each handshake: the moment to call `setTls`. */
+  /** Called before each handshake. The callback can reload certificates with `setTls`. */
   readonly onHandshake?: () => void;
-  /** Why a peer with this verified certificate may not connect; all may when it is left out. */
+  /**
+   * Checks a verified client certificate. Resolves to the reason for rejecting the peer, or to
+   * undefined to accept it. Without this callback, every peer is accepted.
+   */
   readonly refuses?: (
     certificate: DetailedPeerCertificate | undefined,
     remoteAddress: string,
@@ -64,32 +72,37 @@ export interface PeerListenTls {
 }
 
 export interface PeerListenOptions {
-  /** Host and port (0 takes a free one), or the path of a unix socket. */
+  /**
+   * The address to bind: `host` and `port` (0 picks a free port), or the `path` of a Unix socket.
+   */
   readonly host?: string;
   readonly port?: number;
   readonly path?: string;
   readonly tls?: PeerListenTls | undefined;
-  /** Undefined until there is a member: pages are answered already. */
+  /** Undefined until the member has started. Endpoints outside /raft are served before that. */
   readonly server: PeerServer | undefined;
   readonly page?: PeerPage;
   readonly log: Logger;
 }
 
 export class PeerListener {
-  /** May be set later: until then requests under /raft get status 503. */
+  /** The server for requests under /raft. Those requests get status 503 until it is set. */
   server: PeerServer | undefined;
   readonly #http: http.Server | https.Server;
   readonly #page: PeerPage;
   readonly #log: Logger;
   readonly #rejections: RejectionLog;
   /**
-   * Connections about which names are being looked up, and those that were rejected: what they sent with the
-   * handshake is a request all the same.
+   * The result of the certificate check for each connection that is still being checked or was
+   * rejected. Requests can arrive right after the handshake and must wait for this result.
    */
   readonly #undecided = new WeakMap<Socket, Promise<boolean>>();
-  /** All of them, also those whose handshake is under way, which the server does not count as connections. */
+  /**
+   * All open sockets, including those still in the TLS handshake, which the HTTP server does not
+   * track.
+   */
   readonly #sockets = new Set<Socket>();
-  /** Connections over TLS on which nothing was asked yet. */
+  /** TLS connections that have not sent a request yet. */
   readonly #unheard = new WeakSet<Socket>();
   #tls: PeerListenTls | undefined;
 
@@ -101,7 +114,7 @@ export class PeerListener {
     this.#rejections = new RejectionLog(this.#log, message, systemClock);
     this.#tls = options.tls;
     const limits: http.ServerOptions = {
-      requestTimeout: 0, // a snapshot may take long; silence is what ends it
+      requestTimeout: 0, // Snapshots can take long, so only idle timeouts apply.
       maxHeaderSize: maxHeaderBytes,
       headersTimeout: handshakeMs,
       connectionsCheckingInterval: handshakeMs / 2,
@@ -133,7 +146,7 @@ export class PeerListener {
     });
   }
 
-  /** Rejects when the address can not be bound. */
+  /** Starts listening. Rejects if the address cannot be bound. */
   static async open(options: PeerListenOptions): Promise<PeerListener> {
     const { port = 0, path } = options;
     const host = await addressToBind(options.host ?? "");
@@ -156,19 +169,25 @@ export class PeerListener {
     return listener;
   }
 
-  /** The port as bound; 0 for a unix socket. */
+  /** The bound port, or 0 for a Unix socket. */
   get port(): number {
     const address = this.#http.address() as AddressInfo | string | null;
     return address === null || typeof address === "string" ? 0 : address.port;
   }
 
-  /** New certificates and names, for connections to come. Only for a listener that began with TLS. */
+  /**
+   * Sets the certificates and certificate check for new connections. The listener must have been
+   * opened with TLS.
+   */
   setTls(tls: PeerListenTls): void {
     this.#tls = tls;
     if (this.#http instanceof https.Server) setServerContext(this.#http, tls.options);
   }
 
-  /** Accepts no more and cuts all connections: streams between members have no end of their own. */
+  /**
+   * Stops listening and closes all connections, because peer streams would otherwise stay open
+   * indefinitely.
+   */
   async close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#http.close(() => resolve()));
     this.#http.closeAllConnections();
@@ -185,7 +204,7 @@ export class PeerListener {
     const refuses = this.#tls?.refuses;
     if (refuses === undefined) return;
     const shown = peerCertificateOf(socket, true);
-    // No certificate names the interface of a link-local address.
+    // Strip the zone from a link-local address, because certificates do not include it.
     const decision = refuses(shown, plainAddress(socket.remoteAddress ?? "").replace(/%.*/, ""))
       .catch((error: unknown) => String(error))
       .then((reason) => {
@@ -210,7 +229,8 @@ export class PeerListener {
     if (undecided === undefined) return this.#handle(request, response);
     void undecided.then((isAdmitted) => {
       if (isAdmitted) return this.#handle(request, response);
-      // Node can not send TLS's own alert any more: who is refused finds its text in the reply.
+      // Node cannot send a TLS alert after the handshake, so the reply carries the alert's text
+      // instead.
       response.writeHead(401, { "Content-Type": "text/plain", Connection: "close" });
       response.end("remote error: tls: bad certificate\n");
     });
@@ -259,7 +279,9 @@ const noPage: PeerPage = () => ({
   body: "404 page not found\n",
 });
 
-/** Undefined when it is too long, too slow or was cut off. */
+/**
+ * Reads a request's body. Resolves to undefined if the body is too large, stalls or is truncated.
+ */
 function readBody(request: IncomingMessage): Promise<Buffer | undefined> {
   return new Promise((resolve) => {
     const parts: Buffer[] = [];

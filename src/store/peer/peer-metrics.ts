@@ -1,9 +1,8 @@
-// What the traffic with other members counts about itself, by peer. Whoever publishes metrics gives
-// the names (etcd_network_*).
+// Per-peer counters of the transport. The metrics endpoint publishes them as etcd_network_*.
 
 import { Counter, exponentialBounds, Histogram } from "../../base/metrics/instruments.ts";
 
-/** Everything about one other member. Durations in seconds. */
+/** The counters for one peer. Durations are in seconds. */
 export class PeerCounters {
   /** The other member's id. */
   readonly id: bigint;
@@ -19,7 +18,10 @@ export class PeerCounters {
   readonly snapshotReceiveFailures = new Counter();
   readonly snapshotReceiveSeconds = new Histogram(exponentialBounds(0.1, 2, 10));
   readonly roundTripSeconds = new Histogram(exponentialBounds(0.0001, 2, 16));
-  /** Gauges: 1 while messages go through; transfers under way and how far they are. */
+  /**
+   * A gauge that is 1 while the peer is reachable. The gauges below track snapshot transfers in
+   * progress.
+   */
   active = 0;
   snapshotSendsUnderWay = 0;
   snapshotReceivesUnderWay = 0;
@@ -32,16 +34,25 @@ export class PeerCounters {
   }
 }
 
-/** How many ids are told apart that are no peers; what others send counts for id 0. */
+/**
+ * Maximum number of ids that get their own counters. Traffic for any further id is counted under id
+ * 0.
+ */
 const maxStrangers = 64;
 
 export class PeerMetrics {
-  /** Saving a received snapshot, from its first byte until it is durable, and the last sync of that. */
+  /**
+   * The time from the first byte of a received snapshot until it is durable. The next histogram
+   * times only the final sync.
+   */
   readonly snapshotSaveSeconds = new Histogram(exponentialBounds(0.1, 2, 10));
   readonly snapshotSyncSeconds = new Histogram(exponentialBounds(0.001, 2, 14));
   readonly #byPeer = new Map<bigint, PeerCounters>();
 
-  /** The counters of a peer, kept when it leaves: counters never go back. */
+  /**
+   * Returns the counters of a peer. They are kept after the peer is removed, so that metrics never
+   * decrease.
+   */
   of(id: bigint): PeerCounters {
     const known = this.#byPeer.get(id);
     if (known !== undefined) return known;

@@ -1,5 +1,5 @@
-// The words of rafthttp: paths, headers, and what makes two members fit together. Ids are lower-case
-// hexadecimal without leading zeros.
+// The paths, headers and compatibility checks of etcd's rafthttp protocol. Ids are written in
+// lower-case hexadecimal without leading zeros.
 
 import type { IncomingHttpHeaders } from "node:http";
 
@@ -7,18 +7,27 @@ export const paths = {
   raft: "/raft",
   probing: "/raft/probing",
   snapshot: "/raft/snapshot",
-  /** Not etcd's: so it can never take an archive for a database file. */
+  /**
+   * A Portal extension. etcd does not serve this path, so it cannot mistake an archive for a
+   * database file.
+   */
   archive: "/raft/archive",
   streamPrefix: "/raft/stream/",
 } as const;
 
-/** By this a member says, when it asks for a stream, which format of database it takes as an archive. */
+/**
+ * A member sends this header on its stream requests to advertise the archive format that it accepts
+ * as a snapshot.
+ */
 export const archiveHeader = { name: "x-portal-archive", value: "2" } as const;
 
-/** And by this, that it answers `MessageType.appliedPoll`. */
+/**
+ * A member sends this header on its stream requests to advertise that it answers
+ * `MessageType.appliedPoll`.
+ */
 export const pollHeader = { name: "x-portal-poll", value: "1" } as const;
 
-/** The oldest cluster version that a member like this one joins. */
+/** The oldest cluster version that this member can join. */
 export const minClusterVersion = "3.0.0";
 
 export const refusals = {
@@ -26,13 +35,16 @@ export const refusals = {
   cluster: "cluster ID mismatch",
 } as const;
 
-/** Who a member is in every request it makes. */
+/** The identity that a member sends with every request. */
 export interface PeerIdentity {
   readonly memberId: bigint;
   readonly clusterId: bigint;
-  /** What others may dial it by; sent so that a member not known yet can be answered. */
+  /**
+   * The member's advertised peer URLs. They let a receiver that does not know the member yet reply
+   * to it.
+   */
   readonly peerUrls: readonly string[];
-  /** "3.7.3". */
+  /** The etcd version that the member reports, such as "3.7.3". */
   readonly serverVersion: string;
 }
 
@@ -40,7 +52,9 @@ export function formatId(id: bigint): string {
   return id.toString(16);
 }
 
-/** Undefined when the text is no 64-bit hexadecimal number. */
+/**
+ * Parses a member or cluster id. Returns undefined if the text is not a 64-bit hexadecimal number.
+ */
 export function parseId(text: string | undefined): bigint | undefined {
   if (text === undefined || !/^[0-9a-fA-F]{1,16}$/.test(text)) return undefined;
   return BigInt(`0x${text}`);
@@ -56,7 +70,10 @@ export function identityHeaders(identity: PeerIdentity): Record<string, string> 
   };
 }
 
-/** Why a request with these headers is refused with status 412; undefined when it fits. */
+/**
+ * Checks the sender's version and cluster id. Returns the text of the 412 reply, or undefined if
+ * the sender is compatible.
+ */
 export function incompatibility(
   headers: IncomingHttpHeaders,
   identity: PeerIdentity,
@@ -70,7 +87,7 @@ export function incompatibility(
   return clusterId === formatId(identity.clusterId) ? undefined : refusals.cluster;
 }
 
-/** Whether a member that answers with this version has the streams that we read. */
+/** Returns whether the peer's version supports the stream types that this member reads. */
 export function hasStreams(headers: IncomingHttpHeaders): boolean {
   return (parseVersion(header(headers, "x-server-version")) ?? 0) >= versionNumber(2, 1);
 }
@@ -86,7 +103,10 @@ function versionNumber(major: number, minor: number): number {
   return major * 100_000 + minor;
 }
 
-/** Major and minor as one number that can be compared. Without a version it is 2.0, as it was then. */
+/**
+ * Parses the major and minor version into one comparable number. A missing version means 2.0, which
+ * sent no version header.
+ */
 function parseVersion(text: string | undefined): number | undefined {
   const match = /^(\d{1,4})\.(\d{1,4})\.\d/.exec(
     text === undefined || text === "" ? "2.0.0" : text,

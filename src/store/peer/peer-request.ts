@@ -1,4 +1,4 @@
-// One request to another member and its whole reply, with a bound on size and time.
+// Sends one request to another member and buffers the reply, with limits on its size and duration.
 
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { PeerDialer } from "./peer-dialer.ts";
@@ -12,18 +12,21 @@ export interface PeerReply {
 
 export interface WholePeerRequest {
   readonly method: "GET" | "POST";
-  /** "/members". */
+  /** The request path, such as "/members". */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
-  /** A longer reply is refused. */
+  /** Maximum size of the reply body. A larger reply fails the request. */
   readonly replyBytesMax?: number;
 }
 
 const defaultMaxReplyBytes = 16 << 20;
 
-/** Rejects when there is no whole reply in time; any status resolves. */
+/**
+ * Resolves to the complete reply, regardless of its status. Rejects on a network error, timeout or
+ * oversized reply.
+ */
 export function askPeer(
   dialer: PeerDialer,
   url: string,

@@ -1,5 +1,6 @@
-// Answers what peers ask over HTTP/1.1 under /raft: streams, posted messages, snapshots, probes. Checks
-// who asks before anything else; what does not fit gets the status and the text that etcd gives.
+// Serves the rafthttp endpoints under /raft: streams, posted messages, snapshots and probes. It
+// validates the sender's headers before it reads a body, and rejects invalid requests with the same
+// status and text as etcd.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { MessageReader } from "./message-codec.ts";
@@ -24,7 +25,10 @@ export class PeerServer {
     this.#snapshots = new SnapshotReceiver(transport.context);
   }
 
-  /** Takes requests under /raft; false for all others, which are left alone. */
+  /**
+   * Handles a request under /raft. For any other path, it returns false without touching the
+   * request.
+   */
   handle(request: IncomingMessage, response: ServerResponse): boolean {
     const path = (request.url ?? "").split("?", 1)[0] ?? "";
     if (path !== paths.raft && !path.startsWith(`${paths.raft}/`)) return false;
@@ -69,7 +73,7 @@ export class PeerServer {
       this.#logRefusal("ignored streaming request; ID mismatch", from);
       return refuse(response, 412, "to field mismatch");
     }
-    // What follows is written in HTTP/1.1's chunks.
+    // StreamEncoder produces chunked transfer encoding, which requires HTTP/1.1.
     if (request.httpVersion !== "1.1") return refuse(response, 505, "HTTP/1.1 is needed");
     response.writeHead(200).flushHeaders();
     this.#transport.attach(from, kind, response);
@@ -94,7 +98,8 @@ export class PeerServer {
       return refuseJson(response, 403, "cannot process message from removed member");
     }
     if (message.to !== this.#context.identity.memberId) {
-      // etcd answers 403 here, too, and ends when it gets that: too harsh for an address out of date.
+      // etcd returns 403 here. An etcd sender exits when it receives 403, which is too drastic for
+      // a stale peer URL.
       this.#logRefusal("rejected Raft message to mismatch member", message.to);
       return refuse(response, 412, "to field mismatch");
     }
@@ -115,7 +120,10 @@ export class PeerServer {
     else refuse(response, status, text);
   }
 
-  /** The version and the cluster; answers when they do not fit. */
+  /**
+   * Checks the sender's version and cluster id. On a mismatch, it replies with status 412 and
+   * returns false.
+   */
   #isCompatible(request: IncomingMessage, response: ServerResponse): boolean {
     const { identity, log } = this.#context;
     response.setHeader("X-Etcd-Cluster-ID", formatId(identity.clusterId));
@@ -136,7 +144,10 @@ export class PeerServer {
     if (from !== undefined && urls) this.#transport.learnRemote(from, urls.split(","));
   }
 
-  /** An answer before the end of a long body: the sender gets time to hear it, not more. */
+  /**
+   * After a reply that precedes the end of the request body, gives the sender time to read it and
+   * then closes the connection.
+   */
   #linger(request: IncomingMessage): void {
     if (request.complete) return;
     const { clock, limits } = this.#context;
@@ -151,7 +162,9 @@ export class PeerServer {
     this.#context.log.warn(message, { "remote-peer-id": formatId(id) });
   }
 
-  /** The whole body; undefined when it is too long, too slow or cut off. */
+  /**
+   * Reads a request's body. Resolves to undefined if the body is too large, stalls or is truncated.
+   */
   #readBody(request: IncomingMessage): Promise<Buffer | undefined> {
     const { clock, limits } = this.#context;
     if (Number(request.headers["content-length"] ?? 0) > limits.messageBytesMax) {

@@ -1,5 +1,5 @@
-// Whether messages go through to one peer, and since when. Any stream, post or reply that works makes it
-// active; any that fails makes it inactive until the next that works.
+// Tracks whether a peer is reachable, and since when. Any successful stream, POST or snapshot marks
+// the peer active, and any failure marks it inactive until the next success.
 
 import type { Logger } from "../../base/log/logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -31,7 +31,10 @@ export class PeerStatus {
     this.#log.info("peer became active", { "peer-id": formatId(this.#id) });
   }
 
-  /** `action` on `source` failed, such as "dial" on "stream message". */
+  /**
+   * Marks the peer inactive because `action` failed on `source`, for example "dial" on "stream
+   * message".
+   */
   deactivate(source: string, action: string, reason: string): void {
     const error = `failed to ${action} ${formatId(this.#id)} on ${source} (${reason})`;
     if (this.#activeSinceMs === undefined) {
@@ -46,7 +49,7 @@ export class PeerStatus {
     this.#counters.disconnects.value++;
   }
 
-  /** The peer is gone for good. */
+  /** Marks the peer inactive without logging or counting a disconnect. */
   close(): void {
     this.#activeSinceMs = undefined;
     this.#counters.active = 0;

@@ -26,7 +26,7 @@ afterEach(async () => {
   await Promise.all(members.splice(0).map((member) => member.close()));
 });
 
-/** Each certificate stands for its own authority. */
+/** Returns mutual TLS options. Each certificate is its own CA. */
 function listenTls(pair: Pair, ca: readonly Pair[]): PeerListenTls {
   const authorities = ca.map(({ cert }) => cert);
   return { options: { ...pair, ca: authorities, requestCert: true, rejectUnauthorized: true } };
@@ -85,7 +85,7 @@ test("a peer that shows a certificate we do not trust is not spoken to", async (
   introduce(one, two);
   await until(() => two.transport.streamsWith(1n) >= 2);
   await new Promise((resolve) => setTimeout(resolve, 200));
-  expect(one.transport.streamsWith(2n)).toBe(2); // only those that the peer dialled
+  expect(one.transport.streamsWith(2n)).toBe(2); // Only the streams that the peer opened.
 });
 
 test("only allowed names get in", async () => {
@@ -135,7 +135,7 @@ test("a handshake that is under way does not keep a listener from closing", asyn
   silent.on("error", () => undefined);
   const gone = new Promise((resolve) => silent.once("close", resolve));
   await new Promise((resolve) => silent.once("connect", resolve));
-  // The server has it as well.
+  // Give the server time to accept the connection.
   await new Promise((resolve) => setTimeout(resolve, 20));
   await listener.close();
   await gone;

@@ -35,7 +35,7 @@ async function startOne(id: bigint, options = {}): Promise<TestMember> {
   return member;
 }
 
-/** A peer that does what it is told; resolves to its URL. */
+/** Starts an HTTP server that handles requests with `onRequest`. Resolves to its URL. */
 async function fakePeer(
   onRequest: (request: IncomingMessage, response: ServerResponse) => void,
 ): Promise<string> {
@@ -178,7 +178,8 @@ test("a peer that reads nothing loses messages, is cut off, and delays nobody el
 
 test("a stream that is slow is not cut while its peer answers", async () => {
   const one = await startOne(1n, { limits: hasty });
-  // The relay passes the leader's streams on at about 3 MB/s, which is far less than one queue per silence limit.
+  // The relay forwards the leader's streams at about 3 MB/s, too slowly to drain the queue within
+  // the idle timeout.
   const relay = net.createServer((socket) => {
     const onward = net.connect(one.listener.port, "127.0.0.1");
     socket.on("error", () => undefined).pipe(onward);
@@ -207,7 +208,7 @@ test("a peer that falls silent becomes inactive, and active again when it is bac
   let isMute = false;
   const sockets = new Set<net.Socket>();
   const [one, two] = (await start(2, { limits: hasty })) as [TestMember, TestMember];
-  // Between them: it can stop passing bytes on without closing anything.
+  // The relay can stop forwarding bytes without closing any connection.
   const relay = net.createServer((socket) => {
     const onward = net.connect(two.listener.port, "127.0.0.1");
     for (const [from, to] of [
@@ -327,7 +328,7 @@ test("that a peer's process has ended is said, that it refuses us is not", async
   await until(() => one.handler.gone.length > 0);
   await new Promise((resolve) => setTimeout(resolve, 200));
   expect(new Set(one.handler.gone)).toEqual(new Set([2n]));
-  expect(one.handler.gone.length).toBeLessThanOrEqual(2); // once for each of its streams
+  expect(one.handler.gone.length).toBeLessThanOrEqual(2); // At most once per stream.
 });
 
 test("of several addresses the one that answers is found", async () => {

@@ -1,7 +1,9 @@
-// rafthttp, the network between members: byte for byte what etcd 3.7 speaks, in both directions. Knows the
-// peers, hands each what is for it, and gives what they send to the member. No peer can block it: every
-// queue belongs to one peer and has a bound. The member's handler is never called from inside a call it
-// makes.
+// The Raft transport. It implements etcd 3.7's rafthttp protocol, so a peer may be a Portal or an
+// etcd member. It routes outgoing messages to their peers and delivers incoming messages to the
+// member.
+//
+// A slow peer cannot block the transport, because every queue is bounded and belongs to one peer.
+// The member's handler is never called from within one of the member's own calls.
 
 import type { ServerResponse } from "node:http";
 import { assert } from "../../base/assert.ts";
@@ -22,9 +24,9 @@ import type { PeerHealth, SnapshotFile, Transport, TransportHandler } from "./ty
 
 export interface PeerTransportOptions {
   readonly identity: PeerIdentity;
-  /** For dialling https and unixs addresses. */
+  /** TLS options for dialing https and unixs URLs. */
   readonly tls?: PeerDialTls | undefined;
-  /** Where connections to peers begin; undefined: as the system chooses. */
+  /** The source address of outgoing connections. By default the operating system chooses it. */
   readonly localAddress?: string | undefined;
   readonly limits?: Partial<PeerLimits>;
 }
@@ -36,13 +38,16 @@ export interface PeerTransportDependencies {
   readonly log: Logger;
 }
 
-/** Members that dialled us and are not known yet; more are not answered. */
+/**
+ * Maximum number of remotes, which are senders that are not known members yet. Further senders get
+ * no Raft replies.
+ */
 const maxRemotes = 16;
 const ticksPerSilence = 12;
 
 export class PeerTransport implements Transport {
   readonly metrics = new PeerMetrics();
-  /** For the server side of the same member. */
+  /** The context that is shared with this member's PeerServer. */
   readonly context: PeerContext;
   readonly #dialer: PeerDialer;
   readonly #log: Logger;
@@ -80,7 +85,7 @@ export class PeerTransport implements Transport {
     };
   }
 
-  /** False before `start` and after `close`: requests of peers are put off. */
+  /** False before `start` and after `close`. Requests from peers then get status 503. */
   get isStarted(): boolean {
     return this.#handler !== undefined && !this.#closed;
   }
@@ -153,12 +158,12 @@ export class PeerTransport implements Transport {
     return [...this.#peers.values()].map((peer) => peer.health());
   }
 
-  /** How many of the four streams with a peer (two each way) are up. */
+  /** Returns how many of the four streams with a peer (two in each direction) are connected. */
   streamsWith(id: bigint): number {
     return this.#peers.get(id)?.streams ?? 0;
   }
 
-  /** New certificates for connections to come. */
+  /** Sets the TLS options for new outgoing connections. */
   setTls(tls: PeerDialTls | undefined): void {
     this.#dialer.setTls(tls);
   }
@@ -167,14 +172,17 @@ export class PeerTransport implements Transport {
     return this.#peers.has(id);
   }
 
-  /** A peer dialled for one of its streams; `response` has a head. False when it is not known. */
+  /**
+   * Attaches a stream that a peer has opened. The response headers must have been sent. Returns
+   * false if the peer is unknown.
+   */
   attach(id: bigint, kind: StreamKind, response: ServerResponse): boolean {
     const peer = this.#peers.get(id);
     peer?.attach(kind, response);
     return peer !== undefined;
   }
 
-  /** Somebody who is no peer (yet) wrote to us and says where it can be answered. */
+  /** Records the URLs of a sender that is not a known member yet, so that replies can reach it. */
   learnRemote(id: bigint, urls: readonly string[]): void {
     const { identity, handler } = this.context;
     if (this.#closed || id === 0n || id === identity.memberId || this.#peers.has(id)) return;
@@ -208,7 +216,10 @@ export class PeerTransport implements Transport {
     void closing.finally(() => this.#closing.delete(closing));
   }
 
-  /** A snapshot without its file would lose data at the receiver. */
+  /**
+   * Fails a MsgSnap that was passed to `send`. Without its database file, it would make the
+   * receiver lose data.
+   */
   #refuseSnapshot(message: Message): void {
     this.#log.warn("refused to send a snapshot without its file", {
       "remote-peer-id": formatId(message.to),
@@ -270,7 +281,8 @@ export class PeerTransport implements Transport {
 
   #tick(delayMs: number): void {
     const nowMs = this.context.clock.now();
-    // The process was stopped, or busy: what the others sent meanwhile has not been looked at yet.
+    // A late tick means that this process was suspended or busy. Data from peers may still be
+    // unread, so they are not idle.
     const wasAway = nowMs - this.#tickedMs > delayMs * 3;
     this.#tickedMs = nowMs;
     for (const peer of this.#peers.values()) {
@@ -281,7 +293,10 @@ export class PeerTransport implements Transport {
   }
 }
 
-/** By type. Messages of a member to itself, and a snapshot without its file, must not come from outside. */
+/**
+ * The message types that are rejected from streams and POSTs: local messages, and MsgSnap, which
+ * must arrive with its file.
+ */
 const refusedTypes: boolean[] = [];
 for (const type of [
   MessageType.hup,

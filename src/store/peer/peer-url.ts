@@ -1,4 +1,4 @@
-// Where a peer can be reached: http, https, unix and unixs URLs, and which of several is in use.
+// Parses peer URLs (http, https, unix and unixs) and chooses among the addresses of a peer.
 
 import { parseRemoteAddress } from "../../base/text/address.ts";
 
@@ -8,11 +8,11 @@ export interface PeerAddress {
   readonly secure: boolean;
   readonly host: string;
   readonly port: number;
-  /** A unix socket instead of host and port. */
+  /** The path of a Unix socket. If it is set, `host` and `port` are not used. */
   readonly socketPath: string | undefined;
 }
 
-/** Undefined when the text is no URL that a member can have. */
+/** Parses a peer URL. Returns undefined if it is invalid. */
 export function parsePeerUrl(text: string): PeerAddress | undefined {
   const match = /^(https?|unixs?):\/\/(.+)$/.exec(text.trim());
   if (match === null) return undefined;
@@ -25,12 +25,13 @@ export function parsePeerUrl(text: string): PeerAddress | undefined {
   const place = parseRemoteAddress(rest.replace(/\/$/, ""));
   if (typeof place === "string") return undefined;
   const { host: name, port } = place;
-  // Members bind "localhost" to the IPv4 loopback address, whatever the resolver prefers.
+  // Members bind "localhost" to the IPv4 loopback address, so dial that even if the resolver
+  // prefers IPv6.
   const host = name === "localhost" ? "127.0.0.1" : name;
   return { url, secure, host, port, socketPath: undefined };
 }
 
-/** The addresses of one peer; keeps to one until it fails. */
+/** Chooses among the addresses of one peer. It keeps the same address until that one fails. */
 export class UrlPicker {
   #addresses: readonly PeerAddress[] = [];
   #picked = 0;
@@ -39,7 +40,7 @@ export class UrlPicker {
     this.update(urls);
   }
 
-  /** Undefined while no address is usable. */
+  /** The address to dial, or undefined if the peer has no valid URL. */
   get current(): PeerAddress | undefined {
     return this.#addresses[this.#picked];
   }
@@ -48,7 +49,7 @@ export class UrlPicker {
     return this.#addresses.length;
   }
 
-  /** Replaces all addresses; ones that can not be parsed are left out. False when they are the same as before. */
+  /** Replaces the addresses, skipping invalid URLs. Returns false if they are unchanged. */
   update(urls: readonly string[]): boolean {
     const addresses = urls.map(parsePeerUrl).filter((one) => one !== undefined);
     const text = (list: readonly PeerAddress[]): string => list.map(({ url }) => url).join(",");
@@ -58,7 +59,10 @@ export class UrlPicker {
     return true;
   }
 
-  /** This address failed: the next one is tried. Late news about another one changes nothing. */
+  /**
+   * Advances to the next address. A late failure of an address other than the current one is
+   * ignored.
+   */
   failed(address: PeerAddress | undefined): void {
     if (address === undefined || address !== this.current) return;
     this.#picked = (this.#picked + 1) % this.#addresses.length;

@@ -1,5 +1,6 @@
-// One other member as this one sends to it: two streams each way, posts while streams are down,
-// snapshots, probes. Whatever this peer does stays with it: its queues are its own and bounded.
+// The connections to one other member: two streams in each direction, a POST pipeline for when the
+// streams are down, snapshot transfers and probes. Each peer has its own bounded queues, so a slow
+// peer does not affect the others.
 
 import type { ServerResponse } from "node:http";
 import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
@@ -19,7 +20,10 @@ import type { PeerHealth, SnapshotFile } from "./types.ts";
 const dropLogIntervalMs = 1000;
 
 export class Peer {
-  /** As it said when it last asked for a stream. */
+  /**
+   * Whether the peer advertised support for this member's archive format in its last stream
+   * request.
+   */
   takesArchives = false;
   #knowsPolls = false;
   readonly id: bigint;
@@ -29,7 +33,7 @@ export class Peer {
   readonly #pipeline: Pipeline;
   readonly #prober: Prober;
   readonly #snapshots: SnapshotSender;
-  /** Collected by `stage` for `flush`. */
+  /** The messages that `stage` has collected for the next `flush`. */
   #appends: Message[] = [];
   #others: Message[] = [];
   readonly #dropLog: RateLimitedLogger;
@@ -62,7 +66,10 @@ export class Peer {
     for (const reader of this.#readers) reader.dial();
   }
 
-  /** Takes a message for the next `flush`; true when it is the first. */
+  /**
+   * Queues a message for the next `flush`. Returns true if it is the first one since the last
+   * flush.
+   */
   stage(message: Message): boolean {
     const isFirst = this.#appends.length === 0 && this.#others.length === 0;
     if (message.type === MessageType.app && this.#writers.msgapp.isWorking) {
@@ -73,7 +80,7 @@ export class Peer {
     return isFirst;
   }
 
-  /** Sends what was staged. */
+  /** Sends the staged messages. */
   flush(): void {
     const appends = this.#appends;
     const others = this.#others;
@@ -94,7 +101,10 @@ export class Peer {
     this.#snapshots.send(message, file);
   }
 
-  /** The peer dialled for one of its streams: `response` has a head and no end. It is up: ours need not wait. */
+  /**
+   * Attaches a stream that the peer has opened. This shows that the peer is up, so our readers dial
+   * it without waiting for their backoff.
+   */
   attach(kind: StreamKind, response: ServerResponse): void {
     this.takesArchives = response.req.headers[archiveHeader.name] === archiveHeader.value;
     this.#knowsPolls = response.req.headers[pollHeader.name] === pollHeader.value;
@@ -102,7 +112,7 @@ export class Peer {
     for (const reader of this.#readers) reader.dial();
   }
 
-  /** New addresses for everything that is dialled from now on. False when nothing is new. */
+  /** Sets the addresses for new connections. Returns false if they are unchanged. */
   update(urls: readonly string[]): boolean {
     if (!this.#link.picker.update(urls)) return false;
     for (const reader of this.#readers) reader.redial();
@@ -127,14 +137,14 @@ export class Peer {
     this.#writers.msgapp.forgive(nowMs);
   }
 
-  /** This member stood still; nobody else was silent. */
+  /** Restarts the idle timeouts of all streams after this process has stalled. */
   forgive(nowMs: number): void {
     this.#writers.message.forgive(nowMs);
     this.#writers.msgapp.forgive(nowMs);
     for (const reader of this.#readers) reader.forgive(nowMs);
   }
 
-  /** How many of the four streams (two each way) are up. */
+  /** The number of connected streams, out of four (two in each direction). */
   get streams(): number {
     const all = [this.#writers.message, this.#writers.msgapp, ...this.#readers];
     return all.filter((one) => one.isWorking).length;

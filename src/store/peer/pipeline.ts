@@ -1,6 +1,6 @@
-// Messages without a stream: each is a POST of its own, a few at a time. Used while streams are down, and
-// to answer members that are not known yet. Order is not kept between posts. A peer that does not answer gets one at a
-// time, with pauses between them: what waits is old by the time that it is back.
+// Sends each message as a separate POST, a few at a time and in no guaranteed order. The pipeline
+// is used while a peer's stream is down, and to reply to members that are not known yet. After a
+// failure, it sends one POST at a time, with backoff, until the peer responds again.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { backoffDelayMs } from "../../base/async/backoff.ts";
@@ -22,7 +22,7 @@ export class Pipeline {
   readonly #underWay = new Set<ClientRequest>();
   #queuedBytes = 0;
   #posts = 0;
-  /** Pauses in a row; 0 while the peer answers. */
+  /** The number of consecutive backoffs. It is 0 while the peer responds. */
   #pauses = 0;
   #pause: Timer | undefined = undefined;
   #closed = false;
@@ -31,7 +31,10 @@ export class Pipeline {
     this.#link = link;
   }
 
-  /** False when it was dropped: too much waits already. */
+  /**
+   * Queues a message. Returns false if it was dropped because the queue is full or the pipeline is
+   * closed.
+   */
   send(message: Message): boolean {
     if (this.#closed) return false;
     const size = messageSize(message);
@@ -79,7 +82,7 @@ export class Pipeline {
     this.#next();
   }
 
-  /** Posts that fail together have one pause. */
+  /** Starts a backoff delay. POSTs that fail at the same time share one delay. */
   #rest(): void {
     if (this.#pause !== undefined) return;
     const { clock, limits } = this.#link.context;
@@ -94,7 +97,10 @@ export class Pipeline {
     );
   }
 
-  /** Resolves to why it failed, undefined when the peer took it. Once more when a kept connection turned out to be closed. */
+  /**
+   * Posts a message and resolves to the reason for failure, or to undefined on success. It retries
+   * once if the peer had closed the pooled connection.
+   */
   async #post(body: Buffer): Promise<string | undefined> {
     const first = await this.#attempt(body);
     return first === "stale" ? this.#attempt(body) : first;

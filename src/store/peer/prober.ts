@@ -1,5 +1,5 @@
-// Asks a peer every few seconds whether it is there and what time it has: the smoothed round-trip time and
-// how far its clock is ahead of ours.
+// Probes a peer every few seconds to measure the smoothed round-trip time and the drift between the
+// two clocks.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { readReply } from "./http-reply.ts";
@@ -7,10 +7,10 @@ import { IdleTimer } from "./peer-context.ts";
 import type { PeerLink } from "./peer-link.ts";
 import { formatId, paths } from "./peer-protocol.ts";
 
-/** Weight of the newest round trip. */
+/** The weight of the newest sample in the moving average of the round-trip time. */
 const newestWeight = 0.125;
 const driftWarnMs = 1000;
-/** The same warning is not written more often. */
+/** Minimum interval between warnings about one peer. */
 const warnIntervalMs = 30_000;
 
 export class Prober {
@@ -24,7 +24,7 @@ export class Prober {
 
   constructor(link: PeerLink) {
     this.#link = link;
-    // Soon at first, so that a new member has numbers to show.
+    // The first probe is sent early, so that a new member has measurements to report.
     this.#nextMs = link.context.clock.now() + link.context.limits.probeIntervalMs / 8;
   }
 
@@ -36,7 +36,7 @@ export class Prober {
     return this.#clockDriftMs;
   }
 
-  /** To be called a few times a second. */
+  /** Sends a probe if one is due. The transport calls this several times per second. */
   tick(nowMs: number): void {
     if (nowMs < this.#nextMs || this.#request !== undefined) return;
     this.#nextMs = nowMs + this.#link.context.limits.probeIntervalMs;
@@ -99,12 +99,15 @@ export class Prober {
   }
 }
 
-/** What a probed member answers. */
+/** Returns the body of the reply to a probe. */
 export function probeReply(wallNowMs: number): string {
   return `{"OK":true,"Now":"${new Date(wallNowMs).toISOString()}"}\n`;
 }
 
-/** Milliseconds since 1970 as the peer has them; undefined for anything but a healthy reply. */
+/**
+ * Returns the peer's wall-clock time in Unix milliseconds, or undefined if the reply is invalid or
+ * reports a failure.
+ */
 function parseProbe(text: string): number | undefined {
   try {
     const { OK, Now } = JSON.parse(text) as { OK?: unknown; Now?: unknown };

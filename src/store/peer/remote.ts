@@ -1,5 +1,6 @@
-// A member that wrote to us and is not known yet: it may be answered by posts, no more. That lets a member
-// that missed the change which added it learn the rest.
+// A sender that is not in this member's configuration yet. Replies reach it only through POSTs.
+// This lets a lagging member catch up from a leader that joined in an entry that it has not
+// applied.
 
 import type { Message } from "../raft/message.ts";
 import type { PeerContext } from "./peer-context.ts";

@@ -1,5 +1,6 @@
-// Receives a snapshot: a MsgSnap and a database file in one request body, which goes to disk piece by piece.
-// The file has its real name only when it is complete and durable; whatever fails before leaves nothing behind.
+// Receives a snapshot, which is a MsgSnap followed by a database file in one request body. The file
+// is streamed to a temporary path and renamed once it is complete and durable. If the transfer
+// fails, the temporary file is removed.
 
 import type { IncomingMessage } from "node:http";
 import { dirname } from "node:path";
@@ -10,13 +11,13 @@ import { MessageReader } from "./message-codec.ts";
 import { IdleTimer, type PeerContext } from "./peer-context.ts";
 import { formatId } from "./peer-protocol.ts";
 
-/** Of the message alone; the file has a bound of its own. */
+/** Maximum size of the MsgSnap. The file has a separate limit. */
 const maxMessageBytes = 64 << 20;
-/** Written between two syncs, so that the last one has little left to do. */
+/** The file is synced after this many bytes, which keeps the final sync short. */
 const syncEveryBytes = 64 << 20;
 const progressIntervalMs = 5000;
 
-/** How a request ended: the status and text to answer. */
+/** The HTTP status and body with which to answer a snapshot request. */
 export interface SnapshotVerdict {
   readonly status: number;
   readonly text: string;
@@ -30,7 +31,7 @@ export class SnapshotReceiver {
     this.#context = context;
   }
 
-  /** Reads the body to its end. Never rejects. */
+  /** Receives a snapshot and passes it to the member. Never rejects. */
   async receive(request: IncomingMessage): Promise<SnapshotVerdict> {
     if (this.#underWay >= this.#context.limits.snapshotReceivesMax) {
       return { status: 503, text: "too many snapshots at once" };
@@ -108,7 +109,7 @@ export class SnapshotReceiver {
     return undefined;
   }
 
-  /** Streams the rest of the body to `path`; resolves to its size when it is durable there. */
+  /** Streams the rest of the body to `path`. Resolves to the file's size once it is durable. */
   async #save(body: BodyReader, path: string, onProgress: (done: number) => void): Promise<number> {
     const { disk, random, clock, metrics } = this.#context;
     const startMs = clock.now();
@@ -162,7 +163,7 @@ export class SnapshotReceiver {
   }
 }
 
-/** A request's body in pieces, each waited for with a limit; an end before the announced one is an error. */
+/** Reads a request body in chunks, with an idle timeout. A truncated body is an error. */
 class BodyReader {
   readonly #request: IncomingMessage;
   readonly #pieces: AsyncIterator<Buffer>;
@@ -175,7 +176,7 @@ class BodyReader {
     this.#pieces = request.iterator({ destroyOnReturn: false })[Symbol.asyncIterator]();
   }
 
-  /** Exactly so many bytes. What was announced and does not come takes no memory. */
+  /** Reads exactly `count` bytes. Memory is allocated only for bytes that have arrived. */
   async read(count: number): Promise<Buffer> {
     const parts: Buffer[] = [];
     let missing = count;
@@ -189,7 +190,7 @@ class BodyReader {
     return Buffer.concat(parts);
   }
 
-  /** What comes next; undefined at the end. */
+  /** Returns the next chunk, or undefined at the end of the body. */
   async next(): Promise<Buffer | undefined> {
     if (this.#left.length > 0) {
       const left = this.#left;
@@ -211,7 +212,10 @@ class BodyReader {
     }
   }
 
-  /** What is left is read and forgotten: a sender that is cut off in mid-sentence would not hear why. */
+  /**
+   * Discards the rest of the body. Closing the connection instead would keep the sender from
+   * reading the error reply.
+   */
   async end(): Promise<void> {
     await this.#pieces.return?.();
     this.#request.resume();

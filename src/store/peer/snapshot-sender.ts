@@ -1,5 +1,6 @@
-// Sends snapshots to one peer, one at a time: a MsgSnap and the database file after it, read and sent piece
-// by piece, so that memory stays small whatever the size. The outcome is reported exactly once.
+// Sends snapshots to one peer, one at a time. The request body is a MsgSnap followed by the
+// database file, which is streamed in chunks so that memory use does not depend on its size. The
+// outcome of each snapshot is reported exactly once.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { Wakeup } from "../../base/async/wakeup.ts";
@@ -27,7 +28,7 @@ export class SnapshotSender {
     this.#link = link;
   }
 
-  /** Begins; while another one is under way this one fails. */
+  /** Starts a transfer. If another one is in progress, the new one is reported as failed. */
   send(message: Message, file: SnapshotFile): void {
     if (this.#closed || this.#transfer !== undefined) {
       this.#link.context.reportSnapshotSent(this.#link.peerId, false);
@@ -38,7 +39,7 @@ export class SnapshotSender {
     });
   }
 
-  /** Ends a transfer under way; resolves when its file is closed. */
+  /** Aborts any transfer in progress and resolves when its file is closed. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#request?.destroy(new Error("stopped"));
@@ -75,7 +76,10 @@ export class SnapshotSender {
     this.#link.context.reportSnapshotSent(this.#link.peerId, failure === undefined);
   }
 
-  /** Resolves to why it failed; undefined when the peer has taken it over. */
+  /**
+   * Sends the snapshot. Resolves to the reason for failure, or to undefined once the peer has
+   * accepted it.
+   */
   async #attempt(
     message: Message,
     file: SnapshotFile,
@@ -147,7 +151,7 @@ export class SnapshotSender {
   }
 }
 
-/** One POST whose body is written in pieces. A peer may answer before it has read everything. */
+/** One POST with a streamed body. The peer may reply before it has read the whole body. */
 class SnapshotExchange {
   readonly request: ClientRequest;
   readonly #context: PeerContext;
@@ -182,25 +186,25 @@ class SnapshotExchange {
         this.#wakeup.wake();
       });
     });
-    this.#reply.catch(() => undefined); // looked at in finish()
+    this.#reply.catch(() => undefined); // finish() observes the rejection.
     request.on("drain", () => {
       this.#timer.touch();
       this.#wakeup.wake();
     });
   }
 
-  /** False when more pieces make no sense. */
+  /** False once the peer has replied or the request has failed. */
   get isOpen(): boolean {
     return !this.#isAnswered && this.#failure === undefined;
   }
 
-  /** Resolves when the next piece is welcome, or none is any more. */
+  /** Writes a chunk. Resolves when the socket can take more data or the exchange has ended. */
   async write(piece: Buffer): Promise<void> {
     if (!this.isOpen || this.request.write(piece)) return this.#timer.touch();
     await this.#wakeup.wait();
   }
 
-  /** The whole body was written, or the peer did not want it: the reply. */
+  /** Ends the body, unless the peer has already replied, and reads the reply. */
   async finish(): Promise<{ readonly status: number; readonly text: string }> {
     if (this.isOpen) {
       this.request.end();

@@ -63,7 +63,7 @@ const digest = async (path: string) =>
     .update(await readFile(path))
     .digest("hex");
 
-/** What lies in the receiver's folder. */
+/** Lists the files in the member's snapshot directory. */
 const received = (member: TestMember) => systemDisk.list(join(folder, `${member.id}`));
 
 test("a snapshot goes from disk to disk and is reported when it was taken over", async () => {
@@ -73,7 +73,7 @@ test("a snapshot goes from disk to disk and is reported when it was taken over",
   const file = await databaseFile((3 << 20) + 17);
   one.transport.sendSnapshot(snapshotMessage(), file);
   await until(() => two.transport.metrics.of(1n).snapshotReceiveDoneBytes === file.sizeBytes);
-  await delay(systemClock, 400); // longer than silence is allowed
+  await delay(systemClock, 400); // Longer than the idle timeout.
   expect(one.handler.snapshotsSent).toEqual([]);
   release();
   await until(() => one.handler.snapshotsSent.length === 1);
@@ -163,7 +163,10 @@ test("a file beyond the bound is refused", async () => {
   expect(await received(two)).toEqual([]);
 });
 
-/** Begins a snapshot by hand; what is sent after the head is up to the test. */
+/**
+ * Opens a raw snapshot request and sends its headers and MsgSnap. The test sends the rest of the
+ * body.
+ */
 function beginByHand(member: TestMember, announcedBytes: number): net.Socket {
   const message = snapshotMessage();
   const head = Buffer.alloc(8 + messageSize(message));

@@ -16,7 +16,7 @@ function decoder(kind: StreamKind): StreamDecoder {
   return new StreamDecoder({ kind, localId: 2n, peerId: 1n, messageBytesMax: maxMessageBytes });
 }
 
-/** Decodes in chunks of these sizes, over and over. */
+/** Decodes `bytes` in chunks, cycling through `sizes`. */
 function decode(kind: StreamKind, bytes: Buffer, sizes: readonly number[]): Message[] {
   const messages: Message[] = [];
   const reader = decoder(kind);
@@ -40,7 +40,7 @@ function encode(kind: StreamKind, messages: readonly Message[], perCall = 3): Bu
   return Buffer.concat(parts);
 }
 
-/** What is in one chunk of HTTP's chunked encoding. */
+/** Checks the framing of an HTTP chunk and returns its payload. */
 function contentOf(chunk: Buffer): Buffer {
   const content = chunk.subarray(10, -2);
   expect(chunk.toString("latin1", 0, 10)).toBe(
@@ -56,7 +56,10 @@ function entriesFrom(index: number, count: number, term: number): Entry[] {
   });
 }
 
-/** What a leader sends: appends that follow on each other, now and then a probe or a step back. */
+/**
+ * Generates appends as a leader sends them: mostly consecutive, with occasional term changes and
+ * earlier indexes.
+ */
 function appends(seed: number, count: number): Message[] {
   const random = new Random(seed);
   const messages: Message[] = [];
@@ -97,7 +100,8 @@ test("the appends that etcd wrote are understood, and written again with the sam
   for (const sizes of [[1], [3, 50, 700], [1000]]) {
     expect(decode("msgapp", capturedAppStream, sizes).map(plain)).toEqual(messages.map(plain));
   }
-  // etcd says the zeros of its first append, we do not; all else is the same byte for byte.
+  // etcd writes explicit zeros in its first append, and Portal omits them. All other bytes are
+  // identical.
   const again = encode("msgapp", messages, 1000).subarray(0, -1);
   expect(again.length).toBe(capturedAppStream.length - 4);
   expect(again.subarray(-3400)).toEqual(capturedAppStream.subarray(-3400));
@@ -110,7 +114,8 @@ test("messages pass a stream as they were, cut anywhere", () => {
       fc.array(anyMessage, { maxLength: 8 }),
       fc.array(fc.integer({ min: 1, max: 5000 }), { minLength: 1, maxLength: 5 }),
       (some, sizes) => {
-        // From nobody, a heartbeat would be one of the link, which is not handed on.
+        // A heartbeat without a sender could be taken for a link heartbeat, which the decoder
+        // skips.
         const messages = some.map((one) => ({ ...one, from: one.from || 1n }));
         const bytes = encode("message", messages);
         expect(decode("message", bytes, sizes).map(plain)).toEqual(messages.map(plain));
@@ -143,7 +148,7 @@ test("appends pass a stream as they were, mostly without saying what follows", (
     (_, i) => encode("msgapp", steady.slice(0, i + 1), 100).length,
   );
   const entryBytes = (i: number): number => entrySize(steady[i]?.entries[0] as Entry);
-  // A type, a count, a length, a commit index.
+  // The 25 bytes are the frame type, entry count, entry length and commit index.
   rest.forEach((size, i) => {
     expect(size - (rest[i - 1] ?? first ?? 0)).toBe(25 + entryBytes(i + 1));
   });

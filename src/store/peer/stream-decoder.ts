@@ -1,6 +1,9 @@
-// What comes up a stream, from bytes to messages. Chunks may be cut anywhere. Nothing is allocated for
-// a length that was only announced: bytes are kept as they come, and a length beyond the bound ends the
-// stream. What is read are views of the chunks; only what straddles two chunks is copied.
+// Decodes the bytes of a stream into messages (see stream-encoder.ts for the format). Chunk
+// boundaries may fall anywhere.
+//
+// Memory is never allocated for an announced length, only for bytes that have arrived, and a length
+// above the limit ends the stream. Decoded data is a view of its chunk unless it spans several
+// chunks.
 
 import { readUint32 } from "../../base/bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -11,13 +14,13 @@ import { AppFrame, type StreamKind } from "./stream-encoder.ts";
 
 const two32 = 0x1_0000_0000;
 
-/** Gathers a given number of bytes from chunks that end anywhere. */
+/** Assembles a requested number of contiguous bytes from arbitrarily split chunks. */
 class ByteGatherer {
-  /** Where the bytes that `take` found are. */
+  /** The buffer that the result of the last `take` refers to. */
   source: Buffer = Buffer.alloc(0);
   #chunk: Buffer = Buffer.alloc(0);
   #at = 0;
-  /** What earlier chunks left over, all of it needed for the next take. */
+  /** Leftover bytes from earlier chunks. All of them belong to the next `take`. */
   #kept: Buffer[] = [];
   #keptBytes = 0;
 
@@ -27,8 +30,8 @@ class ByteGatherer {
   }
 
   /**
-   * The offset in `source` of the next `count` bytes; -1 when they have not all come: then what there is has
-   * been put aside, and the next take, after a push, asks for the same count.
+   * Returns the offset in `source` of the next `count` bytes, or -1 if they have not all arrived.
+   * After -1, the caller must push another chunk and ask for the same count again.
    */
   take(count: number): number {
     const chunk = this.#chunk;
@@ -66,14 +69,14 @@ type Awaited =
 
 export interface StreamDecoderOptions {
   readonly kind: StreamKind;
-  /** Who reads, and who sends: msgapp does not repeat it. */
+  /** The ids of the receiver and the sender, which compact msgapp frames omit. */
   readonly localId: bigint;
   readonly peerId: bigint;
-  /** The largest message that is accepted. */
+  /** Maximum size of one message. */
   readonly messageBytesMax: number;
 }
 
-/** Decodes one connection. After it threw, the connection is of no use. */
+/** Decodes the data of one connection. After the decoder throws, the connection must be closed. */
 export class StreamDecoder {
   readonly #options: StreamDecoderOptions;
   readonly #reader = new MessageReader();
@@ -94,7 +97,10 @@ export class StreamDecoder {
     this.#awaitedBytes = options.kind === "message" ? 8 : 1;
   }
 
-  /** Appends the messages that are complete with this chunk to `into`. Link heartbeats are swallowed. Throws StatusError. */
+  /**
+   * Appends the messages that `chunk` completes to `into`, skipping link heartbeats. Throws a
+   * StatusError on malformed input.
+   */
   push(chunk: Buffer, into: Message[]): void {
     this.#bytes.push(chunk);
     for (;;) {
@@ -135,7 +141,7 @@ export class StreamDecoder {
   }
 
   #onEntryCount(count: number): void {
-    // Each entry has a length of 8 bytes at least.
+    // Each entry takes at least the 8 bytes of its length prefix.
     if (count > this.#options.messageBytesMax / 8) throw malformed(`${count} entries at once`);
     this.#entriesLeft = count;
     this.#entries = [];
@@ -153,7 +159,7 @@ export class StreamDecoder {
     this.#await("entry", length);
   }
 
-  /** Adds to the frame under way, within the bound. */
+  /** Adds to the size of the current frame, and throws if it exceeds the limit. */
   #bound(more: number): void {
     this.#frameBytes += more;
     if (this.#frameBytes <= this.#options.messageBytesMax) return;
@@ -224,7 +230,7 @@ function appMessage(
   };
 }
 
-/** A 64-bit number; beyond 2^53 nothing sensible was sent. */
+/** Reads a big-endian 64-bit integer. Throws if it exceeds 2^53, which no valid stream contains. */
 function readLength(source: Buffer, at: number): number {
   const value = readUint32(source, at) * two32 + readUint32(source, at + 4);
   if (!Number.isSafeInteger(value)) throw malformed("a number exceeds 2^53");

@@ -1,8 +1,16 @@
-// What goes down a stream, as bytes. "message": an 8-byte big-endian length and a raftpb.Message.
-// "msgapp" (version 2): a type byte, then 0: a link heartbeat; 1: entries that follow on the last ones in the
-// same term, so that term, index and the two members need not be said; 2: length and a whole message.
-// One call makes one buffer: a chunk of HTTP's chunked encoding, ready for the socket. An encoder belongs to one connection: what it leaves out, the other
-// end knows from what came before.
+// Encodes messages for the two kinds of rafthttp stream.
+//
+// On a "message" stream, a frame is an 8-byte big-endian length followed by a raftpb.Message. On a
+// "msgapp" stream (version 2), a frame starts with a type byte:
+//
+// - 0: A link heartbeat.
+// - 1: Entries that continue the previous append in the same term. The term, index, sender and
+//   receiver are omitted.
+// - 2: A length and a complete message.
+//
+// Each call returns one HTTP chunk that can be written directly to the socket. An encoder is
+// stateful and belongs to one connection, because the decoder infers omitted fields from earlier
+// frames.
 
 import { writeUint64 } from "../../base/bytes.ts";
 import { type Message, MessageType } from "../raft/message.ts";
@@ -11,18 +19,21 @@ import { entryOverheadBytes, messageSize, writeEntry, writeMessage } from "./mes
 
 export type StreamKind = "message" | "msgapp";
 
-/** "0000abcd\r\n" before and "\r\n" after. */
+/** The size of a chunk's header, such as "0000abcd\r\n". The trailer is "\r\n". */
 export const chunkHeadBytes = 10;
 export const chunkTailBytes = 2;
 
 export const AppFrame = { heartbeat: 0, entries: 1, message: 2 } as const;
 
-/** A heartbeat from nobody to nobody: says that the connection lives. */
+/** The link heartbeat of a "message" stream, which is a MsgHeartbeat with no sender or receiver. */
 const messageHeartbeat = chunkOf([0, 0, 0, 0, 0, 0, 0, 2, 0x08, MessageType.heartbeat]);
 const appHeartbeat = chunkOf([AppFrame.heartbeat]);
 
 export interface StreamEncoder {
-  /** messages[from, to) as one chunk; `bound` is the sum of their `frameBound`s. */
+  /**
+   * Encodes messages[from, to) as one chunk. `bound` is the sum of `frameBound` over those
+   * messages.
+   */
   encode(messages: readonly Message[], from: number, to: number, bound: number): Buffer;
   readonly heartbeat: Buffer;
 }
@@ -31,9 +42,12 @@ export function createStreamEncoder(kind: StreamKind): StreamEncoder {
   return kind === "message" ? new MessageEncoder() : new AppEncoder();
 }
 
-/** No fewer bytes than the message takes in either kind of stream. Cheaper than the exact size. */
+/**
+ * Returns an upper bound on a message's size in either kind of stream. It is cheaper to compute
+ * than the exact size.
+ */
 export function frameBound(message: Message): number {
-  // At most 12 numbers of up to 11 bytes, the frame's own head, the context.
+  // 160 bytes cover the frame header and up to 12 numeric fields of 11 bytes each.
   let bound = 160 + message.context.length;
   if (message.snapshot !== undefined || message.responses.length > 0) bound += messageSize(message);
   const { entries } = message;
@@ -87,7 +101,7 @@ class AppEncoder implements StreamEncoder {
   }
 }
 
-/** The length and the message. */
+/** Writes a message with its length prefix and returns the offset after it. */
 function writeFrame(target: Buffer, at: number, message: Message): number {
   const end = writeMessage(target, at + 8, message);
   writeUint64(target, at, end - at - 8);
@@ -100,7 +114,10 @@ function chunkOf(content: readonly number[]): Buffer {
   return closeChunk(target, chunkHeadBytes + content.length);
 }
 
-/** Writes head and tail around target[chunkHeadBytes, end); returns the whole chunk. */
+/**
+ * Writes the chunk header and trailer around target[chunkHeadBytes, end) and returns the whole
+ * chunk.
+ */
 function closeChunk(target: Buffer, end: number): Buffer {
   let rest = end - chunkHeadBytes;
   for (let at = chunkHeadBytes - 3; at >= 0; at--) {

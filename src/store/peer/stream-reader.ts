@@ -1,6 +1,7 @@
-// The receiving end of one stream: dials the peer with a GET, decodes the endless reply, and dials
-// again when it ends. All messages that came with one read of the socket are handed over in one call. A peer that
-// says nothing for too long, or something that makes no sense, is cut off and dialled again.
+// The receiving end of one stream. It sends a GET to the peer, decodes the long-lived response and
+// redials when the response ends. Messages from one socket read are delivered in one batch. If the
+// peer is silent for too long or sends malformed data, the reader closes the connection and
+// redials.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { Backoff } from "../../base/async/backoff.ts";
@@ -20,22 +21,25 @@ import type { PeerAddress } from "./peer-url.ts";
 import { StreamDecoder } from "./stream-decoder.ts";
 import type { StreamKind } from "./stream-encoder.ts";
 
-/** A stream that has lived for so long is dialled again at once when it ends. */
+/** A stream that has been open for this long is redialed without backoff when it ends. */
 const steadyMs = 1000;
 
 export class StreamReader {
   readonly #link: PeerLink;
   readonly #kind: StreamKind;
-  /** One reader is enough to find a peer that is away. This one waits for it then, and is dialled by it. */
+  /**
+   * The peer's other reader. While the peer is down, only that reader keeps redialing, and it dials
+   * this one once it connects.
+   */
   readonly #first: StreamReader | undefined;
   #next: StreamReader | undefined = undefined;
   #request: ClientRequest | undefined = undefined;
   #address: PeerAddress | undefined = undefined;
   #isReading = false;
   #heardMs = 0;
-  /** When the stream began to work. */
+  /** When the current stream was established. */
   #openedMs = 0;
-  /** Attempts in a row that found nobody listening. */
+  /** The number of consecutive dials that failed because nothing was listening. */
   #refusals = 0;
   #timer: Timer | undefined = undefined;
   readonly #backoff: Backoff;
@@ -57,7 +61,10 @@ export class StreamReader {
     return this.#request !== undefined && this.#isReading;
   }
 
-  /** Dials, unless a connection or an attempt is there. Also: the peer was just heard of, why wait. */
+  /**
+   * Dials immediately, cancelling any backoff. Does nothing if a stream is open or a dial is in
+   * progress.
+   */
   dial(): void {
     if (this.#closed || this.#request !== undefined) return;
     this.#timer?.cancel();
@@ -87,7 +94,10 @@ export class StreamReader {
     request.end();
   }
 
-  /** The peer has new addresses: an attempt at an old one is given up. A stream that works stays. */
+  /**
+   * Abandons a dial in progress and dials again, because the peer's addresses have changed. An
+   * established stream stays open.
+   */
   redial(): void {
     const request = this.#request;
     this.#backoff.reset();
@@ -97,7 +107,10 @@ export class StreamReader {
     this.dial();
   }
 
-  /** To be called a few times a second. */
+  /**
+   * Closes the connection if it has been idle for too long. The transport calls this several times
+   * per second.
+   */
   tick(nowMs: number): void {
     const { silenceMs } = this.#link.context.limits;
     const request = this.#request;
@@ -160,7 +173,8 @@ export class StreamReader {
     }
     if (this.#received.length === 0 || this.#isDelivering) return;
     this.#isDelivering = true;
-    // After the whole read of the socket, which may hold many chunks of the HTTP encoding.
+    // Deliver after the whole socket read has been decoded, because one read can contain many HTTP
+    // chunks.
     queueMicrotask(() => this.#deliver());
   }
 
@@ -179,7 +193,10 @@ export class StreamReader {
     if (isRemovalNotice(status, text)) this.#link.context.handler.onRemovedFromCluster();
   }
 
-  /** When nobody listens at any address, the peer's process has ended: worth to be told, if it is the leader. */
+  /**
+   * Reports the peer as gone once every address has refused a connection. This allows a fast
+   * failover if it was the leader.
+   */
   #noteRefusal(request: ClientRequest, error: NodeJS.ErrnoException): void {
     if (request !== this.#request || this.#isReading) return;
     const isRefused = error.code === "ECONNREFUSED" || error.code === "ENOENT";
@@ -188,7 +205,10 @@ export class StreamReader {
       this.#link.context.reportGone(this.#link.peerId);
   }
 
-  /** The connection is over. Without an `action` it ended in good order, and only a failing dial makes the peer inactive. */
+  /**
+   * Handles the end of a connection. `action` is undefined for a clean close, which does not mark
+   * the peer inactive.
+   */
   #ended(request: ClientRequest, action: "dial" | "read" | undefined, reason: string): void {
     if (request !== this.#request) return;
     this.#request = undefined;

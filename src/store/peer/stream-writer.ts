@@ -1,6 +1,6 @@
-// The sending end of one stream to a peer: the reply to a GET that the peer made, which never ends. What
-// is handed over is encoded at once and waits in the connection; the wait is bounded by messages and
-// bytes, and a connection that takes nothing for too long is cut. Never blocks, never throws.
+// The sending end of one stream, which is the long-lived response to a GET from the peer. Messages
+// are encoded immediately and queued in the socket, up to a limit in messages and bytes. A
+// connection that makes no progress for too long is closed. The writer never blocks or throws.
 
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -14,7 +14,7 @@ import {
   type StreamKind,
 } from "./stream-encoder.ts";
 
-/** Encoded at a time; what one buffer holds is at most this and one message. */
+/** Target size of one encoded buffer. A buffer can exceed it by at most one message. */
 const batchBytes = 1 << 20;
 const stopped = "stopped";
 
@@ -32,16 +32,19 @@ export class StreamWriter {
     return this.#connection !== undefined;
   }
 
-  /** Takes a reply whose head has been sent; one that was attached before is closed. */
+  /**
+   * Starts writing to `response`, whose headers must have been sent. Any previous connection is
+   * closed.
+   */
   attach(response: ServerResponse): void {
     this.#detach("replaced by a new connection");
     const { socket } = response;
-    if (socket === null || socket.destroyed) return; // gone before it was looked at
+    if (socket === null || socket.destroyed) return; // The peer has already disconnected.
     const connection = new WriterConnection(response, socket, createStreamEncoder(this.#kind));
     connection.progressMs = this.#link.context.clock.now();
     connection.heartbeatMs = connection.progressMs;
     this.#connection = connection;
-    response.on("error", () => undefined); // "close" follows
+    response.on("error", () => undefined); // A "close" event follows.
     response.once("close", () => {
       if (this.#connection === connection) this.#lost("the peer closed it");
     });
@@ -49,7 +52,9 @@ export class StreamWriter {
     this.#log("info", "established TCP streaming connection with remote peer");
   }
 
-  /** Sends in order; returns how many were dropped (the last ones) because too much waits already. */
+  /**
+   * Sends messages in order. Returns how many were dropped from the end because the queue is full.
+   */
   send(messages: readonly Message[]): number {
     const connection = this.#connection;
     if (connection === undefined) return messages.length;
@@ -66,7 +71,10 @@ export class StreamWriter {
     return 0;
   }
 
-  /** To be called a few times a second. */
+  /**
+   * Sends a link heartbeat or closes a stalled connection. The transport calls this several times
+   * per second.
+   */
   tick(nowMs: number): void {
     const connection = this.#connection;
     if (connection === undefined) return;
@@ -79,7 +87,7 @@ export class StreamWriter {
     }
   }
 
-  /** Restarts the time after which a connection that completes no write is cut. */
+  /** Restarts the timeout after which a connection that completes no write is closed. */
   forgive(nowMs: number): void {
     if (this.#connection !== undefined) this.#connection.progressMs = nowMs;
   }
@@ -100,7 +108,7 @@ export class StreamWriter {
     connection.queuedBytes += bytes.length;
     connection.queuedMessages += messages;
     this.#link.counters.sentBytes.value += bytes.length;
-    // Past the response, whose head is out: it would cut each chunk into four writes.
+    // Write directly to the socket, because ServerResponse would split each chunk into four writes.
     connection.socket.write(bytes, () => {
       connection.queuedBytes -= bytes.length;
       connection.queuedMessages -= messages;
@@ -134,14 +142,17 @@ export class StreamWriter {
   }
 }
 
-/** One connection's state; callbacks of an old one touch only its own. */
+/**
+ * The state of one connection. Keeping it separate stops late callbacks of a closed connection from
+ * affecting its successor.
+ */
 class WriterConnection {
   readonly response: ServerResponse;
   readonly socket: Socket;
   readonly encoder: StreamEncoder;
   queuedMessages = 0;
   queuedBytes = 0;
-  /** When bytes were last taken, or first began to wait. */
+  /** When a write last completed, or when the queue became non-empty. */
   progressMs = 0;
   heartbeatMs = 0;
 

@@ -1,60 +1,91 @@
-// What a member needs of the network between members. `PeerTransport` speaks rafthttp; the simulator
-// has its own version. Nothing here ever blocks or throws because of what a peer does.
+// The interface between a member and its Raft transport. `PeerTransport` implements it with
+// rafthttp, and the simulator has its own implementation. No method blocks or throws because of a
+// peer's behaviour.
 
 import type { Message } from "../raft/message.ts";
 
-/** What the transport tells the member it belongs to. All calls are synchronous. */
+/** The callbacks through which the transport notifies its member. */
 export interface TransportHandler {
-  /** A message of a peer. Its bytes may be kept: they are never overwritten. */
+  /**
+   * Delivers messages from a peer. Their buffers are never reused, so the handler may retain them.
+   */
   onMessages(messages: readonly Message[]): void;
   /** A message to this peer was dropped or could not be delivered. */
   onUnreachable(id: bigint): void;
-  /** The snapshot sent to this peer has arrived, or not. */
+  /** Reports whether a snapshot transfer to this peer succeeded. */
   onSnapshotSent(id: bigint, ok: boolean): void;
-  /** Nothing listens at any of this peer's addresses: its process has ended. May be said of one that comes back. */
+  /**
+   * Reports that every address of this peer refuses connections, which means that its process has
+   * exited. It may restart later.
+   */
   onGone(id: bigint): void;
-  /** True for a member that was removed from the cluster: it is refused. */
+  /**
+   * Returns whether a member was removed from the cluster. The transport rejects requests from such
+   * members.
+   */
   isRemoved(id: bigint): boolean;
-  /** This member itself was removed, as another member says; it should end. */
+  /** Reports that a peer says this member was removed from the cluster. The member should stop. */
   onRemovedFromCluster(): void;
   /**
-   * A peer begins to send a snapshot: returns where to put it, or undefined to refuse. The database file is
-   * complete and durable at that path when the message is handed to `onSnapshot`.
+   * Returns the path at which to save an incoming snapshot, or undefined to reject it. The file is
+   * complete and durable at that path when `onSnapshot` is called.
    */
   snapshotPath(index: number): string | undefined;
-  /** Resolves when the snapshot has been taken over by the core; the sender is told then. */
+  /**
+   * Passes a received snapshot to the member. The sender gets its reply when the returned promise
+   * settles.
+   */
   onSnapshot(message: Message, path: string, sizeBytes: number): Promise<void>;
-  /** A snapshot could not be saved, or `onSnapshot` has rejected. */
+  /** Reports that a snapshot could not be saved or that `onSnapshot` rejected. */
   onSnapshotFailed?(error: unknown): void;
 }
 
 export interface PeerHealth {
   readonly id: bigint;
-  /** Clock milliseconds since when messages go through; undefined while they do not. */
+  /**
+   * When the peer became reachable, on the monotonic clock. It is undefined while the peer is
+   * unreachable.
+   */
   readonly activeSinceMs: number | undefined;
-  /** Of the last probe; undefined before the first. Smoothed round-trip time, and the peer's clock minus ours. */
+  /**
+   * The smoothed round-trip time. `clockDriftMs` is the peer's clock minus ours. Both are undefined
+   * until a probe succeeds.
+   */
   readonly roundTripMs: number | undefined;
   readonly clockDriftMs: number | undefined;
 }
 
-/** A snapshot's state on disk, for sending. Removed by whoever made it after `onSnapshotSent`. */
+/**
+ * The file that accompanies an outgoing snapshot. Its creator removes it after `onSnapshotSent`.
+ */
 export interface SnapshotFile {
   readonly path: string;
   readonly sizeBytes: number;
-  /** The database's own files, and not an etcd database file. */
+  /**
+   * True if the file is an archive of Portal's own database files instead of an etcd database file.
+   */
   readonly isArchive?: boolean | undefined;
 }
 
 export interface Transport {
-  /** Begins to reach peers; `handler` is called from then on. */
+  /** Starts connecting to peers and calling `handler`. */
   start(handler: TransportHandler): void;
-  /** Sends or drops (then `onUnreachable`); messages to one peer keep their order as long as its stream lives. Unknown receivers are ignored. */
+  /**
+   * Sends messages, or drops them and calls `onUnreachable`. Messages on one stream keep their
+   * order while it stays connected. Messages to unknown members are ignored.
+   */
   send(messages: readonly Message[]): void;
-  /** Streams a MsgSnap and its file; the outcome comes through `onSnapshotSent`. */
+  /** Sends a MsgSnap and its file. The outcome is reported through `onSnapshotSent`. */
   sendSnapshot(message: Message, file: SnapshotFile): void;
-  /** False for an etcd, a Portal of another format, and a member that has not been heard. */
+  /**
+   * Returns whether a peer accepts archives. It is false for etcd, for another Portal data format,
+   * and until the peer connects.
+   */
   takesArchives?(id: bigint): boolean;
-  /** Whether it is connected and knows `MessageType.appliedPoll`; no other may be sent one. */
+  /**
+   * Returns whether a peer is connected and supports `MessageType.appliedPoll`. Polls must not be
+   * sent to other peers.
+   */
   answersPolls?(id: bigint): boolean;
   addPeer(id: bigint, urls: readonly string[]): void;
   updatePeer(id: bigint, urls: readonly string[]): void;

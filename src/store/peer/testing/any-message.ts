@@ -56,7 +56,7 @@ export const anyMessage: fc.Arbitrary<Message> = messageOf(
   fc.array(messageOf(fc.constant([])), { maxLength: 2 }),
 );
 
-/** A message with these fields, all else empty. */
+/** Returns a message with the given fields and zero values for the rest. */
 export function aMessage(fields: Partial<Message>): Message {
   return {
     type: 8,
@@ -77,7 +77,7 @@ export function aMessage(fields: Partial<Message>): Message {
   };
 }
 
-/** As a text that can be compared fast. */
+/** Serializes a value to a string, which is faster to compare than a deep structure. */
 export function plain(value: unknown): string {
   return JSON.stringify(value, function (this: Record<string, unknown>, key, one) {
     const raw = this[key];

@@ -1,5 +1,6 @@
-// What two etcd 3.7.3 members wrote into their streams to a third, byte for byte (with the chunks of HTTP taken
-// off): votes and heartbeats; then the first entries of a cluster and some puts.
+// The bytes that two etcd 3.7.3 members sent on their streams to a third member, without the HTTP
+// chunk framing. The message stream holds votes and heartbeats. The msgapp stream holds the
+// cluster's first entries and some puts.
 
 export const capturedMessageStream = Buffer.from(
   [

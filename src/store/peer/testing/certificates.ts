@@ -14,7 +14,7 @@ export interface Pair {
   readonly key: string;
 }
 
-/** A certificate for both ends of a connection on the loopback, which is its own authority. */
+/** Creates a self-signed certificate for 127.0.0.1 that is valid as a client, a server and a CA. */
 export async function makeCertificate(name: string): Promise<Pair> {
   const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
   const keys = await webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);

@@ -13,7 +13,7 @@ import {
 } from "../index.ts";
 import type { TransportHandler } from "../types.ts";
 
-/** Remembers what it is told. */
+/** A TransportHandler that records every call. */
 export class RecordingHandler implements TransportHandler {
   readonly messages: Message[] = [];
   readonly batches: number[] = [];
@@ -72,7 +72,7 @@ export interface TestMember {
 
 export const testClusterId = 0xc1n;
 
-/** A member on the loopback that knows nobody yet. */
+/** Starts a transport and its listener on loopback, with no peers. */
 export async function startMember(
   id: bigint,
   options: Partial<PeerTransportOptions> &
@@ -136,12 +136,12 @@ export function introduce(members: readonly TestMember[]): void {
   }
 }
 
-/** All streams of all peers are up, in both directions. */
+/** Returns whether all four streams to every peer are connected. */
 export function isConnected(member: TestMember): boolean {
   return member.transport.health().every(({ id }) => member.transport.streamsWith(id) === 4);
 }
 
-/** Resolves when the condition holds; rejects after a while. */
+/** Polls until `condition` holds. Rejects after `timeoutMs`. */
 export async function until(condition: () => boolean, timeoutMs = patienceMs): Promise<void> {
   const deadline = performance.now() + timeoutMs;
   while (!condition()) {
