@@ -22,7 +22,7 @@ function encode(message: Message): Buffer {
   return target.subarray(1, end);
 }
 
-test("messages come back as they were", () => {
+test("messages survive a round trip", () => {
   fc.assert(
     fc.property(anyMessage, (message) => {
       const bytes = encode(message);
@@ -32,7 +32,7 @@ test("messages come back as they were", () => {
   );
 });
 
-test("the generated code reads what is written", () => {
+test("the generated protobuf code decodes encoded messages", () => {
   fc.assert(
     fc.property(anyMessage, (message) => {
       const other = generated.Message.decode(encode(message));
@@ -50,7 +50,7 @@ test("the generated code reads what is written", () => {
   );
 });
 
-test("what the generated code writes, zeros and all, is read", () => {
+test("decodes the output of the generated protobuf code, including explicit zeros", () => {
   fc.assert(
     fc.property(anyMessage, (message) => {
       const bytes = Buffer.from(generated.Message.encode(asGenerated(message)).finish());
@@ -60,7 +60,7 @@ test("what the generated code writes, zeros and all, is read", () => {
   );
 });
 
-test("entries come back as they were, also from the generated code", () => {
+test("entries survive a round trip and match the generated protobuf code", () => {
   fc.assert(
     fc.property(anyEntry, (entry) => {
       const target = Buffer.alloc(entrySize(entry));
@@ -78,7 +78,7 @@ test("entries come back as they were, also from the generated code", () => {
   );
 });
 
-test("garbage is refused with a status, never anything else", () => {
+test("corrupt input throws only StatusError", () => {
   fc.assert(
     fc.property(anyMessage, fc.uint8Array({ maxLength: 6 }), fc.nat(), (message, noise, where) => {
       const bytes = encode(message);
@@ -95,7 +95,7 @@ test("garbage is refused with a status, never anything else", () => {
   );
 });
 
-test("bytes are views, and never reach outside the message", () => {
+test("decoded bytes are views that never extend beyond the message", () => {
   const entry: Entry = { term: 1, index: 2, type: 0, data: Buffer.from("data") };
   const bytes = Buffer.alloc(entrySize(entry));
   writeEntry(bytes, 0, entry);
@@ -105,7 +105,7 @@ test("bytes are views, and never reach outside the message", () => {
   expect(() => reader.entry(bytes, 0, bytes.length)).toThrow("malformed");
 });
 
-test("an empty snapshot is none; packed lists and unknown fields are read", () => {
+test("ignores empty snapshots and unknown fields, and decodes packed lists", () => {
   const empty = Buffer.from([0x08, MessageType.app, 0x4a, 4, 0x12, 2, 0x0a, 0, 0xfa, 0x07, 1, 9]);
   const message = reader.message(empty, 0, empty.length);
   expect(message.type).toBe(MessageType.app);

@@ -69,7 +69,7 @@ function encoded(message: Message): Buffer {
 const beat = (fields: Partial<Message>): Buffer =>
   encoded(aMessage({ type: MessageType.heartbeat, from: 2n, to: 1n, ...fields }));
 
-test("streams: each check has its status and text", async () => {
+test("rejects invalid stream requests with the expected status and text", async () => {
   const member = await startOne();
   const stream = (headers: Record<string, string>, path = "/raft/stream/message/2") =>
     ask(member, "GET", path, { ...good, ...headers });
@@ -103,7 +103,7 @@ test("streams: each check has its status and text", async () => {
   expect([posted.status, posted.headers.allow]).toEqual([405, "GET"]);
 });
 
-test("posted messages: each check has its status and text", async () => {
+test("rejects invalid posted messages with the expected status and text", async () => {
   const member = await startOne({ limits: { messageBytesMax: 1000 } });
   const post = (body: Buffer, headers = {}) =>
     ask(member, "POST", "/raft", { ...good, ...headers }, body);
@@ -127,7 +127,7 @@ test("posted messages: each check has its status and text", async () => {
   expect(member.handler.messages.length).toBe(1);
 });
 
-test("probes say the time; other paths under /raft are not found", async () => {
+test("answers probes with the time, and unknown paths under /raft with 404", async () => {
   const member = await startOne();
   const probe = await ask(member, "GET", "/raft/probing", {});
   expect(probe.status).toBe(200);
@@ -137,7 +137,7 @@ test("probes say the time; other paths under /raft are not found", async () => {
   expect((await ask(member, "GET", "/raft/what")).status).toBe(404);
 });
 
-test("all other paths go to the page, with their body", async () => {
+test("passes requests outside /raft to the HTTP handler with their body", async () => {
   const member = await startOne({
     page: ({ method, path, query, body, secure }: Record<string, unknown>) => ({
       status: path === "/fails" ? Number.NaN : 201,
@@ -153,7 +153,7 @@ test("all other paths go to the page, with their body", async () => {
   expect((await ask(bare, "GET", "/rafter")).status).toBe(404);
 });
 
-test("before the member has started, peers are put off", async () => {
+test("returns 503 before the member has started and after it has closed", async () => {
   const member = await startOne();
   const { server } = member.listener;
   member.listener.server = undefined;

@@ -51,7 +51,7 @@ function introduce(one: TestMember, two: TestMember): void {
   two.transport.addPeer(one.id, [one.url]);
 }
 
-test("members with certificates of the same authority talk", async () => {
+test("members with certificates from the same CA exchange messages", async () => {
   const one = await start(1n, listenTls(ours, [ours]), dialTls(ours, [ours]));
   const two = await start(2n, listenTls(ours, [ours]), dialTls(ours, [ours]));
   introduce(one, two);
@@ -60,7 +60,7 @@ test("members with certificates of the same authority talk", async () => {
   await until(() => two.handler.messages.length === 1);
 });
 
-test("without a certificate, with a foreign one, or without TLS nobody gets in", async () => {
+test("rejects peers with no certificate, an untrusted certificate or no TLS", async () => {
   const one = await start(1n, listenTls(ours, [ours]), dialTls(ours, [ours, foreign]));
   const bare = await start(2n, listenTls(ours, [ours]), dialTls(undefined, [ours]));
   const stranger = await start(3n, listenTls(foreign, [foreign]), dialTls(foreign, [ours]));
@@ -79,7 +79,7 @@ test("without a certificate, with a foreign one, or without TLS nobody gets in",
   }
 });
 
-test("a peer that shows a certificate we do not trust is not spoken to", async () => {
+test("does not connect to a peer whose server certificate is untrusted", async () => {
   const one = await start(1n, listenTls(ours, [ours]), dialTls(ours, [ours]));
   const two = await start(2n, listenTls(foreign, [ours]), dialTls(ours, [ours]));
   introduce(one, two);
@@ -88,7 +88,7 @@ test("a peer that shows a certificate we do not trust is not spoken to", async (
   expect(one.transport.streamsWith(2n)).toBe(2); // Only the streams that the peer opened.
 });
 
-test("only allowed names get in", async () => {
+test("rejects a peer that fails the certificate check", async () => {
   const seen: (string | undefined)[] = [];
   const refuses: PeerListenTls["refuses"] = async (certificate, remote) => {
     seen.push(certificate?.subjectaltname, remote);
@@ -107,7 +107,7 @@ function isReading(member: TestMember): boolean {
   return member.transport.health().every(({ id }) => member.transport.streamsWith(id) >= 2);
 }
 
-test("certificates change while members run; connections that are there stay", async () => {
+test("replacing certificates at runtime keeps existing connections open", async () => {
   const one = await start(1n, listenTls(ours, [ours]), dialTls(ours, [ours]));
   const two = await start(2n, listenTls(ours, [ours]), dialTls(ours, [ours]));
   introduce(one, two);
@@ -124,7 +124,7 @@ test("certificates change while members run; connections that are there stay", a
   expect(one.transport.health()[0]?.activeSinceMs).toBe(since);
 });
 
-test("a handshake that is under way does not keep a listener from closing", async () => {
+test("a pending handshake does not keep the listener from closing", async () => {
   const listener = await PeerListener.open({
     host: "127.0.0.1",
     tls: listenTls(ours, [ours]),

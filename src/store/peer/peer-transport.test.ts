@@ -59,7 +59,7 @@ function append(from: bigint, to: bigint, index: number, data: Buffer): Message 
 const healthOf = (member: TestMember, id: bigint) =>
   member.transport.health().find((peer) => peer.id === id);
 
-test("messages go both ways, in order, over the streams", async () => {
+test("streams deliver messages in order in both directions", async () => {
   const [one, two] = (await start(2)) as [TestMember, TestMember];
   const beats = Array.from({ length: 50 }, (_, i) => heartbeat(1n, 2n, i));
   const appends = Array.from({ length: 50 }, (_, i) => append(1n, 2n, i, Buffer.alloc(i, i)));
@@ -75,7 +75,7 @@ test("messages go both ways, in order, over the streams", async () => {
   expect(two.transport.metrics.of(1n).receivedBytes.value).toBeGreaterThan(0);
 });
 
-test("streams stay up while nobody says anything", async () => {
+test("idle streams stay connected", async () => {
   const [one, two] = (await start(2, { limits: hasty })) as [TestMember, TestMember];
   const since = healthOf(one, 2n)?.activeSinceMs;
   await delay(systemClock, 1_200);
@@ -84,7 +84,7 @@ test("streams stay up while nobody says anything", async () => {
   expect(one.transport.metrics.of(2n).disconnects.value).toBe(0);
 });
 
-test("round trips and clock differences are measured", async () => {
+test("measures round-trip time and clock drift", async () => {
   const [one] = (await start(2, { limits: { ...hasty, probeIntervalMs: 40 } })) as [TestMember];
   await until(() => healthOf(one, 2n)?.roundTripMs !== undefined);
   expect(healthOf(one, 2n)?.roundTripMs).toBeLessThan(1000);
@@ -92,7 +92,7 @@ test("round trips and clock differences are measured", async () => {
   expect(one.transport.metrics.of(2n).roundTripSeconds.count).toBeGreaterThan(0);
 });
 
-test("without streams messages are posted", async () => {
+test("posts messages while no stream is connected", async () => {
   const bodies: number[] = [];
   const url = await fakePeer((request, response) => {
     let bytes = 0;
@@ -110,7 +110,7 @@ test("without streams messages are posted", async () => {
   expect(one.handler.unreachable).toEqual([]);
 });
 
-test("posts wait for each other, 64 at most; the rest is reported", async () => {
+test("limits POSTs to 4 in flight and 64 queued, and reports dropped messages", async () => {
   let open = 0;
   let maxOpen = 0;
   const url = await fakePeer((request, response) => {
@@ -130,7 +130,7 @@ test("posts wait for each other, 64 at most; the rest is reported", async () => 
   expect(maxOpen).toBe(4);
 });
 
-test("a peer that is away is not flooded with connections", async () => {
+test("backs off instead of flooding a failing peer with connections", async () => {
   let connections = 0;
   const server = net.createServer((socket) => {
     connections++;
@@ -147,7 +147,7 @@ test("a peer that is away is not flooded with connections", async () => {
   expect(connections).toBeLessThan(40);
 });
 
-test("a peer that reads nothing loses messages, is cut off, and delays nobody else", async () => {
+test("drops messages to a peer that stops reading and disconnects it without delaying other peers", async () => {
   const limits = { ...hasty, queuedBytesMax: 4 << 20 };
   const [one, two] = (await start(2, { limits })) as [TestMember, TestMember];
   const url = await fakePeer((_, response) => response.writeHead(404).end());
@@ -176,7 +176,7 @@ test("a peer that reads nothing loses messages, is cut off, and delays nobody el
   expect(isConnected(two)).toBe(true);
 });
 
-test("a stream that is slow is not cut while its peer answers", async () => {
+test("keeps a slow stream open while the peer keeps sending", async () => {
   const one = await startOne(1n, { limits: hasty });
   // The relay forwards the leader's streams at about 3 MB/s, too slowly to drain the queue within
   // the idle timeout.
@@ -204,7 +204,7 @@ test("a stream that is slow is not cut while its peer answers", async () => {
   expect(one.handler.unreachable).toEqual([]);
 });
 
-test("a peer that falls silent becomes inactive, and active again when it is back", async () => {
+test("marks a silent peer inactive, and active again when it recovers", async () => {
   let isMute = false;
   const sockets = new Set<net.Socket>();
   const [one, two] = (await start(2, { limits: hasty })) as [TestMember, TestMember];
@@ -240,7 +240,7 @@ test("a peer that falls silent becomes inactive, and active again when it is bac
   expect(isConnected(one)).toBe(true);
 });
 
-test("a peer that sends garbage is dialled again and harms nobody", async () => {
+test("redials a peer that sends garbage, without affecting other peers", async () => {
   let dials = 0;
   const url = await fakePeer((request, response) => {
     if (!request.url?.startsWith("/raft/stream/")) return response.writeHead(404).end();
@@ -256,7 +256,7 @@ test("a peer that sends garbage is dialled again and harms nobody", async () => 
   await until(() => one.handler.messages.length === 1);
 });
 
-test("messages for others, of removed members, and local ones are not handed over", async () => {
+test("drops local message types and messages from removed members", async () => {
   const [one, two] = (await start(2)) as [TestMember, TestMember];
   two.handler.removed.add(7n);
   one.transport.send([
@@ -270,7 +270,7 @@ test("messages for others, of removed members, and local ones are not handed ove
   expect(two.transport.metrics.of(1n).receiveFailures.value).toBe(3);
 });
 
-test("a member of another cluster, or of another version, is not let in", async () => {
+test("rejects a member with another cluster id or an incompatible version", async () => {
   const one = await startOne(1n, { limits: hasty });
   const stranger = await startOne(2n, { limits: hasty, clusterId: 0xbadn });
   const ancient = await startOne(3n, { limits: hasty, serverVersion: "2.3.0" });
@@ -287,7 +287,7 @@ test("a member of another cluster, or of another version, is not let in", async 
   expect(one.handler.messages).toEqual([]);
 });
 
-test("a removed member is told so, by a stream and by a post", async () => {
+test("notifies a removed member on both streams and POSTs", async () => {
   const one = await startOne(1n, { limits: hasty });
   one.handler.removed.add(2n);
   const two = await startOne(2n, { limits: hasty });
@@ -299,7 +299,7 @@ test("a removed member is told so, by a stream and by a post", async () => {
   expect(one.handler.messages).toEqual([]);
 });
 
-test("a new address replaces an old one; removed peers are left alone", async () => {
+test("reconnects at an updated address and stops sending to a removed peer", async () => {
   const one = await startOne(1n, { limits: hasty });
   const old = await startOne(2n, { limits: hasty });
   one.transport.addPeer(2n, [old.url]);
@@ -318,7 +318,7 @@ test("a new address replaces an old one; removed peers are left alone", async ()
   expect(moved.handler.messages).toEqual([]);
 });
 
-test("that a peer's process has ended is said, that it refuses us is not", async () => {
+test("reports a peer as gone when it stops listening, but not when it rejects requests", async () => {
   const [one, two] = (await start(2, { limits: hasty })) as [TestMember, TestMember];
   const refusing = await fakePeer((_, response) => response.writeHead(404).end());
   one.transport.addPeer(9n, [refusing]);
@@ -331,7 +331,7 @@ test("that a peer's process has ended is said, that it refuses us is not", async
   expect(one.handler.gone.length).toBeLessThanOrEqual(2); // At most once per stream.
 });
 
-test("of several addresses the one that answers is found", async () => {
+test("finds the working address among several", async () => {
   const two = await startOne(2n);
   const one = await startOne(1n, { limits: hasty });
   two.transport.addPeer(1n, [one.url]);
@@ -339,7 +339,7 @@ test("of several addresses the one that answers is found", async () => {
   await until(() => isConnected(one));
 });
 
-test("a member not known yet can be answered where it says", async () => {
+test("replies to an unknown member at its advertised URL", async () => {
   const one = await startOne(1n, { limits: hasty });
   const late = await startOne(5n, { limits: hasty });
   late.transport.addPeer(1n, [one.url]);
@@ -351,7 +351,7 @@ test("a member not known yet can be answered where it says", async () => {
   expect(late.handler.messages[0]?.commit).toBe(77);
 });
 
-test("closing is quick and leaves nothing that fails", async () => {
+test("closes quickly with messages in flight and ignores later sends", async () => {
   const [one, two, three] = (await start(3)) as [TestMember, TestMember, TestMember];
   one.transport.send([append(1n, 2n, 0, Buffer.alloc(9 << 20)), heartbeat(1n, 3n)]);
   const started = systemClock.now();
@@ -361,7 +361,7 @@ test("closing is quick and leaves nothing that fails", async () => {
   expect(one.transport.health()).toEqual([]);
 });
 
-test("members tell each other that they answer polls, as long as they are connected", async () => {
+test("reports support for applied polls only while the peer is connected", async () => {
   const [one, two] = (await start(2)) as [TestMember, TestMember];
   await until(() => one.transport.answersPolls(2n));
   const context = Buffer.from("question");

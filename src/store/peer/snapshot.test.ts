@@ -66,7 +66,7 @@ const digest = async (path: string) =>
 /** Lists the files in the member's snapshot directory. */
 const received = (member: TestMember) => systemDisk.list(join(folder, `${member.id}`));
 
-test("a snapshot goes from disk to disk and is reported when it was taken over", async () => {
+test("transfers a snapshot file and reports success after the receiver has accepted it", async () => {
   const [one, two] = await startTwo();
   let release = (): void => undefined;
   two.handler.onSnapshotHook = () => new Promise((resolve) => (release = resolve));
@@ -89,7 +89,7 @@ test("a snapshot goes from disk to disk and is reported when it was taken over",
   expect(two.transport.metrics.of(1n).snapshotsReceived.value).toBe(1);
 });
 
-test("an empty file passes; one at a time to the same peer", async () => {
+test("transfers an empty file and fails a concurrent snapshot to the same peer", async () => {
   const [one, two] = await startTwo();
   const file = await databaseFile(0);
   one.transport.sendSnapshot(snapshotMessage(), file);
@@ -102,7 +102,7 @@ test("an empty file passes; one at a time to the same peer", async () => {
   expect(two.handler.snapshots.length).toBe(1);
 });
 
-test("nobody to send to, no file, a file of another size: it failed, and is said once", async () => {
+test("reports one failure each for an unknown peer, a missing file, a wrong size and a bare MsgSnap", async () => {
   const [one] = await startTwo();
   const file = await databaseFile(1000);
   one.transport.sendSnapshot(snapshotMessage({ to: 8n }), file);
@@ -117,7 +117,7 @@ test("nobody to send to, no file, a file of another size: it failed, and is said
   expect(one.handler.snapshotsSent.every(([, ok]) => !ok)).toBe(true);
 });
 
-test("a receiver that refuses, or fails to take it over, is heard", async () => {
+test("reports failure when the receiver rejects or cannot install the snapshot", async () => {
   const [one, two] = await startTwo();
   const file = await databaseFile(1 << 20);
   two.handler.snapshotFolder = undefined;
@@ -135,7 +135,7 @@ test("a receiver that refuses, or fails to take it over, is heard", async () => 
   expect(one.handler.removedNotices).toBeGreaterThan(0);
 });
 
-test("a disk that fails leaves nothing behind", async () => {
+test("removes the temporary file when the disk fails", async () => {
   let failing = true;
   const disk = {
     ...systemDisk,
@@ -155,7 +155,7 @@ test("a disk that fails leaves nothing behind", async () => {
   expect(await received(two)).toEqual(["500.snap.db"]);
 });
 
-test("a file beyond the bound is refused", async () => {
+test("rejects a file above the size limit", async () => {
   const [one, two] = await startTwo({ limits: { ...hasty, snapshotBytesMax: 100_000 } });
   one.transport.sendSnapshot(snapshotMessage(), await databaseFile(3 << 20));
   await until(() => one.handler.snapshotsSent.length === 1);
@@ -191,7 +191,7 @@ function beginByHand(member: TestMember, announcedBytes: number): net.Socket {
   return socket;
 }
 
-test("a transfer that is cut, or stalls, leaves nothing behind", async () => {
+test("removes the temporary file when a transfer is aborted or stalls", async () => {
   const [, two] = await startTwo();
   const failures = two.transport.metrics.of(1n).snapshotReceiveFailures;
   const cut = beginByHand(two, 1_000_000);
@@ -207,7 +207,7 @@ test("a transfer that is cut, or stalls, leaves nothing behind", async () => {
   expect(two.handler.snapshots).toEqual([]);
 });
 
-test("a receiver that stops reading does not hold the sender for ever", async () => {
+test("times out when the receiver stops reading", async () => {
   const [one] = await startTwo();
   const server = net.createServer((socket) => {
     socket.on("error", () => undefined);
@@ -224,7 +224,7 @@ test("a receiver that stops reading does not hold the sender for ever", async ()
   expect(one.transport.metrics.of(7n).snapshotSendDoneBytes).toBeLessThan(20 << 20);
 });
 
-test("only a snapshot is taken for one, and its length is looked at first", async () => {
+test("rejects a message that is not a MsgSnap, too long, truncated or misaddressed", async () => {
   const two = await startMember(2n, { limits: hasty });
   closers.push(() => two.close());
   two.handler.snapshotFolder = folder;
@@ -260,7 +260,7 @@ test("only a snapshot is taken for one, and its length is looked at first", asyn
   expect(await readdir(folder)).toEqual([]);
 });
 
-test("closing ends a transfer under way", async () => {
+test("closing aborts a transfer in progress", async () => {
   const [one, two] = await startTwo();
   two.handler.onSnapshotHook = () => new Promise(() => undefined);
   one.transport.sendSnapshot(snapshotMessage(), await databaseFile(1 << 20));

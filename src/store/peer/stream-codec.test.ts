@@ -78,7 +78,7 @@ function appends(seed: number, count: number): Message[] {
   return messages;
 }
 
-test("what etcd wrote is understood, wherever it is cut, and written again the same", () => {
+test("decodes etcd's message stream at any chunk size and re-encodes it identically", () => {
   const messages = decode("message", capturedMessageStream, [capturedMessageStream.length]);
   expect(messages.map(({ type }) => type)).toEqual([
     MessageType.preVote,
@@ -91,7 +91,7 @@ test("what etcd wrote is understood, wherever it is cut, and written again the s
   }
 });
 
-test("the appends that etcd wrote are understood, and written again with the same meaning", () => {
+test("decodes etcd's msgapp stream and re-encodes it to the same messages", () => {
   const messages = decode("msgapp", capturedAppStream, [capturedAppStream.length]);
   const entries = messages.flatMap((message) => message.entries);
   const last = Math.max(...entries.map(({ index }) => index));
@@ -108,7 +108,7 @@ test("the appends that etcd wrote are understood, and written again with the sam
   expect(decode("msgapp", again, [99]).map(plain)).toEqual(messages.map(plain));
 });
 
-test("messages pass a stream as they were, cut anywhere", () => {
+test("messages survive a round trip at any chunk size", () => {
   fc.assert(
     fc.property(
       fc.array(anyMessage, { maxLength: 8 }),
@@ -125,7 +125,7 @@ test("messages pass a stream as they were, cut anywhere", () => {
   );
 });
 
-test("appends pass a stream as they were, mostly without saying what follows", () => {
+test("appends survive a round trip, and consecutive ones use compact frames", () => {
   for (let seed = 1; seed <= 40; seed++) {
     const messages = appends(seed, 60);
     const bytes = encode("msgapp", messages, 1 + (seed % 7));
@@ -154,7 +154,7 @@ test("appends pass a stream as they were, mostly without saying what follows", (
   });
 });
 
-test("a length is refused before anything is kept for it", () => {
+test("rejects an oversized length or unknown frame type before buffering data", () => {
   const length = Buffer.alloc(9);
   writeUint64(length, 1, maxMessageBytes + 1);
   for (const [kind, head] of [
@@ -169,7 +169,7 @@ test("a length is refused before anything is kept for it", () => {
   }
 });
 
-test("entries that do not follow are refused", () => {
+test("rejects entries that are not consecutive", () => {
   const messages = appends(3, 1);
   const wrong = aMessage({ ...messages[0], type: MessageType.app, term: 1, logTerm: 1, index: 7 });
   const skipped = { ...wrong, entries: entriesFrom(8, 1, 1) };
@@ -177,7 +177,7 @@ test("entries that do not follow are refused", () => {
   expect(() => decode("msgapp", bytes, [100])).toThrow("entry 9 where 8 follows");
 });
 
-test("noise ends in messages or in a status, never in anything else", () => {
+test("corrupt input throws only StatusError", () => {
   fc.assert(
     fc.property(fc.nat(), fc.uint8Array({ maxLength: 12 }), fc.boolean(), (seed, noise, isApp) => {
       const kind = isApp ? "msgapp" : "message";
