@@ -1,5 +1,5 @@
-// What candidates and pre-candidates do with a message: they count votes, and give up as soon as somebody
-// else leads in their term.
+// Message handling for candidates and pre-candidates. They count votes, and become followers when
+// they hear from a leader of their term.
 
 import { campaign } from "./election.ts";
 import { handleAppend, handleHeartbeat, handleSnapshot } from "./follower.ts";

@@ -1,16 +1,25 @@
-// Elections: when one is started, how votes are asked for, and when one is given.
+// Leader election: starting a campaign, requesting votes and granting them.
 
 import { makeMessage, noBytes } from "./make-message.ts";
 import { type Message, MessageType } from "./message.ts";
 import type { RaftCore } from "./raft-core.ts";
 
-/** `transfer`: the leader has asked for it, so nobody is to hold against it that there is a leader. */
+/**
+ * A `transfer` election was requested by the leader, so voters take part even if they have heard
+ * from it recently.
+ */
 export type ElectionKind = "preElection" | "election" | "transfer";
 
-/** The context of a vote request in a transfer. Members know it by these bytes. */
+/**
+ * The context that marks a vote request as part of a leadership transfer. The bytes must match
+ * etcd's.
+ */
 const transferContext: Uint8Array = new TextEncoder().encode("CampaignTransfer");
 
-/** Campaigns if this member may lead and knows the configuration that is in force. */
+/**
+ * Starts a campaign if this member is eligible to lead and has applied all committed configuration
+ * changes.
+ */
 export function startElection(core: RaftCore, kind: ElectionKind): void {
   if (core.role === "leader") return;
   if (!core.isPromotable()) {
@@ -24,12 +33,12 @@ export function startElection(core: RaftCore, kind: ElectionKind): void {
   campaign(core, kind);
 }
 
-/** Asks every voter; its own vote comes back when it is durable. */
+/** Requests a vote from every voter. The member's own vote is counted only once it is durable. */
 export function campaign(core: RaftCore, kind: ElectionKind): void {
   const isPre = kind === "preElection";
   if (isPre) core.becomePreCandidate();
   else core.becomeCandidate();
-  // A pre-vote is for the term that would begin.
+  // A pre-vote is requested for the next term, without incrementing the current one.
   const term = isPre ? core.term + 1 : core.term;
   const lastIndex = core.log.lastIndex();
   const lastTerm = core.log.lastTerm();
@@ -47,7 +56,10 @@ export function campaign(core: RaftCore, kind: ElectionKind): void {
   }
 }
 
-/** A request for a vote that disturbs a leader in office, who was heard within an election timeout. */
+/**
+ * Returns whether `message` is a vote request to ignore because this member has heard from a leader
+ * within the election timeout (Raft thesis, section 4.2.3).
+ */
 export function ignoresElection(core: RaftCore, message: Message): boolean {
   if (message.type !== MessageType.vote && message.type !== MessageType.preVote) return false;
   const hasLease =
@@ -63,8 +75,8 @@ function isTransfer(context: Uint8Array): boolean {
 }
 
 /**
- * Votes for who asks first in a term and is not behind. Learners vote too: one that was promoted may
- * not have heard of it, and its vote may be the one that is missing.
+ * Grants the vote of a term to the first candidate whose log is up to date. Learners vote too,
+ * because a learner may not know yet that it was promoted, and its vote may be needed for a quorum.
  */
 export function answerVoteRequest(core: RaftCore, message: Message): void {
   const { from, term, index, logTerm } = message;
@@ -78,8 +90,8 @@ export function answerVoteRequest(core: RaftCore, message: Message): void {
     core.send(refusal);
     return;
   }
-  // The term of the request, not the own one, which a pre-vote leaves behind: who asked would take
-  // the answer for an old one.
+  // Reply with the request's term. After a pre-vote this member's own term is lower, and the
+  // candidate would discard a response with that term as stale.
   core.send(makeMessage(type, from, 0n, term));
   if (isPre) return;
   core.electionElapsed = 0;

@@ -1,4 +1,4 @@
-// Who becomes leader, who stays it, and who disturbs nobody.
+// Scenario tests of leader election, including pre-vote and checkQuorum.
 
 import { describe, expect, it } from "vitest";
 import { MessageType } from "./message.ts";
@@ -61,7 +61,7 @@ describe("an election", () => {
   it("is not won with a log that is behind: first the last term counts, then the length", () => {
     const group = new TestGroup({ voters: five });
     group.elect(1n);
-    // 3, 4 and 5 have what 2 has not.
+    // Members 3, 4 and 5 get an entry that member 2 lacks.
     group.isolate(2n);
     group.propose(1n, "a");
     group.isolate(1n);
@@ -69,7 +69,8 @@ describe("an election", () => {
     group.isolate(1n);
     group.elect(2n);
     expect(group.raft(2n).role).not.toBe("leader");
-    // 1 writes a lot that nobody gets, 3 leads in a later term: 1 is longer, and behind.
+    // Member 1 appends unreplicated entries and member 3 leads a later term, so member 1's log is
+    // longer but stale.
     group.isolate(1n);
     group.propose(1n, "x", "y", "z");
     group.elect(3n);
@@ -107,7 +108,8 @@ describe("an election", () => {
     group.elect(1n);
     expect(group.raft(1n).status()).toMatchObject({ role: "candidate", term: 2 });
     expect(group.delivered).toEqual([]);
-    // Had it led in term 2, it would now do so again with another log.
+    // The restart loses term 2. If the member had already led that term, it could now lead it again
+    // with another log.
     group.restart(1n);
     expect(group.raft(1n).term).toBe(1);
     group.heal();
@@ -163,7 +165,7 @@ describe("with pre-votes", () => {
     group.elect(1n);
     group.isolate(3n);
     group.propose(1n, "a");
-    // It was asked by a member without pre-votes, as during an upgrade.
+    // Simulate a vote request from a member that has pre-vote disabled, as during an upgrade.
     const vote = { ...group.delivered[0], type: MessageType.vote, to: 3n, from: 2n, term: 9 };
     group.raft(3n).step(vote as (typeof group.delivered)[number]);
     group.settle();

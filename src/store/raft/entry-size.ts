@@ -1,10 +1,13 @@
-// How much an entry weighs: its payload (what bounds a leader's uncommitted entries and what is in
-// flight) and its protobuf encoding (what bounds messages and what is being applied).
+// Computes entry sizes. The payload size limits uncommitted and in-flight entries. The encoded
+// protobuf size limits append messages and the entries that are being applied.
 
 import { varintSize } from "../../base/encoding/varint.ts";
 import type { Entry, Proposal } from "./types.ts";
 
-/** Bytes of one raftpb.Entry. A normal entry has no type field, an empty one no data field. */
+/**
+ * Returns the size of an encoded raftpb.Entry. The type is omitted for normal entries, and the data
+ * for empty ones.
+ */
 export function encodedSize(entry: Entry): number {
   const { length } = entry.data;
   let bytes = 2 + varintSize(entry.term) + varintSize(entry.index);
@@ -13,14 +16,14 @@ export function encodedSize(entry: Entry): number {
   return bytes;
 }
 
-/** Sum of `encodedSize`. */
+/** Returns the total encoded size of `entries`. */
 export function encodedSizeOf(entries: readonly Entry[]): number {
   let bytes = 0;
   for (let i = 0; i < entries.length; i++) bytes += encodedSize(entries[i] as Entry);
   return bytes;
 }
 
-/** Sum of the data alone: an empty entry weighs nothing. */
+/** Returns the total size of the entries' data, so an empty entry counts as 0. */
 export function payloadSizeOf(entries: readonly Proposal[]): number {
   let bytes = 0;
   for (let i = 0; i < entries.length; i++) bytes += (entries[i] as Proposal).data.length;
@@ -28,8 +31,8 @@ export function payloadSizeOf(entries: readonly Proposal[]): number {
 }
 
 /**
- * The largest `end` for which entries[from, end) encode to at most `maxBytes`. At least one entry is
- * let through, however large, when there is one.
+ * Returns the largest `end` for which entries[from, end) encode to at most `maxBytes`. The first
+ * entry is always included, even if it exceeds the limit.
  */
 export function endWithin(
   entries: readonly Entry[],

@@ -1,5 +1,5 @@
-// What a follower does with a message: it takes over its leader's log and passes on what only a leader can
-// answer.
+// Message handling for followers. A follower replicates the leader's log and forwards requests that
+// only the leader can serve.
 
 import { startElection } from "./election.ts";
 import { type MessageDraft, makeMessage } from "./make-message.ts";
@@ -30,11 +30,12 @@ export function stepFollower(core: RaftCore, message: Message): "dropped" | unde
       if (core.leader !== 0n) forward(core, message);
       return undefined;
     case MessageType.forgetLeader:
-      // A leader that serves reads by lease counts on being remembered.
+      // Lease-based reads rely on followers not voting until the leader's lease has expired, so
+      // they must not forget it.
       if (core.config.readOnlyOption !== "leaseBased") core.leader = 0n;
       return undefined;
     case MessageType.timeoutNow:
-      // The leader wants it, so there is nothing to find out by a pre-vote.
+      // The leader requested this election, so a pre-vote is unnecessary.
       startElection(core, "transfer");
       return undefined;
     case MessageType.readIndexResp: {
@@ -58,7 +59,10 @@ function hearLeader(core: RaftCore, message: Message): void {
   core.leader = message.from;
 }
 
-/** Takes entries over, or says where this log may still agree with the leader's. */
+/**
+ * Appends the leader's entries, or rejects them with a hint at the last index where the two logs
+ * may match.
+ */
 export function handleAppend(core: RaftCore, message: Message): void {
   const { log } = core;
   if (!followEachOther(message)) return;
@@ -73,7 +77,8 @@ export function handleAppend(core: RaftCore, message: Message): void {
   if (last !== undefined) {
     answer.index = last;
   } else {
-    // The hint passes over everything here of a larger term: none of it can be in the leader's log.
+    // The hint skips local entries with a term above `logTerm`, because they cannot match the
+    // leader's log at or before this index.
     const end = Math.min(message.index, log.lastIndex());
     const hint = log.lastPossibleMatch(end, message.logTerm);
     answer.index = message.index;
@@ -84,7 +89,10 @@ export function handleAppend(core: RaftCore, message: Message): void {
   core.send(answer);
 }
 
-/** A log with a gap could not be repaired: nothing else checks what comes from the network. */
+/**
+ * Checks that a message's first and last entries have the expected indexes. A gap would corrupt the
+ * log, and no other layer validates this input from the network.
+ */
 function followEachOther({ index, entries }: Message): boolean {
   if (entries.length === 0) return true;
   const last = entries[entries.length - 1];
@@ -101,8 +109,8 @@ export function handleHeartbeat(core: RaftCore, message: Message): void {
 export function handleSnapshot(core: RaftCore, message: Message): void {
   if (message.snapshot === undefined) return;
   const outcome = restoreSnapshot(core, message.snapshot);
-  // Without an answer the leader finds out with its next heartbeat, and sends another snapshot. With one it
-  // would do so at once, and again and again.
+  // Send no response. The leader then retries after its next heartbeat, whereas a response would
+  // make it resend the snapshot immediately, in a loop.
   if (outcome === "later") return;
   const answer = makeMessage(MessageType.appResp, message.from);
   answer.index = outcome === "restored" ? core.log.lastIndex() : core.log.committed;

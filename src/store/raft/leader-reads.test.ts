@@ -6,7 +6,10 @@ import { makeMessage } from "./make-message.ts";
 import { localAppendThread, type Message, MessageType } from "./message.ts";
 import { RawNode } from "./raw-node.ts";
 
-/** The only voter, with a learner, and with entry 2 not known to be committed. */
+/**
+ * Creates the only voter of a group with one learner. Entry 2 is in its log but is not known to be
+ * committed.
+ */
 function loneVoter(): { node: RawNode; storage: LogStorage } {
   const confState = {
     voters: [1n],
@@ -34,7 +37,10 @@ function loneVoter(): { node: RawNode; storage: LogStorage } {
   return { node, storage };
 }
 
-/** Runs Readys; what is written is durable at once. Messages to others, and the indexes of own reads. */
+/**
+ * Processes all Readys with instant writes. Returns the messages to peers and the indexes of local
+ * reads.
+ */
 function run({ node, storage }: ReturnType<typeof loneVoter>): {
   sent: Message[];
   reads: number[];
@@ -64,7 +70,7 @@ it("a lone voter answers reads only when it has committed in its term", () => {
   const member = loneVoter();
   const { node } = member;
   node.campaign();
-  // Its own vote is counted; the first entry of its term is not durable yet.
+  // Count the member's own vote, but leave the first entry of its term unwritten.
   const vote = node.ready().messages.find(({ to }) => to === localAppendThread) as Message;
   for (const response of vote.responses) node.step(response);
   expect(node.role).toBe("leader");

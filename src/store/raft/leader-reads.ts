@@ -1,5 +1,6 @@
-// Linearizable reads on the leader: a request is answered with the commit index of the moment it came, as
-// soon as it is certain that nobody else led then.
+// The leader's side of ReadIndex (Raft thesis, section 6.4). The leader records its commit index
+// when a read arrives, and returns that index once a quorum has confirmed that it is still the
+// leader.
 
 import { makeMessage } from "./make-message.ts";
 import { type Message, MessageType } from "./message.ts";
@@ -7,21 +8,25 @@ import { jointIndex } from "./quorum/quorum.ts";
 import type { RaftCore } from "./raft-core.ts";
 import { broadcastHeartbeat } from "./replication.ts";
 
-/** Requests that wait at most. Who gets no answer asks again. */
+/** Maximum number of postponed reads. Further requests are dropped, and their senders retry. */
 const maxPostponed = 10_000;
 
-/** Takes a request, from this member or another. Its one entry carries the asker's context. */
+/** Handles a local or forwarded read request. Its single entry carries the requester's context. */
 export function requestRead(core: RaftCore, request: Message): void {
   if (request.entries.length !== 1) return;
   if (hasCommittedInTerm(core)) {
     startRound(core, request);
   } else if (core.postponedReads.length < maxPostponed) {
-    // Before its first commit a leader does not know what its predecessors have committed.
+    // Until a leader commits an entry in its own term, its commit index may be behind that of its
+    // predecessor.
     core.postponedReads.push(request);
   }
 }
 
-/** To be called when something was committed. */
+/**
+ * Starts the postponed reads once the leader has committed an entry in its term. Call this when the
+ * commit index advances.
+ */
 export function answerPostponedReads(core: RaftCore): void {
   if (core.postponedReads.length === 0 || !hasCommittedInTerm(core)) return;
   const requests = core.postponedReads;
@@ -29,7 +34,10 @@ export function answerPostponedReads(core: RaftCore): void {
   for (const request of requests) startRound(core, request);
 }
 
-/** A member has echoed a heartbeat's context: answers what a quorum has confirmed by now. */
+/**
+ * Records the context in a heartbeat response, and answers the reads that a quorum has now
+ * confirmed.
+ */
 export function confirmReads(core: RaftCore, message: Message): void {
   core.readOnly.acknowledge(message.from, message.context);
   const { voters, votersOutgoing } = core.tracker.config;
@@ -47,7 +55,10 @@ function startRound(core: RaftCore, request: Message): void {
   broadcastHeartbeat(core);
 }
 
-/** The only voter is certain by itself; a leader that was removed is not the one voter that it sees. */
+/**
+ * Returns whether this member is the only voter. The second check matters because a removed leader
+ * can also see a single voter.
+ */
 function isAlone(core: RaftCore): boolean {
   return core.tracker.isSingleton && core.tracker.isVoter(core.id);
 }

@@ -1,5 +1,5 @@
-// What a leader does with a message: it takes proposals and read requests, and follows each member's
-// progress by its answers.
+// Message handling for the leader. It accepts proposals and read requests, and updates each
+// follower's progress from its responses.
 
 import { decodeMembershipChange, type MembershipChange } from "./confchange/conf-change.ts";
 import { answerPostponedReads, confirmReads, requestRead } from "./leader-reads.ts";
@@ -47,7 +47,7 @@ export function stepLeader(core: RaftCore, message: Message): "dropped" | undefi
       snapshotReported(progress, !message.reject);
       break;
     case MessageType.unreachable:
-      // What was sent ahead is probably lost.
+      // The pipelined appends were probably lost.
       if (progress.state === "replicate") progress.becomeProbe();
       break;
     case MessageType.transferLeader:
@@ -57,7 +57,7 @@ export function stepLeader(core: RaftCore, message: Message): "dropped" | undefi
   return undefined;
 }
 
-/** Steps down when no quorum was heard since the last check. */
+/** Steps down if the leader has not heard from a quorum since the last check. */
 export function checkQuorum(core: RaftCore): void {
   if (!core.tracker.isQuorumActive()) {
     core.config.trace?.("steps down: a quorum is out of reach");
@@ -69,10 +69,13 @@ export function checkQuorum(core: RaftCore): void {
   }
 }
 
-/** Appends proposals and sends them out. "dropped": not now, or not by this member. */
+/**
+ * Appends proposals to the leader's log and broadcasts them. Returns "dropped" if the leader cannot
+ * accept them now.
+ */
 export function propose(core: RaftCore, proposals: readonly Proposal[]): "dropped" | undefined {
   if (proposals.length === 0) return "dropped";
-  // It leads on after it was removed, but takes nothing more.
+  // A leader that was removed from the configuration may still lead, but it accepts no proposals.
   if (core.tracker.progress(core.id) === undefined) return "dropped";
   if (core.leadTransferee !== 0n) return "dropped";
   const checked = checkConfChanges(core, proposals);
@@ -82,8 +85,8 @@ export function propose(core: RaftCore, proposals: readonly Proposal[]): "droppe
 }
 
 /**
- * Puts an empty entry in the place of each configuration change that must not be made now. Best effort:
- * what counts is the configuration when the entry is applied.
+ * Replaces each configuration change that is not allowed now with an empty entry. This check is
+ * best effort, because validity depends on the configuration at the time the entry is applied.
  */
 function checkConfChanges(
   core: RaftCore,
@@ -107,7 +110,10 @@ function checkConfChanges(
   return checked ?? proposals;
 }
 
-/** It may come from another member, so that bytes which are no change are not our bug. */
+/**
+ * Decodes a configuration change. Returns undefined for invalid bytes instead of throwing, because
+ * another member may have sent them.
+ */
 function decode(proposal: Proposal): MembershipChange | undefined {
   try {
     return decodeMembershipChange(proposal.type, proposal.data);
@@ -127,8 +133,9 @@ function refusalOf(core: RaftCore, change: MembershipChange): string | undefined
 }
 
 /**
- * Goes back to where the logs may agree. The hint is the end of the member's log as far as it can agree,
- * with its term there: all entries here of a larger term can be passed over in one step.
+ * Moves `next` back after a rejected append. The hint gives the follower's last index that can
+ * match, and its term there. The leader skips all of its own entries with a higher term, so it
+ * needs about one probe per term instead of one per entry.
  */
 function appendRefused(core: RaftCore, progress: Progress, message: Message): void {
   const { logTerm, rejectHint } = message;
@@ -146,7 +153,8 @@ function appendAccepted(core: RaftCore, progress: Progress, index: number): void
   } else if (progress.state === "replicate") {
     progress.inflights.freeUpTo(index);
   } else if (progress.match + 1 >= core.log.firstIndex()) {
-    // It has caught up far enough, by whatever means, that entries can follow.
+    // The follower has caught up to the leader's retained log, with or without the snapshot, so
+    // replication can resume.
     progress.becomeProbe();
     progress.becomeReplicate();
   }
@@ -158,7 +166,7 @@ function appendAccepted(core: RaftCore, progress: Progress, index: number): void
     sendAppend(core, progress, true);
   }
   if (isOther) {
-    // The window may be open by more than one message now.
+    // The acknowledgement may have freed several slots in the in-flight window.
     while (sendAppend(core, progress, false));
   }
   if (progress.id === core.leadTransferee && progress.match === core.log.lastIndex()) {
@@ -177,7 +185,10 @@ function heartbeatAnswered(core: RaftCore, progress: Progress, message: Message)
   }
 }
 
-/** The next append waits for the member's word on the snapshot, or for a heartbeat's answer. */
+/**
+ * Handles the outcome of a snapshot transfer. Appends stay paused until the follower acknowledges
+ * the snapshot or a heartbeat.
+ */
 function snapshotReported(progress: Progress, arrived: boolean): void {
   if (progress.state !== "snapshot") return;
   if (!arrived) progress.snapshotFailed();
@@ -185,13 +196,16 @@ function snapshotReported(progress: Progress, arrived: boolean): void {
   progress.appendsPaused = true;
 }
 
-/** Brings the member up to date first; then it is told to campaign at once. */
+/**
+ * Starts a leadership transfer. Once the target's log is up to date, the leader sends it
+ * MsgTimeoutNow.
+ */
 function transferLeadership(core: RaftCore, progress: Progress): void {
   if (progress.isLearner || core.leadTransferee === progress.id) return;
   core.leadTransferee = 0n;
   if (progress.id === core.id) return;
   core.config.trace?.(`transfers leadership to ${progress.id.toString(16)}`);
-  // The transfer has one election timeout.
+  // The transfer is aborted if it takes longer than one election timeout.
   core.electionElapsed = 0;
   core.leadTransferee = progress.id;
   if (progress.match === core.log.lastIndex()) {

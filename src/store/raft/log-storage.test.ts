@@ -65,7 +65,8 @@ describe("a log storage", () => {
   it("cuts by the encoded size, but gives one entry at least", () => {
     const storage = new LogStorage();
     storage.append([entry(1, 1, 10), entry(2, 1, 10), entry(3, 1, 10)]);
-    // Ten bytes and their length, a term and an index of two bytes each.
+    // Each entry encodes to 16 bytes: 10 of data, and 2 each for the data's header, the term and
+    // the index.
     expect(indexes(storage.entries(1, 4, 0))).toEqual([1]);
     expect(indexes(storage.entries(1, 4, 31))).toEqual([1]);
     expect(indexes(storage.entries(1, 4, 32))).toEqual([1, 2]);

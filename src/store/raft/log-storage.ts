@@ -1,6 +1,6 @@
-// The stable part of the log, in memory: what the node has made durable and the core may rely on.
-// It holds the entries after a compaction point without gaps, and the term of the last one before
-// them. Pure; the node writes here after its disk, never before.
+// An in-memory copy of the stable part of the log. It holds the contiguous entries after the
+// compaction point, and the term of the last compacted entry. It does no I/O. The caller adds
+// entries only after they are durable in the WAL.
 
 import { assert } from "../../base/assert.ts";
 import { endWithin } from "./entry-size.ts";
@@ -10,8 +10,8 @@ import type { Entry, HardState } from "./types.ts";
 export interface InitialLog {
   readonly hardState: HardState;
   /**
-   * What the entries come after; index 0 for a log that begins at its beginning. Its configuration is
-   * the one in force when everything up to RaftConfig.applied is applied.
+   * The position that `entries` follow, with index 0 for an uncompacted log. Its configuration must
+   * be the one in effect at `RaftConfig.applied`.
    */
   readonly snapshot: SnapshotMetadata;
   readonly entries: readonly Entry[];
@@ -31,7 +31,10 @@ export interface Backlog {
 /** A backlog begins near the end of the log, so it spans only the last few terms. */
 const maxPastTerms = 256;
 
-/** Forgotten entries are cut off the array's front when there are this many, and half of it is. */
+/**
+ * Compacted slots are removed from the array once there are this many and they make up at least
+ * half of it.
+ */
 const minForgotten = 1024;
 
 const emptyHardState: HardState = { term: 0, vote: 0n, commit: 0 };
@@ -42,14 +45,14 @@ const emptyConfState: ConfState = {
   learnersNext: [],
   autoLeave: false,
 };
-/** Stands where a forgotten entry was, so that its payload can be collected. */
+/** A placeholder for compacted entries, which lets their payloads be garbage collected. */
 const forgotten: Entry = { term: 0, index: 0, type: 0, data: new Uint8Array(0) };
 
 export class LogStorage {
-  /** Entry `i` is at `#entries[#forgotten + i - #baseIndex - 1]`. */
+  /** Entry `i` is at `#entries[#compactedSlots + i - #baseIndex - 1]`. */
   #entries: Entry[];
   #forgotten = 0;
-  /** The last entry that is gone, and its term. */
+  /** The index and term of the last compacted entry. */
   #baseIndex: number;
   #baseTerm: number;
   #hardState: HardState;
@@ -62,8 +65,8 @@ export class LogStorage {
   backlog: Backlog | undefined;
 
   /**
-   * What a follower gets that needs entries which are gone; undefined while there is none at hand.
-   * The node supplies it.
+   * Returns the snapshot for a follower that needs compacted entries, or undefined if none is
+   * available yet. The caller sets this.
    */
   snapshotSource: () => Snapshot | undefined = () => undefined;
 
@@ -81,7 +84,7 @@ export class LogStorage {
     return { hardState: this.#hardState, confState: this.#confState };
   }
 
-  /** The first entry that is here, or would be if there is none. */
+  /** Returns the index after the compaction point, even if the log is empty. */
   firstIndex(): number {
     return this.#baseIndex + 1;
   }
@@ -90,12 +93,14 @@ export class LogStorage {
     return this.#baseIndex + this.#entries.length - this.#forgotten;
   }
 
-  /** Bytes of payload that the entries hold. */
+  /** The total payload size of the stored entries. */
   get entryBytes(): number {
     return this.#entryBytes;
   }
 
-  /** Known from the entry before the first one up to the last one, else undefined. */
+  /**
+   * Returns the term at `index`, or undefined if `index` is outside [firstIndex - 1, lastIndex].
+   */
   term(index: number): number | undefined {
     if (index === this.#baseIndex) return this.#baseTerm;
     if (index < this.#baseIndex) return undefined;
@@ -109,8 +114,8 @@ export class LogStorage {
   }
 
   /**
-   * The entries [low, high), cut before they encode to more than `maxBytes`, but not before the first.
-   * Undefined when the first ones are gone. The array is the caller's own.
+   * Returns a new array with the entries in [low, high), limited to `maxBytes` of encoded size but
+   * including at least one entry. Returns undefined if `low` has been compacted.
    */
   entries(low: number, high: number, maxBytes: number): readonly Entry[] | undefined {
     if (low <= this.#baseIndex) return undefined;
@@ -120,7 +125,7 @@ export class LogStorage {
     return this.#entries.slice(low + shift, end);
   }
 
-  /** Adds durable entries; those that were at or after the first one's index are replaced. */
+  /** Appends durable entries, replacing any existing entries from the first new index on. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -141,7 +146,7 @@ export class LogStorage {
     this.#hardState = hardState;
   }
 
-  /** Everything before and at the snapshot is gone, and everything after it. */
+  /** Discards all entries and restarts the log after the snapshot. */
   applySnapshot(snapshot: Snapshot): void {
     const { index, term, confState } = snapshot.metadata;
     assert(index >= this.#baseIndex, `snapshot ${index} is older than ${this.#baseIndex}`);
@@ -155,8 +160,8 @@ export class LogStorage {
   }
 
   /**
-   * Forgets the entries up to `index`, which are applied and kept elsewhere. Costs as much as it
-   * forgets, not as much as there is.
+   * Discards the entries up to and including `index`, which must be applied. The amortized cost is
+   * proportional to the number of entries discarded, not to the length of the log.
    */
   compact(index: number): void {
     if (index <= this.#baseIndex) return;

@@ -1,5 +1,6 @@
-// How messages are made and which kinds there are. A message under construction is written to by the
-// core until it is handed out; all of them have the same shape, so that reading one is fast.
+// Constructs and classifies messages. The core mutates a message only until it is returned in a
+// Ready. All messages have the same fields in the same order, which keeps property access
+// monomorphic.
 
 import { localAppendThread, localApplyThread, type Message, MessageType } from "./message.ts";
 import type { Entry } from "./types.ts";
@@ -10,7 +11,7 @@ export const noEntries: readonly Entry[] = [];
 export const noBytes = new Uint8Array(0);
 const noResponses: readonly Message[] = [];
 
-/** `from` 0n and `term` 0 are filled in when the core sends it. */
+/** Creates an empty message. `RaftCore.send` fills in the default `from` and `term`. */
 export function makeMessage(type: MessageType, to: bigint, from = 0n, term = 0): MessageDraft {
   return {
     type,
@@ -30,7 +31,7 @@ export function makeMessage(type: MessageType, to: bigint, from = 0n, term = 0):
   };
 }
 
-/** Kinds that a member says to itself: from the network they are refused. */
+/** Message types that are local to a member and are rejected from the network. */
 const localTypes: ReadonlySet<MessageType> = new Set([
   MessageType.hup,
   MessageType.beat,
@@ -43,7 +44,7 @@ const localTypes: ReadonlySet<MessageType> = new Set([
   MessageType.storageApplyResp,
 ]);
 
-/** Kinds that make sense only from somebody in the configuration. */
+/** Response types, which are accepted only from members of the configuration. */
 const responseTypes: ReadonlySet<MessageType> = new Set([
   MessageType.appResp,
   MessageType.voteResp,
@@ -68,9 +69,10 @@ export function isLocalThread(id: bigint): boolean {
 }
 
 /**
- * Kinds that may leave only when everything before them is durable. Answers promise something; and whoever
- * asks for a vote promises its log, and its own vote: without these it could ask for the same term again
- * after a crash, with less, and be given what was meant for its first request.
+ * Returns whether a message must wait until all earlier state is durable. Append and vote responses
+ * make promises about that state. A vote request does too: if the candidate's term and log were
+ * lost in a crash, it could campaign for the same term with a shorter log and count the votes that
+ * were granted to its first request.
  */
 export function waitsForDisk(type: MessageType): boolean {
   return (

@@ -1,4 +1,4 @@
-// Members that come, learn, vote and go.
+// Scenario tests of membership changes: adding, promoting, demoting and removing members.
 
 import { describe, expect, it } from "vitest";
 import { MessageType } from "./message.ts";
@@ -78,7 +78,7 @@ describe("a change", () => {
   it("of the term before has to be applied before a new leader makes one", () => {
     const group = new TestGroup({ voters: three, spares: [4n, 5n] });
     group.elect(1n);
-    // 1's change reaches the others and is not committed.
+    // Member 1's change reaches the followers but is not committed.
     group.lose(MessageType.appResp);
     group.change(1n, [{ kind: "addVoter", id: 4n }]);
     group.isolate(1n);
@@ -134,7 +134,7 @@ describe("a change", () => {
   it("left behind by a leader that fell is finished by the next", () => {
     const group = new TestGroup({ voters: three, spares: [4n] });
     group.elect(1n);
-    // The joint configuration is committed; its leave is not.
+    // The joint configuration is committed, but the entry that leaves it is not.
     group.holdApplying(1n);
     group.change(1n, [
       { kind: "addVoter", id: 4n },
@@ -159,7 +159,8 @@ describe("a change", () => {
     group.holdApplying(3n);
     group.tick(1n, 3);
     expect(group.delivered.some(({ type }) => type === MessageType.snap)).toBe(true);
-    // It is still to apply the first change, to the configuration that this was made for.
+    // Member 3 must still apply the first change, so it keeps the configuration that the change was
+    // made for.
     expect(group.config(3n).voters).toEqual(three);
     group.heal();
     group.tick(1n, 5);
@@ -204,7 +205,7 @@ describe("a member that was removed", () => {
     const settings = { preVote: true, checkQuorum: true };
     const group = new TestGroup({ voters: [1n, 2n, 3n, 4n], settings });
     group.elect(1n);
-    // It does not hear of its own removal.
+    // Member 4 never learns that it was removed.
     group.isolate(4n);
     group.change(1n, [{ kind: "remove", id: 4n }]);
     group.heal();

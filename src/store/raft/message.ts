@@ -1,9 +1,13 @@
-// What members say to each other, and what the core says to its own log and state machine. Names and
-// numbers are raftpb's. Ids are bigint (0n: nobody), terms and indexes safe integers (0: none).
+// The messages that members exchange, and that the core sends to its local storage. Names and
+// numbers follow raftpb. Ids are bigints, where 0n means no member. Terms and indexes are safe
+// integers, where 0 means none.
 
 import type { Entry } from "./types.ts";
 
-/** raftpb.MessageType. From `storageAppend` to `forgetLeader` they never leave the member. */
+/**
+ * The values of raftpb.MessageType. The types from `storageAppend` to `forgetLeader` are local to a
+ * member.
+ */
 export const MessageType = {
   hup: 0,
   beat: 1,
@@ -29,14 +33,17 @@ export const MessageType = {
   storageApply: 21,
   storageApplyResp: 22,
   forgetLeader: 23,
-  /** Portal's own, and not the core's: how far a member has applied the log. */
+  /**
+   * A Portal extension that asks a member for its applied index. It is handled outside the Raft
+   * core.
+   */
   appliedPoll: 100,
   appliedPollResp: 101,
 } as const;
 
 export type MessageType = (typeof MessageType)[keyof typeof MessageType];
 
-/** Who votes: raftpb.ConfState. Lists are sorted. */
+/** The membership configuration, as in raftpb.ConfState. All lists are sorted. */
 export interface ConfState {
   readonly voters: readonly bigint[];
   readonly learners: readonly bigint[];
@@ -51,7 +58,10 @@ export interface SnapshotMetadata {
   readonly confState: ConfState;
 }
 
-/** A state that stands for all entries up to its index. The state itself travels beside it; `data` is small. */
+/**
+ * A snapshot replaces all entries up to its index. The database file is sent separately, so `data`
+ * is small.
+ */
 export interface Snapshot {
   readonly metadata: SnapshotMetadata;
   readonly data: Uint8Array;
@@ -64,19 +74,21 @@ export interface Message {
   readonly term: number;
   readonly logTerm: number;
   readonly index: number;
-  /** Shared with the log: never changed. */
+  /** The entries are shared with the log and must not be modified. */
   readonly entries: readonly Entry[];
   readonly commit: number;
   readonly vote: bigint;
   readonly snapshot: Snapshot | undefined;
   readonly reject: boolean;
   readonly rejectHint: number;
-  /** Empty when there is none. */
+  /** Opaque data that identifies a read or marks a transfer election. It is empty if unused. */
   readonly context: Uint8Array;
-  /** Of storageAppend and storageApply: what to step or send when it is done. */
+  /**
+   * The messages to deliver when the work of a storageAppend or storageApply message is complete.
+   */
   readonly responses: readonly Message[];
 }
 
-/** `to` of storageAppend and storageApply. */
+/** The pseudo ids to which storageAppend and storageApply messages are addressed. */
 export const localAppendThread = 0xffff_ffff_ffff_ffffn;
 export const localApplyThread = 0xffff_ffff_ffff_fffen;

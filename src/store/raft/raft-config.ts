@@ -1,5 +1,5 @@
-// What a raft core is told at its start. `completeConfig` checks it and fills in the rest; what does not
-// fit is a bug of the caller.
+// The settings of the Raft core. `completeConfig` fills in defaults, and fails an assertion if the
+// settings are invalid.
 
 import { assert } from "../../base/assert.ts";
 import type { Random } from "../../base/random.ts";
@@ -8,44 +8,72 @@ import { isLocalThread } from "./make-message.ts";
 
 export interface RaftConfig {
   readonly id: bigint;
-  /** Ticks without a word from the leader after which a follower campaigns: this to twice as many. */
+  /**
+   * The election timeout in ticks. A follower campaigns after a random time between one and two
+   * timeouts without a leader.
+   */
   readonly electionTick: number;
   readonly heartbeatTick: number;
   readonly storage: LogStorage;
-  /** The last entry that is applied already. Only after a restart. */
+  /** The index of the last applied entry. Set this only when restarting. */
   readonly applied?: number;
-  /** Storage work is handed out as messages and answered by messages; else by `advance`. */
+  /**
+   * If true, storage work is requested and acknowledged through messages. Otherwise the caller
+   * acknowledges it with `advance`.
+   */
   readonly asyncStorageWrites?: boolean;
-  /** Of one append message, encoded. 0: one entry each. */
+  /** Maximum encoded size of the entries in one append message. 0 means one entry per message. */
   readonly maxSizePerMsg: number;
-  /** Encoded bytes handed out to be applied and not reported back. Default: maxSizePerMsg. */
+  /**
+   * Maximum encoded size of the committed entries that are being applied at one time. Defaults to
+   * `maxSizePerMsg`.
+   */
   readonly maxCommittedSizePerReady?: number;
-  /** Payload bytes of the leader's uncommitted entries; more proposals are dropped. Default: no limit. */
+  /**
+   * Maximum payload size of the leader's uncommitted entries, above which proposals are dropped.
+   * Unlimited by default.
+   */
   readonly maxUncommittedEntriesSize?: number;
-  /** Appends on their way to one member. */
+  /** Maximum number of unacknowledged append messages per follower. */
   readonly maxInflightMsgs: number;
-  /** Payload bytes on their way to one member. 0, the default: no limit. */
+  /**
+   * Maximum payload size of the unacknowledged appends per follower. The default of 0 means
+   * unlimited.
+   */
   readonly maxInflightBytes?: number;
   /** The leader steps down when it has not heard from a quorum for an election timeout. */
   readonly checkQuorum?: boolean;
-  /** Asks whether an election could be won before it begins a new term. */
+  /**
+   * If true, a member checks that it could win an election before it increments its term (Raft
+   * thesis, section 9.6).
+   */
   readonly preVote?: boolean;
-  /** `leaseBased` needs checkQuorum, and clocks that run alike. */
+  /**
+   * How reads are confirmed. `leaseBased` skips the heartbeat round, and requires `checkQuorum` and
+   * bounded clock drift.
+   */
   readonly readOnlyOption?: "safe" | "leaseBased";
   readonly disableProposalForwarding?: boolean;
-  /** Configuration changes enter the log unchecked. Only for a caller that checks them itself. */
+  /**
+   * If true, the leader accepts configuration changes without validation. The caller must then
+   * validate them.
+   */
   readonly disableConfChangeValidation?: boolean;
   /** A leader that is no longer a voter becomes a follower. */
   readonly stepDownOnRemoval?: boolean;
   /**
-   * With asynchronous storage writes, etcd asks for votes before the candidate's own vote and log are
-   * durable. That is not safe: after a crash it may win the same term again with another log, or by answers
-   * to what it asked before. Only for comparisons with etcd; else the requests wait.
+   * If true, vote requests are sent before the candidate's own vote and log are durable, as
+   * etcd-io/raft does with asynchronous storage writes. This is unsafe: after a crash, the
+   * candidate could win the same term again with a different log, or with responses to its earlier
+   * requests. It exists only for tests that compare against etcd.
    */
   readonly voteRequestsBeforeDisk?: boolean;
-  /** Draws the election timeouts. */
+  /** The source of randomness for election timeouts. */
   readonly random: Random;
-  /** Gets a line for what happens rarely and is worth to be known: elections, transfers, refusals. */
+  /**
+   * Receives a log line for infrequent events, such as elections, leadership transfers and rejected
+   * proposals.
+   */
   readonly trace?: ((line: string) => void) | undefined;
 }
 
@@ -67,7 +95,7 @@ export function completeConfig(config: RaftConfig): CompleteConfig {
     applied: config.applied ?? 0,
     asyncStorageWrites: config.asyncStorageWrites ?? false,
     maxSizePerMsg: config.maxSizePerMsg,
-    // Not 0: that would never let a second entry be applied.
+    // The minimum is 1, because a limit of 0 would stop entries from being applied.
     maxCommittedSizePerReady: config.maxCommittedSizePerReady || config.maxSizePerMsg || 1,
     maxUncommittedEntriesSize: config.maxUncommittedEntriesSize || Number.POSITIVE_INFINITY,
     maxInflightMsgs: config.maxInflightMsgs,

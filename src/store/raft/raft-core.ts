@@ -1,7 +1,9 @@
-// The state of one member of a raft group, and what all of its roles share: terms, time in ticks, the two
-// queues of messages. Ticks and messages come in through step.ts. What a role does with them stands in
-// leader.ts, follower.ts and candidate.ts; elections in election.ts, configurations in reconfigure.ts.
-// Invariant: what `messagesAfterAppend` says is true only when all that came before it is durable.
+// The state of one Raft member that all roles share: its term, vote, log, timers and outgoing
+// messages. Ticks and messages enter through step.ts, which dispatches to leader.ts, follower.ts
+// and candidate.ts.
+//
+// Invariant: a message in `messagesAfterAppend` is delivered only after all state changes that
+// preceded it are durable.
 
 import { assert } from "../../base/assert.ts";
 import { payloadSizeOf } from "./entry-size.ts";
@@ -20,29 +22,41 @@ export class RaftCore {
   readonly tracker: Tracker;
   term = 0;
   vote = 0n;
-  /** 0n while none is known. */
+  /** The current leader, or 0n if it is unknown. */
   leader = 0n;
   role: Role = "follower";
-  /** To others; they may leave at once. */
+  /** Messages to other members that can be sent immediately. */
   messages: Message[] = [];
-  /** To others and to this member; they leave when everything before them is durable. */
+  /** Messages to other members or to this one that must wait until all earlier state is durable. */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
   readOnly = new ReadOnly();
-  /** Read requests that came before this leader had committed something in its term. */
+  /** Read requests that arrived before this leader committed an entry in its term. */
   postponedReads: Message[] = [];
-  /** Who is to lead next; 0n while no transfer is under way. */
+  /** The target of the leadership transfer in progress, or 0n if there is none. */
   leadTransferee = 0n;
-  /** No configuration change is proposed before this entry is applied: it may be one. */
+  /**
+   * An upper bound on the index of the latest configuration change. The leader accepts no new
+   * change until it is applied.
+   */
   pendingConfIndex = 0;
-  /** Payload of the leader's entries that are not applied yet, or less. */
+  /**
+   * A lower bound on the payload size of the entries that this leader has appended but not yet
+   * applied.
+   */
   uncommittedBytes = 0;
-  /** Ticks since the last election began, or since the last word from the leader. */
+  /**
+   * Ticks since the last election or message from the leader. On the leader, it counts ticks since
+   * the last quorum check.
+   */
   electionElapsed = 0;
   randomizedElectionTick = 0;
   heartbeatElapsed = 0;
 
-  /** Knows nothing of its storage's state yet: see `openCore`. */
+  /**
+   * Creates a core without loading its hard state or configuration. Use `openCore` to get a usable
+   * one.
+   */
   constructor(config: RaftConfig) {
     this.config = completeConfig(config);
     this.id = config.id;
@@ -54,7 +68,10 @@ export class RaftCore {
     });
   }
 
-  /** Queues a message: at once or behind the disk, as its kind demands. */
+  /**
+   * Queues a message, either for immediate sending or until pending writes are durable, depending
+   * on its type.
+   */
   send(message: MessageDraft): void {
     if (message.from === 0n) message.from = this.id;
     const { type } = message;
@@ -64,7 +81,8 @@ export class RaftCore {
       type === MessageType.preVote ||
       type === MessageType.preVoteResp;
     if (isElection) assert(message.term !== 0, "a vote is for a term");
-    // Those two are forwarded like something local: whoever leads by then may take them.
+    // Forwarded proposals and reads carry no term, so that the receiver can accept them even if the
+    // term has changed.
     else if (type === MessageType.prop || type === MessageType.readIndex) message.term = 0;
     else message.term = this.term;
     if (waitsForDisk(type) && !this.#goesEarly(type)) {
@@ -79,7 +97,7 @@ export class RaftCore {
     return type === MessageType.vote && this.config.voteRequestsBeforeDisk;
   }
 
-  /** It votes, and it is not about to be replaced by a snapshot. */
+  /** Returns whether this member may campaign: it must be a voter and have no pending snapshot. */
   isPromotable(): boolean {
     const own = this.tracker.progress(this.id);
     return own !== undefined && !own.isLearner && this.log.unstable.snapshot === undefined;
@@ -100,7 +118,7 @@ export class RaftCore {
     this.config.trace?.(`became candidate at term ${this.term}`);
   }
 
-  /** Neither the term nor the vote change: a pre-election binds nobody. */
+  /** Starts a pre-vote, which changes neither the term nor the vote. */
   becomePreCandidate(): void {
     assert(this.role !== "leader", "a leader does not campaign");
     this.tracker.clearVotes();
@@ -109,7 +127,7 @@ export class RaftCore {
     this.config.trace?.(`became pre-candidate at term ${this.term}`);
   }
 
-  /** The caller appends the first entry of the term. */
+  /** Becomes the leader. The caller must then append the first entry of the term. */
   becomeLeader(): void {
     assert(this.role !== "follower", "a follower has to campaign first");
     this.#reset(this.term);
@@ -119,8 +137,8 @@ export class RaftCore {
     assert(own !== undefined, "a leader is in its own configuration");
     own.becomeReplicate();
     own.recentActive = true;
-    // Whether the log's end holds a configuration change that is not applied is not looked up: until
-    // all of it is applied there may be one.
+    // Assume that any unapplied entry could be a configuration change. This avoids scanning the
+    // log.
     this.pendingConfIndex = this.log.lastIndex();
     this.config.trace?.(`became leader at term ${this.term}`);
   }
@@ -144,8 +162,8 @@ export class RaftCore {
   }
 
   /**
-   * Takes back the entries that are neither durable nor committed, with all that was said about them
-   * (see RawNode.abandonUnstable). Returns the new last index.
+   * Discards the entries that are neither durable nor committed, and the queued acknowledgements
+   * for them. Returns the new last index. See `RawNode.abandonUnstable`.
    */
   abandonUnstable(): number {
     const dropped = this.log.abandonUnstable();

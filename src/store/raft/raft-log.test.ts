@@ -6,12 +6,12 @@ import type { Entry } from "./types.ts";
 
 const noLimit = Number.POSITIVE_INFINITY;
 
-/** An entry for each term, from `first` on. */
+/** Returns one entry for each element of `terms`, starting at index `first`. */
 function entriesOf(first: number, terms: readonly number[], size = 0): Entry[] {
   return terms.map((term, i) => ({ term, index: first + i, type: 0, data: new Uint8Array(size) }));
 }
 
-/** A log whose first entries are stable and the others not. */
+/** Returns a log with stable entries followed by unstable entries of the given terms. */
 function logOf(stable: readonly number[], unstable: readonly number[], maxApplying = noLimit) {
   const storage = new LogStorage();
   storage.append(entriesOf(1, stable));
@@ -26,7 +26,7 @@ function termsOf(log: RaftLog): (number | undefined)[] {
   return terms;
 }
 
-/** Everything handed out so far is written. */
+/** Writes all unstable entries to storage and marks them stable. */
 function write(log: RaftLog): void {
   log.storage.append(log.unstable.next());
   log.unstable.accept();
@@ -54,7 +54,7 @@ describe("appending what a leader sends", () => {
     expect(log.appendAfter({ index: 3, term: 3 }, entriesOf(4, [4, 4]), 3)).toBe(5);
     expect(log.appendAfter({ index: 1, term: 1 }, entriesOf(2, [2, 3]), 99)).toBe(3);
     expect(termsOf(log)).toEqual([1, 2, 3, 4, 4]);
-    // No more than what the message shows to be the same.
+    // The commit index advances only as far as the message proves that the logs match.
     expect(log.committed).toBe(3);
   });
 

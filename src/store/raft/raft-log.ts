@@ -1,5 +1,7 @@
-// The whole log as the core sees it: the stable part (LogStorage) and after it the unstable one, and
-// how far it is committed, being applied and applied.
+// The Raft log as one sequence: the stable entries in LogStorage, followed by the entries in
+// UnstableLog. It also tracks the committed and applied indexes, and `applying`, which is the last
+// index given to the state machine.
+//
 // Invariant: applied <= applying <= committed <= lastIndex.
 
 import { assert } from "../../base/assert.ts";
@@ -9,7 +11,7 @@ import type { Snapshot } from "./message.ts";
 import { type Entry, EntryType, type HardState, type Proposal } from "./types.ts";
 import { UnstableLog } from "./unstable-log.ts";
 
-/** An index and the term that goes with it; term 0: not known. */
+/** The index and term of an entry. A term of 0 means that it is unknown. */
 export interface LogPosition {
   readonly index: number;
   readonly term: number;
@@ -20,11 +22,14 @@ const nothing: readonly Entry[] = [];
 export class RaftLog {
   readonly storage: LogStorage;
   readonly unstable: UnstableLog;
-  /** Known to be on the disks of a quorum. */
+  /** The highest index that is known to be committed. */
   committed: number;
   #applying: number;
   #applied: number;
-  /** Bounds what is handed out to be applied and not reported back. */
+  /**
+   * Maximum encoded size of the entries that were given to the state machine and are not yet
+   * reported as applied.
+   */
   readonly #maxApplyingBytes: number;
   #applyingBytes = 0;
   #applyingPaused = false;
@@ -52,7 +57,10 @@ export class RaftLog {
     return this.unstable.lastIndex() ?? this.storage.lastIndex();
   }
 
-  /** The term at `index`; undefined when the entry is gone or not there yet. */
+  /**
+   * Returns the term at `index`, or undefined if the entry is compacted or beyond the end of the
+   * log.
+   */
   term(index: number): number | undefined {
     const unstable = this.unstable.term(index);
     if (unstable !== undefined) return unstable;
@@ -70,19 +78,25 @@ export class RaftLog {
     return this.term(index) === term;
   }
 
-  /** Whether a log that ends so may get a vote: it is not behind this one. */
+  /**
+   * Returns whether a log that ends at (index, term) is at least as up to date as this one (Raft
+   * paper, section 5.4.1).
+   */
   isUpToDate(index: number, term: number): boolean {
     const lastTerm = this.lastTerm();
     return term > lastTerm || (term === lastTerm && index >= this.lastIndex());
   }
 
-  /** Adds proposals at the end. Returns the new last index. */
+  /** Appends proposals and returns the new last index. */
   appendProposals(term: number, proposals: readonly Proposal[]): number {
     this.unstable.appendProposals(term, this.lastIndex() + 1, proposals);
     return this.lastIndex();
   }
 
-  /** Adds entries which replace those of the same index. Committed ones can not be replaced. */
+  /**
+   * Appends the entries from position `start` on, replacing any at the same or later indexes. Those
+   * must not be committed.
+   */
   append(entries: readonly Entry[], start = 0): void {
     const first = entries[start];
     if (first === undefined) return;
@@ -91,8 +105,8 @@ export class RaftLog {
   }
 
   /**
-   * Takes a leader's entries, which follow `previous`, and its commit index. Returns the index of the
-   * last of them, or undefined when `previous` is not in this log.
+   * Appends the leader's entries after `previous` and advances the commit index. Returns the last
+   * index that the message covers, or undefined if `previous` does not match this log.
    */
   appendAfter(
     previous: LogPosition,
@@ -107,7 +121,10 @@ export class RaftLog {
     return lastNew;
   }
 
-  /** Where `entries` stops to be a part of this log. */
+  /**
+   * Returns the position in `entries` of the first entry that is missing from this log or conflicts
+   * with it.
+   */
   #firstMissing(entries: readonly Entry[]): number {
     const last = this.lastIndex();
     for (let i = 0; i < entries.length; i++) {
@@ -118,8 +135,9 @@ export class RaftLog {
   }
 
   /**
-   * The last place up to `index` where this log can agree with one whose entry there has `term`: its
-   * term here is not larger, or not known.
+   * Returns the last position at or before `index` where this log can match a log that has `term`
+   * at `index`. That is the last entry whose term is at most `term` or is unknown because of
+   * compaction.
    */
   lastPossibleMatch(index: number, term: number): LogPosition {
     for (let at = index; at > 0; at--) {
@@ -140,25 +158,34 @@ export class RaftLog {
     this.committed = index;
   }
 
-  /** Commits up to `index` if that is news and the entry there is of `term`. */
+  /**
+   * Advances the commit index to `index` if the entry there has `term`. Returns whether it
+   * advanced.
+   */
   maybeCommit(index: number, term: number): boolean {
     if (index <= this.committed || !this.matches(index, term)) return false;
     this.commitTo(index);
     return true;
   }
 
-  /** Whether something is handed out to be written, or waits to be. */
+  /**
+   * Returns whether any entry is not yet known to be durable, including entries that are being
+   * written.
+   */
   hasUnstable(): boolean {
     return this.unstable.entries.length > 0;
   }
 
   hasNextCommitted(allowUnstable: boolean): boolean {
-    // A snapshot goes first: what comes before it in the log is not applied any more.
+    // A pending snapshot must be applied first, and it supersedes all entries before it.
     if (this.#applyingPaused || this.unstable.snapshot !== undefined) return false;
     return this.#applying < this.#maxAppliable(allowUnstable);
   }
 
-  /** What may be applied next. With `allowUnstable` also what is not durable here. */
+  /**
+   * Returns the next committed entries to apply. With `allowUnstable`, they may include entries
+   * that are not durable locally.
+   */
   nextCommitted(allowUnstable: boolean): readonly Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return nothing;
     const end = this.#maxAppliable(allowUnstable) + 1;
@@ -175,18 +202,22 @@ export class RaftLog {
     return allowUnstable ? this.committed : Math.min(this.committed, this.unstable.offset - 1);
   }
 
-  /** `entries` of nextCommitted are handed out. */
+  /** Records that `entries`, a result of `nextCommitted`, were given to the state machine. */
   acceptApplying(entries: readonly Entry[], allowUnstable: boolean): void {
     const { index } = entries[entries.length - 1] as Entry;
     this.#applying = index;
     if (this.#maxApplyingBytes === Number.POSITIVE_INFINITY) return;
     this.#applyingBytes += encodedSizeOf(entries);
-    // Handed out less than there is: the next one would have been too much.
+    // If committed entries were left out, the next one did not fit in the size limit, so pause in
+    // that case too.
     this.#applyingPaused =
       this.#applyingBytes >= this.#maxApplyingBytes || index < this.#maxAppliable(allowUnstable);
   }
 
-  /** Everything up to `index` is applied; `entries` are those of it that nextCommitted gave. */
+  /**
+   * Advances the applied index. `entries` are the results of `nextCommitted` that no longer count
+   * toward the size limit.
+   */
   appliedTo(index: number, entries: readonly Entry[]): void {
     assert(
       index <= this.committed && index >= this.#applied,
@@ -199,20 +230,23 @@ export class RaftLog {
     this.#applyingPaused = this.#applyingBytes >= this.#maxApplyingBytes;
   }
 
-  /** What is committed is replaced by a leader's snapshot. */
+  /** Replaces the log with a snapshot from the leader. */
   restore(snapshot: Snapshot): void {
     this.committed = snapshot.metadata.index;
     this.unstable.restore(snapshot);
   }
 
-  /** What a follower gets that is too far behind; undefined while there is none. */
+  /**
+   * Returns the snapshot for a follower that needs compacted entries, or undefined if none is
+   * available yet.
+   */
   snapshot(): Snapshot | undefined {
     return this.unstable.snapshot ?? this.storage.snapshotSource();
   }
 
   /**
-   * Takes over what an earlier run made durable and applied. What is applied was committed, also when
-   * the hard state that says so was not written any more.
+   * Restores the commit and applied indexes after a restart. An applied entry was committed, even
+   * if the hard state that recorded its commit was lost.
    */
   load(hardState: HardState, applied: number): void {
     const committed = Math.max(hardState.commit, applied);
@@ -225,13 +259,16 @@ export class RaftLog {
     if (applied > 0) this.appliedTo(applied, nothing);
   }
 
-  /** Entries from `index` on, at most `maxBytes` or one; undefined when they are gone. */
+  /** Returns the entries from `index` to the end of the log, limited as in `slice`. */
   entriesFrom(index: number, maxBytes: number): readonly Entry[] | undefined {
     const last = this.lastIndex();
     return index > last ? nothing : this.slice(index, last + 1, maxBytes);
   }
 
-  /** The entries [low, high), at most `maxBytes` or one; undefined when the first ones are gone. */
+  /**
+   * Returns the entries in [low, high), limited to `maxBytes` but including at least one. Returns
+   * undefined if `low` is compacted.
+   */
   slice(low: number, high: number, maxBytes: number): readonly Entry[] | undefined {
     if (low < this.firstIndex()) return undefined;
     if (low >= high) return nothing;
@@ -246,24 +283,29 @@ export class RaftLog {
     const left = maxBytes - encodedSizeOf(stable);
     if (left <= 0) return stable;
     const more = unstable.slice(0, endWithin(unstable, 0, high - offset, left));
-    // One entry is let through whatever its size, but here there are some already.
+    // `endWithin` always includes one entry. The result is already non-empty, so leave that entry
+    // out if it does not fit.
     if (more.length === 1 && encodedSizeOf(more) > left) return stable;
     return stable.concat(more);
   }
 
-  /** Whether what is committed and not applied holds a change of the configuration. */
+  /** Returns whether a configuration change is committed but not yet applied. */
   hasUnappliedConfChange(): boolean {
     return this.#hasConfChange(this.committed);
   }
 
-  /** The same of what is handed out to be applied, and is not reported back. */
+  /**
+   * Returns whether a configuration change was given to the state machine and is not yet reported
+   * as applied.
+   */
   isApplyingConfChange(): boolean {
-    // A snapshot that waits was taken because there was none, and nothing is handed out after it.
+    // A snapshot is accepted only while no change is being applied, and no entries are applied
+    // while it is pending.
     if (this.unstable.snapshot !== undefined) return false;
     return this.#hasConfChange(this.#applying);
   }
 
-  /** Whether what is not applied holds one, up to entry `last`. */
+  /** Returns whether the unapplied entries up to `last` include a configuration change. */
   #hasConfChange(last: number): boolean {
     for (let low = this.#applied + 1; low <= last; ) {
       const page = this.slice(low, last + 1, this.#maxApplyingBytes);
@@ -278,8 +320,8 @@ export class RaftLog {
   }
 
   /**
-   * Drops what is neither committed nor in the stable log; what stays and is not in the stable log is
-   * handed out again. Returns what was dropped.
+   * Discards and returns the entries that are neither committed nor in stable storage. Committed
+   * entries that are not in stable storage are submitted for writing again.
    */
   abandonUnstable(): readonly Entry[] {
     let durable = Math.min(this.storage.lastIndex(), this.lastIndex());

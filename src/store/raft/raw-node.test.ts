@@ -44,7 +44,7 @@ function makeNode(
   return { node, storage };
 }
 
-/** Runs Readys until there are none; what is written is durable at once. Returns them all. */
+/** Processes Readys with instant writes until none is left, and returns them. */
 function settle({ node, storage }: { node: RawNode; storage: LogStorage }): Ready[] {
   const readys: Ready[] = [];
   while (node.hasReady()) {
@@ -127,7 +127,8 @@ describe("asynchronous storage writes", () => {
       answer.index = 6;
       node.step(answer);
     }
-    // Two of three have it, but not this member's disk: committed, and not to be applied yet.
+    // Both followers have the entry, so it is committed. It is not applied until it is durable on
+    // the leader too.
     expect(node.commit).toBe(6);
     expect(node.ready().committedEntries).toEqual([]);
   });
@@ -180,7 +181,7 @@ describe("a start", () => {
       snapshot: { index: 5, term: 3, confState: confStateOf([1n, 2n, 3n]) },
       entries: [6, 7, 8, 9].map((index) => ({ term: 4, index, ...proposal(1) })),
     });
-    // It was applied, although the log does not know yet that it is committed.
+    // Entry 9 was applied, although the hard state does not record it as committed.
     expect(makeNode([], { storage, applied: 9 }).node.commit).toBe(9);
     const member = makeNode([], { storage, applied: 7 });
     const { term, vote, commit, applied, lastIndex, role } = member.node.status();
@@ -365,7 +366,10 @@ describe("a lone voter that can not write", () => {
 });
 
 describe("A member that needs a snapshot", () => {
-  /** Member 3 has nothing of the log, which begins after entry 5; entry 6 is committed. */
+  /**
+   * Sets up a leader whose log starts after entry 5, with entry 6 committed. Member 3 has an empty
+   * log.
+   */
   function sendSnapshot() {
     const { node, storage } = leaderOf([1n, 2n, 3n], { checkQuorum: true });
     const metadata = { index: 5, term: 1, confState: confStateOf([1n, 2n, 3n]) };

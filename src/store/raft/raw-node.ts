@@ -1,5 +1,9 @@
-// The raft core as a node uses it: inputs in (ticks, proposals, messages, completions), a Ready out. The
-// caller drives it: it does nothing by itself, and the same inputs give the same Readys.
+// RawNode is the entry point of the Raft core. Its design follows etcd-io/raft
+// (https://github.com/etcd-io/raft); see README.md in this directory.
+//
+// The core is a deterministic state machine with no I/O or timers. The caller feeds it ticks,
+// proposals, messages and storage responses, and carries out the work in each Ready. The same
+// inputs always produce the same Readys.
 
 import { assert } from "../../base/assert.ts";
 import { encodeConfChange } from "../../wire/conf-change.ts";
@@ -32,19 +36,19 @@ import { type Entry, EntryType, type HardState, type Proposal } from "./types.ts
 
 export type { RaftConfig } from "./raft-config.ts";
 
-/** Why a message was not taken; undefined when it was. */
+/** The reason why `step` rejected a message. */
 export type StepRefusal = "unknownPeer" | "dropped" | "local";
 
 export class RawNode {
   readonly #core: RaftCore;
   readonly #isAsync: boolean;
-  /** What the last Ready said. */
+  /** The soft and hard state as of the last Ready. */
   #softState: SoftState;
   #hardState: HardState;
-  /** What `advance` reports back for the Ready that is out. */
+  /** The local messages that `advance` steps for the outstanding Ready. */
   #onAdvance: Message[] = [];
 
-  /** Takes up what the storage holds. */
+  /** Starts as a follower with the state in `config.storage`. */
   constructor(config: RaftConfig) {
     this.#core = openCore(config);
     this.#isAsync = config.asyncStorageWrites ?? false;
@@ -72,7 +76,7 @@ export class RawNode {
     return this.#core.log.lastIndex();
   }
 
-  /** 0n while none is known. */
+  /** The current leader, or 0n if it is unknown. */
   get leader(): bigint {
     return this.#core.leader;
   }
@@ -81,12 +85,12 @@ export class RawNode {
     return this.#core.role;
   }
 
-  /** 0n while no transfer of leadership is under way. */
+  /** The target of the leadership transfer in progress, or 0n if there is none. */
   get leadTransferee(): bigint {
     return this.#core.leadTransferee;
   }
 
-  /** The configuration in force. */
+  /** The current membership configuration. */
   get confState(): ConfState {
     return this.#core.tracker.config;
   }
@@ -109,8 +113,8 @@ export class RawNode {
   }
 
   /**
-   * Begins an empty log with what all founding members agree on beforehand: at term 1, one
-   * configuration change for each, committed. All of them must be given the same list.
+   * Initializes an empty log with one committed configuration change per founding member, at term
+   * 1. Every founding member must be given the same list.
    */
   bootstrap(peers: readonly { readonly id: bigint; readonly context: Uint8Array }[]): void {
     const core = this.#core;
@@ -124,11 +128,14 @@ export class RawNode {
       data: encodeConfChange({ type, nodeId: id, context }),
     }));
     core.log.committed = core.log.appendProposals(1, proposals);
-    // So that the members are known at once; applying the entries changes nothing more.
+    // Apply the changes now, so that the members are known immediately. Applying the entries later
+    // is idempotent.
     for (const { id } of peers) this.applyConfChange({ type, nodeId: id });
   }
 
-  /** To be called at regular times; elections and heartbeats count them. */
+  /**
+   * Advances the logical clock by one tick. Election and heartbeat timeouts are measured in ticks.
+   */
   tick(): void {
     tick(this.#core);
   }
@@ -137,7 +144,10 @@ export class RawNode {
     startCampaign(this.#core);
   }
 
-  /** Undefined: taken, or forwarded to the leader. Neither is a promise that they will be committed. */
+  /**
+   * Appends proposals to the log or forwards them to the leader, or returns "dropped". An accepted
+   * proposal can still be lost.
+   */
   propose(proposals: readonly Proposal[]): "dropped" | undefined {
     if (this.#core.role === "leader") return propose(this.#core, proposals);
     const message = makeMessage(MessageType.prop, 0n, this.#core.id);
@@ -145,14 +155,18 @@ export class RawNode {
     return step(this.#core, message);
   }
 
-  /** `type` and `data` are those of the entry. An empty entry takes its place when it can not be made now. */
+  /**
+   * Proposes an encoded configuration change. The leader replaces it with an empty entry if it is
+   * not allowed now.
+   */
   proposeConfChange(change: Proposal): "dropped" | undefined {
     return this.propose([change]);
   }
 
   /**
-   * To be called when a configuration change of the log is applied, and only then. A change that the
-   * state machine refuses is passed with the node ids 0n, or not at all.
+   * Updates the configuration. Call this only when the state machine applies a committed
+   * configuration change. If the state machine rejects the change, either skip the call or set the
+   * change's node ids to 0n.
    */
   applyConfChange(change: MembershipChange | WireConfChange | WireConfChangeV2): ConfState {
     if ("procedure" in change) return applyMembershipChange(this.#core, change);
@@ -161,7 +175,10 @@ export class RawNode {
     return applyMembershipChange(this.#core, decoded);
   }
 
-  /** A message from another member, or a response of the own storage. */
+  /**
+   * Processes a message from another member or a response from local storage. Returns undefined
+   * unless it is rejected.
+   */
   step(message: Message): StepRefusal | undefined {
     const { type, from } = message;
     if (!isLocalThread(from)) {
@@ -172,8 +189,9 @@ export class RawNode {
   }
 
   /**
-   * Asks for a read state with this context, which the caller makes unique. None may ever come (no
-   * leader, a lost message, a new term): then it asks again with another context.
+   * Requests a ReadState for `context`, which must be unique. The request is silently lost if there
+   * is no leader, a message is dropped or the term changes. The caller then retries with a new
+   * context.
    */
   readIndex(context: Uint8Array): void {
     const message = makeMessage(MessageType.readIndex, 0n);
@@ -181,22 +199,31 @@ export class RawNode {
     step(this.#core, message);
   }
 
-  /** The leader is asked to hand over to `id`; given up after an election timeout. */
+  /**
+   * Asks the leader to transfer leadership to `id`. The leader aborts the transfer after one
+   * election timeout.
+   */
   transferLeader(id: bigint): void {
     step(this.#core, makeMessage(MessageType.transferLeader, 0n, id));
   }
 
-  /** A follower whose leader is known to be gone may vote for another at once. */
+  /**
+   * Makes a follower forget a leader that is known to be down, so that it can grant votes without
+   * waiting for the election timeout.
+   */
   forgetLeader(): void {
     step(this.#core, makeMessage(MessageType.forgetLeader, 0n));
   }
 
-  /** What was last sent to `id` did not get there. */
+  /** Reports that a message to `id` could not be delivered. */
   reportUnreachable(id: bigint): void {
     step(this.#core, makeMessage(MessageType.unreachable, 0n, id));
   }
 
-  /** A snapshot that was sent to `id` arrived, or did not. Every one must be reported. */
+  /**
+   * Reports the outcome of a snapshot transfer to `id`. Replication to `id` is paused until then,
+   * so every transfer must be reported.
+   */
   reportSnapshot(id: bigint, ok: boolean): void {
     const message = makeMessage(MessageType.snapStatus, 0n, id);
     message.reject = !ok;
@@ -210,7 +237,7 @@ export class RawNode {
     while (sendAppend(this.#core, progress, false));
   }
 
-  /** Sets after how many ticks without a leader the next election begins; for tests. */
+  /** Overrides the current randomized election timeout. */
   setElectionTimeout(ticks: number): void {
     this.#core.randomizedElectionTick = ticks;
   }
@@ -223,7 +250,10 @@ export class RawNode {
     return this.#hasNewSoftState() || this.#hasNewHardState();
   }
 
-  /** What is to be done now. It has to be done: the core takes it as handed out. */
+  /**
+   * Returns the pending work. The caller must carry it out, because later calls do not return it
+   * again.
+   */
   ready(): Ready {
     const core = this.#core;
     const entries = core.log.unstable.next();
@@ -279,7 +309,10 @@ export class RawNode {
     return messages;
   }
 
-  /** The last Ready is done with: written, sent and applied. Not with asynchronous storage writes. */
+  /**
+   * Reports that the last Ready has been persisted, sent and applied. Do not call this with
+   * asynchronous storage writes.
+   */
   advance(): void {
     assert(!this.#isAsync, "with asynchronous storage writes, responses take the place of advance");
     const messages = this.#onAdvance;
@@ -288,9 +321,10 @@ export class RawNode {
   }
 
   /**
-   * The only voter, whose log nobody else has seen, could not write: forgets the entries that are not
-   * in its storage, so that they can never be committed, and returns the index of the last one left. The
-   * responses of the writes that failed must never be stepped. The hard state goes out again.
+   * Recovers from a failed write in a single-member cluster, where no other member can have seen
+   * the entries. It discards the uncommitted entries that are not in storage and returns the new
+   * last index. The next Ready repeats any hard state that was not stored. The caller must never
+   * step the responses of the failed writes.
    */
   abandonUnstable(): number {
     const core = this.#core;

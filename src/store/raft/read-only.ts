@@ -1,40 +1,42 @@
-// Reads that wait until a quorum has confirmed that their leader still leads. Each round of heartbeats
-// carries the number of the last read that waits, counted from the beginning of the term: whoever
-// echoes it confirms that read and all before it. A new term begins with a new ReadOnly.
+// The queue of reads that wait for a quorum to confirm the leader. Reads are numbered from the
+// start of the term, and each heartbeat carries the number of the latest one. A response that
+// echoes a number confirms that read and all earlier ones. Each term uses a new ReadOnly.
 
 import type { Message } from "./message.ts";
 
 export interface WaitingRead {
-  /** The readIndex message that asked. */
+  /** The readIndex message that requested the read. */
   readonly request: Message;
-  /** What was committed when it was asked. */
+  /** The commit index at the time the read was queued. */
   readonly index: number;
 }
 
-/** Who gets no answer asks again. */
+/** Maximum number of waiting reads. Further requests are dropped, and their senders retry. */
 const maxWaiting = 10_000;
 const none: readonly WaitingRead[] = [];
 const noContext = new Uint8Array(0);
 
 export class ReadOnly {
   #waiting: WaitingRead[] = [];
-  /** Reads that were confirmed and have left `#waiting`. */
+  /** The number of reads that were confirmed and removed from `#waiting`. */
   #confirmed = 0;
   readonly #acked = new Map<bigint, number>();
 
-  /** Who has confirmed how far. */
+  /** The highest read number that each member has acknowledged. */
   get acknowledged(): ReadonlyMap<bigint, number> {
     return this.#acked;
   }
 
-  /** False when too many wait already. */
+  /** Queues a read. Returns false if the queue is full. */
   add(index: number, request: Message): boolean {
     if (this.#waiting.length >= maxWaiting) return false;
     this.#waiting.push({ request, index });
     return true;
   }
 
-  /** What a heartbeat carries so that its echo confirms all that wait; empty when nothing waits. */
+  /**
+   * Returns the heartbeat context that covers all waiting reads. It is empty if no read is waiting.
+   */
   heartbeatContext(): Uint8Array {
     if (this.#waiting.length === 0) return noContext;
     const context = new Uint8Array(8);
@@ -43,7 +45,10 @@ export class ReadOnly {
     return context;
   }
 
-  /** A member echoed a heartbeat's context. One that this leader did not send is ignored. */
+  /**
+   * Records the context in a member's heartbeat response. A context that this leader cannot have
+   * sent is ignored.
+   */
   acknowledge(from: bigint, context: Uint8Array): void {
     if (context.length !== 8) return;
     const view = new DataView(context.buffer, context.byteOffset, 8);
@@ -52,7 +57,7 @@ export class ReadOnly {
     if (position > (this.#acked.get(from) ?? 0)) this.#acked.set(from, position);
   }
 
-  /** A quorum has confirmed all reads up to number `position`: takes them out. */
+  /** Removes and returns the reads up to number `position`, which a quorum has confirmed. */
   confirmTo(position: number): readonly WaitingRead[] {
     const count = Math.min(position - this.#confirmed, this.#waiting.length);
     if (count <= 0) return none;

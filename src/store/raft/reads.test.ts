@@ -1,5 +1,6 @@
-// Linearizable reads: none is answered by who may have been followed by another leader. TestGroup checks of
-// every answer that it covers what was committed when it was asked for.
+// Scenario tests of linearizable reads. A leader that may have been deposed must not answer them.
+// TestGroup checks that every read index covers the entries that were committed when the read was
+// requested.
 
 import { describe, expect, it } from "vitest";
 import { type Message, MessageType } from "./message.ts";
@@ -29,7 +30,7 @@ describe("a read", () => {
     expect(group.answersAt(1n)).toEqual([]);
     group.heal();
     group.tickAll(3);
-    // The new term voids it; who asked has to ask again.
+    // The new term discards the read, so the requester must retry.
     expect(group.answersAt(1n)).toEqual([]);
     group.read(1n, "again");
     expect(group.answersAt(1n)).toEqual(["again"]);

@@ -1,4 +1,4 @@
-// What the core hands to its caller, and what a caller may know of it.
+// The outputs of the Raft core: the Ready with its pending work, and status reports.
 
 import type { ConfState, Message, Snapshot } from "./message.ts";
 import type { Entry, HardState } from "./types.ts";
@@ -6,23 +6,31 @@ import type { Entry, HardState } from "./types.ts";
 export type Role = "follower" | "preCandidate" | "candidate" | "leader";
 
 export interface SoftState {
-  /** 0n while none is known. */
+  /** The current leader, or 0n if it is unknown. */
   readonly leader: bigint;
   readonly role: Role;
 }
 
-/** A read that was asked for with `context` may be served once entry `index` is applied. */
+/** Allows the read that was requested with `context` to be served once entry `index` is applied. */
 export interface ReadState {
   readonly index: number;
   readonly context: Uint8Array;
 }
 
 /**
- * What is to be done now. With `asyncStorageWrites` all of it is in `messages`: to `localAppendThread`
- * (write entries, hard state and snapshot in the order of these messages; when durable, deliver its
- * `responses`), to `localApplyThread` (apply its entries; then deliver its `responses`), and to peers (send at
- * once). A response to this member's own id is stepped, others are sent. Without it, the caller writes `entries`, `hardState` and
- * `snapshot`, then sends `messages`, applies `committedEntries` and calls `advance`.
+ * The work that the caller must carry out.
+ *
+ * With `asyncStorageWrites`, the caller dispatches each of the `messages` by its recipient:
+ *
+ * - `localAppendThread`: Persist the entries, hard state and snapshot, in message order. Deliver
+ *   the message's `responses` once they are durable.
+ * - `localApplyThread`: Apply the entries, and then deliver the message's `responses`.
+ * - A peer: Send the message immediately.
+ *
+ * To deliver a response, step it if it is addressed to this member, and send it otherwise.
+ *
+ * Without `asyncStorageWrites`, the caller persists `entries`, `hardState` and `snapshot`. It then
+ * sends `messages`, applies `committedEntries` and calls `advance`.
  */
 export interface Ready {
   readonly softState: SoftState | undefined;
@@ -37,7 +45,7 @@ export interface Ready {
 
 export type ProgressState = "probe" | "replicate" | "snapshot";
 
-/** What a leader knows of one member. */
+/** The leader's view of one member's replication progress. */
 export interface ProgressStatus {
   readonly id: bigint;
   readonly match: number;
@@ -46,10 +54,10 @@ export interface ProgressStatus {
   readonly isLearner: boolean;
   readonly recentActive: boolean;
   readonly pendingSnapshot: number;
-  /** Appends that were sent and not acknowledged. */
+  /** The number of unacknowledged append messages. */
   readonly inflight: number;
   readonly isWindowFull: boolean;
-  /** No append is to be sent now: a probe or a snapshot is under way, or the window is full. */
+  /** True if appends are paused, because a probe or snapshot is in flight or the window is full. */
   readonly isPaused: boolean;
 }
 
@@ -62,9 +70,9 @@ export interface RaftStatus {
   readonly lastIndex: number;
   readonly leader: bigint;
   readonly role: Role;
-  /** 0n while no transfer of leadership is under way. */
+  /** The target of the leadership transfer in progress, or 0n if there is none. */
   readonly leadTransferee: bigint;
   readonly confState: ConfState;
-  /** Of the leader only, else empty. */
+  /** The progress of every member. It is empty unless this member is the leader. */
   readonly progress: readonly ProgressStatus[];
 }

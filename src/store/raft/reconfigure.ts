@@ -1,4 +1,5 @@
-// Configurations come into force here: by a change that is applied, by a snapshot, at the start.
+// Switches the core to a new configuration, which comes from an applied change, a snapshot or
+// storage at startup.
 
 import { assert } from "../../base/assert.ts";
 import { applyChange, restore } from "./confchange/changer.ts";
@@ -7,7 +8,10 @@ import type { ConfState, Snapshot } from "./message.ts";
 import type { RaftCore } from "./raft-core.ts";
 import { broadcastAppend, maybeCommit, sendAppend } from "./replication.ts";
 
-/** A change in the log is applied. It was checked before it was proposed: one that is impossible is a bug. */
+/**
+ * Applies a committed configuration change. The caller must have validated it, so an invalid change
+ * fails an assertion.
+ */
 export function applyMembershipChange(core: RaftCore, change: MembershipChange): ConfState {
   const result = applyChange(core.tracker.config, change);
   assert("config" in result, `a configuration change is impossible: ${refusal(result)}`);
@@ -16,7 +20,7 @@ export function applyMembershipChange(core: RaftCore, change: MembershipChange):
   return core.tracker.config;
 }
 
-/** Begins with a configuration from the disk or from a snapshot. */
+/** Installs a configuration from storage or from a snapshot, discarding all progress. */
 export function restoreConfig(core: RaftCore, confState: ConfState): void {
   const result = restore(confState);
   assert("config" in result, `a configuration is impossible: ${refusal(result)}`);
@@ -27,7 +31,7 @@ function refusal(result: object): string {
   return "refused" in result ? String(result.refused) : "";
 }
 
-/** What a leader does when the configuration has changed. */
+/** Updates the leader's state after a configuration change. */
 function adapt(core: RaftCore): void {
   if (core.role !== "leader") return;
   const { tracker } = core;
@@ -37,10 +41,10 @@ function adapt(core: RaftCore): void {
     return;
   }
   if (maybeCommit(core)) {
-    // A smaller quorum may have more than was committed before.
+    // The new quorum has committed more entries, so notify the followers.
     broadcastAppend(core);
   } else {
-    // Newcomers do not have to wait for a heartbeat or a proposal.
+    // Probe new members now instead of waiting for the next heartbeat or proposal.
     for (const progress of tracker.all) {
       if (progress.id !== core.id) sendAppend(core, progress, false);
     }
@@ -49,8 +53,9 @@ function adapt(core: RaftCore): void {
 }
 
 /**
- * A leader's snapshot replaces the log and the configuration. "needless": it is old, not for this member,
- * or the log has it all. "later": it can not be taken now.
+ * Replaces the log and configuration with a snapshot from the leader. Returns "ignored" if the
+ * snapshot is stale, excludes this member or is already covered by the log. Returns "deferred" if
+ * it cannot be installed yet.
  */
 export function restoreSnapshot(
   core: RaftCore,
@@ -68,7 +73,7 @@ export function restoreSnapshot(
     return "needless";
   }
   if (core.log.isApplyingConfChange()) {
-    // The state machine would carry it out on the snapshot's configuration, which is a later one.
+    // The pending change would otherwise be applied on top of the snapshot's newer configuration.
     core.config.trace?.(`ignores snapshot ${index}: a configuration change is being applied`);
     return "later";
   }

@@ -1,4 +1,4 @@
-// How logs become the same, and what is committed.
+// Scenario tests of log replication and commitment.
 
 import { describe, expect, it } from "vitest";
 import { Random } from "../../base/random.ts";
@@ -30,7 +30,7 @@ describe("a leader", () => {
     group.holdDisk(1n);
     group.propose(1n, "a");
     expect(group.texts(2n)).toEqual(["a"]);
-    // It does not apply what a crash could take from it.
+    // The leader does not apply an entry that it could lose in a crash.
     expect(group.texts(1n)).toEqual([]);
     group.heal();
     group.settle();
@@ -40,7 +40,8 @@ describe("a leader", () => {
   it("does not count entries of earlier terms: figure 8", () => {
     const group = new TestGroup({ voters: five, settings: { maxSizePerMsg: 0 } });
     group.elect(1n);
-    // 1 gets an entry to 2 only, then 5 leads with another, then 1 again brings its own to 3.
+    // Member 1 replicates an entry only to 2. Member 5 then leads with another entry, and 1 leads
+    // again and replicates to 3.
     for (const id of [3n, 4n, 5n]) group.isolate(id);
     group.propose(1n, "old");
     const old = group.raft(1n).lastIndex;
@@ -56,7 +57,8 @@ describe("a leader", () => {
     expect(group.raft(1n).role).toBe("leader");
     const { term } = group.raft(1n);
     expect(group.texts(1n)).toEqual(["old"]);
-    // One entry in each message: the old one was on a majority before the new term's first.
+    // Each message holds one entry, so the old entry reached a majority before the first entry of
+    // the new term did.
     const told = group.delivered.filter(
       (message) => message.type === MessageType.app && message.term === term,
     );
@@ -91,7 +93,8 @@ describe("a follower", () => {
     group.elect(1n);
     group.propose(1n, "kept");
     group.isolate(1n);
-    // 1 writes 30 entries that nobody gets; the others go on with three leaders of few entries.
+    // Member 1 appends 30 unreplicated entries, while the others go through three leaders with a
+    // few entries each.
     for (let i = 0; i < 30; i++) group.propose(1n, `lost${i}`);
     for (const id of [2n, 3n, 4n]) {
       group.elect(id);
@@ -111,7 +114,7 @@ describe("a follower", () => {
     for (let seed = 1; seed <= 25; seed++) {
       const random = new Random(seed);
       const group = new TestGroup({ voters: five });
-      // Parts of the group elect leaders and write, never the same part.
+      // In each round, a random subset of the group elects a leader and appends entries.
       for (let round = 0; round < 8; round++) {
         group.heal();
         const parts = random.shuffle([...five]).slice(0, random.below(4));

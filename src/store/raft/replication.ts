@@ -1,5 +1,5 @@
-// What a leader does to bring its log to everybody: append messages within each member's window, a
-// snapshot for who needs entries that are gone, heartbeats, and the rule of what is committed.
+// The leader's side of log replication: appending proposals, sending appends within each follower's
+// window, sending snapshots and heartbeats, and advancing the commit index.
 
 import { assert } from "../../base/assert.ts";
 import { payloadSizeOf } from "./entry-size.ts";
@@ -11,8 +11,9 @@ import type { Progress } from "./tracker/progress.ts";
 import { type Entry, EntryType, type Proposal } from "./types.ts";
 
 /**
- * Adds proposals to the leader's log; it acknowledges them to itself when they are on its disk. False
- * when too much is uncommitted already. What has no payload is never refused.
+ * Appends proposals to the leader's log and queues the leader's own acknowledgement for when they
+ * are durable. Returns false if they would exceed the limit on uncommitted bytes. Empty proposals
+ * are always accepted.
  */
 export function appendProposals(core: RaftCore, proposals: readonly Proposal[]): boolean {
   const bytes = payloadSizeOf(proposals);
@@ -28,13 +29,17 @@ export function appendProposals(core: RaftCore, proposals: readonly Proposal[]):
   return true;
 }
 
-/** The first entry of a leader's term. */
+/** Appends the no-op entry that starts a leader's term. */
 export function appendEmptyEntry(core: RaftCore): void {
   const appended = appendProposals(core, [{ type: EntryType.normal, data: new Uint8Array(0) }]);
   assert(appended, "an empty entry is never refused");
 }
 
-/** Commits what a quorum has, if its last entry is of this term. The caller tells the others. */
+/**
+ * Commits the highest index that a quorum has stored, if that entry is from the current term (Raft
+ * paper, section 5.4.2). Returns true if the commit index advanced, and the caller then notifies
+ * the followers.
+ */
 export function maybeCommit(core: RaftCore): boolean {
   return core.log.maybeCommit(core.tracker.committed(), core.term);
 }
@@ -46,8 +51,9 @@ export function broadcastAppend(core: RaftCore): void {
 }
 
 /**
- * Sends what comes next to one member, unless its window is closed. With `evenEmpty` also without
- * entries, for the commit index. True when something was sent.
+ * Sends the next entries or a snapshot to one follower, unless it is paused. With `sendIfEmpty`, it
+ * also sends an append without entries, which carries the commit index. Returns whether it sent a
+ * message.
  */
 export function sendAppend(core: RaftCore, progress: Progress, evenEmpty: boolean): boolean {
   if (progress.isPaused) return false;
@@ -60,8 +66,8 @@ export function sendAppend(core: RaftCore, progress: Progress, evenEmpty: boolea
       return sendBacklog(core, progress, backlog, evenEmpty);
   }
   if (previousTerm === undefined) return sendSnapshot(core, progress);
-  // With a full window only an empty message goes out: should everything in flight be lost, the
-  // answer to it shows where to go on.
+  // When the window is full, send only an empty append. If all in-flight appends were lost, the
+  // follower's rejection shows where to resume.
   const mayFill = progress.state !== "replicate" || !progress.inflights.isFull;
   const entries = mayFill ? log.entriesFrom(progress.next, core.config.maxSizePerMsg) : noEntries;
   if ((entries === undefined || entries.length === 0) && !evenEmpty) return false;
@@ -110,7 +116,10 @@ function sendEntries(
   progress.sentCommit(core.log.committed);
 }
 
-/** Nothing is sent to who is not there: it could hold a snapshot up for long. */
+/**
+ * Sends a snapshot, unless the follower is inactive. A transfer to a member that is down could pin
+ * the snapshot for a long time.
+ */
 function sendSnapshot(core: RaftCore, progress: Progress): boolean {
   if (!progress.recentActive) return false;
   const snapshot = core.log.snapshot();
@@ -128,7 +137,10 @@ function sendSnapshot(core: RaftCore, progress: Progress): boolean {
   return true;
 }
 
-/** Says that the leader is there, what waits to be confirmed, and what is committed of what they have. */
+/**
+ * Sends a heartbeat with the pending read context to every follower. Its commit index is capped at
+ * the follower's match index.
+ */
 export function broadcastHeartbeat(core: RaftCore): void {
   const context = core.readOnly.heartbeatContext();
   for (const progress of core.tracker.all) {

@@ -1,5 +1,5 @@
-// Figure 3 of the paper, and reads, under random schedules. A failure names its seed: `new Chaos(seed)` with
-// the same number of steps shows it again.
+// Checks Raft's safety properties and read indexes under random schedules. A failure reports its
+// seed. To reproduce it, run `new Chaos(seed)` for the same number of steps.
 
 import { describe, expect, it } from "vitest";
 import { Chaos } from "./testing/chaos.ts";
@@ -22,7 +22,7 @@ describe("a group under random schedules", () => {
       reads += chaos.checker.readsAnswered;
       commits += chaos.checker.commitIndex;
     }
-    // Schedules under which nothing gets done would prove nothing.
+    // Guard against schedules that pass only because they make no progress.
     expect(reads).toBeGreaterThan(1_000);
     expect(commits).toBeGreaterThan(3_000);
   });

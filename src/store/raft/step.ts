@@ -1,5 +1,5 @@
-// What moves the core: ticks, and messages of others and of its storage. Terms are looked at here, then the role
-// that the member has takes over.
+// The inputs of the core: ticks, messages from peers and responses from local storage. This file
+// compares terms and handles the messages common to all roles, and dispatches the rest by role.
 
 import { stepCandidate } from "./candidate.ts";
 import { leaveJointProposal } from "./confchange/conf-change.ts";
@@ -15,7 +15,7 @@ import { restoreConfig } from "./reconfigure.ts";
 import { appendEmptyEntry, broadcastHeartbeat } from "./replication.ts";
 import type { Entry } from "./types.ts";
 
-/** A follower that goes on from what its storage holds. */
+/** Creates a core that starts as a follower with the state in `config.storage`. */
 export function openCore(config: RaftConfig): RaftCore {
   const core = new RaftCore(config);
   const { hardState, confState } = config.storage.initialState();
@@ -27,7 +27,7 @@ export function openCore(config: RaftConfig): RaftCore {
   return core;
 }
 
-/** Tries to become the leader. */
+/** Starts an election, preceded by a pre-vote if that is enabled. */
 export function startCampaign(core: RaftCore): void {
   startElection(core, core.config.preVote ? "preElection" : "election");
 }
@@ -46,19 +46,19 @@ function tickLeader(core: RaftCore): void {
   if (core.electionElapsed >= core.config.electionTick) {
     core.electionElapsed = 0;
     if (core.config.checkQuorum) checkQuorum(core);
-    // It did not work out within an election timeout, so it goes on leading.
+    // Abort any leadership transfer that did not finish within the election timeout.
     core.leadTransferee = 0n;
   }
-  // checkQuorum may have ended the leadership.
+  // The leader may have stepped down in checkQuorum.
   if (core.role !== "leader" || core.heartbeatElapsed < core.config.heartbeatTick) return;
   core.heartbeatElapsed = 0;
   broadcastHeartbeat(core);
-  // Its first entry was abandoned when it could not be written. Without one of its term nothing that
-  // is older is committed, and no read answered, until the next proposal.
+  // The term's no-op entry may have been abandoned after a failed write. Without a new one, the
+  // leader could neither commit older entries nor serve reads until the next proposal.
   if (core.log.lastTerm() !== core.term) appendEmptyEntry(core);
 }
 
-/** Takes a message. "dropped": a proposal that can not be taken now. */
+/** Processes one message. Returns "dropped" for a proposal that cannot be accepted now. */
 export function step(core: RaftCore, message: Message): "dropped" | undefined {
   if (message.term > core.term) {
     if (ignoresElection(core, message)) return undefined;
@@ -89,7 +89,8 @@ export function step(core: RaftCore, message: Message): "dropped" | undefined {
 
 function followHigherTerm(core: RaftCore, message: Message): void {
   const { type, term, from } = message;
-  // A pre-vote binds nobody, and a granted one comes back with the term that it was asked for.
+  // A pre-vote request and a granted response carry a term that has not started, so they do not
+  // change this member's term.
   if (type === MessageType.preVote) return;
   if (type === MessageType.preVoteResp && !message.reject) return;
   const isFromLeader =
@@ -101,16 +102,19 @@ function answerLowerTerm(core: RaftCore, message: Message): void {
   const { type, from } = message;
   const { checkQuorum, preVote } = core.config;
   if (type === MessageType.heartbeat || type === MessageType.app) {
-    // A leader of an earlier term may not learn by elections that it is over, since they are ignored
-    // while it is heard; this answer tells it the term, so that this member gets a leader again.
+    // This member's term is ahead of the leader's, but with checkQuorum or preVote its campaigns
+    // cannot depose that leader. Responding with the higher term makes the leader step down, so
+    // that this member can rejoin after an election.
     if (checkQuorum || preVote) core.send(makeMessage(MessageType.appResp, from));
   } else if (type === MessageType.preVote) {
-    // Silence would leave a candidate behind that campaigns with a longer log and a lower term.
+    // Reject explicitly, so that the sender learns the current term. Otherwise a member with a
+    // longer log but a lower term could never win, and the cluster could stay without a leader.
     const answer = makeMessage(MessageType.preVoteResp, from, 0n, core.term);
     answer.reject = true;
     core.send(answer);
   } else if (type === MessageType.storageAppendResp && message.snapshot !== undefined) {
-    // Entries may have been replaced in the meantime; a snapshot is committed in every term.
+    // Ignore the response's entries, which may have been replaced since (see unstable-log.ts). A
+    // snapshot holds only committed state, so it is valid in any term.
     snapshotApplied(core, message.snapshot);
   }
 }
@@ -135,6 +139,7 @@ function appliedTo(core: RaftCore, index: number, entries: readonly Entry[]): vo
   core.log.appliedTo(applied, entries);
   const mayLeaveJoint = core.role === "leader" && core.tracker.config.autoLeave;
   if (!mayLeaveJoint || applied < core.pendingConfIndex) return;
-  // Refused only while leadership is transferred; then it is tried again with the next entry.
+  // This is dropped only during a leadership transfer. It is then retried when the next entry is
+  // applied.
   propose(core, [leaveJointProposal]);
 }

@@ -1,5 +1,5 @@
-// What the core asks of the member's own storage, as messages: write this, apply that, and what to answer
-// when it is done.
+// Builds the messages that ask local storage to persist or apply entries, and the responses that
+// report completion. unstable-log.ts explains how stale responses are detected.
 
 import { type MessageDraft, makeMessage } from "./make-message.ts";
 import type { Snapshot } from "./message.ts";
@@ -7,14 +7,17 @@ import { localAppendThread, localApplyThread, type Message, MessageType } from "
 import type { RaftCore } from "./raft-core.ts";
 import type { Entry, HardState } from "./types.ts";
 
-/** What is to be written next. */
+/** The state that a Ready asks the caller to persist. */
 export interface Unwritten {
   readonly entries: readonly Entry[];
   readonly hardState: HardState | undefined;
   readonly snapshot: Snapshot | undefined;
 }
 
-/** Undefined when there is nothing to write and nothing that waits for what was handed out before. */
+/**
+ * Builds a storageAppend message. Returns undefined if there is nothing to write and no message
+ * waits for earlier writes.
+ */
 export function storageAppend(core: RaftCore, unwritten: Unwritten): Message | undefined {
   const { entries, hardState, snapshot } = unwritten;
   const waiting = core.messagesAfterAppend;
@@ -30,16 +33,16 @@ export function storageAppend(core: RaftCore, unwritten: Unwritten): Message | u
   }
   message.snapshot = snapshot;
   const response = storageAppendResponse(core, snapshot);
-  // It comes last: what acknowledges entries to this member itself finds their terms while they are
-  // still in the unstable log.
+  // The storage response goes last, so that the leader's own acknowledgements look up their terms
+  // while the entries are still in the unstable log.
   message.responses = response === undefined ? waiting : [...waiting, response];
   return message;
 }
 
 /**
- * Says that everything handed out so far is durable. It names the end of the whole log, also when the
- * entries went out earlier: an answer that carries an earlier term is ignored, since what it speaks of
- * may have been replaced, and then the first one of the new term takes its place.
+ * Builds the response which reports that everything submitted so far is durable. It names the last
+ * entry of the whole log, even if that entry was submitted earlier. Responses from earlier terms
+ * are ignored, so the first response of a new term must cover their entries too.
  */
 export function storageAppendResponse(
   core: RaftCore,

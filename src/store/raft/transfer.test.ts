@@ -1,4 +1,4 @@
-// Handing leadership over.
+// Scenario tests of leadership transfer.
 
 import { describe, expect, it } from "vitest";
 import { MessageType } from "./message.ts";

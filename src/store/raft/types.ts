@@ -1,9 +1,10 @@
-// The words that the raft core and its caller share. Terms and indexes are safe integers, ids bigint.
+// The basic types that the Raft core shares with its caller. Terms and indexes are safe integers,
+// and ids are bigints.
 
-/** Raft entry types, by etcd's numbers. */
+/** The values of raftpb.EntryType. */
 export const EntryType = { normal: 0, confChange: 1, confChangeV2: 2 } as const;
 
-/** One entry of the log. `data` is never changed after it was proposed. */
+/** A log entry. Its `data` must not be modified after it is proposed. */
 export interface Entry {
   readonly term: number;
   readonly index: number;
@@ -11,14 +12,17 @@ export interface Entry {
   readonly data: Uint8Array;
 }
 
-/** What must be on disk before a member speaks or votes. */
+/**
+ * The persistent state of a member. The term and vote must be durable before it sends a message
+ * that depends on them.
+ */
 export interface HardState {
   readonly term: number;
   readonly vote: bigint;
   readonly commit: number;
 }
 
-/** What a caller proposes: an entry without its place in the log. */
+/** An entry that has not been assigned a term and index yet. */
 export interface Proposal {
   readonly type: number;
   readonly data: Uint8Array;

@@ -1,7 +1,46 @@
-// The end of the log that is not known to be durable: entries, and perhaps a snapshot that comes
-// before them. A part of it may be in progress, that is handed out to be written; the rest is handed
-// out next. Entry `i` is at `entries[i - offset]`; `offset` may lie before the end of the stable log,
-// which is then to be overwritten from there on.
+// The unstable log holds the tail of the Raft log that is not yet known to be durable: entries,
+// optionally preceded by a snapshot from the leader.
+//
+// Entry `i` is at `entries[i - offset]`. The entries below `offsetInProgress` have been submitted
+// to storage, and the rest go into the next Ready. `offset` can be at or below the last index of
+// LogStorage. The unstable entries then take precedence, and writing them overwrites the stored
+// ones.
+//
+// Invariant: an entry leaves the unstable log only when it is durable and no submitted write can
+// still overwrite it. The core relies on this when it reads the entries below `offset` from
+// LogStorage, and when it applies them.
+//
+// With asynchronous storage writes, the core keeps running while writes are queued, so a response
+// can describe entries that have since been replaced. Storage completes writes in order, and two
+// checks reject stale responses:
+//
+// 1. A response names the index and term of the last entry at the time of submission. `stableTo`
+//    ignores the response unless the log still has that entry. If it does, Log Matching implies
+//    that the earlier entries are the same too.
+// 2. A response also carries the member's own term at the time of submission, and `step` ignores
+//    its entries if that term has ended.
+//
+// The first check alone is not enough, because a replaced entry can come back (an ABA problem):
+//
+//     term 1: the leader sends entry 5 of term 1          write A is queued
+//     term 2: a new leader replaces it with one of term 2  write B is queued
+//     term 3: a third leader sends the original again      write C is queued
+//
+// The response to A now matches the log. If the core accepted it, the entry would leave the
+// unstable log while B is still about to overwrite it. Between B and C, the core would read the
+// entry of term 2 from storage and could apply it. An entry can come back only in a later term,
+// because a term has one leader and a leader never changes its own entries. The second check
+// therefore rejects A's response.
+//
+// Ignored responses do not strand entries here. A term change alters the hard state, which causes a
+// write, and every response covers the whole log instead of only the entries in its own write (see
+// `storageAppendResponse`). The cost is that entries stay unstable for one more write. Snapshots
+// are exempt from the second check, because they hold committed state that no leader can replace.
+//
+// The invariant would break if storage reordered writes, if it responded before a write was both
+// durable and visible in LogStorage, or if a response were stamped with the term at completion.
+// `RawNode.abandonUnstable` lets an index be reused within one term, which neither check can
+// detect. Its caller must therefore discard the responses of the failed writes.
 
 import { assert } from "../../base/assert.ts";
 import type { Snapshot } from "./message.ts";
@@ -12,7 +51,7 @@ const nothing: readonly Entry[] = [];
 export class UnstableLog {
   entries: Entry[] = [];
   offset: number;
-  /** Entries before this index are being written. */
+  /** Entries below this index have been submitted to storage. */
   offsetInProgress: number;
   snapshot: Snapshot | undefined;
   #snapshotInProgress = false;
@@ -22,13 +61,16 @@ export class UnstableLog {
     this.offsetInProgress = offset;
   }
 
-  /** The end of the log as far as it is decided here, or undefined when it is the stable log's. */
+  /**
+   * Returns the index of the last unstable entry or of the snapshot, or undefined if there is
+   * neither.
+   */
   lastIndex(): number | undefined {
     if (this.entries.length > 0) return this.offset + this.entries.length - 1;
     return this.snapshot?.metadata.index;
   }
 
-  /** Of an entry that is here, or of the snapshot. */
+  /** Returns the term at `index` if that is an unstable entry or the snapshot's index. */
   term(index: number): number | undefined {
     if (index >= this.offset) return this.entries[index - this.offset]?.term;
     const metadata = this.snapshot?.metadata;
@@ -39,7 +81,10 @@ export class UnstableLog {
     return this.entries.length > this.offsetInProgress - this.offset;
   }
 
-  /** The entries that are not being written yet. The array is the caller's own. */
+  /**
+   * Returns the entries that have not been submitted to storage. The array is not shared with the
+   * log.
+   */
   next(): readonly Entry[] {
     return this.hasNext() ? this.entries.slice(this.offsetInProgress - this.offset) : nothing;
   }
@@ -48,15 +93,16 @@ export class UnstableLog {
     return this.#snapshotInProgress ? undefined : this.snapshot;
   }
 
-  /** All that is here has been handed out. */
+  /** Marks all entries and the snapshot as submitted to storage. */
   accept(): void {
     if (this.entries.length > 0) this.offsetInProgress = this.offset + this.entries.length;
     if (this.snapshot !== undefined) this.#snapshotInProgress = true;
   }
 
   /**
-   * Entries up to this one are durable and can not be overwritten by a write under way. Has no effect
-   * when the entry is not here, or is another one by now.
+   * Removes the entries up to `index`, which are durable. Does nothing if the entry at `index` is
+   * no longer here or has another term. The caller must ensure that no pending write can overwrite
+   * these entries.
    */
   stableTo(index: number, term: number): void {
     if (index < this.offset || this.term(index) !== term) return;
@@ -73,7 +119,7 @@ export class UnstableLog {
     this.#snapshotInProgress = false;
   }
 
-  /** Everything up to the snapshot is replaced by it. */
+  /** Replaces all unstable state with a snapshot. */
   restore(snapshot: Snapshot): void {
     this.offset = snapshot.metadata.index + 1;
     this.offsetInProgress = this.offset;
@@ -82,7 +128,10 @@ export class UnstableLog {
     this.#snapshotInProgress = false;
   }
 
-  /** Adds entries[start, end), which may replace the end of what is here, or all of it. */
+  /**
+   * Appends the entries from position `start` on, replacing any existing entries at the same or
+   * later indexes.
+   */
   append(entries: readonly Entry[], start: number): void {
     const from = (entries[start] as Entry).index;
     if (from <= this.offset && this.entries.length > 0) this.entries = [];
@@ -96,7 +145,7 @@ export class UnstableLog {
     for (let i = start; i < entries.length; i++) this.entries.push(entries[i] as Entry);
   }
 
-  /** Adds proposals as the entries from `firstIndex` on, which is the end of the log. */
+  /** Appends proposals as entries. `firstIndex` must directly follow the last index of the log. */
   appendProposals(term: number, firstIndex: number, proposals: readonly Proposal[]): void {
     if (this.entries.length === 0) {
       this.offset = firstIndex;
@@ -108,7 +157,10 @@ export class UnstableLog {
     }
   }
 
-  /** Drops the entries from `from` on, written or not, and returns them. */
+  /**
+   * Removes and returns the entries from index `from` on, even if they were already submitted to
+   * storage.
+   */
   truncate(from: number): readonly Entry[] {
     if (from >= this.offset + this.entries.length) return nothing;
     if (this.offsetInProgress > from) this.offsetInProgress = from;

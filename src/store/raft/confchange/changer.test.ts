@@ -1,4 +1,5 @@
-// Configurations under random changes: the rules hold, and every way to the same change agrees.
+// Property tests: random configuration changes preserve the invariants, and simple and joint
+// changes agree.
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -29,7 +30,7 @@ function configOf(result: ConfigResult): ConfState {
   return result.config;
 }
 
-/** A configuration that simple steps lead to. */
+/** Generates a configuration that is reachable through simple changes. */
 const config = fc.array(change, { maxLength: 20 }).map((steps) => {
   let reached: ConfState = { ...emptyConfState, voters: [1n] };
   for (const step of steps) {

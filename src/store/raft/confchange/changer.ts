@@ -1,8 +1,15 @@
-// The steps from one configuration to the next. Each is a function from a ConfState to a ConfState, or to
-// the reason why it is refused; nothing is changed in place. The rules that every configuration keeps:
-// nobody is voter and learner at once; who is to become a learner and still votes in the outgoing half
-// waits in `learnersNext`; outside a joint configuration there is nothing outgoing, nobody waiting and
-// no automatic leave; changes never remove the last voter.
+// Computes configuration changes, including joint consensus. Each function returns a new ConfState
+// or the reason why the change is invalid. Those reasons use etcd-io/raft's wording, because its
+// test data checks them.
+//
+// Every configuration satisfies these invariants:
+//
+// - No member is both a voter and a learner.
+// - A voter that is being demoted stays in `learnersNext` while it still votes in the outgoing
+//   configuration.
+// - Outside a joint configuration, `votersOutgoing` and `learnersNext` are empty and `autoLeave` is
+//   false.
+// - A change never removes the last voter.
 
 import type { ConfState } from "../message.ts";
 import type { MemberChange, MembershipChange } from "./conf-change.ts";
@@ -17,7 +24,10 @@ export const emptyConfState: ConfState = {
 
 export interface ConfigChanged {
   readonly config: ConfState;
-  /** Who left the configuration at some point of the change, even if only to come back: starts anew. */
+  /**
+   * The members that the change removed, even if it added them again. The leader discards their
+   * progress.
+   */
   readonly forgotten: ReadonlySet<bigint>;
 }
 
@@ -27,7 +37,7 @@ export interface ConfigRefused {
 
 export type ConfigResult = ConfigChanged | ConfigRefused;
 
-/** Carries out a decoded change in the way it asks for. */
+/** Applies a decoded change using the procedure that it specifies. */
 export function applyChange(config: ConfState, change: MembershipChange): ConfigResult {
   switch (change.procedure.name) {
     case "simple":
@@ -39,7 +49,7 @@ export function applyChange(config: ConfState, change: MembershipChange): Config
   }
 }
 
-/** Changes at most one voter (and any number of learners), without a joint configuration. */
+/** Changes at most one voter, and any number of learners, without joint consensus. */
 export function changeSimply(config: ConfState, changes: readonly MemberChange[]): ConfigResult {
   const broken = brokenRule(config);
   if (broken !== undefined) return { refused: broken };
@@ -53,7 +63,10 @@ export function changeSimply(config: ConfState, changes: readonly MemberChange[]
   return draft.finish();
 }
 
-/** The voters of now become the outgoing half; the incoming half begins as the same and is changed. */
+/**
+ * Enters a joint configuration. The current voters become the outgoing voters, and `changes` apply
+ * to the incoming ones.
+ */
 export function enterJoint(
   config: ConfState,
   autoLeave: boolean,
@@ -70,7 +83,10 @@ export function enterJoint(
   return draft.finish();
 }
 
-/** The incoming half decides alone from now on, and the learners that waited become learners. */
+/**
+ * Leaves a joint configuration. The outgoing voters are dropped, and the members in `learnersNext`
+ * become learners.
+ */
 export function leaveJoint(config: ConfState): ConfigResult {
   const broken = brokenRule(config);
   if (broken !== undefined) return { refused: broken };
@@ -80,7 +96,7 @@ export function leaveJoint(config: ConfState): ConfigResult {
   return draft.finish();
 }
 
-/** Checks a configuration that comes from outside (a snapshot, the disk), and sorts its lists. */
+/** Validates a configuration from a snapshot or from disk, and sorts its lists. */
 export function restore(state: ConfState): ConfigResult {
   if (state.voters.length === 0 && !isEmpty(state)) return { refused: "removed all voters" };
   const broken = brokenRule(state);
@@ -92,7 +108,7 @@ export function isJoint(config: ConfState): boolean {
   return config.votersOutgoing.length > 0;
 }
 
-/** Everybody who votes in one half or the other, sorted. */
+/** Returns the sorted union of the incoming and outgoing voters. */
 export function allVoters(config: ConfState): readonly bigint[] {
   if (!isJoint(config)) return config.voters;
   return sorted(new Set([...config.voters, ...config.votersOutgoing]));
@@ -106,7 +122,7 @@ function isEmpty(config: ConfState): boolean {
   );
 }
 
-/** A configuration under change. */
+/** A mutable copy of a configuration to which changes are applied. */
 class Draft {
   readonly voters: Set<bigint>;
   readonly #outgoing: Set<bigint>;
@@ -178,7 +194,9 @@ class Draft {
   }
 }
 
-/** The rule at the head of this file that a configuration does not keep, if there is one. */
+/**
+ * Returns a description of the first invariant that `config` violates, or undefined if it is valid.
+ */
 function brokenRule(config: ConfState): string | undefined {
   const { voters, votersOutgoing, learners, learnersNext } = config;
   for (const id of learnersNext) {
@@ -195,7 +213,7 @@ function brokenRule(config: ConfState): string | undefined {
   return config.autoLeave ? "AutoLeave must be false when not joint" : undefined;
 }
 
-/** How many are in one of the two and not in the other. */
+/** Returns the size of the symmetric difference of two sets of ids. */
 function differences(before: readonly bigint[], after: ReadonlySet<bigint>): number {
   let kept = 0;
   for (const id of before) if (after.has(id)) kept++;

@@ -1,5 +1,5 @@
-// What a configuration change in the log means: both of raftpb's forms become one, with the question
-// of how it is carried out answered (one step, or into and out of a joint configuration).
+// Decodes raftpb's ConfChange and ConfChangeV2 into one representation, which also states whether
+// the change is applied directly or enters or leaves a joint configuration.
 
 import { unreachable } from "../../../base/assert.ts";
 import {
@@ -10,16 +10,23 @@ import {
 } from "../../../wire/generated/raft.ts";
 import { EntryType, type Proposal } from "../types.ts";
 
-/** One member's part of a change. `update` changes nothing that raft knows of. */
+/** A change to a single member. An `update` does not affect the Raft configuration. */
 export interface MemberChange {
   readonly kind: "addVoter" | "addLearner" | "remove" | "update";
-  /** 0n: the part is void and passed over (etcd writes that for a change it has refused). */
+  /**
+   * The member's id. A change with id 0n is skipped, which is how etcd cancels a change that it has
+   * rejected.
+   */
   readonly id: bigint;
 }
 
 /**
- * `simple`: at most one voter changes, at once. `enterJoint`: any change, by way of a joint
- * configuration, which the leader leaves by itself when `autoLeave`. `leaveJoint`: out of it.
+ * The way in which a change is applied:
+ *
+ * - `simple` changes at most one voter directly.
+ * - `enterJoint` makes any change through a joint configuration. With `autoLeave`, the leader then
+ *   proposes to leave it.
+ * - `leaveJoint` leaves the joint configuration.
  */
 export type ChangeProcedure =
   | { readonly name: "simple" }
@@ -29,16 +36,22 @@ export type ChangeProcedure =
 export interface MembershipChange {
   readonly procedure: ChangeProcedure;
   readonly changes: readonly MemberChange[];
-  /** Bytes for the state machine; raft does not look at them. */
+  /** Opaque data for the state machine. */
   readonly context: Uint8Array;
 }
 
 const nothing = new Uint8Array(0);
 
-/** The proposal that leaves a joint configuration: a change without parts, encoded as no bytes. */
+/**
+ * The proposal that leaves a joint configuration. It is an empty ConfChangeV2, which encodes to
+ * zero bytes.
+ */
 export const leaveJointProposal: Proposal = { type: EntryType.confChangeV2, data: nothing };
 
-/** A change as the log has it. `type` is the entry's. Throws when the bytes are not one. */
+/**
+ * Decodes the data of a log entry of the given type. Throws if it is not a valid configuration
+ * change.
+ */
 export function decodeMembershipChange(type: number, data: Uint8Array): MembershipChange {
   return type === EntryType.confChange
     ? membershipChangeOfV1(WireConfChange.decode(data))
@@ -62,8 +75,9 @@ export function membershipChangeOfV2(change: WireConfChangeV2): MembershipChange
 }
 
 /**
- * How a V2 change is carried out. More than one part always goes by way of a joint configuration: whether one
- * step were enough depends on the configuration it meets, which nobody knows when it is proposed.
+ * Chooses the procedure for a ConfChangeV2. Several changes always use joint consensus. Whether a
+ * simple change would be enough depends on the configuration at apply time, which the proposer
+ * cannot know.
  */
 function procedureOf(transition: ConfChangeTransition, parts: number): ChangeProcedure {
   switch (transition) {

@@ -1,4 +1,4 @@
-// Quorums against the plain definitions.
+// Property tests that compare the quorum functions with their definitions.
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

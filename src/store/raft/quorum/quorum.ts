@@ -1,18 +1,22 @@
-// When a majority, or both majorities of a joint configuration, agree: on a vote, and on a log
-// index. Pure arithmetic; it knows nothing of who is alive. A configuration without voters agrees
-// to everything, so that the missing half of a joint configuration never holds up the other half.
+// Quorum arithmetic for votes and commit indexes, in simple and joint configurations. An empty set
+// of voters agrees to everything, so a simple configuration can be treated as a joint one with no
+// outgoing voters.
 
-/** `pending`: later votes can still decide it either way. */
+/**
+ * The outcome of a vote. It is `pending` while the outstanding votes can still decide it either
+ * way.
+ */
 export type VoteResult = "pending" | "lost" | "won";
 
-/** Somebody who has acknowledged everything up to `match` (0: nothing). */
+/** A voter that has acknowledged the log up to `match`. */
 export interface Acknowledged {
   readonly match: number;
 }
 
 /**
- * The greatest index that a majority of `peers` has acknowledged; `Infinity` when there are none.
- * Allocates nothing: it runs on every acknowledgement a leader receives.
+ * Returns the greatest index that a majority of `peers` has acknowledged, or Infinity if there are
+ * no peers. It does not allocate, because it runs on every acknowledgement that the leader
+ * receives.
  */
 export function majorityMatch(peers: readonly Acknowledged[]): number {
   const count = peers.length;
@@ -28,7 +32,7 @@ export function majorityMatch(peers: readonly Acknowledged[]): number {
   return majorityMatchOfMany(peers);
 }
 
-/** Tries each peer's index and keeps the best one that enough others have reached. */
+/** Tries each peer's match index and keeps the greatest one that a majority has reached. */
 function majorityMatchOfMany(peers: readonly Acknowledged[]): number {
   const needed = majorityOf(peers.length);
   let best = 0;
@@ -44,7 +48,10 @@ function majorityMatchOfMany(peers: readonly Acknowledged[]): number {
   return best;
 }
 
-/** The same over ids: a voter without an entry in `acknowledged` counts as 0. */
+/**
+ * Returns the greatest index that a majority of `voters` has acknowledged. A voter missing from
+ * `acknowledged` counts as 0.
+ */
 export function majorityIndex(
   voters: readonly bigint[],
   acknowledged: ReadonlyMap<bigint, number>,
@@ -52,7 +59,10 @@ export function majorityIndex(
   return majorityMatch(voters.map((id) => ({ match: acknowledged.get(id) ?? 0 })));
 }
 
-/** The greatest index that both halves of a joint configuration have acknowledged. */
+/**
+ * Returns the greatest index that majorities of both the incoming and the outgoing voters have
+ * acknowledged.
+ */
 export function jointIndex(
   incoming: readonly bigint[],
   outgoing: readonly bigint[],
@@ -61,7 +71,7 @@ export function jointIndex(
   return Math.min(majorityIndex(incoming, acknowledged), majorityIndex(outgoing, acknowledged));
 }
 
-/** How a vote among `voters` stands; who is not in `votes` has not voted yet. */
+/** Returns the outcome of a vote among `voters`. A voter missing from `votes` has not voted yet. */
 export function majorityVote(
   voters: readonly bigint[],
   votes: ReadonlyMap<bigint, boolean>,
@@ -79,7 +89,10 @@ export function majorityVote(
   return granted + open >= needed ? "pending" : "lost";
 }
 
-/** A joint vote is won in both halves or not at all, and lost as soon as one half has lost it. */
+/**
+ * Returns the outcome of a joint vote. It is won when both majorities grant it, and lost as soon as
+ * either cannot.
+ */
 export function jointVote(
   incoming: readonly bigint[],
   outgoing: readonly bigint[],
@@ -93,7 +106,7 @@ function jointResult(one: VoteResult, other: VoteResult): VoteResult {
   return one === "won" && other === "won" ? "won" : "pending";
 }
 
-/** How many of `count` voters are a majority. */
+/** Returns the size of a majority of `count` voters. */
 export function majorityOf(count: number): number {
   return Math.floor(count / 2) + 1;
 }

@@ -1,6 +1,6 @@
-// A group under a random schedule. Any step of any member may come next, any message may be late, doubled,
-// lost or overtaken, any process may crash between two steps. Nothing here knows of time: members tick at
-// wholly different rates. A seed decides everything.
+// Runs a Raft group under a random schedule that is determined by a seed. Any member may take the
+// next step, and any member may crash between two steps. Messages may be delayed, duplicated,
+// dropped or reordered. There is no shared clock, so members tick at arbitrary rates.
 
 import { assert } from "../../../base/assert.ts";
 import { Random } from "../../../base/random.ts";
@@ -12,7 +12,7 @@ import { EntryType, type Proposal } from "../types.ts";
 import { SafetyChecker } from "./safety-checker.ts";
 import { configOf, isSnapshotMessage, type MemberSettings, TestMember } from "./test-member.ts";
 
-/** Beyond this the network loses what is sent. */
+/** Maximum number of messages in the network. Further messages are dropped. */
 const maxInFlight = 400;
 const maxFairRounds = 2_000;
 
@@ -21,15 +21,18 @@ export class Chaos {
   readonly checker = new SafetyChecker();
   readonly #random: Random;
   #network: Message[] = [];
-  /** Else who reached a higher term alone, and is no voter any more, does not listen to the leader again. */
+  /**
+   * True with preVote or checkQuorum. Without them, a former voter with a higher term ignores the
+   * leader permanently.
+   */
   readonly #isFreedFromHighTerms: boolean;
-  /** For how many steps a kind of weather lasts, on average. */
+  /** The average number of steps between changes of the fault profile. */
   readonly #weatherSteps: number;
   #lossRate = 0;
   #crashRate = 0;
   readonly #slowDisks = new Set<bigint>();
   readonly #slowAppliers = new Set<bigint>();
-  /** Who hears whom: members of the same part. */
+  /** The partition of each member. Only members in the same partition can communicate. */
   #part = new Map<bigint, number>();
   #proposed = 0;
 
@@ -62,7 +65,7 @@ export class Chaos {
     };
   }
 
-  /** Random steps, more and less wild by turns. */
+  /** Runs random steps, changing the fault profile from time to time. */
   run(steps: number): void {
     for (let i = 0; i < steps; i++) {
       if (this.#random.chance(1 / this.#weatherSteps)) this.#changeWeather();
@@ -70,7 +73,7 @@ export class Chaos {
     }
   }
 
-  /** No more faults: everybody gets together and a new proposal is applied everywhere. */
+  /** Stops injecting faults and runs until all members have converged under one leader. */
   heal(): void {
     this.#lossRate = 0;
     this.#part.clear();
@@ -95,7 +98,10 @@ export class Chaos {
       .join("; ");
   }
 
-  /** Calm at times: a group that is never let alone elects and commits next to nothing. */
+  /**
+   * Picks a new fault profile. Some have no faults, because a group under constant faults rarely
+   * elects a leader or commits.
+   */
   #changeWeather(): void {
     const random = this.#random;
     const isStormy = random.chance(0.6);
@@ -107,7 +113,7 @@ export class Chaos {
     if (!isStormy) return;
     const isDivided = random.chance(0.6);
     for (const { id, raft } of this.members) {
-      // Most go on without the leader, which may not notice.
+      // Usually this leaves the leader in the minority partition, possibly without it noticing.
       const isLeader = raft.role === "leader";
       if (isDivided) this.#part.set(id, isLeader || random.chance(0.35) ? 1 : 0);
       if (random.chance(0.2)) this.#slowDisks.add(id);
@@ -140,7 +146,7 @@ export class Chaos {
     this.checker.observe(member);
   }
 
-  /** One of the things that a member has to do. */
+  /** Runs one of the member's pending tasks, chosen at random. */
   #work(member: TestMember): void {
     const { id, raft, appendWork, applyWork } = member;
     const isWorkedOff = (slow: ReadonlySet<bigint>) => !slow.has(id) || this.#random.chance(0.03);
@@ -166,7 +172,7 @@ export class Chaos {
 
   #deliverSome(count: number): void {
     for (let i = 0; i < count && this.#network.length > 0; i++) {
-      // Mostly in order, with some that are overtaken.
+      // Messages are mostly delivered in order, with occasional reordering.
       const reach = this.#random.chance(0.8) ? 1 : Math.min(this.#network.length, 40);
       const at = this.#random.below(reach);
       const message = this.#network[at] as Message;
@@ -185,7 +191,8 @@ export class Chaos {
       this.checker.observe(to);
     }
     if (!from.isUp) return;
-    // A snapshot's fate is always reported, a lost message only now and then.
+    // The outcome of a snapshot is always reported, but other lost messages are reported only
+    // sometimes.
     if (isSnapshotMessage(message)) from.raft.reportSnapshot(to.id, !isLost);
     else if (isLost && this.#random.chance(0.3)) from.raft.reportUnreachable(to.id);
     this.checker.observe(from);
@@ -244,7 +251,10 @@ export class Chaos {
     return leaders.sort((a, b) => b.raft.term - a.raft.term)[0];
   }
 
-  /** Everyone in the configuration has applied the same, and the last of it is of the leader's term. */
+  /**
+   * Returns whether all members of the configuration have applied the leader's whole log, including
+   * an entry from its term.
+   */
   #isTogether(): boolean {
     const leader = this.#leader();
     if (leader === undefined || leader.state.term !== leader.raft.term) return false;
@@ -268,9 +278,10 @@ export class Chaos {
 }
 
 /**
- * Whether the group can be counted on to elect a leader after this change. A configuration counts only for
- * who has applied it, so that a removed voter with the longest log can deny its vote for ever to those who
- * still need it. Not if those who stay are a majority before and after.
+ * Returns whether the group is guaranteed to elect a leader after this change. A configuration
+ * takes effect on a member only when that member applies it. A removed voter with the longest log
+ * can therefore permanently deny its vote to members that still need it, unless the remaining
+ * voters are a majority both before and after the change.
  */
 function canSurvive(before: ConfState, { type, data }: Proposal): boolean {
   const result = applyChange(before, decodeMembershipChange(type, data));

@@ -1,7 +1,6 @@
-// The properties that figure 3 of the Raft paper promises at all times, checked on everything that members
-// do: one leader in a term; a leader only appends; entries of one index and term are the same and follow
-// the same one; a leader has everything that was committed before its term; nobody applies something else.
-// And for reads: an index that covers everything committed when the read was asked for.
+// Checks the safety properties in figure 3 of the Raft paper after every step: Election Safety,
+// Leader Append-Only, Log Matching, Leader Completeness and State Machine Safety. It also checks
+// that every read index covers all entries that were committed when the read was requested.
 
 import { assert } from "../../../base/assert.ts";
 import type { ReadState, Ready } from "../ready.ts";
@@ -9,18 +8,21 @@ import type { Entry } from "../types.ts";
 import type { MachineState, MemberEvents, TestMember } from "./test-member.ts";
 
 interface MemberView {
-  /** Terms of the log as far as it was handed out; what comes before the first one is a snapshot. */
+  /**
+   * The term of each entry that the member has submitted for writing. Earlier indexes are covered
+   * by a snapshot.
+   */
   log: Map<number, number>;
   lastIndex: number;
   term: number;
   commit: number;
-  /** The last term in which it was seen to lead, with everything that it needs for that. */
+  /** The last term in which Leader Completeness was checked for this member. */
   ledIn: number;
 }
 
 interface Committed {
   readonly term: number;
-  /** The term in which it was first seen to be committed. */
+  /** The term in which the entry was first seen to be committed. */
   readonly inTerm: number;
 }
 
@@ -31,11 +33,11 @@ export class SafetyChecker implements MemberEvents {
   readonly #applied = new Map<number, string>();
   readonly #views = new Map<bigint, MemberView>();
   readonly #reads = new Map<string, number>();
-  /** What reads were answered. */
+  /** The number of reads that were answered. */
   readsAnswered = 0;
   commitIndex = 0;
 
-  /** To be called after every step of a member. */
+  /** Checks a member's term, commit index and role. Call this after every step. */
   observe(member: TestMember): void {
     const { raft } = member;
     const view = this.#view(member);
@@ -50,7 +52,7 @@ export class SafetyChecker implements MemberEvents {
     this.#leaders.set(raft.term, member.id);
   }
 
-  /** It begins again with what its disk has. */
+  /** Resets the view of a member to the contents of its disk. */
   restarted(member: TestMember): void {
     this.#views.delete(member.id);
     this.observe(member);
@@ -113,7 +115,10 @@ export class SafetyChecker implements MemberEvents {
     }
   }
 
-  /** What comes before it is not known right after a snapshot. */
+  /**
+   * Checks Log Matching. Directly after a snapshot the previous term is unknown ("?"), and the
+   * comparison is skipped.
+   */
   #checkMatching(place: string, content: string): void {
     const known = this.#entries.get(place);
     if (known === undefined || known.endsWith("?")) {
@@ -123,7 +128,7 @@ export class SafetyChecker implements MemberEvents {
     }
   }
 
-  /** A leader's log holds every entry that was committed in an earlier term. */
+  /** Checks that a leader's log holds every entry that was committed in an earlier term. */
   #checkCompleteness(member: TestMember, view: MemberView): void {
     for (const [index, { term, inTerm }] of this.#committed) {
       if (inTerm >= member.raft.term || index <= member.state.index) continue;
@@ -132,7 +137,10 @@ export class SafetyChecker implements MemberEvents {
     }
   }
 
-  /** Who sees a commit index first is the leader of that term. */
+  /**
+   * Records newly committed entries. The first member to reach a commit index is the leader that
+   * committed it.
+   */
   #noteCommitIndex(member: TestMember, { log }: MemberView): void {
     const { commit, term } = member.raft;
     for (let index = this.commitIndex + 1; index <= commit; index++) {

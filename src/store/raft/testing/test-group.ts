@@ -1,5 +1,5 @@
-// A group for scenarios: every message arrives at once and every write succeeds, except where a test cuts a
-// line, loses a kind of message or holds a member's disk. All that happens is checked by SafetyChecker.
+// A Raft group for scenario tests. Messages arrive immediately and writes succeed, unless the test
+// cuts a link, drops a message type or stalls a disk. SafetyChecker checks every step.
 
 import { assert } from "../../../base/assert.ts";
 import { ConfChangeV2 } from "../../../wire/generated/raft.ts";
@@ -22,12 +22,12 @@ import {
 export interface GroupOptions {
   readonly voters: readonly bigint[];
   readonly learners?: readonly bigint[];
-  /** Processes that run and know of no group yet. */
+  /** Members that are running but are not in the initial configuration. */
   readonly spares?: readonly bigint[];
   readonly settings?: MemberSettings;
 }
 
-/** More than any scenario needs: beyond it members talk in circles. */
+/** A scenario that needs more rounds than this is in a livelock. */
 const maxRounds = 1_000;
 
 const changeTypes = { addVoter: 0, remove: 1, update: 2, addLearner: 3 } as const;
@@ -35,15 +35,15 @@ const changeTypes = { addVoter: 0, remove: 1, update: 2, addLearner: 3 } as cons
 export class TestGroup implements MemberEvents {
   readonly members: readonly TestMember[];
   readonly reads: { readonly by: bigint; readonly read: ReadState }[] = [];
-  /** Everything that was delivered, in order. */
+  /** All delivered messages, in order. */
   readonly delivered: Message[] = [];
   readonly #checker = new SafetyChecker();
   readonly #texts = new Map<bigint, string[]>();
   readonly #cuts = new Set<string>();
   #lost: readonly MessageType[] = [];
-  /** Whose append thread does nothing. */
+  /** The members whose append thread is stalled. */
   readonly #stuckDisks = new Set<bigint>();
-  /** The same of apply threads. */
+  /** The members whose apply thread is stalled. */
   readonly #stuckAppliers = new Set<bigint>();
   #waiting: Message[] = [];
 
@@ -70,7 +70,7 @@ export class TestGroup implements MemberEvents {
     return this.raft(id).confState;
   }
 
-  /** What a member has applied of what was proposed. */
+  /** Returns the proposals that a member has applied, as strings. */
   texts(id: bigint): readonly string[] {
     return this.#texts.get(id) ?? [];
   }
@@ -83,7 +83,7 @@ export class TestGroup implements MemberEvents {
     for (const other of this.members) if (other.id !== id) this.cut(id, other.id);
   }
 
-  /** Messages of these kinds do not arrive. */
+  /** Drops all messages of these types. */
   lose(...types: MessageType[]): void {
     this.#lost = types;
   }
@@ -96,7 +96,7 @@ export class TestGroup implements MemberEvents {
     this.#stuckAppliers.add(id);
   }
 
-  /** All lines, disks and kinds of messages work again. */
+  /** Removes all injected faults. */
   heal(): void {
     this.#cuts.clear();
     this.#lost = [];
@@ -116,7 +116,7 @@ export class TestGroup implements MemberEvents {
     }
   }
 
-  /** Everybody's clock goes on. */
+  /** Ticks every member `count` times, settling after each round. */
   tickAll(count: number): void {
     for (let i = 0; i < count; i++) {
       for (const { raft } of this.members) raft.tick();
@@ -131,7 +131,7 @@ export class TestGroup implements MemberEvents {
     return dropped;
   }
 
-  /** Proposes a change: by way of a joint configuration when it has several parts. */
+  /** Proposes a configuration change. Several changes at once use joint consensus. */
   change(id: bigint, changes: readonly MemberChange[], transition: 0 | 1 | 2 = 0): void {
     const data = ConfChangeV2.encode({
       transition,
@@ -149,7 +149,7 @@ export class TestGroup implements MemberEvents {
     this.settle();
   }
 
-  /** The contexts of reads that a member may serve. */
+  /** Returns the contexts of the reads that a member may serve. */
   answersAt(id: bigint): readonly string[] {
     const own = this.reads.filter(({ by }) => by === id);
     return own.map(({ read }) => Buffer.from(read.context).toString());
@@ -162,7 +162,7 @@ export class TestGroup implements MemberEvents {
     this.#checker.restarted(member);
   }
 
-  /** Until nobody has anything to do. */
+  /** Runs until no member has work and no message is in flight. */
   settle(): void {
     for (let round = 0; round < maxRounds; round++) {
       for (const member of this.members) this.#work(member);

@@ -1,6 +1,6 @@
-// One member of a group in tests: a RawNode, a disk, a state machine that is a hash of everything applied. What
-// the append and apply threads have to do lies in queues until a test lets them do it, so that a crash can
-// come between any two steps. What is written at once (`persist`) survives a crash; nothing else does.
+// One member of a test group: a RawNode, a simulated disk, and a state machine that hashes the
+// applied entries. Work for the append and apply threads stays queued until the test runs it, so a
+// crash can occur between any two steps. Only completed writes are guaranteed to survive a crash.
 
 import { Random } from "../../../base/random.ts";
 import { ConfChange, ConfChangeV2 } from "../../../wire/generated/raft.ts";
@@ -19,7 +19,7 @@ import { type RaftConfig, RawNode } from "../raw-node.ts";
 import type { ReadState, Ready } from "../ready.ts";
 import { type Entry, EntryType } from "../types.ts";
 
-/** The state after the entry `index`. */
+/** The state machine after it has applied entry `index`. */
 export interface MachineState {
   readonly index: number;
   readonly term: number;
@@ -50,13 +50,15 @@ export class TestMember {
   readonly #random: Random;
   disk = new LogStorage();
   raft: RawNode;
-  /** Every state since the last one that is a snapshot on the disk; the first is that one. */
+  /** The history of states, starting with the one in the last snapshot on disk. */
   states: MachineState[];
   appendWork: Message[] = [];
   applyWork: Message[] = [];
   isUp = true;
 
-  /** A founding member begins with `confState` as a snapshot at index 1, others with nothing. */
+  /**
+   * A founding member starts with `confState` in a snapshot at index 1. Other members start empty.
+   */
   constructor(
     id: bigint,
     confState: ConfState,
@@ -83,7 +85,10 @@ export class TestMember {
     return this.states.at(-1) as MachineState;
   }
 
-  /** Takes a Ready and queues its work; without asynchronous storage does it at once. Returns what is for others. */
+  /**
+   * Takes a Ready and queues its storage work, or runs it immediately in synchronous mode. Returns
+   * the messages for peers.
+   */
   handleReady(): readonly Message[] {
     const ready = this.raft.ready();
     this.#events.handledReady(this, ready);
@@ -103,19 +108,19 @@ export class TestMember {
     return outward;
   }
 
-  /** The append thread makes its next piece durable. Returns what may be said now. */
+  /** Completes the next queued write. Returns the responses that can now be sent to peers. */
   writeNext(): readonly Message[] {
     const work = this.appendWork.shift();
     if (work === undefined) return [];
     const { term, vote, commit, responses } = work;
-    // The state machine goes over to a snapshot behind everything that came to it before.
+    // The state machine installs a snapshot only after it has applied all entries queued before it.
     if (work.snapshot !== undefined) while (this.applyWork.length > 0) this.applyNext();
     this.#write(work);
     if (term !== 0) this.disk.setHardState({ term, vote, commit });
     return responses.filter((response) => !this.#take(response));
   }
 
-  /** The apply thread does its next piece. */
+  /** Applies the next queued batch of entries. */
   applyNext(): void {
     const work = this.applyWork.shift();
     if (work === undefined) return;
@@ -123,7 +128,10 @@ export class TestMember {
     for (const response of work.responses) this.#take(response);
   }
 
-  /** The process is gone, and what it had not written. A part of a write that was under way may be there. */
+  /**
+   * Simulates a crash. Queued work is lost, but a prefix of the write in progress may reach the
+   * disk.
+   */
   crash(): void {
     const entries = this.appendWork[0]?.entries ?? [];
     if (this.appendWork[0]?.snapshot === undefined && entries.length > 0) {
@@ -134,7 +142,10 @@ export class TestMember {
     this.isUp = false;
   }
 
-  /** Begins again with what is on the disk; the state machine may have lost its last entries. */
+  /**
+   * Restarts from the contents of the disk. The state machine may have lost its most recent
+   * entries.
+   */
   restart(): void {
     this.states.length = 1 + this.#random.below(this.states.length);
     const { index, confState } = this.state;
@@ -150,7 +161,7 @@ export class TestMember {
     this.isUp = true;
   }
 
-  /** The state of now becomes a snapshot on the disk, and the log before it goes. */
+  /** Takes a snapshot of the current state and compacts the log up to it. */
   compact(): void {
     this.states = [this.state];
     this.disk.compact(this.state.index);
@@ -173,7 +184,7 @@ export class TestMember {
 
   #apply(entries: readonly Entry[]): void {
     for (const entry of entries) {
-      // A snapshot has overtaken it.
+      // Skip entries that a snapshot has already covered.
       if (entry.index <= this.state.index) continue;
       const { hash, confState } = this.state;
       const state = {
@@ -187,7 +198,10 @@ export class TestMember {
     }
   }
 
-  /** As etcd: what can not be done any more when it is applied is passed over, by everyone alike. */
+  /**
+   * Applies a configuration change. As in etcd, every member skips a change that is invalid at
+   * apply time.
+   */
   #changeConfig({ type, data }: Entry): ConfState {
     const { confState } = this.state;
     const result = applyChange(confState, decodeMembershipChange(type, data));
@@ -219,12 +233,12 @@ function hashOf(before: number, entry: Entry): number {
   return (hash ^ (hash >>> 15)) >>> 0;
 }
 
-/** A configuration of voters and learners. */
+/** Returns a simple configuration with these voters and learners. */
 export function configOf(voters: readonly bigint[], learners: readonly bigint[] = []): ConfState {
   return { ...emptyConfState, voters, learners };
 }
 
-/** A snapshot that did not get there must be reported to who sent it. */
+/** Returns whether a message carries a snapshot, whose outcome must be reported to the sender. */
 export function isSnapshotMessage(message: Message): boolean {
   return message.type === MessageType.snap;
 }

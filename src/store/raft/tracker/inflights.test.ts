@@ -1,4 +1,4 @@
-// The window against a plain list.
+// Compares Inflights with a list-based model.
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

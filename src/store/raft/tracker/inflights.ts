@@ -1,19 +1,22 @@
-// The appends that were sent to one member and not acknowledged yet: a queue of (last index, payload
-// bytes), bounded in messages and, softly, in bytes. Kept in a ring of plain numbers that grows with
-// what is really in flight, so that thousands of allowed messages cost nothing while few are out.
+// The flow-control window for one follower: a queue with the last index and payload size of each
+// unacknowledged append. The number of messages has a hard limit, and their size has a soft limit.
+// The ring buffer grows on demand, so a large limit costs no memory while few appends are in
+// flight.
 
 import { assert } from "../../../base/assert.ts";
 
 export class Inflights {
   readonly #maxMessages: number;
   readonly #maxBytes: number;
-  /** Pairs (index, bytes); the length is a power of two. */
+  /** A ring buffer of (index, bytes) pairs, stored flat. Its length is a power of two. */
   #ring: number[] = [];
   #start = 0;
   #count = 0;
   #bytes = 0;
 
-  /** `maxBytes` 0: no limit in bytes. A message that begins below that limit may end above it. */
+  /**
+   * A `maxBytes` of 0 means unlimited. The last message that is admitted may exceed the byte limit.
+   */
   constructor(maxMessages: number, maxBytes: number) {
     this.#maxMessages = maxMessages;
     this.#maxBytes = maxBytes;
@@ -27,13 +30,16 @@ export class Inflights {
     return this.#bytes;
   }
 
-  /** Nothing more may be sent until something is acknowledged. */
+  /** True if no more appends may be sent until one is acknowledged. */
   get isFull(): boolean {
     if (this.#count === this.#maxMessages) return true;
     return this.#maxBytes !== 0 && this.#bytes >= this.#maxBytes;
   }
 
-  /** A message whose last entry is `index` leaves. Not when full; indexes never go back. */
+  /**
+   * Records a sent append whose last entry is `index`. The window must not be full, and indexes
+   * must not decrease.
+   */
   add(index: number, bytes: number): void {
     assert(!this.isFull, "no append is sent while the window is full");
     if (this.#count * 2 === this.#ring.length) this.#grow();
@@ -44,7 +50,7 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** Everything up to `index` has arrived. */
+  /** Frees the appends whose last entry is at or below `index`. */
   freeUpTo(index: number): void {
     const mask = this.#ring.length - 1;
     while (this.#count > 0 && (this.#ring[this.#start] as number) <= index) {

@@ -1,4 +1,4 @@
-// The flow control of one member, state by state.
+// Tests the flow control for one follower in each state.
 
 import { describe, expect, it } from "vitest";
 import { Progress } from "./progress.ts";
@@ -28,7 +28,7 @@ describe("probing", () => {
   });
 
   it.each([
-    // match, next, rejected, hint -> whether it counts, next
+    // `counts` is whether the rejection is accepted, and `after` is the resulting `next`.
     { match: 0, next: 0, rejected: 0, hint: 0, counts: false, after: 0 },
     { match: 0, next: 10, rejected: 5, hint: 5, counts: false, after: 10 },
     { match: 0, next: 10, rejected: 9, hint: 9, counts: true, after: 9 },

@@ -1,7 +1,12 @@
-// What a leader knows of one member's log, and whether it may send it more. Three states:
-// `probe` (where its log ends is a guess: one append at a time), `replicate` (it follows: appends
-// are sent ahead of their acknowledgements, within the window), `snapshot` (it needs entries that
-// are gone: nothing is sent until a snapshot has arrived). Invariant: match < next.
+// The leader's view of one member's log, and the flow control for appends to it. There are three
+// states:
+//
+// - `probe`: The leader does not know where the logs match, and sends one append at a time.
+// - `replicate`: The leader pipelines appends, up to the in-flight window.
+// - `snapshot`: The member needs compacted entries, and appends are paused until the snapshot
+//   transfer ends.
+//
+// Invariant: match < next.
 
 import { assert } from "../../../base/assert.ts";
 import type { ProgressState, ProgressStatus } from "../ready.ts";
@@ -9,7 +14,7 @@ import { Inflights } from "./inflights.ts";
 
 export interface WindowLimits {
   readonly maxInflightMessages: number;
-  /** 0: no limit. */
+  /** 0 means unlimited. */
   readonly maxInflightBytes: number;
 }
 
@@ -17,18 +22,21 @@ export class Progress {
   readonly id: bigint;
   readonly inflights: Inflights;
   isLearner: boolean;
-  /** It has been heard from since the flag was last lowered (checkQuorum does). */
+  /** True if the leader has heard from the member since the last quorum check. */
   recentActive: boolean;
-  /** The next append waits for a heartbeat response: a probe is out, or the window is full. */
+  /**
+   * True while a probe is in flight or the window is full. A heartbeat response or a new
+   * acknowledgement clears it.
+   */
   appendsPaused = false;
   #state: ProgressState = "probe";
   #match = 0;
   #next: number;
-  /** The highest commit index on its way to the member, as far as the leader can tell. */
+  /** The highest commit index that the leader has sent to the member and does not consider lost. */
   #sentCommit = 0;
   #pendingSnapshot = 0;
 
-  /** A member that has just become known: a first probe with `next`, and it counts as active. */
+  /** Starts a new member in the probe state. It counts as active until the next quorum check. */
   constructor(id: bigint, next: number, isLearner: boolean, limits: WindowLimits) {
     this.id = id;
     this.#next = next;
@@ -41,27 +49,30 @@ export class Progress {
     return this.#state;
   }
 
-  /** Its log agrees with the leader's up to here. */
+  /** The highest index at which the member's log is known to match the leader's. */
   get match(): number {
     return this.#match;
   }
 
-  /** The next entry to send. Everything between match and next is in flight. */
+  /**
+   * The index of the next entry to send. In the replicate state, the entries between `match` and
+   * `next` are in flight.
+   */
   get next(): number {
     return this.#next;
   }
 
-  /** The index of the snapshot it is being sent; 0 outside the snapshot state. */
+  /** The index of the snapshot that is being sent, or 0 outside the snapshot state. */
   get pendingSnapshot(): number {
     return this.#pendingSnapshot;
   }
 
-  /** No append is to be sent now. */
+  /** True if no append may be sent now. */
   get isPaused(): boolean {
     return this.#state === "snapshot" || this.appendsPaused;
   }
 
-  /** A new term begins: forgets everything but who it is. `match` 0 except for the leader itself. */
+  /** Resets the progress for a new term. `match` is 0 except for the local member. */
   reset(match: number, next: number): void {
     this.#enter("probe");
     this.#match = match;
@@ -70,7 +81,10 @@ export class Progress {
     this.recentActive = false;
   }
 
-  /** Begins to look for the end of its log; after a snapshot that arrived, from that snapshot on. */
+  /**
+   * Enters the probe state. Probing starts after `match`, or after the pending snapshot if that was
+   * delivered.
+   */
   becomeProbe(): void {
     const snapshot = this.#pendingSnapshot;
     this.#enter("probe");
@@ -83,7 +97,7 @@ export class Progress {
     this.#next = this.#match + 1;
   }
 
-  /** A snapshot up to `index` is being sent. */
+  /** Enters the snapshot state for a snapshot at `index`. */
   becomeSnapshot(index: number): void {
     this.#enter("snapshot");
     this.#pendingSnapshot = index;
@@ -91,12 +105,15 @@ export class Progress {
     this.#sentCommit = index;
   }
 
-  /** The snapshot did not arrive: the probe that follows must not count on it. */
+  /**
+   * Clears the pending snapshot after a failed transfer, so that the next probe starts after
+   * `match`.
+   */
   snapshotFailed(): void {
     this.#pendingSnapshot = 0;
   }
 
-  /** An append with `count` entries of `bytes` payload, from `next` on, was sent. */
+  /** Records that `count` entries with `bytes` of payload were sent, starting at `next`. */
   sentEntries(count: number, bytes: number): void {
     assert(this.#state !== "snapshot", "no entries are sent while a snapshot is under way");
     if (this.#state === "probe") {
@@ -110,17 +127,20 @@ export class Progress {
     this.appendsPaused = this.inflights.isFull;
   }
 
-  /** A message that carries this commit index was sent. */
+  /** Records the commit index in a message that was sent. */
   sentCommit(commit: number): void {
     this.#sentCommit = commit;
   }
 
-  /** Telling it this commit index may let it commit more than what it was told before. */
+  /**
+   * Returns whether sending `commit` could advance the member's commit index beyond the value last
+   * sent.
+   */
   canBumpCommit(commit: number): boolean {
     return commit > this.#sentCommit && this.#sentCommit < this.#next - 1;
   }
 
-  /** It has acknowledged everything up to `index`. False when that is old news. */
+  /** Records an acknowledgement up to `index`. Returns false if it is stale. */
   acknowledge(index: number): boolean {
     if (index <= this.#match) return false;
     this.#match = index;
@@ -130,8 +150,8 @@ export class Progress {
   }
 
   /**
-   * It refused the append that follows `rejected`, and says its log may agree up to `hint`. False when
-   * the refusal is stale (late, or duplicated) and nothing changes.
+   * Records that the member rejected the append after index `rejected`, and that its log may match
+   * up to `hint`. Returns false if the rejection is stale.
    */
   reject(rejected: number, hint: number): boolean {
     if (this.#state === "replicate") {
@@ -140,7 +160,7 @@ export class Progress {
       this.#lowerSentCommit();
       return true;
     }
-    // A probe is the only append out, so a refusal of anything else answers an earlier one.
+    // Only one probe is in flight, so a rejection of any other index responds to an earlier one.
     if (rejected !== this.#next - 1) return false;
     this.#next = Math.max(Math.min(rejected, hint + 1), this.#match + 1);
     this.#lowerSentCommit();
@@ -148,7 +168,7 @@ export class Progress {
     return true;
   }
 
-  /** A copy for whoever asks from outside. */
+  /** Returns a copy of the progress for status reports. */
   status(): ProgressStatus {
     return {
       id: this.id,

@@ -1,4 +1,4 @@
-// What a leader concludes from the members' progress and votes.
+// Tests the commit index, quorum activity and election result that Tracker computes.
 
 import { describe, expect, it } from "vitest";
 import { changeSimply, emptyConfState, enterJoint, leaveJoint } from "../confchange/changer.ts";

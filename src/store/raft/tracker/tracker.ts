@@ -1,7 +1,7 @@
-// The configuration in force and what is known of everyone in it: each member's progress, the votes of
-// the current election. Answers the leader's three questions: what is committed, is a quorum within
-// reach, how does the election stand. The arrays that these need are made when the configuration
-// changes, so that an acknowledgement costs no allocation.
+// Tracks the current configuration, each member's progress and the votes of the current election.
+// From these it computes the commit index, whether a quorum is active, and the election result. Its
+// arrays are rebuilt only when the configuration changes, so handling an acknowledgement does not
+// allocate.
 
 import type { ConfigChanged } from "../confchange/changer.ts";
 import { allVoters, emptyConfState, isJoint } from "../confchange/changer.ts";
@@ -33,12 +33,15 @@ export class Tracker {
     return this.#config;
   }
 
-  /** Everybody's progress in the order of ids, learners and the member itself too. Never changed. */
+  /**
+   * The progress of all members, including learners and the local member, sorted by id. The array
+   * is never mutated.
+   */
   get all(): readonly Progress[] {
     return this.#all;
   }
 
-  /** Everybody who votes, in either half, sorted. */
+  /** The sorted union of the incoming and outgoing voters. */
   get voters(): readonly bigint[] {
     return this.#voters;
   }
@@ -47,7 +50,7 @@ export class Tracker {
     return isJoint(this.#config);
   }
 
-  /** One voter decides alone. There may be learners. */
+  /** True if there is exactly one voter. There may also be learners. */
   get isSingleton(): boolean {
     return this.#incoming.length === 1 && this.#outgoing.length === 0;
   }
@@ -60,20 +63,28 @@ export class Tracker {
     return this.#voters.includes(id);
   }
 
-  /** Goes over to a changed configuration: newcomers are first probed with the last entry of the log. */
+  /**
+   * Switches to a changed configuration. The first probe to a new member starts at the last entry
+   * of the log.
+   */
   change(changed: ConfigChanged, lastIndex: number): void {
     this.#adopt(changed.config, lastIndex, (id) =>
       changed.forgotten.has(id) ? undefined : this.#progress.get(id),
     );
   }
 
-  /** Begins anew with a configuration from a snapshot or from the disk: all progress and votes are gone. */
+  /**
+   * Installs a configuration from a snapshot or from storage, discarding all progress and votes.
+   */
   restart(config: ConfState, lastIndex: number): void {
     this.#votes.clear();
     this.#adopt(config, lastIndex, () => undefined);
   }
 
-  /** A new term begins with a log that ends at `lastIndex`: no votes, no knowledge of other logs. */
+  /**
+   * Clears the votes and resets all progress for a new term, in which the local log ends at
+   * `lastIndex`.
+   */
   reset(self: bigint, lastIndex: number): void {
     this.#votes.clear();
     for (const progress of this.#all) {
@@ -81,14 +92,16 @@ export class Tracker {
     }
   }
 
-  /** The greatest index that a quorum has; `Infinity` while there are no voters at all. */
+  /**
+   * Returns the greatest index that a quorum has acknowledged, or Infinity if there are no voters.
+   */
   committed(): number {
     const incoming = majorityMatch(this.#incoming);
     if (this.#outgoing.length === 0) return incoming;
     return Math.min(incoming, majorityMatch(this.#outgoing));
   }
 
-  /** A quorum has been heard from since the flags were last lowered. */
+  /** Returns whether the leader has heard from a quorum since the last quorum check. */
   isQuorumActive(): boolean {
     return isMajorityActive(this.#incoming) && isMajorityActive(this.#outgoing);
   }
@@ -97,12 +110,12 @@ export class Tracker {
     this.#votes.clear();
   }
 
-  /** The first word of a voter counts; repetitions change nothing. */
+  /** Records a vote. Only the first response from each member counts. */
   recordVote(id: bigint, granted: boolean): void {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
   }
 
-  /** The numbers count voters of now only, whoever may have voted before. */
+  /** Counts the votes of the current voters, ignoring those of any other member. */
   tally(): Tally {
     let granted = 0;
     let rejected = 0;
