@@ -8,7 +8,7 @@ const three = [1n, 2n, 3n];
 const five = [1n, 2n, 3n, 4n, 5n];
 
 describe("an election", () => {
-  it("is begun by a follower that hears of no leader, and won by a majority", () => {
+  it("is started by a follower that times out, and is won with a majority", () => {
     const group = new TestGroup({ voters: three });
     group.tick(2n, 20);
     expect(group.raft(2n).status()).toMatchObject({ role: "leader", term: 2 });
@@ -16,7 +16,7 @@ describe("an election", () => {
       expect(group.raft(id).status()).toMatchObject({ leader: 2n, term: 2 });
   });
 
-  it("is begun after a time that differs from member to member and from once to once", () => {
+  it("starts after a randomized timeout", () => {
     const group = new TestGroup({ voters: five });
     for (const { id } of group.members) group.isolate(id);
     const waits = new Set<number>();
@@ -36,7 +36,7 @@ describe("an election", () => {
     expect(waits.size).toBeGreaterThan(5);
   });
 
-  it("without a majority goes on in further terms", () => {
+  it("is repeated in later terms while there is no majority", () => {
     const group = new TestGroup({ voters: five });
     group.isolate(1n);
     group.cut(2n, 3n);
@@ -48,7 +48,7 @@ describe("an election", () => {
     expect(group.raft(2n).term).toBeGreaterThan(3);
   });
 
-  it("that ends in a tie is followed by one that does not", () => {
+  it("is retried successfully after a split vote", () => {
     const group = new TestGroup({ voters: [1n, 2n] });
     group.raft(1n).campaign();
     group.raft(2n).campaign();
@@ -58,7 +58,7 @@ describe("an election", () => {
     expect(group.raft(1n).role).toBe("leader");
   });
 
-  it("is not won with a log that is behind: first the last term counts, then the length", () => {
+  it("is not won with a stale log, comparing the last term before the length", () => {
     const group = new TestGroup({ voters: five });
     group.elect(1n);
     // Members 3, 4 and 5 get an entry that member 2 lacks.
@@ -87,7 +87,7 @@ describe("an election", () => {
     for (const { id } of group.members) expect(group.texts(id)).toEqual(["a"]);
   });
 
-  it("gives one vote in a term, also across a restart", () => {
+  it("gets at most one vote per member and term, even across a restart", () => {
     const group = new TestGroup({ voters: three });
     group.isolate(3n);
     group.lose(MessageType.voteResp);
@@ -102,7 +102,7 @@ describe("an election", () => {
     expect(group.raft(2n).status().vote).toBe(1n);
   });
 
-  it("asks nobody before the candidate's own vote is durable", () => {
+  it("sends no vote requests until the candidate's own vote is durable", () => {
     const group = new TestGroup({ voters: three });
     group.holdDisk(1n);
     group.elect(1n);
@@ -117,7 +117,7 @@ describe("an election", () => {
     expect(group.raft(1n).status()).toMatchObject({ role: "leader", term: 2 });
   });
 
-  it("is not begun by who is about to apply a configuration change", () => {
+  it("is not started by a member with an unapplied configuration change", () => {
     const group = new TestGroup({ voters: three, spares: [4n] });
     group.elect(1n);
     group.holdApplying(2n);
@@ -131,10 +131,10 @@ describe("an election", () => {
   });
 });
 
-describe("with pre-votes", () => {
+describe("with pre-vote", () => {
   const settings = { preVote: true };
 
-  it("who was cut off comes back without a new term", () => {
+  it("a partitioned member rejoins without starting a new term", () => {
     const group = new TestGroup({ voters: three, settings });
     group.elect(1n);
     group.isolate(3n);
@@ -148,7 +148,7 @@ describe("with pre-votes", () => {
     expect(group.texts(3n)).toEqual(["a"]);
   });
 
-  it("one that is lost changes nobody's term or vote", () => {
+  it("a lost pre-vote changes no member's term or vote", () => {
     const group = new TestGroup({ voters: three, settings });
     group.elect(1n);
     group.isolate(3n);
@@ -160,7 +160,7 @@ describe("with pre-votes", () => {
     expect(group.raft(2n).status()).toMatchObject({ term: 2, vote: 1n });
   });
 
-  it("a member of a higher term is told apart from one that is behind, and gets a leader again", () => {
+  it("a member with a higher term and a stale log rejoins the cluster", () => {
     const group = new TestGroup({ voters: three, settings });
     group.elect(1n);
     group.isolate(3n);
@@ -178,10 +178,10 @@ describe("with pre-votes", () => {
   });
 });
 
-describe("with checks of the quorum", () => {
+describe("with checkQuorum", () => {
   const settings = { checkQuorum: true };
 
-  it("a leader that hears from no majority steps down within two election timeouts", () => {
+  it("a leader that loses its quorum steps down within two election timeouts", () => {
     const group = new TestGroup({ voters: three, settings });
     group.elect(1n);
     group.tick(1n, 30);
@@ -191,7 +191,7 @@ describe("with checks of the quorum", () => {
     expect(group.raft(1n).status()).toMatchObject({ role: "follower", leader: 0n, term: 2 });
   });
 
-  it("learners do not count for it", () => {
+  it("learners do not count toward the quorum", () => {
     const group = new TestGroup({ voters: [1n, 2n], learners: [3n, 4n], settings });
     group.elect(1n);
     group.cut(1n, 2n);
@@ -199,7 +199,7 @@ describe("with checks of the quorum", () => {
     expect(group.raft(1n).role).toBe("follower");
   });
 
-  it("nobody votes against a leader that is heard, until it is silent for a timeout", () => {
+  it("a follower ignores vote requests until its leader has been silent for an election timeout", () => {
     const group = new TestGroup({ voters: three, settings });
     group.elect(1n);
     group.cut(1n, 3n);
@@ -212,7 +212,7 @@ describe("with checks of the quorum", () => {
     expect(group.raft(3n).role).toBe("leader");
   });
 
-  it("a candidate of a higher term that nobody answers frees itself when the leader is heard", () => {
+  it("an ignored candidate with a higher term rejoins once it hears from the leader", () => {
     const group = new TestGroup({ voters: three, settings });
     group.elect(1n);
     group.isolate(3n);

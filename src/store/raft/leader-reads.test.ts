@@ -66,7 +66,7 @@ function readRequest(from: bigint): Message {
   return request;
 }
 
-it("a lone voter answers reads only when it has committed in its term", () => {
+it("a single voter answers reads only after it has committed an entry in its term", () => {
   const member = loneVoter();
   const { node } = member;
   node.campaign();
@@ -81,7 +81,7 @@ it("a lone voter answers reads only when it has committed in its term", () => {
   expect(answers.map(({ index }) => index)).toEqual([3]);
 });
 
-it("a leader that was removed does not answer reads alone", () => {
+it("a removed leader does not answer reads without the remaining voter", () => {
   const member = loneVoter();
   const { node } = member;
   node.campaign();

@@ -24,8 +24,8 @@ const entries = (first: number, count: number, term = 1): Entry[] =>
 const indexes = (list: readonly Entry[] | undefined): number[] | undefined =>
   list?.map(({ index }) => index);
 
-describe("a log storage", () => {
-  it("is empty at first", () => {
+describe("LogStorage", () => {
+  it("is initially empty", () => {
     const storage = new LogStorage();
     expect([storage.firstIndex(), storage.lastIndex(), storage.entryBytes]).toEqual([1, 0, 0]);
     expect(storage.term(0)).toBe(0);
@@ -34,7 +34,7 @@ describe("a log storage", () => {
     expect(storage.snapshotSource()).toBeUndefined();
   });
 
-  it("begins with what a restart found", () => {
+  it("starts with the recovered state", () => {
     const hardState = { term: 3, vote: 2n, commit: 12 };
     const snapshot = { index: 10, term: 2, confState };
     const storage = new LogStorage({ hardState, snapshot, entries: entries(11, 3, 3) });
@@ -49,7 +49,7 @@ describe("a log storage", () => {
     ]);
   });
 
-  it("replaces a suffix that conflicts, and skips what is compacted already", () => {
+  it("replaces a conflicting suffix and skips compacted entries", () => {
     const storage = new LogStorage();
     storage.append(entries(1, 10));
     storage.compact(4);
@@ -62,7 +62,7 @@ describe("a log storage", () => {
     expect(() => storage.append(entries(7, 1))).toThrow(/gap/);
   });
 
-  it("cuts by the encoded size, but gives one entry at least", () => {
+  it("limits entries by encoded size but returns at least one", () => {
     const storage = new LogStorage();
     storage.append([entry(1, 1, 10), entry(2, 1, 10), entry(3, 1, 10)]);
     // Each entry encodes to 16 bytes: 10 of data, and 2 each for the data's header, the term and
@@ -74,7 +74,7 @@ describe("a log storage", () => {
     expect(indexes(storage.entries(2, 2, noLimit))).toEqual([]);
   });
 
-  it("says when entries are gone, and goes on after a snapshot", () => {
+  it("returns undefined for compacted entries and continues after a snapshot", () => {
     const storage = new LogStorage();
     storage.append(entries(1, 5));
     storage.compact(3);
@@ -89,7 +89,7 @@ describe("a log storage", () => {
     expect(storage.lastIndex()).toBe(21);
   });
 
-  it("equals a plain array under any sequence of appends and compactions", () => {
+  it("matches an array model under random appends and compactions", () => {
     const step = fc.record({
       compact: fc.boolean(),
       back: fc.nat(8),

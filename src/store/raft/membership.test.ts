@@ -7,7 +7,7 @@ import { TestGroup } from "./testing/test-group.ts";
 const three = [1n, 2n, 3n];
 
 describe("a learner", () => {
-  it("follows, counts for nothing, and does not campaign", () => {
+  it("replicates the log, but does not count toward the quorum or campaign", () => {
     const group = new TestGroup({ voters: [1n, 2n], learners: [3n, 4n] });
     group.elect(1n);
     group.propose(1n, "a");
@@ -21,7 +21,7 @@ describe("a learner", () => {
     expect(group.raft(3n).status()).toMatchObject({ role: "follower", term: 2 });
   });
 
-  it("is promoted and votes from then on, even before it knows", () => {
+  it("votes after its promotion, even before it has learned of it", () => {
     const group = new TestGroup({ voters: [1n, 2n], learners: [3n] });
     group.elect(1n);
     group.cut(1n, 3n);
@@ -35,7 +35,7 @@ describe("a learner", () => {
     expect(group.config(3n).voters).toEqual(three);
   });
 
-  it("is what a voter can become, by way of a joint configuration", () => {
+  it("can be a voter that was demoted through a joint configuration", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.change(1n, [{ kind: "addLearner", id: 3n }], 2);
@@ -47,8 +47,8 @@ describe("a learner", () => {
   });
 });
 
-describe("a change", () => {
-  it("brings a new member in, by a snapshot if need be", () => {
+describe("a configuration change", () => {
+  it("adds a member, which catches up from the log or from a snapshot", () => {
     for (const needsSnapshot of [false, true]) {
       const group = new TestGroup({ voters: [1n], spares: [2n] });
       group.elect(1n);
@@ -62,7 +62,7 @@ describe("a change", () => {
     }
   });
 
-  it("is made only when the one before it is applied; until then it becomes an empty entry", () => {
+  it("becomes an empty entry while the previous change is unapplied", () => {
     const group = new TestGroup({ voters: three, spares: [4n, 5n] });
     group.elect(1n);
     group.holdApplying(1n);
@@ -75,7 +75,7 @@ describe("a change", () => {
     expect(group.config(1n).voters).toEqual([1n, 2n, 3n, 4n, 5n]);
   });
 
-  it("of the term before has to be applied before a new leader makes one", () => {
+  it("from the previous term must be applied before a new leader accepts another", () => {
     const group = new TestGroup({ voters: three, spares: [4n, 5n] });
     group.elect(1n);
     // Member 1's change reaches the followers but is not committed.
@@ -91,7 +91,7 @@ describe("a change", () => {
     expect(group.config(2n).voters).toEqual([1n, 2n, 3n, 4n, 5n]);
   });
 
-  it("of several members goes into and out of a joint configuration by itself", () => {
+  it("of several members enters and leaves a joint configuration automatically", () => {
     const group = new TestGroup({ voters: three, spares: [4n, 5n] });
     group.elect(1n);
     group.change(1n, [
@@ -106,7 +106,7 @@ describe("a change", () => {
     expect(group.texts(3n)).toEqual([]);
   });
 
-  it("that is joint commits and elects with both halves", () => {
+  it("needs both majorities to commit and elect while it is joint", () => {
     const group = new TestGroup({ voters: three, spares: [4n, 5n] });
     group.elect(1n);
     group.change(
@@ -131,7 +131,7 @@ describe("a change", () => {
     expect(group.texts(1n)).toEqual(group.texts(5n));
   });
 
-  it("left behind by a leader that fell is finished by the next", () => {
+  it("is completed by the next leader if the first one fails while it is joint", () => {
     const group = new TestGroup({ voters: three, spares: [4n] });
     group.elect(1n);
     // The joint configuration is committed, but the entry that leaves it is not.
@@ -146,7 +146,7 @@ describe("a change", () => {
     expect(group.config(2n)).toMatchObject({ voters: [1n, 2n, 4n], votersOutgoing: [] });
   });
 
-  it("is not mixed up with a snapshot that overtakes it", () => {
+  it("that is being applied defers a newer snapshot", () => {
     const group = new TestGroup({ voters: three, spares: [4n, 5n] });
     group.elect(1n);
     group.holdApplying(3n);
@@ -169,8 +169,8 @@ describe("a change", () => {
   });
 });
 
-describe("a leader that is removed", () => {
-  it("leads until it is replaced, but takes nothing more", () => {
+describe("a leader that removes a voter", () => {
+  it("keeps leading after removing itself, but drops proposals", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.change(1n, [{ kind: "remove", id: 1n }]);
@@ -182,7 +182,7 @@ describe("a leader that is removed", () => {
     expect(group.texts(3n)).toEqual(["b"]);
   });
 
-  it("steps down at once when that is asked for", () => {
+  it("steps down after removing itself when stepDownOnRemoval is set", () => {
     const group = new TestGroup({ voters: three, settings: { stepDownOnRemoval: true } });
     group.elect(1n);
     group.change(1n, [{ kind: "remove", id: 1n }]);
@@ -191,7 +191,7 @@ describe("a leader that is removed", () => {
     expect(group.raft(1n).role).toBe("follower");
   });
 
-  it("and leaves fewer voters commits with them", () => {
+  it("commits with the smaller quorum", () => {
     const group = new TestGroup({ voters: [1n, 2n], settings: { stepDownOnRemoval: true } });
     group.elect(1n);
     group.change(1n, [{ kind: "remove", id: 2n }]);
@@ -200,8 +200,8 @@ describe("a leader that is removed", () => {
   });
 });
 
-describe("a member that was removed", () => {
-  it("disturbs nobody with pre-votes and checks of the quorum", () => {
+describe("a removed member", () => {
+  it("does not disrupt the leader when pre-vote and checkQuorum are enabled", () => {
     const settings = { preVote: true, checkQuorum: true };
     const group = new TestGroup({ voters: [1n, 2n, 3n, 4n], settings });
     group.elect(1n);

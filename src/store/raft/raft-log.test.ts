@@ -48,8 +48,8 @@ const snapshotAt = (index: number, term: number): Snapshot => ({
   data: new Uint8Array(0),
 });
 
-describe("appending what a leader sends", () => {
-  it("takes what follows, whatever part of it is here", () => {
+describe("appending the leader's entries", () => {
+  it("appends new entries and skips those already present", () => {
     const log = logOf([1, 2], [3]);
     expect(log.appendAfter({ index: 3, term: 3 }, entriesOf(4, [4, 4]), 3)).toBe(5);
     expect(log.appendAfter({ index: 1, term: 1 }, entriesOf(2, [2, 3]), 99)).toBe(3);
@@ -58,14 +58,14 @@ describe("appending what a leader sends", () => {
     expect(log.committed).toBe(3);
   });
 
-  it("refuses what does not fit", () => {
+  it("rejects entries whose predecessor does not match", () => {
     const log = logOf([1, 2], [3]);
     expect(log.appendAfter({ index: 3, term: 2 }, entriesOf(4, [4]), 4)).toBeUndefined();
     expect(log.appendAfter({ index: 4, term: 4 }, [], 4)).toBeUndefined();
     expect([log.lastIndex(), log.committed]).toEqual([3, 0]);
   });
 
-  it("replaces what conflicts, stable or not, but nothing that is committed", () => {
+  it("replaces conflicting stable and unstable entries, but never committed ones", () => {
     const log = logOf([1, 1, 1], [1, 1]);
     expect(log.appendAfter({ index: 4, term: 1 }, entriesOf(5, [2]), 0)).toBe(5);
     expect(log.appendAfter({ index: 2, term: 1 }, entriesOf(3, [3]), 2)).toBe(3);
@@ -74,7 +74,7 @@ describe("appending what a leader sends", () => {
     expect(() => log.appendAfter({ index: 1, term: 1 }, entriesOf(2, [4]), 0)).toThrow(/committed/);
   });
 
-  it("finds the last place where logs may agree", () => {
+  it("finds the last position at which two logs may match", () => {
     const log = logOf([1, 1, 3], [3, 5, 5]);
     expect(log.lastPossibleMatch(6, 4)).toEqual({ index: 4, term: 3 });
     expect(log.lastPossibleMatch(6, 2)).toEqual({ index: 2, term: 1 });
@@ -83,7 +83,7 @@ describe("appending what a leader sends", () => {
     expect(log.lastPossibleMatch(6, 0)).toEqual({ index: 1, term: 0 });
   });
 
-  it("asserts that a leader does not commit what is lost here", () => {
+  it("fails an assertion when the commit index is beyond the end of the log", () => {
     const log = logOf([1], [1]);
     expect(() => log.commitTo(3)).toThrow(/damaged/);
     log.commitTo(2);
@@ -92,8 +92,8 @@ describe("appending what a leader sends", () => {
   });
 });
 
-describe("the unstable end", () => {
-  it("hands each entry out once", () => {
+describe("the unstable log", () => {
+  it("submits each entry once", () => {
     const log = logOf([1], [1, 1]);
     expect(log.unstable.next().map((e) => e.index)).toEqual([2, 3]);
     log.unstable.accept();
@@ -102,7 +102,7 @@ describe("the unstable end", () => {
     expect(log.unstable.next().map((e) => [e.index, e.term])).toEqual([[4, 2]]);
   });
 
-  it("hands out again what was replaced while it was being written", () => {
+  it("submits replacements of in-progress entries and ignores the stale response", () => {
     const log = logOf([], [1, 1, 1]);
     log.unstable.accept();
     log.append(entriesOf(2, [2, 2]));
@@ -116,7 +116,7 @@ describe("the unstable end", () => {
     expect([log.unstable.offset, log.unstable.entries.length]).toEqual([2, 2]);
   });
 
-  it("begins anew behind a snapshot", () => {
+  it("restarts after a snapshot", () => {
     const log = logOf([1], [1, 1]);
     log.restore(snapshotAt(10, 4));
     expect([log.firstIndex(), log.lastIndex(), log.lastTerm(), log.committed]).toEqual([
@@ -137,7 +137,7 @@ describe("the unstable end", () => {
 });
 
 describe("slices", () => {
-  it("cross from the stable part to the unstable one within the limit", () => {
+  it("span stable and unstable entries within the size limit", () => {
     const storage = new LogStorage();
     storage.append(entriesOf(1, [1, 1], 10));
     const log = new RaftLog(storage, noLimit);
@@ -157,8 +157,8 @@ describe("slices", () => {
   });
 });
 
-describe("what is handed out to be applied", () => {
-  it("is durable here, unless that is not asked for", () => {
+describe("the entries to apply", () => {
+  it("exclude unstable entries unless those are allowed", () => {
     const log = logOf([1, 1], [1, 1]);
     log.commitTo(3);
     expect(log.nextCommitted(false).map((e) => e.index)).toEqual([1, 2]);
@@ -171,7 +171,7 @@ describe("what is handed out to be applied", () => {
     expect(log.applied).toBe(3);
   });
 
-  it("is bounded until something is reported back", () => {
+  it("are limited in size until earlier ones are reported as applied", () => {
     const storage = new LogStorage();
     storage.append(entriesOf(1, [1, 1, 1, 1], 10));
     const log = new RaftLog(storage, 40);
@@ -184,7 +184,7 @@ describe("what is handed out to be applied", () => {
     expect(log.nextCommitted(false).map((e) => e.index)).toEqual([3, 4]);
   });
 
-  it("is searched for configuration changes page by page", () => {
+  it("are scanned for configuration changes in pages", () => {
     const storage = new LogStorage();
     storage.append([
       ...entriesOf(1, [1, 1, 1], 10),

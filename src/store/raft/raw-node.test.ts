@@ -80,7 +80,7 @@ function leaderOf(
 }
 
 describe("asynchronous storage writes", () => {
-  it("commit what is durable and apply what is committed", () => {
+  it("commit entries once they are durable and apply them once they are committed", () => {
     const member = makeNode([1n]);
     const { node, storage } = member;
     node.campaign();
@@ -119,7 +119,7 @@ describe("asynchronous storage writes", () => {
     expect([node.applied, node.hasReady()]).toEqual([8, false]);
   });
 
-  it("let appends to followers overtake the leader's own disk", () => {
+  it("let followers commit an entry before the leader's own write finishes", () => {
     const { node } = leaderOf([1n, 2n, 3n]);
     node.ready();
     for (const id of [2n, 3n]) {
@@ -134,8 +134,8 @@ describe("asynchronous storage writes", () => {
   });
 });
 
-describe("without them", () => {
-  it("advance takes the place of the responses", () => {
+describe("synchronous storage writes", () => {
+  it("use advance instead of storage responses", () => {
     const { node, storage } = makeNode([1n], { asyncStorageWrites: false });
     const applied: number[] = [];
     node.campaign();
@@ -150,7 +150,7 @@ describe("without them", () => {
     expect([node.role, applied]).toEqual(["leader", [6]]);
   });
 
-  it("insists on it", () => {
+  it("require advance after each Ready, which asynchronous mode forbids", () => {
     const { node } = makeNode([1n], { asyncStorageWrites: false });
     node.campaign();
     node.ready();
@@ -159,8 +159,8 @@ describe("without them", () => {
   });
 });
 
-describe("a start", () => {
-  it("bootstraps an empty log with one change for each member", () => {
+describe("startup", () => {
+  it("bootstraps an empty log with one configuration change per member", () => {
     const member = makeNode([], { storage: new LogStorage() });
     const { node } = member;
     const context = Uint8Array.of(7);
@@ -175,7 +175,7 @@ describe("a start", () => {
     expect(() => node.bootstrap([{ id: 1n, context }])).toThrow(/empty/);
   });
 
-  it("takes up what is durable and applied", () => {
+  it("resumes from the stored state and the applied index", () => {
     const storage = new LogStorage({
       hardState: { term: 4, vote: 2n, commit: 8 },
       snapshot: { index: 5, term: 3, confState: confStateOf([1n, 2n, 3n]) },
@@ -190,7 +190,7 @@ describe("a start", () => {
     expect([ready?.hardState, appliedIn([ready as Ready])]).toEqual([undefined, [8]]);
   });
 
-  it("asserts that the parts fit", () => {
+  it("fails an assertion on inconsistent state or settings", () => {
     const hardState = { term: 4, vote: 2n, commit: 8 };
     const snapshot = { index: 5, term: 3, confState: confStateOf([1n]) };
     const storage = new LogStorage({ hardState, snapshot, entries: [] });
@@ -201,8 +201,8 @@ describe("a start", () => {
   });
 });
 
-describe("bounds", () => {
-  it("drop proposals while too much is uncommitted", () => {
+describe("limits", () => {
+  it("drop proposals while too many bytes are uncommitted", () => {
     const member = leaderOf([1n, 2n, 3n], { maxUncommittedEntriesSize: 100 });
     const { node } = member;
     expect(node.propose([proposal(500)])).toBeUndefined();
@@ -218,7 +218,7 @@ describe("bounds", () => {
     expect(node.propose([proposal(60)])).toBe("dropped");
   });
 
-  it("split what is applied", () => {
+  it("split committed entries across Readys", () => {
     const member = leaderOf([1n], { maxCommittedSizePerReady: 250 });
     settle(member);
     member.node.propose(Array.from({ length: 5 }, () => proposal(100)));
@@ -226,7 +226,7 @@ describe("bounds", () => {
     expect(sizes.filter((size) => size > 0)).toEqual([2, 2, 1]);
   });
 
-  it("split what is sent, and stop at the window", () => {
+  it("split appends and stop sending when the window is full", () => {
     const { node } = leaderOf([1n, 2n], { maxSizePerMsg: 250, maxInflightMsgs: 2 });
     const first = makeMessage(MessageType.appResp, 1n, 2n, node.term);
     first.index = 6;
@@ -244,14 +244,14 @@ describe("bounds", () => {
 });
 
 describe("messages", () => {
-  it("of the member itself are not taken from others", () => {
+  it("of local types, and responses from unknown peers, are rejected", () => {
     const { node } = makeNode([1n, 2n]);
     expect(node.step(makeMessage(MessageType.hup, 1n, 2n))).toBe("local");
     expect(node.step(makeMessage(MessageType.storageAppendResp, 1n, 2n))).toBe("local");
     expect(node.step(makeMessage(MessageType.appResp, 1n, 9n, 1))).toBe("unknownPeer");
   });
 
-  it("with proposals go to the leader, if there is one", () => {
+  it("with proposals are forwarded to the leader, or dropped if there is none", () => {
     const { node } = makeNode([1n, 2n]);
     expect(node.propose([proposal(1)])).toBe("dropped");
     node.step(makeMessage(MessageType.heartbeat, 1n, 2n, 3));
@@ -277,7 +277,7 @@ describe("messages", () => {
     expect([node.lastIndex, node.leader, node.ready().messages.length]).toEqual([5, 2n, 1]);
   });
 
-  it("with what is no configuration change are dropped by the leader", () => {
+  it("with a malformed configuration change or no entries are dropped by the leader", () => {
     const { node } = leaderOf([1n, 2n]);
     const bad = makeMessage(MessageType.prop, 1n, 2n);
     const data = Uint8Array.of(0xff, 0xff);
@@ -287,8 +287,8 @@ describe("messages", () => {
   });
 });
 
-describe("a lone voter that can not write", () => {
-  it("forgets what it handed out, and goes on from there", () => {
+describe("abandonUnstable", () => {
+  it("discards unwritten entries and reuses their indexes", () => {
     const member = leaderOf([1n]);
     const { node, storage } = member;
     settle(member);
@@ -306,7 +306,7 @@ describe("a lone voter that can not write", () => {
     ]);
   });
 
-  it("keeps what was written in the meantime", () => {
+  it("keeps entries whose write has completed", () => {
     const member = leaderOf([1n]);
     const { node, storage } = member;
     settle(member);
@@ -321,7 +321,7 @@ describe("a lone voter that can not write", () => {
     expect(appliedIn(settle(member))).toEqual([storage.lastIndex()]);
   });
 
-  it("hands its hard state out again, and begins its term once it can write", () => {
+  it("resubmits the hard state, and the leader appends a new no-op entry", () => {
     const member = makeNode([1n]);
     const { node } = member;
     node.campaign();
@@ -338,7 +338,7 @@ describe("a lone voter that can not write", () => {
     expect(readys.flatMap(({ readStates }) => readStates.map(({ index }) => index))).toEqual([6]);
   });
 
-  it("keeps the members of its bootstrap, which are committed", () => {
+  it("keeps the bootstrap entries, which are committed", () => {
     const member = makeNode([], { storage: new LogStorage() });
     const { node } = member;
     node.bootstrap([{ id: 1n, context: noContext }]);
@@ -349,7 +349,7 @@ describe("a lone voter that can not write", () => {
     expect([readys[0]?.entries.length, appliedIn(readys)]).toEqual([1, [1]]);
   });
 
-  it("gives the room back that its proposals took", () => {
+  it("releases the uncommitted bytes of the discarded proposals", () => {
     const member = leaderOf([1n], { maxUncommittedEntriesSize: 100 });
     const { node } = member;
     settle(member);
@@ -359,13 +359,13 @@ describe("a lone voter that can not write", () => {
     expect(node.propose([proposal(90)])).toBeUndefined();
   });
 
-  it("is alone", () => {
+  it("fails an assertion if the cluster has other members", () => {
     expect(() => makeNode([1n, 2n]).node.abandonUnstable()).toThrow(/alone/);
     expect(() => makeNode([1n], {}, [2n]).node.abandonUnstable()).toThrow(/alone/);
   });
 });
 
-describe("A member that needs a snapshot", () => {
+describe("a follower that needs a snapshot", () => {
   /**
    * Sets up a leader whose log starts after entry 5, with entry 6 committed. Member 3 has an empty
    * log.
@@ -402,7 +402,7 @@ describe("A member that needs a snapshot", () => {
     return { node, answer, backlog, entries, sent, beat };
   }
 
-  it("gets an empty probe and then the backlog, as soon as that is read", () => {
+  it("gets an empty probe, and then the backlog once it has been read", () => {
     const { node, answer, backlog, entries, sent, beat } = catchUp();
     beat();
     expect(sent()).toMatchObject([{ type: MessageType.app, index: 5, logTerm: 1, entries: [] }]);

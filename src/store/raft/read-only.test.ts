@@ -5,7 +5,7 @@ import { ReadOnly } from "./read-only.ts";
 
 const request = makeMessage(MessageType.readIndex, 1n);
 
-it("numbers its rounds, and each confirms all that waited when it began", () => {
+it("numbers reads, and a heartbeat round confirms all reads queued before it", () => {
   const reads = new ReadOnly();
   expect(reads.heartbeatContext()).toHaveLength(0);
   reads.add(5, request);
@@ -28,7 +28,7 @@ it("numbers its rounds, and each confirms all that waited when it began", () => 
   expect([...reads.heartbeatContext()]).toEqual([4, 0, 0, 0, 0, 0, 0, 0]);
 });
 
-it("ignores what it never sent, and reads a context that lies within other bytes", () => {
+it("ignores contexts that it never sent, and reads a context at a buffer offset", () => {
   const reads = new ReadOnly();
   reads.add(5, request);
   reads.acknowledge(2n, Uint8Array.of(9, 0, 0, 0, 0, 0, 0, 0));
@@ -38,7 +38,7 @@ it("ignores what it never sent, and reads a context that lies within other bytes
   expect(reads.acknowledged.get(2n)).toBe(1);
 });
 
-it("bounds how many wait", () => {
+it("limits the number of waiting reads", () => {
   const reads = new ReadOnly();
   let taken = 0;
   while (reads.add(1, request)) taken += 1;

@@ -9,7 +9,7 @@ import { TestGroup } from "./testing/test-group.ts";
 const three = [1n, 2n, 3n];
 
 describe("a read", () => {
-  it("is answered at whoever asked, once a majority has confirmed the leader", () => {
+  it("is answered at the requesting member once a majority has confirmed the leader", () => {
     const group = new TestGroup({ voters: three, learners: [4n] });
     group.elect(1n);
     group.propose(1n, "a");
@@ -18,7 +18,7 @@ describe("a read", () => {
     expect(group.reads.map(({ read }) => read.index)).toEqual([3, 3, 3]);
   });
 
-  it("is not answered by a leader that was followed by another", () => {
+  it("is not answered by a deposed leader", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.isolate(1n);
@@ -37,7 +37,7 @@ describe("a read", () => {
     expect(group.reads[0]?.read.index).toBe(group.raft(2n).commit);
   });
 
-  it("is not answered by echoes of an earlier one", () => {
+  it("is not confirmed by heartbeat responses for an earlier read", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.read(1n, "first");
@@ -52,7 +52,7 @@ describe("a read", () => {
     expect(group.answersAt(1n)).toEqual(["first"]);
   });
 
-  it("waits until the leader has committed something in its term", () => {
+  it("waits until the leader has committed an entry in its term", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.propose(1n, "a");
@@ -72,7 +72,7 @@ describe("a read", () => {
     expect(group.answersAt(3n)).toEqual(["early at 3"]);
   });
 
-  it("that waits is not answered by the next term of the same leader", () => {
+  it("is not answered in a later term of the same leader", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.lose(MessageType.heartbeat);
@@ -85,7 +85,7 @@ describe("a read", () => {
     expect(group.reads).toEqual([]);
   });
 
-  it("of many is confirmed by one round", () => {
+  it("shares one heartbeat round with other waiting reads", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.lose(MessageType.heartbeat);
@@ -130,7 +130,7 @@ describe("a read", () => {
     expect(group.reads).toEqual([]);
   });
 
-  it("without a leader is dropped, as is a malformed one", () => {
+  it("is dropped if there is no leader or the message is malformed", () => {
     const group = new TestGroup({ voters: three });
     group.read(2n, "nobody leads");
     group.elect(1n);
@@ -143,10 +143,10 @@ describe("a read", () => {
   });
 });
 
-describe("a read by lease", () => {
+describe("a lease-based read", () => {
   const settings = { checkQuorum: true, readOnlyOption: "leaseBased" } as const;
 
-  it("is answered without a round, and by nobody whose lease has run out", () => {
+  it("is answered without a heartbeat round until the leader's lease expires", () => {
     const group = new TestGroup({ voters: three, settings });
     group.elect(1n);
     group.lose(MessageType.heartbeat);

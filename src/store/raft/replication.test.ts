@@ -9,7 +9,7 @@ const three = [1n, 2n, 3n];
 const five = [1n, 2n, 3n, 4n, 5n];
 
 describe("a leader", () => {
-  it("commits what a majority has, and tells the rest", () => {
+  it("commits entries that a majority has stored, and the others catch up", () => {
     const group = new TestGroup({ voters: five });
     group.elect(1n);
     group.isolate(4n);
@@ -24,7 +24,7 @@ describe("a leader", () => {
     for (const id of five) expect(group.texts(id)).toEqual(["a", "b"]);
   });
 
-  it("commits with its followers before its own disk is done", () => {
+  it("commits through its followers before its own write finishes", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.holdDisk(1n);
@@ -37,7 +37,7 @@ describe("a leader", () => {
     expect(group.texts(1n)).toEqual(["a"]);
   });
 
-  it("does not count entries of earlier terms: figure 8", () => {
+  it("does not commit entries from earlier terms by counting replicas (figure 8)", () => {
     const group = new TestGroup({ voters: five, settings: { maxSizePerMsg: 0 } });
     group.elect(1n);
     // Member 1 replicates an entry only to 2. Member 5 then leads with another entry, and 1 leads
@@ -69,7 +69,7 @@ describe("a leader", () => {
     for (const id of five) expect(group.texts(id)).toEqual(["old"]);
   });
 
-  it("never commits for who has not everything", () => {
+  it("never sends a heartbeat with a commit index beyond the follower's log", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.isolate(2n);
@@ -88,7 +88,7 @@ describe("a leader", () => {
 });
 
 describe("a follower", () => {
-  it("whose log went another way is brought back in one probe for each term", () => {
+  it("with a divergent log is repaired with one probe per term", () => {
     const group = new TestGroup({ voters: five });
     group.elect(1n);
     group.propose(1n, "kept");
@@ -110,7 +110,7 @@ describe("a follower", () => {
     for (const id of five) expect(group.texts(id)).toEqual(["kept", "by2", "by3", "by4"]);
   });
 
-  it("whatever its log is like ends with the leader's: figure 7 and others", () => {
+  it("converges to the leader's log after random divergence (figure 7)", () => {
     for (let seed = 1; seed <= 25; seed++) {
       const random = new Random(seed);
       const group = new TestGroup({ voters: five });
@@ -133,7 +133,7 @@ describe("a follower", () => {
     }
   });
 
-  it("takes entries twice, late or in part without losing any", () => {
+  it("loses no entries on duplicated, late or partial appends", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.propose(1n, "a", "b", "c");
@@ -148,7 +148,7 @@ describe("a follower", () => {
     expect(group.texts(2n)).toEqual(["a", "b", "c", "d"]);
   });
 
-  it("that needs entries which are gone gets a snapshot, and then the rest", () => {
+  it("that needs compacted entries gets a snapshot and then the remaining entries", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.isolate(3n);
@@ -164,7 +164,7 @@ describe("a follower", () => {
     expect(group.raft(1n).status().progress[2]).toMatchObject({ state: "replicate" });
   });
 
-  it("whose snapshot got lost is sent another", () => {
+  it("gets another snapshot when the first one is lost", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.isolate(3n);
@@ -179,7 +179,7 @@ describe("a follower", () => {
     expect(group.member(3n).state).toEqual(group.member(1n).state);
   });
 
-  it("passes over an old snapshot", () => {
+  it("ignores a stale snapshot", () => {
     const group = new TestGroup({ voters: three });
     group.elect(1n);
     group.propose(1n, "a");
@@ -194,10 +194,10 @@ describe("a follower", () => {
   });
 });
 
-describe("with small windows", () => {
+describe("with a small in-flight window", () => {
   const settings = { maxInflightMsgs: 2, maxSizePerMsg: 0 };
 
-  it("no more is under way than allowed, and all of it arrives", () => {
+  it("the leader respects the window and still delivers every entry", () => {
     const group = new TestGroup({ voters: three, settings });
     group.elect(1n);
     group.cut(1n, 3n);

@@ -8,7 +8,7 @@ const seeds = 25;
 const steps = 8_000;
 
 describe("a group under random schedules", () => {
-  it("keeps figure 3's promises and gets together when it is left alone", () => {
+  it("preserves the safety properties and converges once the faults stop", () => {
     let reads = 0;
     let commits = 0;
     for (let seed = 1; seed <= seeds; seed++) {

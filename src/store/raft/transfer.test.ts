@@ -18,9 +18,9 @@ function transfer(group: TestGroup, to: bigint, asked = 1n): void {
   group.settle();
 }
 
-describe("a transfer of leadership", () => {
+describe("a leadership transfer", () => {
   it.each([{}, { preVote: true }, { checkQuorum: true }, { preVote: true, checkQuorum: true }])(
-    "to a member that is up to date happens at once, with %o",
+    "to an up-to-date member completes immediately, with %o",
     (settings) => {
       const group = led(settings);
       transfer(group, 2n);
@@ -29,13 +29,13 @@ describe("a transfer of leadership", () => {
     },
   );
 
-  it("can be asked of a follower", () => {
+  it("can be requested through a follower", () => {
     const group = led();
     transfer(group, 3n, 2n);
     expect(group.raft(3n).role).toBe("leader");
   });
 
-  it("to a member that is behind waits until it is not, also by way of a snapshot", () => {
+  it("to a lagging member waits for it to catch up, from the log or from a snapshot", () => {
     for (const needsSnapshot of [false, true]) {
       const group = led();
       group.isolate(3n);
@@ -49,7 +49,7 @@ describe("a transfer of leadership", () => {
     }
   });
 
-  it("to the leader itself, a learner or nobody is nothing", () => {
+  it("to the leader itself, a learner or an unknown member is ignored", () => {
     const group = led();
     for (const id of [1n, 4n, 9n]) {
       transfer(group, id);
@@ -57,7 +57,7 @@ describe("a transfer of leadership", () => {
     }
   });
 
-  it("that does not work out is given up after an election timeout; meanwhile nothing is proposed", () => {
+  it("drops proposals and is aborted after an election timeout", () => {
     const group = led();
     group.isolate(3n);
     transfer(group, 3n);
@@ -71,7 +71,7 @@ describe("a transfer of leadership", () => {
     expect(group.texts(2n)).toEqual(["a", "c"]);
   });
 
-  it("is replaced by one to somebody else, not by the same again", () => {
+  it("is replaced by a transfer to another member, but not restarted by a repeated request", () => {
     const group = led();
     group.isolate(3n);
     transfer(group, 3n);
@@ -84,7 +84,7 @@ describe("a transfer of leadership", () => {
     expect(group.raft(2n).role).toBe("leader");
   });
 
-  it("ends with a new term, and with the removal of who was to lead", () => {
+  it("is aborted by a new term or by the removal of its target", () => {
     const group = led();
     group.isolate(3n);
     transfer(group, 3n);
@@ -104,7 +104,7 @@ describe("a transfer of leadership", () => {
     expect(other.raft(1n).leadTransferee).toBe(0n);
   });
 
-  it("is not obeyed by a learner that is told to campaign", () => {
+  it("does not make a learner campaign on MsgTimeoutNow", () => {
     const group = led();
     const any = group.delivered[0];
     if (any === undefined) throw new Error("nothing was delivered");

@@ -41,7 +41,7 @@ const config = fc.array(change, { maxLength: 20 }).map((steps) => {
 });
 
 describe("changing a configuration", () => {
-  it("gives the same voters and learners at once or by way of a joint configuration", () => {
+  it("gives the same result directly and through a joint configuration", () => {
     fc.assert(
       fc.property(config, changes, (before, parts) => {
         const simple = changeSimply(before, parts);
@@ -54,7 +54,7 @@ describe("changing a configuration", () => {
     );
   });
 
-  it("never takes two steps at once, nor the last voter", () => {
+  it("never changes two voters in a simple change or removes the last voter", () => {
     fc.assert(
       fc.property(config, changes, (before, parts) => {
         const result = changeSimply(before, parts);
@@ -69,7 +69,7 @@ describe("changing a configuration", () => {
     );
   });
 
-  it("keeps voters and learners apart while it is joint, and makes a state that can be restored", () => {
+  it("keeps voters and learners disjoint in a joint configuration, which can be restored", () => {
     fc.assert(
       fc.property(config, changes, fc.boolean(), (before, parts, autoLeave) => {
         const result = enterJoint(before, autoLeave, parts);
@@ -85,7 +85,7 @@ describe("changing a configuration", () => {
     );
   });
 
-  it("names who left, even if only for a moment", () => {
+  it("reports a member that was removed and added again, but not one that was demoted", () => {
     const before = { ...emptyConfState, voters: [1n, 2n], learners: [3n] };
     const result = changeSimply(before, [
       { kind: "remove", id: 3n },
@@ -96,7 +96,7 @@ describe("changing a configuration", () => {
     expect(demoted).toMatchObject({ forgotten: new Set() });
   });
 
-  it("refuses what can not be restored", () => {
+  it("refuses to restore an invalid configuration", () => {
     const refused = (state: Partial<ConfState>) =>
       expect(restore({ ...emptyConfState, ...state })).toHaveProperty("refused");
     refused({ learners: [1n] });
@@ -108,27 +108,27 @@ describe("changing a configuration", () => {
   });
 });
 
-describe("a change in the log", () => {
+describe("a decoded configuration change", () => {
   const v2 = (transition: 0 | 1 | 2, count: number) => {
     const parts = [1n, 2n, 3n].slice(0, count).map((nodeId) => ({ type: 0 as const, nodeId }));
     const data = ConfChangeV2.encode({ transition, changes: parts }).finish();
     return decodeMembershipChange(EntryType.confChangeV2, data);
   };
 
-  it("goes by way of a joint configuration when it has several parts or asks for it", () => {
+  it("uses joint consensus when it has several changes or requests it", () => {
     expect(v2(0, 1).procedure).toEqual({ name: "simple" });
     expect(v2(0, 2).procedure).toEqual({ name: "enterJoint", autoLeave: true });
     expect(v2(1, 1).procedure).toEqual({ name: "enterJoint", autoLeave: true });
     expect(v2(2, 1).procedure).toEqual({ name: "enterJoint", autoLeave: false });
   });
 
-  it("without parts leaves the joint configuration", () => {
+  it("leaves the joint configuration when it is empty", () => {
     const { type, data } = leaveJointProposal;
     expect(decodeMembershipChange(type, data).procedure).toEqual({ name: "leaveJoint" });
     expect(v2(0, 0).procedure).toEqual({ name: "leaveJoint" });
   });
 
-  it("of the first form is one simple step", () => {
+  it("is a simple change when it is a V1 ConfChange", () => {
     const data = ConfChange.encode({ type: 3, nodeId: 9n, context: Buffer.from("x") }).finish();
     const decoded = decodeMembershipChange(EntryType.confChange, data);
     expect(decoded.changes).toEqual([{ kind: "addLearner", id: 9n }]);

@@ -9,7 +9,7 @@ const matches = fc.array(fc.nat({ max: 9 }), { maxLength: 9 });
 const voters = fc.uniqueArray(fc.bigInt({ min: 1n, max: 7n }), { maxLength: 7 });
 
 describe("majorityMatch", () => {
-  it("is what sorting finds, for every number of voters", () => {
+  it("equals the result of sorting, for any number of voters", () => {
     fc.assert(
       fc.property(matches, (numbers) => {
         const sorted = [...numbers].sort((a, b) => b - a);
@@ -22,7 +22,7 @@ describe("majorityMatch", () => {
 });
 
 describe("jointIndex", () => {
-  it("needs both halves, and the empty half agrees to all", () => {
+  it("is the minimum of both majorities and ignores an empty voter set", () => {
     const indexes = fc.dictionary(fc.constantFrom("1", "2", "3", "4", "5"), fc.nat({ max: 9 }));
     fc.assert(
       fc.property(voters, voters, indexes, (one, other, acked) => {
@@ -42,7 +42,7 @@ describe("votes", () => {
     .array(fc.tuple(fc.bigInt({ min: 1n, max: 8n }), fc.boolean()))
     .map((pairs) => new Map(pairs));
 
-  it("are won or lost exactly when no further vote could change it", () => {
+  it("are won or lost exactly when the outstanding votes cannot change the result", () => {
     fc.assert(
       fc.property(voters, votes, (ids, cast) => {
         const open = ids.filter((id) => !cast.has(id));
@@ -57,7 +57,7 @@ describe("votes", () => {
     );
   });
 
-  it("in a joint configuration need both halves, in either order", () => {
+  it("need both majorities in a joint configuration", () => {
     fc.assert(
       fc.property(voters, voters, votes, (one, other, cast) => {
         const results = [majorityVote(one, cast), majorityVote(other, cast)];

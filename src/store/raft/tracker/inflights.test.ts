@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { Inflights } from "./inflights.ts";
 
 describe("Inflights", () => {
-  it("behaves as a list of (index, bytes) that is full by count or by bytes", () => {
+  it("matches a list model with limits on count and bytes", () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant("add"), ahead: fc.nat(3), bytes: fc.nat(40) }),
       fc.record({ kind: fc.constant("free"), ahead: fc.integer({ min: -2, max: 12 }) }),
@@ -18,7 +18,7 @@ describe("Inflights", () => {
     });
   });
 
-  it("accepts one message that begins below the limit in bytes and ends above it", () => {
+  it("lets the last message exceed the byte limit", () => {
     const inflights = new Inflights(10, 100);
     inflights.add(1, 99);
     expect(inflights.isFull).toBe(false);

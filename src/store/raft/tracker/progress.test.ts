@@ -17,7 +17,7 @@ function replicating(match: number): Progress {
 }
 
 describe("probing", () => {
-  it("waits after one append with entries until it is answered", () => {
+  it("pauses after one non-empty append until it is acknowledged", () => {
     const progress = make(0, 5);
     progress.sentEntries(0, 0);
     expect(progress.isPaused).toBe(false);
@@ -37,7 +37,7 @@ describe("probing", () => {
     { match: 0, next: 10, rejected: 9, hint: 2, counts: true, after: 3 },
     { match: 0, next: 10, rejected: 9, hint: 0, counts: true, after: 1 },
     { match: 4, next: 10, rejected: 9, hint: 2, counts: true, after: 5 },
-  ])("goes back on a refusal: $next refused at $rejected, hint $hint", (row) => {
+  ])("handles a rejection with next $next, rejected index $rejected and hint $hint", (row) => {
     const progress = make(row.match, row.next);
     progress.sentEntries(1, 1);
     expect(progress.reject(row.rejected, row.hint)).toBe(row.counts);
@@ -46,7 +46,7 @@ describe("probing", () => {
 });
 
 describe("replicating", () => {
-  it("sends ahead until the window is full, and on when something is acknowledged", () => {
+  it("pipelines appends until the window is full and resumes after an acknowledgement", () => {
     const progress = replicating(4);
     for (const next of [6, 7, 8]) {
       expect(progress.isPaused).toBe(false);
@@ -59,7 +59,7 @@ describe("replicating", () => {
     expect(progress).toMatchObject({ isPaused: false, match: 5, next: 8 });
   });
 
-  it("passes over old acknowledgements and refusals", () => {
+  it("ignores stale acknowledgements and rejections", () => {
     const progress = replicating(5);
     progress.sentEntries(3, 10);
     expect(progress.acknowledge(5)).toBe(false);
@@ -70,7 +70,7 @@ describe("replicating", () => {
     expect(progress).toMatchObject({ match: 5, next: 6 });
   });
 
-  it("tells a commit index only when the member may gain by it", () => {
+  it("sends a commit index only if it can advance the follower's", () => {
     const progress = replicating(5);
     expect(progress.canBumpCommit(3)).toBe(true);
     progress.sentCommit(3);
@@ -81,7 +81,7 @@ describe("replicating", () => {
     expect(progress.canBumpCommit(9)).toBe(true);
   });
 
-  it("forgets what it told when the member may have lost it", () => {
+  it("sends the commit index again when the follower may have missed it", () => {
     const progress = replicating(5);
     progress.sentEntries(3, 1);
     progress.sentCommit(8);
@@ -94,7 +94,7 @@ describe("replicating", () => {
 });
 
 describe("sending a snapshot", () => {
-  it("sends nothing else, and probes after it when it arrived", () => {
+  it("pauses appends, and probes after the snapshot once it is delivered", () => {
     const progress = make(1, 5);
     progress.becomeSnapshot(10);
     expect(progress).toMatchObject({ isPaused: true, pendingSnapshot: 10, next: 11 });
@@ -103,7 +103,7 @@ describe("sending a snapshot", () => {
     expect(progress).toMatchObject({ isPaused: false, pendingSnapshot: 0, next: 11, match: 1 });
   });
 
-  it("probes from the last match when it did not", () => {
+  it("probes after the match index if the transfer fails", () => {
     const progress = make(1, 5);
     progress.becomeSnapshot(10);
     progress.snapshotFailed();

@@ -21,7 +21,7 @@ function acknowledge(tracker: Tracker, matches: Record<string, number>): void {
 }
 
 describe("Tracker", () => {
-  it("commits what a majority of the voters has, whatever learners have", () => {
+  it("commits the index that a majority of voters has, ignoring learners", () => {
     const tracker = make({ voters: [1n, 2n, 3n], learners: [4n, 5n] });
     expect(tracker.committed()).toBe(0);
     acknowledge(tracker, { 4: 9, 5: 9, 2: 3 });
@@ -31,7 +31,7 @@ describe("Tracker", () => {
     expect(tracker.all.map((each) => each.id)).toEqual([1n, 2n, 3n, 4n, 5n]);
   });
 
-  it("commits in both halves of a joint configuration", () => {
+  it("needs both majorities to commit in a joint configuration", () => {
     const tracker = make({ voters: [1n, 2n, 3n], votersOutgoing: [3n, 4n, 5n] });
     expect(tracker.voters).toEqual([1n, 2n, 3n, 4n, 5n]);
     acknowledge(tracker, { 2: 7, 4: 4 });
@@ -40,7 +40,7 @@ describe("Tracker", () => {
     expect(tracker.committed()).toBe(4);
   });
 
-  it("knows when a quorum is within reach", () => {
+  it("reports an active quorum only for a majority of voters", () => {
     const tracker = make({ voters: [1n, 2n, 3n], learners: [4n] });
     const hear = (id: bigint) => {
       const progress = tracker.progress(id);
@@ -53,7 +53,7 @@ describe("Tracker", () => {
     expect(tracker.isQuorumActive()).toBe(true);
   });
 
-  it("counts first votes of voters only", () => {
+  it("counts only the first vote of each voter", () => {
     const tracker = make({ voters: [1n, 2n, 3n], learners: [4n] });
     tracker.recordVote(1n, true);
     tracker.recordVote(4n, true);
@@ -66,7 +66,7 @@ describe("Tracker", () => {
     expect(tracker.tally().result).toBe("pending");
   });
 
-  it("keeps who stays, and starts newcomers as active probes", () => {
+  it("keeps the progress of existing members and starts new ones as active probes", () => {
     const tracker = make({ voters: [1n, 2n] });
     acknowledge(tracker, { 2: 5 });
     const added = changeSimply(tracker.config, [{ kind: "addVoter", id: 3n }]);
@@ -78,7 +78,7 @@ describe("Tracker", () => {
     expect(tracker.isSingleton).toBe(false);
   });
 
-  it("demotes through a joint configuration without losing what it knew", () => {
+  it("keeps a voter's progress when it is demoted through a joint configuration", () => {
     const tracker = make({ voters: [1n, 2n, 3n] });
     acknowledge(tracker, { 3: 6 });
     const joint = enterJoint(tracker.config, true, [
