@@ -24,13 +24,7 @@ export interface PortalOptions {
   readonly log?: Logger;
 }
 
-class StartRules extends LenientRules<PortalOptions> {
-  protected override createError(fault: string): Error {
-    return new ConfigError(fault);
-  }
-}
-
-const rules = new StartRules(
+const rules = new LenientRules<PortalOptions>(
   "Portal.start",
   {
     dataDir: Kind.text,
@@ -42,6 +36,7 @@ const rules = new StartRules(
     log: Kind.object,
   },
   { port: hint('give listen: "127.0.0.1:2379"') },
+  { createError: (message) => new ConfigError(message) },
 );
 
 /**

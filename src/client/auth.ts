@@ -5,7 +5,7 @@ import { Kind } from "../base/options/option-rules.ts";
 import type { Permission as WirePermission } from "../wire/generated/auth.ts";
 import { Permission_Type as WireType } from "../wire/generated/auth.ts";
 import type { CallOptions } from "./call-options.ts";
-import { ClientRules } from "./call-options.ts";
+import { clientOptionRules } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
 import { chosen } from "./choices.ts";
 import { type KeySelector, toWireRange, type WireRange } from "./key-range.ts";
@@ -54,7 +54,7 @@ const WIRE_TYPES = {
   readwrite: WireType.READWRITE,
 } as const satisfies Record<PermissionType, number>;
 
-const newUserRules = new ClientRules(
+const newUserRules = clientOptionRules(
   "a new user",
   {
     password: Kind.secret,

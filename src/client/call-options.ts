@@ -1,8 +1,8 @@
 // What every call of the client takes, and how options are made sure of before anything is sent.
 
 import { types } from "node:util";
-import { LenientRules } from "../base/options/lenient-rules.ts";
-import { Kind, type OptionKind } from "../base/options/option-rules.ts";
+import { type Advice, LenientRules } from "../base/options/lenient-rules.ts";
+import { Kind, type OptionKind, type OptionKinds } from "../base/options/option-rules.ts";
 import { invalidArgument } from "./errors.ts";
 
 /** What every call of the client takes. */
@@ -22,11 +22,13 @@ export interface CallOptions {
   readonly repeatable?: boolean;
 }
 
-/** Rules whose refusals are PortalErrors. */
-export class ClientRules<Options extends object> extends LenientRules<Options> {
-  protected override createError(fault: string): Error {
-    return invalidArgument(fault);
-  }
+/** Returns rules that reject invalid options with a PortalError. */
+export function clientOptionRules<Options extends object>(
+  owner: string,
+  kinds: OptionKinds<Options>,
+  advice?: Readonly<Record<string, Advice>>,
+): LenientRules<Options> {
+  return new LenientRules(owner, kinds, advice, { createError: invalidArgument });
 }
 
 export const callKinds = {
@@ -41,7 +43,7 @@ export const callKinds = {
   repeatable: Kind.boolean,
 } as const;
 
-export const callRules = new ClientRules<CallOptions>("this call", callKinds);
+export const callRules = clientOptionRules<CallOptions>("this call", callKinds);
 
 /** Messages take them as bigints and as digits, too, which is how other clients of etcd hand revisions out. */
 export const wholeNumber: OptionKind = {

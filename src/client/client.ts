@@ -9,7 +9,7 @@ import { suspendAwareClock } from "../io/time/suspend-aware-clock.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import { Auth } from "./auth.ts";
 import type { Bytes } from "./bytes.ts";
-import { ClientRules, callKinds, limitMsOf } from "./call-options.ts";
+import { callKinds, clientOptionRules, limitMsOf } from "./call-options.ts";
 import { Caller, type RetryOptions } from "./caller.ts";
 import { Cluster } from "./cluster.ts";
 import { type Credentials, TokenSource } from "./credentials.ts";
@@ -62,19 +62,19 @@ const defaultTimeoutMs = 10_000;
 const defaultConnectTimeoutMs = 5_000;
 const defaultMaxReceiveMessageBytes = 256 * 1024 * 1024;
 
-const credentialRules = new ClientRules("auth", {
+const credentialRules = clientOptionRules("auth", {
   name: Kind.text,
   password: Kind.either(Kind.text, Kind.number),
   token: Kind.secret,
 });
-const retryRules = new ClientRules<RetryOptions>("retry", {
+const retryRules = clientOptionRules<RetryOptions>("retry", {
   attempts: Kind.number,
   minDelayMs: Kind.timeout,
   maxDelayMs: Kind.timeout,
 });
 const endpointsKind = Kind.either(Kind.text, Kind.listOf(Kind.text));
 
-const clientRules = new ClientRules<ClientOptions>(
+const clientRules = clientOptionRules<ClientOptions>(
   "Client",
   {
     endpoints: {

@@ -4,7 +4,7 @@ import { insteadOf } from "../base/options/lenient-rules.ts";
 import { Kind } from "../base/options/option-rules.ts";
 import type { Member as WireMember } from "../wire/generated/rpc.ts";
 import type { CallOptions } from "./call-options.ts";
-import { ClientRules, callKinds } from "./call-options.ts";
+import { callKinds, clientOptionRules } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
 
@@ -26,8 +26,8 @@ export interface MemberAdded extends MemberList {
   readonly member: Member;
 }
 
-const listRules = new ClientRules("memberList", { ...callKinds, serializable: Kind.boolean });
-const addRules = new ClientRules(
+const listRules = clientOptionRules("memberList", { ...callKinds, serializable: Kind.boolean });
+const addRules = clientOptionRules(
   "memberAdd",
   { ...callKinds, learner: Kind.boolean },
   { isLearner: insteadOf("learner") },

@@ -2,7 +2,7 @@
 
 import { Kind } from "../base/options/option-rules.ts";
 import type { CallOptions } from "./call-options.ts";
-import { ClientRules, callKinds } from "./call-options.ts";
+import { callKinds, clientOptionRules } from "./call-options.ts";
 import { rangeAdvice } from "./key-range.ts";
 
 export interface DeleteOptions extends CallOptions {
@@ -10,7 +10,7 @@ export interface DeleteOptions extends CallOptions {
   readonly prevKv?: boolean;
 }
 
-export const deleteRules = new ClientRules<DeleteOptions>(
+export const deleteRules = clientOptionRules<DeleteOptions>(
   "delete",
   { ...callKinds, prevKv: Kind.boolean },
   rangeAdvice,

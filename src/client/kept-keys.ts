@@ -11,7 +11,7 @@ import { Kind } from "../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../base/options/ttl.ts";
 import { type Clock, systemClock, type Timer } from "../io/time/clock.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
-import { ClientRules } from "./call-options.ts";
+import { clientOptionRules } from "./call-options.ts";
 import { compare } from "./compare.ts";
 import { ClosedError, hasReason, invalidArgument, quietly } from "./errors.ts";
 import type { KeyspaceClient } from "./keyspace-client.ts";
@@ -37,7 +37,7 @@ export interface KeptKeysDependencies {
   readonly log?: Logger;
 }
 
-const rules = new ClientRules<KeptKeysOptions>("KeptKeys", {
+const rules = clientOptionRules<KeptKeysOptions>("KeptKeys", {
   ttlMs: Kind.duration,
   ttlSeconds: Kind.any,
   checkMs: Kind.duration,

@@ -6,7 +6,7 @@ import { typeName, viewAsBytes } from "../base/encoding/to-bytes.ts";
 import type { Advice } from "../base/options/lenient-rules.ts";
 import { Kind, OptionRules } from "../base/options/option-rules.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
-import { ClientRules } from "./call-options.ts";
+import { clientOptionRules } from "./call-options.ts";
 import { invalidArgument } from "./errors.ts";
 
 /** Several keys. `to` is exclusive. */
@@ -35,7 +35,7 @@ export const rangeAdvice: Readonly<Record<string, Advice>> = {
 };
 
 const selectorKinds = { prefix: Kind.any, from: Kind.any, to: Kind.any, all: Kind.any };
-const selectorRules = new ClientRules("a range of keys", selectorKinds);
+const selectorRules = clientOptionRules("a range of keys", selectorKinds);
 /** An end under another name would be no end, and a delete would take all keys behind. */
 const endlessRules = new OptionRules("a range of keys", selectorKinds);
 /** Texts that are no end, where one object is both the range and the options. */

@@ -2,7 +2,7 @@
 // are bytes, JSON by convention. `LiveView` keeps a picture up to date from it.
 
 import { Kind } from "../base/options/option-rules.ts";
-import { ClientRules } from "./call-options.ts";
+import { clientOptionRules } from "./call-options.ts";
 import { isCompacted } from "./errors.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { KeyspaceClient } from "./keyspace-client.ts";
@@ -41,7 +41,7 @@ export interface KeySource {
 /** How often a read begins again whose revision was compacted away while it went from page to page. */
 const readAttempts = 5;
 
-const rules = new ClientRules("ClientKeySource", { keysOnly: Kind.boolean });
+const rules = clientOptionRules("ClientKeySource", { keysOnly: Kind.boolean });
 
 const noValue = new Uint8Array(0);
 

@@ -3,7 +3,7 @@
 import { Kind } from "../base/options/option-rules.ts";
 import type { Bytes } from "./bytes.ts";
 import type { CallOptions } from "./call-options.ts";
-import { ClientRules, callKinds, wholeNumber } from "./call-options.ts";
+import { callKinds, clientOptionRules, wholeNumber } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
 import { type DeleteOptions, deleteRules } from "./delete-options.ts";
 import { invalidArgument } from "./errors.ts";
@@ -27,7 +27,7 @@ import { Txn } from "./txn.ts";
 
 export type ScanOptions = Omit<RangeOptions, "limit" | "sortBy" | "order">;
 
-const compactRules = new ClientRules("compact", { ...callKinds, physical: Kind.boolean });
+const compactRules = clientOptionRules("compact", { ...callKinds, physical: Kind.boolean });
 
 export class Kv {
   readonly #caller: Caller;

@@ -9,7 +9,7 @@ import { leaseSecondsOf } from "../base/options/ttl.ts";
 import { Status } from "../base/status.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import type { CallOptions } from "./call-options.ts";
-import { ClientRules, callKinds, callRules, wholeNumber } from "./call-options.ts";
+import { callKinds, callRules, clientOptionRules, wholeNumber } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
 import { invalidArgument, PortalError } from "./errors.ts";
 import type { KeepAlive } from "./keep-alive.ts";
@@ -36,14 +36,14 @@ export interface LeaseList {
   readonly ids: readonly bigint[];
 }
 
-const grantRules = new ClientRules<LeaseOptions>("a lease", {
+const grantRules = clientOptionRules<LeaseOptions>("a lease", {
   ...callKinds,
   ttlMs: Kind.number,
   id: wholeNumber,
   keepAlive: Kind.boolean,
   onRenewed: Kind.function,
 });
-const timeToLiveRules = new ClientRules("timeToLive", { ...callKinds, keys: Kind.boolean });
+const timeToLiveRules = clientOptionRules("timeToLive", { ...callKinds, keys: Kind.boolean });
 
 export class Leases {
   readonly #caller: Caller;

@@ -7,7 +7,7 @@ import { Wakeup } from "../base/async/wakeup.ts";
 import { type Logger, silentLogger } from "../base/log/logger.ts";
 import { Kind } from "../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../io/time/clock.ts";
-import { ClientRules } from "./call-options.ts";
+import { clientOptionRules } from "./call-options.ts";
 import { hasReason, invalidArgument, isCompacted } from "./errors.ts";
 import type { Entry, KeyChange, KeySource, Snapshot } from "./key-source.ts";
 
@@ -29,7 +29,7 @@ export interface LiveViewDependencies {
   readonly log?: Logger;
 }
 
-const rules = new ClientRules<LiveViewOptions>("LiveView", {
+const rules = clientOptionRules<LiveViewOptions>("LiveView", {
   prefixes: Kind.listOf(Kind.text),
   bytesMax: Kind.number,
   onChange: Kind.function,

@@ -11,7 +11,7 @@ import {
 } from "../wire/generated/rpc.ts";
 import { archiveMetadata } from "../wire/snapshot-format.ts";
 import type { CallOptions } from "./call-options.ts";
-import { ClientRules, callKinds } from "./call-options.ts";
+import { callKinds, clientOptionRules } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
 import { chosen } from "./choices.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
@@ -24,7 +24,7 @@ export interface SnapshotOptions extends CallOptions {
   readonly archive?: boolean;
 }
 
-const snapshotRules = new ClientRules<SnapshotOptions>("this call", {
+const snapshotRules = clientOptionRules<SnapshotOptions>("this call", {
   ...callKinds,
   archive: Kind.boolean,
 });

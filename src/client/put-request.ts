@@ -6,7 +6,7 @@ import { Kind } from "../base/options/option-rules.ts";
 import type { PutRequest } from "../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
 import type { CallOptions } from "./call-options.ts";
-import { ClientRules, callKinds } from "./call-options.ts";
+import { callKinds, clientOptionRules } from "./call-options.ts";
 import { invalidArgument } from "./errors.ts";
 
 export interface PutOptions extends CallOptions {
@@ -22,7 +22,7 @@ export interface PutOptions extends CallOptions {
 
 const leaseAdvice = insteadOf("lease", "give a lease, which client.lease({ ttlMs }) makes");
 
-export const putRules = new ClientRules<PutOptions>(
+export const putRules = clientOptionRules<PutOptions>(
   "put",
   {
     ...callKinds,

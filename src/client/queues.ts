@@ -8,7 +8,7 @@ import { Kind } from "../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../base/options/ttl.ts";
 import { toBytes } from "./bytes.ts";
 import type { CallOptions } from "./call-options.ts";
-import { ClientRules, callKinds } from "./call-options.ts";
+import { callKinds, clientOptionRules } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
 import {
   ClosedError,
@@ -65,7 +65,7 @@ interface Wish {
   readonly waits: boolean;
 }
 
-const lockRules = new ClientRules<LockOptions>("a lock or a campaign", {
+const lockRules = clientOptionRules<LockOptions>("a lock or a campaign", {
   lease: { wanted: "a Lease", accepts: (value) => typeof (value as Lease).id === "bigint" },
   ttlMs: Kind.number,
   ttlSeconds: Kind.any,

@@ -3,7 +3,7 @@
 import { Kind } from "../base/options/option-rules.ts";
 import type { DeepPartial, RangeRequest } from "../wire/generated/rpc.ts";
 import type { CallOptions } from "./call-options.ts";
-import { ClientRules, callKinds, wholeNumber } from "./call-options.ts";
+import { callKinds, clientOptionRules, wholeNumber } from "./call-options.ts";
 import { chosen } from "./choices.ts";
 import type { WireRange } from "./key-range.ts";
 import { rangeAdvice } from "./key-range.ts";
@@ -32,7 +32,7 @@ export interface RangeOptions extends ReadOptions {
   readonly maxCreateRevision?: number;
 }
 
-export const rangeRules = new ClientRules<RangeOptions & { readonly countOnly?: boolean }>(
+export const rangeRules = clientOptionRules<RangeOptions & { readonly countOnly?: boolean }>(
   "a read",
   {
     ...callKinds,

@@ -12,7 +12,7 @@ import { Kind } from "../base/options/option-rules.ts";
 import { Status } from "../base/status.ts";
 import type { DeepPartial, WatchCreateRequest, WatchResponse } from "../wire/generated/rpc.ts";
 import { WatchCreateRequest_FilterType as FilterType } from "../wire/generated/rpc.ts";
-import { ClientRules, wholeNumber } from "./call-options.ts";
+import { clientOptionRules, wholeNumber } from "./call-options.ts";
 import { chosen } from "./choices.ts";
 import { ClosedError, PortalError } from "./errors.ts";
 import { type KeySelector, rangeAdvice, toWireRange } from "./key-range.ts";
@@ -39,7 +39,7 @@ export interface WatchOptions {
   readonly bufferedEventsMax?: number;
 }
 
-const watchRules = new ClientRules<WatchOptions>(
+const watchRules = clientOptionRules<WatchOptions>(
   "watch",
   {
     startRevision: wholeNumber,

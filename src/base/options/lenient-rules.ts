@@ -3,7 +3,13 @@
 
 import { Warnings } from "../log/warnings.ts";
 import { Status, StatusError } from "../status.ts";
-import { Kind, type OptionKind, type OptionKinds, OptionRules } from "./option-rules.ts";
+import {
+  Kind,
+  type OptionKind,
+  type OptionKinds,
+  OptionRules,
+  suggestName,
+} from "./option-rules.ts";
 
 type RawOptions = Readonly<Record<string, unknown>>;
 
@@ -23,19 +29,29 @@ export function insteadOf(name: string, text = `give ${name}`): Advice {
   return { text, isFatal: (options) => options[name] === undefined };
 }
 
+export interface LenientPolicy {
+  /** Creates the error for invalid options. Default: a StatusError with INVALID_ARGUMENT. */
+  readonly createError?: (message: string) => Error;
+  /** If true, an unknown name is an error when it looks like a misspelling of an option that is absent. */
+  readonly rejectsMisspellings?: boolean;
+}
+
 /** As a kind, they stand for options within options. */
 export class LenientRules<Options extends object> implements OptionKind {
   readonly wanted = "an object";
   readonly #rules: OptionRules<Options>;
   readonly #kinds: ReadonlyMap<string, OptionKind>;
   readonly #advice: ReadonlyMap<string, Advice>;
+  readonly #policy: LenientPolicy;
   readonly #warnings = new Warnings();
 
   constructor(
     owner: string,
     kinds: OptionKinds<Options>,
     advice: Readonly<Record<string, Advice>> = {},
+    policy: LenientPolicy = {},
   ) {
+    this.#policy = policy;
     this.#kinds = new Map(Object.entries(kinds));
     this.#advice = new Map(Object.entries(advice));
     const texts = [...this.#advice].map(([name, { text }]) => [name, text]);
@@ -59,7 +75,7 @@ export class LenientRules<Options extends object> implements OptionKind {
     this.#check(read);
     for (const [name, value] of Object.entries(raw)) {
       if (this.#kinds.has(name)) continue;
-      const advice = this.#advice.get(name) ?? this.adviceFor?.(name, this.#kinds.keys());
+      const advice = this.#advice.get(name) ?? this.#misspellingAdvice(name);
       if (value && advice?.isFatal(raw)) this.#check({ [name]: value });
       this.#warnings.once(name, () => this.#rules.findError({ [name]: value }));
     }
@@ -71,11 +87,17 @@ export class LenientRules<Options extends object> implements OptionKind {
     return this.#rules.accepts(options);
   }
 
-  /** For an unknown name that has no advice of its own. */
-  protected adviceFor?(name: string, known: Iterable<string>): Advice | undefined;
-
   protected createError(message: string): Error {
-    return new StatusError(Status.INVALID_ARGUMENT, message, { notExecuted: true });
+    return (
+      this.#policy.createError?.(message) ??
+      new StatusError(Status.INVALID_ARGUMENT, message, { notExecuted: true })
+    );
+  }
+
+  #misspellingAdvice(name: string): Advice | undefined {
+    if (!this.#policy.rejectsMisspellings) return undefined;
+    const suggestion = suggestName(name, this.#kinds.keys());
+    return suggestion === undefined ? undefined : insteadOf(suggestion);
   }
 
   #check(options: unknown): void {

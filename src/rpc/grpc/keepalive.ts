@@ -5,7 +5,7 @@
 import { Kind, withoutNullish } from "../../base/options/option-rules.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { ErrorCode, type Http2Session } from "../http2/types.ts";
-import { GrpcRules } from "./option-kinds.ts";
+import { grpcOptionRules } from "./option-kinds.ts";
 
 export interface KeepaliveOptions {
   /** How long the connection may go without incoming data before a PING is sent. */
@@ -16,7 +16,7 @@ export interface KeepaliveOptions {
   readonly permitWithoutStream: boolean;
 }
 
-export const keepaliveRules = new GrpcRules<KeepaliveOptions>("keepalive", {
+export const keepaliveRules = grpcOptionRules<KeepaliveOptions>("keepalive", {
   timeMs: Kind.duration,
   timeoutMs: Kind.duration,
   permitWithoutStream: Kind.boolean,

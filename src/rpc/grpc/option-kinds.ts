@@ -2,18 +2,16 @@
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { type Advice, insteadOf, LenientRules } from "../../base/options/lenient-rules.ts";
-import { Kind, type OptionKind, suggestName } from "../../base/options/option-rules.ts";
+import { Kind, type OptionKind, type OptionKinds } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
-/**
- * Option rules that also reject a misspelling of an option that is not set. Ignoring `timeout` or
- * `interceptor` would silently disable a limit or a check.
- */
-export class GrpcRules<Options extends object> extends LenientRules<Options> {
-  protected override adviceFor(name: string, known: Iterable<string>): Advice | undefined {
-    const meant = suggestName(name, known);
-    return meant === undefined ? undefined : insteadOf(meant);
-  }
+/** Returns rules that also reject misspelled options. Ignoring `timeout` or `interceptor` would silently drop a limit or a check. */
+export function grpcOptionRules<Options extends object>(
+  owner: string,
+  kinds: OptionKinds<Options>,
+  advice?: Readonly<Record<string, Advice>>,
+): LenientRules<Options> {
+  return new LenientRules(owner, kinds, advice, { rejectsMisspellings: true });
 }
 
 export const headerTextKind: OptionKind = {

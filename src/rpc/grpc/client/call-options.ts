@@ -1,12 +1,17 @@
 // Validates call options before the call starts. An invalid option fails that call immediately and
 // never reaches the connection, which other calls share.
 
-import { hint, insteadOf } from "../../../base/options/lenient-rules.ts";
+import {
+  hint,
+  insteadOf,
+  type LenientPolicy,
+  LenientRules,
+} from "../../../base/options/lenient-rules.ts";
 import { Kind, type OptionKind, withoutNullish } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { Metadata } from "../metadata.ts";
-import { byteLimitKind, GrpcRules, headerTextKind } from "../option-kinds.ts";
+import { byteLimitKind, grpcOptionRules, headerTextKind } from "../option-kinds.ts";
 import { RpcError, UnsentTrailers } from "../rpc-error.ts";
 import type { CallContext, CallInit, CallOptions, WriteOptions } from "../types.ts";
 
@@ -52,21 +57,25 @@ const kinds = {
   onTrailers: Kind.function,
 };
 
-class CallRules extends GrpcRules<CallOptions> {
-  protected override createError(fault: string): Error {
-    return new RpcError(Status.INVALID_ARGUMENT, fault, new UnsentTrailers());
-  }
-}
+const policy: LenientPolicy = {
+  createError: (message) => new RpcError(Status.INVALID_ARGUMENT, message, new UnsentTrailers()),
+  rejectsMisspellings: true,
+};
 
-const rules = new CallRules("a call", kinds, {
-  headers: insteadOf("metadata"),
-  host: hint("give authority"),
-  compression: hint("give encoding"),
-  abortSignal: insteadOf("signal"),
-  interceptors: { text: "give them to the channel", isFatal: () => true },
-});
+const rules = new LenientRules<CallOptions>(
+  "a call",
+  kinds,
+  {
+    headers: insteadOf("metadata"),
+    host: hint("give authority"),
+    compression: hint("give encoding"),
+    abortSignal: insteadOf("signal"),
+    interceptors: { text: "give them to the channel", isFatal: () => true },
+  },
+  policy,
+);
 
-export const writeRules = new GrpcRules<WriteOptions>("write()", { compress: Kind.boolean });
+export const writeRules = grpcOptionRules<WriteOptions>("write()", { compress: Kind.boolean });
 
 export const noOptions: CallOptions = Object.freeze({});
 

@@ -12,8 +12,8 @@ import type { BalancerChoice } from "../balancer/choose-balancer.ts";
 import { type KeepaliveOptions, keepaliveRules } from "../keepalive.ts";
 import {
   byteLimitKind,
-  GrpcRules,
   grpcJsAdvice,
+  grpcOptionRules,
   headerTextKind,
   tlsAdvice,
 } from "../option-kinds.ts";
@@ -120,7 +120,7 @@ const factories = {
     Kind.object.accepts(value) && Object.values(value as object).every(Kind.function.accepts),
 };
 
-export const channelRules = new GrpcRules<ChannelOptions>(
+export const channelRules = grpcOptionRules<ChannelOptions>(
   "a channel",
   {
     // A boolean turns TLS on or off with the default settings.
@@ -130,7 +130,7 @@ export const channelRules = new GrpcRules<ChannelOptions>(
     balancer: Kind.either(Kind.text, Kind.object),
     balancers: factories,
     resolvers: factories,
-    dns: new GrpcRules<DnsResolverOptions>("dns", {
+    dns: grpcOptionRules<DnsResolverOptions>("dns", {
       refreshMs: Kind.duration,
       minIntervalMs: Kind.duration,
       serviceConfig: Kind.boolean,
@@ -144,7 +144,7 @@ export const channelRules = new GrpcRules<ChannelOptions>(
     },
     holdsProcess: Kind.boolean,
     keepalive: keepaliveRules,
-    backoff: new GrpcRules<BackoffOptions>("backoff", {
+    backoff: grpcOptionRules<BackoffOptions>("backoff", {
       initialMs: Kind.duration,
       factor: Kind.number,
       maxMs: Kind.duration,

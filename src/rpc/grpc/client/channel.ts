@@ -12,7 +12,7 @@ import { systemNetwork } from "../../../io/net/network.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { completeKeepalive } from "../keepalive.ts";
 import { methodInfoOf } from "../method-info.ts";
-import { checkArgument, GrpcRules, graceMsOf } from "../option-kinds.ts";
+import { checkArgument, graceMsOf, grpcOptionRules } from "../option-kinds.ts";
 import { chooseResolver } from "../resolver/choose-resolver.ts";
 import { RpcError } from "../rpc-error.ts";
 import type { Endpoint } from "../target.ts";
@@ -69,7 +69,7 @@ export interface WaitOptions {
   readonly signal?: AbortSignal;
 }
 
-const waitRules = new GrpcRules<WaitOptions>("waiting for a channel", {
+const waitRules = grpcOptionRules<WaitOptions>("waiting for a channel", {
   timeoutMs: timeoutKind,
   deadline: deadlineKind,
   signal: Kind.signal,

@@ -10,7 +10,7 @@ import {
   type ServerReflectionRequest,
   type ServerReflectionResponse,
 } from "../../../wire/generated/reflection.ts";
-import { GrpcRules } from "../option-kinds.ts";
+import { grpcOptionRules } from "../option-kinds.ts";
 import type { GrpcServer } from "../server/server.ts";
 import type { ServiceHandlers } from "../types.ts";
 import type { DescriptorPool } from "./descriptor-pool.ts";
@@ -25,7 +25,7 @@ export interface ReflectionOptions {
 }
 
 const descriptorSet = { wanted: "the bytes of a file", accepts: ArrayBuffer.isView };
-const optionRules = new GrpcRules<ReflectionOptions>("ReflectionService", {
+const optionRules = grpcOptionRules<ReflectionOptions>("ReflectionService", {
   descriptors: Kind.either(descriptorSet, Kind.listOf(descriptorSet)),
 });
 

@@ -8,7 +8,7 @@ import { Kind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
 import type { FileInit } from "../../../wire/file-descriptors.ts";
-import { GrpcRules } from "../option-kinds.ts";
+import { grpcOptionRules } from "../option-kinds.ts";
 import type { MessageType, MethodDefinition, ServiceDefinition } from "../types.ts";
 import { GivenMessages } from "./given-messages.ts";
 import { describeFiles } from "./parsed-descriptors.ts";
@@ -55,7 +55,7 @@ export interface LoadProtoOptions {
   readonly sources?: Readonly<Record<string, string>>;
 }
 
-const optionRules = new GrpcRules<LoadProtoOptions>(
+const optionRules = grpcOptionRules<LoadProtoOptions>(
   "loadProto",
   {
     includeFolders: Kind.listOf(Kind.text),

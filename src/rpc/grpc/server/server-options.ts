@@ -7,7 +7,7 @@ import type { Clock } from "../../../io/time/clock.ts";
 import type { ListenOptions } from "../../http2/listener.ts";
 import { http2OptionRules, streamLimit } from "../../http2/options.ts";
 import { keepaliveRules, type PingPolicy } from "../keepalive.ts";
-import { byteLimitKind, GrpcRules, grpcJsAdvice, tlsAdvice } from "../option-kinds.ts";
+import { byteLimitKind, grpcJsAdvice, grpcOptionRules, tlsAdvice } from "../option-kinds.ts";
 import type { CallAdmission, MethodInfo, ServerInterceptor } from "../types.ts";
 import type { ConnectionOptions } from "./server-connections.ts";
 import type { SlowCallOptions } from "./slow-calls.ts";
@@ -78,7 +78,7 @@ const interceptorKind = {
   },
 };
 
-export const serverRules = new GrpcRules<GrpcServerOptions>(
+export const serverRules = grpcOptionRules<GrpcServerOptions>(
   "a server",
   {
     maxReceiveMessageBytes: byteLimitKind,
@@ -88,7 +88,7 @@ export const serverRules = new GrpcRules<GrpcServerOptions>(
     admission: Kind.object,
     interceptors: Kind.listOf(interceptorKind),
     maxConcurrentStreams: streamLimit,
-    slowCalls: new GrpcRules<SlowCallOptions>("slowCalls", {
+    slowCalls: grpcOptionRules<SlowCallOptions>("slowCalls", {
       thresholdMs: Kind.timeout,
       report: Kind.function,
       observe: Kind.function,
@@ -97,7 +97,7 @@ export const serverRules = new GrpcRules<GrpcServerOptions>(
     onHandlerError: Kind.function,
     sharesContext: Kind.boolean,
     keepalive: keepaliveRules,
-    pingPolicy: new GrpcRules<PingPolicy>("pingPolicy", {
+    pingPolicy: grpcOptionRules<PingPolicy>("pingPolicy", {
       minTimeMs: Kind.duration,
       permitWithoutStream: Kind.boolean,
     }),
@@ -113,7 +113,7 @@ export const serverRules = new GrpcRules<GrpcServerOptions>(
   },
 );
 
-export const listenRules = new GrpcRules<GrpcListenOptions & NetworkListenOptions>(
+export const listenRules = grpcOptionRules<GrpcListenOptions & NetworkListenOptions>(
   "listen()",
   {
     host: Kind.text,
