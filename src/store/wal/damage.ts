@@ -1,6 +1,41 @@
-// Tells a torn last write from damage. A disk writes sectors of 512 bytes whole or not at all, into zeros: what a
-// crash leaves of an unfinished write has sectors of zeros, and nothing behind it was acknowledged. Everything
-// else is damage: the log once said something there that someone may have been told.
+// Decides whether invalid bytes at the end of the WAL are a torn write, which recovery erases, or
+// corruption, which stops the member from starting.
+//
+// Invariant: recovery discards bytes only if a crash during the last append can explain them. That
+// append never resolved, so nothing in it was acknowledged. Discarding anything else could silently
+// lose a vote or an entry that counted toward a quorum.
+//
+// The writer makes a torn write recognizable:
+//
+// 1. Records are written only over durable zeros (segment-file.ts). Assuming that the disk writes
+//    each 512-byte sector atomically, every sector of an interrupted append holds either its new
+//    bytes or its old zeros. The sectors may reach the disk in any order.
+// 2. An append starts only after the previous one is durable, so only the last append can be torn.
+// 3. A segment gets its name only after its first batch is durable, so only the last segment can be
+//    torn, and never in its header.
+//
+// Recovery reads up to the first invalid record. It accepts that record as torn only if all of
+// these conditions hold:
+//
+// - The record lies within the file. Space is preallocated, so a crash cannot leave the file too
+//   short.
+// - The part of the record in at least one sector is all zeros. If the frame header is zero, the
+//   rest of its sector must be zero too. A bad checksum without such a gap means that written data
+//   has changed.
+// - The record's own fields do not show that it is shorter than its frame header claims. Otherwise
+//   a flipped bit in the length could extend a complete record into the zeros after the log.
+// - No intact records after it prove that a later append was started. Intact records alone prove
+//   nothing, because they may be later sectors of the same append.
+//
+// `Wal.open` then overwrites the torn bytes with zeros before it accepts an append, which restores
+// property 1. Complete records before the torn one are kept. That is safe, because Raft allows a
+// log to contain entries that were never acknowledged.
+//
+// The scheme would break if appends overlapped, if a write extended the file, or if a failed write
+// were not erased before the next one. It also has an inherent limit. Corruption in the last
+// appends looks like a torn write if the bad record contains a sector of zeros and no later record
+// disproves it. recover.ts catches that case only if a lost entry is known to be committed or
+// applied.
 
 import { updateCrc32c } from "../../base/encoding/crc32c.ts";
 import { FieldReader, WireType } from "../../base/encoding/varint.ts";
@@ -8,7 +43,10 @@ import type { DiskFile } from "../../io/disk/disk.ts";
 import { frameHeadBytes, RecordType, sectorBytes } from "./format.ts";
 import type { SegmentStop } from "./segment-reader.ts";
 
-/** What stands at the end of the last segment: `garbageEnd` is behind its last byte that is not zero. */
+/**
+ * The state of the end of the last segment. For a torn write, `tornEnd` is the offset after its
+ * last non-zero byte.
+ */
 export type TailVerdict =
   | { readonly kind: "clean" }
   | { readonly kind: "torn"; readonly garbageEnd: number }
@@ -17,7 +55,10 @@ export type TailVerdict =
 const chunkBytes = 1024 * 1024;
 const zeros = Buffer.alloc(chunkBytes);
 
-/** Judges what is at `offset` of the last segment, where reading stopped; `lastIndex` is the last sound entry's. */
+/**
+ * Classifies the bytes at `offset` of the last segment, where reading stopped. `lastIndex` is the
+ * index of the last valid entry.
+ */
 export async function judgeTail(
   file: DiskFile,
   offset: number,
@@ -26,7 +67,8 @@ export async function judgeTail(
   lastIndex: number,
 ): Promise<TailVerdict> {
   if (stop.kind === "end") return { kind: "clean" };
-  // Segments are laid out in full before they are used: a crash does not make them shorter.
+  // Space is preallocated before it is written, so a crash cannot leave a record that extends past
+  // the end of the file.
   if (stop.kind === "short") return { kind: "damaged", text: stop.text };
   const garbageEnd = await lastNonZero(file, offset, sizeBytes);
   if (garbageEnd === offset) return { kind: "clean" };
@@ -48,7 +90,7 @@ export async function judgeTail(
   return { kind: "torn", garbageEnd };
 }
 
-/** True when the file is zero from `offset` to its end. */
+/** Returns whether the file contains only zeros from `offset` to its end. */
 export async function isZeroFrom(
   file: DiskFile,
   offset: number,
@@ -57,7 +99,7 @@ export async function isZeroFrom(
   return (await lastNonZero(file, offset, sizeBytes)) === offset;
 }
 
-/** The offset behind the last byte that is not zero, at least `offset`. */
+/** Returns the offset after the last non-zero byte, or `offset` if only zeros follow it. */
 async function lastNonZero(file: DiskFile, offset: number, sizeBytes: number): Promise<number> {
   const chunk = Buffer.allocUnsafeSlow(Math.max(0, Math.min(chunkBytes, sizeBytes - offset)));
   let last = offset;
@@ -79,12 +121,15 @@ function isZero(source: Buffer, start: number, end: number): boolean {
   return true;
 }
 
-/** True when a sector's part of the record (its frame begins at file offset `offset`) is all zeros. */
+/**
+ * Returns whether the record's bytes in any one sector are all zeros. `rest` starts with its frame,
+ * at file offset `offset`.
+ */
 function hasZeroSector(rest: Buffer, offset: number, frameEnd: number): boolean {
   let at = frameHeadBytes;
   while (at < frameEnd) {
     const sectorEnd = Math.min(frameEnd, at + sectorBytes - ((offset + at) % sectorBytes));
-    // Behind `rest` the file is zero.
+    // The file contains only zeros after `rest`, so clamping the range does not change the result.
     if (isZero(rest, Math.min(at, rest.length), Math.min(sectorEnd, rest.length))) return true;
     at = sectorEnd;
   }
@@ -92,14 +137,16 @@ function hasZeroSector(rest: Buffer, offset: number, frameEnd: number): boolean 
 }
 
 /**
- * True when the record is whole by its own fields, and shorter than its frame says. A bit that has turned over there
- * makes the frame reach into the zeros behind the log, which would look torn.
+ * Returns whether the record's fields are complete but end before the length in its frame header. A
+ * flipped bit in that length extends the frame into the zeros after the log, which would otherwise
+ * look like a torn write.
  */
 function deniesItsLength(rest: Buffer): boolean {
   try {
     const fields = new FieldReader(rest, frameHeadBytes, rest.length);
     for (const field of [1, 2, 3]) if (!fields.next() || fields.field !== field) return false;
-    // A sector of zeros may begin within the length of the data, and make it a smaller one.
+    // A zeroed sector can start inside the data's length varint and shorten it. That is a torn
+    // write.
     if (fields.wireType !== WireType.bytes || rest[fields.valueStart - 1] === 0) return false;
     return fields.valueEnd < frameHeadBytes + rest.readUInt32LE(0);
   } catch {
@@ -108,9 +155,10 @@ function deniesItsLength(rest: Buffer): boolean {
 }
 
 /**
- * True when intact records behind the break prove that the append with the break was complete: a hard state that
- * commits more than what stands before the break, and an entry behind it. An append ends with its hard state, so
- * that entry belongs to a later append, and no append begins before the one before it is durable.
+ * Returns whether intact records after the invalid one prove that its append had completed. The
+ * proof is a hard state that commits beyond `lastIndex`, followed by an entry. An append ends with
+ * its hard state, so that entry belongs to a later append, which cannot have started before the
+ * earlier one was durable.
  */
 function wasFollowedByAppends(rest: Buffer, lastIndex: number): boolean {
   let committed = false;
@@ -118,7 +166,7 @@ function wasFollowedByAppends(rest: Buffer, lastIndex: number): boolean {
   let previous: Frame | undefined;
   while (at + frameHeadBytes < rest.length) {
     const frame = parseFrame(rest, at);
-    // A record is believed when its checksum follows from that of the record before it.
+    // Trust a record only if its checksum continues from the checksum of the preceding record.
     const believed =
       frame !== undefined &&
       previous !== undefined &&
@@ -142,7 +190,10 @@ interface Frame {
   readonly end: number;
 }
 
-/** The frame at `at` when its lengths and fields fit together; its checksum is not looked at. */
+/**
+ * Parses the frame at `at` without verifying its checksum. Returns undefined if its lengths and
+ * fields are inconsistent.
+ */
 function parseFrame(source: Buffer, at: number): Frame | undefined {
   const low = source.readUInt32LE(at);
   const high = source.readUInt32LE(at + 4);

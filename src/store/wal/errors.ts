@@ -1,14 +1,14 @@
-// What can go wrong with the log, as types: callers tell them apart with instanceof, never by text.
+// The errors of the WAL. Callers distinguish them with instanceof.
 
 import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { isNoSpace } from "../../io/disk/no-space.ts";
 
-/** The log on disk does not say what was once acknowledged. It is not opened; nothing was changed. */
+/** The WAL is corrupt or incomplete, so acknowledged data may be missing. No file was modified. */
 export class WalCorruptError extends StatusError {
   /** The damaged or missing file. */
   readonly file: string;
-  /** Where in the file the damaged record begins. */
+  /** The file offset at which the damaged record begins. */
   readonly offsetBytes: number;
 
   constructor(file: string, offsetBytes: number, what: string) {
@@ -23,13 +23,19 @@ export class WalCorruptError extends StatusError {
   }
 }
 
-/** A trouble that passes. Nothing of the rejected batch is in the log; it may be appended again. */
+/**
+ * A transient failure. No part of the rejected batch is in the WAL, so the caller may append it
+ * again.
+ */
 export abstract class WalRefusedError extends StatusError {
-  /** Tries whether such a batch would be taken now, without appending anything. Never rejects. */
+  /**
+   * Tests whether a batch of the same size is likely to succeed now, without appending to the WAL.
+   * Never rejects.
+   */
   hasPassed: () => Promise<boolean> = async () => true;
 }
 
-/** No space left. */
+/** The disk is full. */
 export class WalFullError extends WalRefusedError {
   constructor(file: string, cause: unknown) {
     super(Status.RESOURCE_EXHAUSTED, `Cannot append to ${file}: no space left on the disk`, {
@@ -38,7 +44,9 @@ export class WalFullError extends WalRefusedError {
   }
 }
 
-/** The process or the machine has no descriptor left for the next segment. */
+/**
+ * The next segment cannot be created because the process or the system is out of file descriptors.
+ */
 export class WalDescriptorsError extends WalRefusedError {
   constructor(file: string, cause: unknown) {
     super(Status.UNAVAILABLE, `Cannot begin the segment after ${file}: too many open files`, {
@@ -48,8 +56,8 @@ export class WalDescriptorsError extends WalRefusedError {
 }
 
 /**
- * The disk failed. What of the rejected batch is on disk is unknown, and so is what the system still holds in its
- * cache, so the log takes nothing more in this process; opening it again reads what the disk really has.
+ * The disk failed. It is unknown how much of the rejected batch is on disk or in the page cache, so
+ * this Wal rejects all further writes. Reopening the WAL recovers what is actually on disk.
  */
 export class WalFailedError extends StatusError {
   constructor(file: string, cause: unknown) {
@@ -62,7 +70,10 @@ export class WalFailedError extends StatusError {
   }
 }
 
-/** What the system's error means for a batch; undefined when the disk has failed. */
+/**
+ * Converts a transient system error to a WalRefusedError. Returns undefined for any other error,
+ * which counts as a disk failure.
+ */
 export function refusalOf(file: string, error: unknown): WalRefusedError | undefined {
   if (isNoSpace(error)) return new WalFullError(file, error);
   const code = (error as NodeJS.ErrnoException | undefined)?.code;

@@ -1,20 +1,25 @@
-// etcd's log format, as numbers and names. A segment is a file of frames: an 8-byte little-endian head (the low
-// 56 bits are the record's length, the top byte is 0x80 | padding when the record is padded to 8 bytes),
-// then the record, a protobuf message { type = 1, crc = 2, data = 3 }. The crc rolls over the data of all records
-// of all segments. A head of zero ends a segment. See etcd server/storage/wal.
+// The constants and types of etcd's WAL format (server/storage/wal in etcd).
+//
+// A segment is a sequence of frames. Each frame has an 8-byte little-endian header, a record, and
+// padding to a multiple of 8 bytes. The low 56 bits of the header hold the record's length. The top
+// byte is 0x80 | padding if there is padding, and 0 otherwise. A header of zero marks the end of
+// the segment.
+//
+// A record is a protobuf message { type = 1, crc = 2, data = 3 }. The CRC is a rolling checksum
+// over the data of all records, continued across segments.
 
 export const RecordType = { metadata: 1, entry: 2, hardState: 3, crc: 4, snapshot: 5 } as const;
 
 export const frameHeadBytes = 8;
-/** The unit that a disk writes whole or not at all. */
+/** The unit that a disk is assumed to write atomically. */
 export const sectorBytes = 512;
-/** A segment that has reached this size is followed by a new one. */
+/** The size at which the WAL starts a new segment. */
 export const segmentBytesDefault = 64_000_000;
 
 export interface WalEntry {
   readonly term: number;
   readonly index: number;
-  /** 0 normal, 1 configuration change, 2 configuration change of the second form. */
+  /** The raftpb.EntryType: 0 for a normal entry, 1 for a ConfChange and 2 for a ConfChangeV2. */
   readonly type: number;
   readonly data: Uint8Array;
 }
@@ -28,20 +33,26 @@ export interface WalHardState {
 export interface WalSnapshot {
   readonly index: number;
   readonly term: number;
-  /** Encoded raftpb.ConfState; empty for the one written when a log is created, and in logs of etcd 3.4. */
+  /**
+   * An encoded raftpb.ConfState. It is empty in the first record of a new WAL and in WALs written
+   * by etcd 3.4.
+   */
   readonly confState: Uint8Array;
 }
 
-/** What the head of every segment says about whose log it is. */
+/** Identifies the member and cluster that own the WAL. Every segment repeats it in its header. */
 export interface WalMetadata {
   readonly nodeId: bigint;
   readonly clusterId: bigint;
 }
 
 export interface SegmentName {
-  /** 0 for the first segment of a log, then one more each. */
+  /** The segment's sequence number, counted from 0. */
   readonly sequence: number;
-  /** Entries in the segment have at least this index, unless later ones replace earlier ones. */
+  /**
+   * The index that followed the last entry when the segment was created. Entries that replace
+   * earlier ones may be lower.
+   */
   readonly firstIndex: number;
 }
 
@@ -50,7 +61,7 @@ export function segmentFileName(sequence: number, firstIndex: number): string {
   return `${hex(sequence)}-${hex(firstIndex)}.wal`;
 }
 
-/** Undefined when the name is not a segment's. */
+/** Parses a segment's file name. Returns undefined for any other name. */
 export function parseSegmentFileName(name: string): SegmentName | undefined {
   const match = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/.exec(name);
   if (match === null) return undefined;
@@ -60,7 +71,10 @@ export function parseSegmentFileName(name: string): SegmentName | undefined {
   };
 }
 
-/** The frame head of a record of `recordBytes`, written at `at`. Returns how many bytes of padding it announces. */
+/**
+ * Writes the frame header for a record of `recordBytes` at `at`. Returns the number of padding
+ * bytes that must follow the record.
+ */
 export function writeFrameHead(target: DataView, at: number, recordBytes: number): number {
   const padding = (8 - (recordBytes & 7)) & 7;
   target.setUint32(at, recordBytes >>> 0, true);

@@ -1,5 +1,6 @@
-// Encodes records, framed and checksummed, one behind another into one growing buffer that is used again and
-// again. The checksum is computed in place after the data is copied, so an entry costs one copy and no object.
+// Encodes framed and checksummed records into one reusable buffer. The checksum is computed in
+// place after the data is copied, so an entry costs one copy and no allocation.
+//
 // Invariant: `crc` is the rolling checksum after the last record in the buffer.
 
 import { viewOf } from "../../base/bytes.ts";
@@ -20,11 +21,17 @@ import {
 } from "./format.ts";
 
 const startBytes = 64 * 1024;
-/** A buffer that one huge batch has made larger than this is given back at the next reset. */
+/** A buffer that has grown beyond this size is released at the next reset. */
 const maxKeptBytes = 16 * 1024 * 1024;
-/** Frame head, type, crc and data length take at most this much. */
+/**
+ * An upper bound on a record's size excluding its data: frame header, type, CRC, data length and
+ * padding.
+ */
 const recordOverheadBytes = frameHeadBytes + 2 + 6 + 11 + 8;
-/** Tag and five bytes, which all but every sixteenth checksum takes. */
+/**
+ * The space reserved for the CRC field: a tag and a 5-byte varint. One checksum in 16 is shorter,
+ * and the data is then moved.
+ */
 const crcFieldBytes = 6;
 
 export class RecordEncoder {
@@ -32,7 +39,7 @@ export class RecordEncoder {
   #view: DataView;
   #length = 0;
   #crc = 0;
-  // The record under way: where its frame, its crc field and its data begin.
+  // The offsets of the frame, the CRC field and the data of the record that is being encoded.
   #frameAt = 0;
   #crcAt = 0;
   #dataAt = 0;
@@ -42,7 +49,7 @@ export class RecordEncoder {
     this.#view = viewOf(this.#buffer);
   }
 
-  /** Holds the records in [0, length). Replaced when it grows. */
+  /** The encoded records are in buffer[0, length). The buffer is replaced when it grows. */
   get buffer(): Buffer {
     return this.#buffer;
   }
@@ -55,14 +62,14 @@ export class RecordEncoder {
     return this.#crc;
   }
 
-  /** Forgets the records and goes on from this checksum. */
+  /** Discards the records and continues from the checksum `crc`. */
   reset(crc: number): void {
     this.#length = 0;
     this.#crc = crc;
     if (this.#buffer.length > maxKeptBytes) this.#replaceBuffer(startBytes);
   }
 
-  /** An entry whose data is source[start, end). */
+  /** Encodes an entry whose data is source[start, end). */
   entry(
     term: number,
     index: number,
@@ -72,7 +79,7 @@ export class RecordEncoder {
     end: number,
   ): void {
     const length = end - start;
-    // As etcd 3.7: the type is left out for normal entries, the data when there is none.
+    // Like etcd 3.7, omit the type of a normal entry and omit empty data.
     let size = 2 + varintSize(term) + varintSize(index);
     if (type !== 0) size += 1 + varintSize(type);
     if (length > 0) size += 1 + varintSize(length) + length;
@@ -121,7 +128,8 @@ export class RecordEncoder {
   snapshot(snapshot: WalSnapshot): void {
     const confBytes = snapshot.confState.length;
     let size = 2 + varintSize(snapshot.index) + varintSize(snapshot.term);
-    // etcd wants a configuration in all but the very first snapshot record, be it empty.
+    // etcd requires a ConfState, even an empty one, in every snapshot record except the initial
+    // one.
     const hasConf = confBytes > 0 || snapshot.index > 0;
     if (hasConf) size += 1 + varintSize(confBytes) + confBytes;
     let at = this.#begin(RecordType.snapshot, size);
@@ -138,7 +146,7 @@ export class RecordEncoder {
     this.#finish(at);
   }
 
-  /** The record that opens a segment: the checksum so far, without data. */
+  /** Encodes the first record of a segment, which holds the rolling checksum and no data. */
   openingCrc(): void {
     this.#reserve(recordOverheadBytes);
     const buffer = this.#buffer;
@@ -151,7 +159,10 @@ export class RecordEncoder {
     this.#length = closeFrame(this.#view, buffer, frameAt, at);
   }
 
-  /** Begins a record whose data will have `dataBytes`, of which there is at least one; returns where the data goes. */
+  /**
+   * Starts a record with `dataBytes` of data, which must be at least 1. Returns the offset at which
+   * to write the data.
+   */
   #begin(type: number, dataBytes: number): number {
     this.#reserve(recordOverheadBytes + dataBytes);
     const buffer = this.#buffer;
@@ -199,14 +210,20 @@ export class RecordEncoder {
   }
 }
 
-/** Writes the head and the zero padding of the record that ends at `recordEnd`; returns where the next frame begins. */
+/**
+ * Writes the frame header and padding of the record that ends at `recordEnd`. Returns the offset of
+ * the next frame.
+ */
 function closeFrame(view: DataView, buffer: Buffer, frameAt: number, recordEnd: number): number {
   const padding = writeFrameHead(view, frameAt, recordEnd - frameAt - frameHeadBytes);
   for (let i = 0; i < padding; i++) buffer[recordEnd + i] = 0;
   return recordEnd + padding;
 }
 
-/** Byte by byte while that is cheaper than a call into native code. */
+/**
+ * Copies bytes and returns the offset after them. Short ranges use a loop, which is cheaper than a
+ * native call.
+ */
 function copyBytes(
   source: Uint8Array,
   start: number,

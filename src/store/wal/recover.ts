@@ -1,5 +1,6 @@
-// Reads a log from a folder: which segments there are, what they say, and whether all of it can be believed.
-// Changes nothing; the one thing that may be wrong with a sound log, a torn last write, is reported.
+// Reads and validates the segments of a WAL without modifying them. A torn last write is reported
+// to the caller, and any other inconsistency is corruption. torn-write.ts explains how the two are
+// distinguished.
 
 import { join } from "node:path";
 import { FieldReader } from "../../base/encoding/varint.ts";
@@ -18,7 +19,10 @@ import {
 } from "./format.ts";
 import { SegmentReader } from "./segment-reader.ts";
 
-/** Where to begin: entries up to `index` are held elsewhere. `term` is checked against a snapshot record, if given. */
+/**
+ * The position after which to read, because the database holds the entries up to `index`. If `term`
+ * is set, a snapshot record at `index` must have that term.
+ */
 export interface WalStart {
   readonly index: number;
   readonly term?: number | undefined;
@@ -27,31 +31,36 @@ export interface WalStart {
 export interface WalRecovered {
   readonly nodeId: bigint;
   readonly clusterId: bigint;
-  /** Undefined when none was ever written. */
+  /** The last hard state, or undefined if none was written. */
   readonly hardState: WalHardState | undefined;
-  /** The newest snapshot record of a committed index; {0, 0} in a young log. */
+  /**
+   * The last snapshot record whose index is committed. Its index and term are 0 if there is none.
+   */
   readonly snapshot: WalSnapshot;
-  /** Of the entry at the start; undefined when the log says nothing of it. */
+  /**
+   * The term of the entry at the start index, or undefined if the records that were read do not
+   * include it.
+   */
   readonly startTerm: number | undefined;
-  /** In order of index, without gaps, those after the start. What a later entry replaced is left out. */
+  /** The contiguous entries after the start index, excluding those that later entries replaced. */
   readonly entries: readonly WalEntry[];
-  /** Index of the last entry (or newer snapshot) in the log. */
+  /** The index of the last entry, or of a snapshot record if that is higher. */
   readonly lastIndex: number;
-  /** Bytes of a torn last write that were cut off. */
+  /** The size of the torn write at the end of the WAL, or 0 if there is none. */
   readonly tornBytes: number;
 }
 
-/** Where and how to go on writing. */
+/** The state that the writer needs to resume appending. */
 export interface WalTail {
   readonly segments: readonly SegmentName[];
-  /** Offset behind the last record of the last segment. */
+  /** The offset after the last valid record in the last segment. */
   readonly position: number;
-  /** Up to here the last segment holds a torn write; equals `position` when there is none. */
+  /** The offset after the torn write in the last segment. It equals `position` if there is none. */
   readonly garbageEnd: number;
   readonly crc: number;
 }
 
-/** The segments in a folder, in order. */
+/** Lists the segments in a directory, sorted by sequence number. */
 export async function listSegments(disk: Disk, folder: string): Promise<SegmentName[]> {
   const names: SegmentName[] = [];
   for (const file of await disk.list(folder)) {
@@ -61,7 +70,10 @@ export async function listSegments(disk: Disk, folder: string): Promise<SegmentN
   return names.sort((a, b) => a.sequence - b.sequence);
 }
 
-/** Reads the log; rejects with WalCorruptError when it is damaged, NOT_FOUND when there is none. */
+/**
+ * Reads the WAL. Rejects with WalCorruptError if it is corrupt, or with NOT_FOUND if there are no
+ * segments.
+ */
 export async function recover(
   disk: Disk,
   folder: string,
@@ -104,7 +116,10 @@ function firstOf(segments: readonly SegmentName[], at: number): number {
   return firstName(segments, at).firstIndex;
 }
 
-/** The last segment that can hold the first entry wanted; from there on none may be missing. */
+/**
+ * Returns the position of the segment at which to start reading. Throws if that segment or any
+ * later one is missing.
+ */
 function chooseFirst(
   folder: string,
   segments: readonly SegmentName[],
@@ -151,7 +166,10 @@ async function readSegment(
   }
 }
 
-/** A segment that is followed by another ends with its last record, or in zeros when it was not yet cut. */
+/**
+ * Checks that a segment other than the last ends after its last record, or in zeros if it was never
+ * truncated.
+ */
 async function checkFinished(file: DiskFile, path: string, reader: SegmentReader): Promise<void> {
   const stop = reader.stop;
   if (stop.kind === "end") return;
@@ -161,7 +179,10 @@ async function checkFinished(file: DiskFile, path: string, reader: SegmentReader
   throw new WalCorruptError(path, reader.offset, text);
 }
 
-/** Returns where the torn write behind the last record ends. */
+/**
+ * Checks the end of the last segment. Returns the offset after its torn write, or after its last
+ * record if there is none.
+ */
 async function checkTail(
   file: DiskFile,
   path: string,
@@ -179,8 +200,9 @@ async function checkTail(
 }
 
 /**
- * Gathers what the records say, and checks it against what a log can say: the checksum does not cover a record's
- * type, so only the fields tell an entry from a hard state that lost a bit there.
+ * Replays and validates records. The checksum does not cover a record's type, so a flipped bit can
+ * turn an entry into a hard state or the reverse. Only checking the fields of each record detects
+ * that.
  */
 class Collector {
   readonly #start: WalStart;
@@ -191,10 +213,13 @@ class Collector {
   #clusterId = 0n;
   #hardState: WalHardState | undefined;
   #lastIndex: number | undefined;
-  /** Of the entry at the start, once it was read. */
+  /** The term of the entry at the start index, once it has been read. */
   #termAtStart: number | undefined;
 
-  /** `firstIndex`: of the first segment that is read; what its name says lies before it. */
+  /**
+   * `firstIndex` comes from the name of the first segment that is read. All lower indexes are in
+   * earlier segments.
+   */
   constructor(start: WalStart, firstIndex: number) {
     this.#start = start;
     if (firstIndex > 0) this.#lastIndex = firstIndex - 1;
@@ -205,7 +230,10 @@ class Collector {
     return this.#lastIndex ?? 0;
   }
 
-  /** Takes the reader's current record; returns what is wrong with it, if anything. */
+  /**
+   * Replays the reader's current record. Returns a description of the problem if the record is
+   * invalid.
+   */
   take(reader: SegmentReader): string | undefined {
     this.#fields.reset(reader.source, reader.dataStart, reader.dataEnd);
     try {
@@ -280,7 +308,7 @@ class Collector {
     this.#lastIndex = index;
     const place = index - this.#start.index - 1;
     if (place < 0) {
-      // It replaces what an earlier leader had put behind it.
+      // This entry is at or before the start index, so it replaces every entry collected so far.
       this.#entries.length = 0;
       this.#termAtStart = place === -1 ? term : undefined;
       return undefined;
@@ -346,7 +374,7 @@ class Collector {
       else if (this.#fields.field === 2) term = this.#fields.uint64();
       else if (this.#fields.field === 3) confState = this.#fields.copyBytes();
     }
-    // The first one has no configuration, and before 3.5 etcd notes none at all.
+    // The initial snapshot record has no ConfState, and etcd versions before 3.5 never write one.
     if (fieldsSeen !== 0b1110 && fieldsSeen !== 0b110) {
       return "expected a snapshot record, found other fields";
     }
@@ -356,12 +384,13 @@ class Collector {
     }
     this.#snapshots.push({ index, term, confState });
     if (index === startIndex && term !== this.#termAtStart) {
-      // It came from another member, in place of a log that had not led there: what lies behind it never counted.
+      // The snapshot does not match the local log, so it came from the leader and replaced that
+      // log. Any entries after its index are obsolete.
       this.#termAtStart = term;
       this.#entries.length = 0;
       this.#lastIndex = index;
     }
-    // A snapshot from another member may lie ahead of all entries. Any lies at the start or behind what is there.
+    // A snapshot from the leader can be ahead of all local entries.
     if (index > (this.#lastIndex ?? 0)) this.#lastIndex = index;
     return undefined;
   }

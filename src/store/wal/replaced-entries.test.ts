@@ -1,5 +1,5 @@
-// Entries that an earlier leader left behind, and that a later one or a snapshot has replaced: none of them may
-// come back, or a member would vote as if it had a log that it does not have.
+// Recovery must not return entries that a later leader or a snapshot has replaced. Otherwise a
+// member would vote based on a log that it does not have.
 
 import { expect, test } from "vitest";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";

@@ -1,5 +1,6 @@
-// Finds out whether the log's folder has room again, by writing a file of zeros and removing it: the free space that
-// a file system reports says nothing of a user's quota. What a crash leaves of the file goes when the log is opened.
+// Tests whether the WAL's directory has free space by writing and removing a file of zeros. The
+// free space that the file system reports would ignore user quotas. If a crash leaves the file
+// behind, `Wal.open` removes it.
 
 import { join } from "node:path";
 import type { Disk } from "../../io/disk/disk.ts";
@@ -19,7 +20,10 @@ export class RoomProbe {
     this.#disk = disk;
   }
 
-  /** Never rejects. Calls that overlap share one answer. */
+  /**
+   * Resolves to whether a probe file could be written. Concurrent calls share one probe. Never
+   * rejects.
+   */
   async hasRoom(sizeBytes: number): Promise<boolean> {
     if (this.#isClosed) return false;
     this.#running ??= this.#write(sizeBytes).finally(() => {
@@ -28,7 +32,7 @@ export class RoomProbe {
     return this.#running;
   }
 
-  /** The folder is not touched afterwards. */
+  /** Waits for a running probe. No files are written after this resolves. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#running;

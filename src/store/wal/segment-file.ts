@@ -1,13 +1,16 @@
-// The file that is appended to. Records are only ever written where durable zeros stand already, so a write
-// changes no file size and no block list: the disk sync has nothing else to make durable, and a torn write leaves
-// sectors of zeros, never a short file. Zeros are laid ahead in the background.
-// Invariant: the file is at least `zeroedTo` long, durably; from the end of the log to `zeroedTo` it is zero.
+// A segment that is open for appending. The file is filled with zeros in the background, and
+// records are written only over durable zeros. An append therefore changes no file size or block
+// allocation, which keeps its sync cheap. It also means that a torn write leaves sectors of zeros
+// instead of a short file, which recovery relies on (see torn-write.ts).
+//
+// Invariant: the file is durably at least `zeroedTo` bytes long, and holds only zeros from the end
+// of the log to `zeroedTo`.
 
 import { assert } from "../../base/assert.ts";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 
 const chunkBytes = 1024 * 1024;
-/** Zeros laid before a new file is ready; more follow as it grows. */
+/** The number of bytes that are preallocated before a new file is used. */
 const firstFillBytes = 256 * 1024;
 const pageBytes = 4096;
 const zeros = Buffer.alloc(chunkBytes);
@@ -17,7 +20,9 @@ export class SegmentFile {
   readonly #file: DiskFile;
   #zeroedTo: number;
   #target: number;
-  /** The fill under way, which never rejects, and its current chunk. */
+  /**
+   * The background fill in progress, and the write of its current chunk. Neither promise rejects.
+   */
   #fill: Promise<void> | undefined;
   #step: Promise<void> | undefined;
   #fillError: unknown;
@@ -30,7 +35,7 @@ export class SegmentFile {
     this.#target = zeroedTo;
   }
 
-  /** A new file of zeros. */
+  /** Creates a file that holds `sizeBytes` zeros. */
   static async create(disk: Disk, path: string, sizeBytes = firstFillBytes): Promise<SegmentFile> {
     const segment = new SegmentFile(path, await disk.open(path, "create-exclusive-durable"), 0);
     try {
@@ -43,7 +48,10 @@ export class SegmentFile {
     return segment;
   }
 
-  /** A file whose bytes behind its last record, up to its end, the caller knows to be zero. */
+  /**
+   * Opens an existing segment. Before appending, the caller must ensure that only zeros follow its
+   * last record.
+   */
   static async open(disk: Disk, path: string): Promise<SegmentFile> {
     const file = await disk.open(path, "read-write-durable");
     return new SegmentFile(path, file, await file.size());
@@ -53,39 +61,48 @@ export class SegmentFile {
     return this.#zeroedTo;
   }
 
-  /** Starts laying zeros up to `sizeBytes` in the background. A failure shows when `ensure` needs them. */
+  /**
+   * Starts preallocating up to `sizeBytes` in the background. A failure is reported only if
+   * `ensure` later needs the space.
+   */
   fillTo(sizeBytes: number): void {
     if (sizeBytes <= this.#target || this.#closed) return;
     this.#target = sizeBytes;
     this.#fill ??= this.#runFill();
   }
 
-  /** Resolves when there are zeros up to `end`; rejects with the disk's error when they can not be laid. */
+  /**
+   * Resolves when the file is preallocated up to `end`. Rejects with the disk's error if that
+   * fails.
+   */
   async ensure(end: number): Promise<void> {
     while (this.#zeroedTo < end && this.#fill !== undefined) await this.#step;
     if (this.#zeroedTo >= end) return;
     assert(!this.#closed, "a closed segment takes no records");
-    // Ask for no more than is needed: it may be the last space there is.
+    // Request only the space that is needed, because the disk may be almost full.
     this.#fillError = undefined;
     this.fillTo(Math.ceil(end / pageBytes) * pageBytes);
     await this.#fill;
     if (this.#zeroedTo < end) throw this.#fillError;
   }
 
-  /** Writes source[0, length) at `position` and makes it durable. `ensure(position + length)` came before. */
+  /**
+   * Durably writes source[0, length) at `position`. The caller must first await `ensure(position +
+   * length)`.
+   */
   write(source: Uint8Array, length: number, position: number): Promise<void> {
     assert(position + length <= this.#zeroedTo, "records go where zeros stand");
     return this.#file.write(source, 0, length, position);
   }
 
-  /** Puts zeros back where a write failed. */
+  /** Overwrites [from, to) with zeros to remove a failed or torn write. */
   async erase(from: number, to: number): Promise<void> {
     for (let at = from; at < to; at += chunkBytes) {
       await this.#file.write(zeros, 0, Math.min(chunkBytes, to - at), at);
     }
   }
 
-  /** Cuts the zeros off a segment that is complete, then closes it. */
+  /** Truncates a completed segment to `sizeBytes` and closes it. */
   async finish(sizeBytes: number): Promise<void> {
     this.#closed = true;
     await this.#fill;

@@ -1,6 +1,6 @@
-// Reads the records of one segment in order through a sliding window, and checks each against the rolling
-// checksum. It decides nothing about damage: it stops at the first thing that is not a sound record and says
-// what it found there.
+// Reads the records of one segment through a sliding window and verifies the rolling checksum. The
+// reader stops at the first invalid record and reports what it found. The caller decides whether
+// that is corruption.
 
 import { updateCrc32c } from "../../base/encoding/crc32c.ts";
 import { FieldReader, WireType } from "../../base/encoding/varint.ts";
@@ -10,36 +10,51 @@ import { frameHeadBytes, RecordType } from "./format.ts";
 
 const windowBytesDefault = 1024 * 1024;
 
-/** Why reading stopped at `offset`. */
+/** The reason why reading stopped at `offset`. */
 export type SegmentStop =
-  /** The file ends exactly behind a record. */
+  /** The file ends directly after a record. */
   | { readonly kind: "end" }
-  /** A frame head of zero: the rest should be zeros. */
+  /** The frame header is zero, so the rest of the file should be zeros. */
   | { readonly kind: "zero" }
-  /** A record reaches past the end of the file. */
+  /** A record extends past the end of the file. */
   | { readonly kind: "short"; readonly text: string }
-  /** The record's bytes are not what was written. `end` is where its frame says it ends. */
+  /**
+   * The record is malformed or fails its checksum. `end` is the end of the frame according to its
+   * header.
+   */
   | { readonly kind: "broken"; readonly text: string; readonly end: number };
 
 export class SegmentReader {
-  /** Where the current record's frame begins; after `next` is false, where reading stopped. */
+  /**
+   * The offset of the current record's frame. After `next` returns false, it is the offset at which
+   * reading stopped.
+   */
   offset = 0;
   /** Rolling checksum up to and including the current record. */
   crc: number;
   type = 0;
-  /** The current record's data is source[dataStart, dataEnd), valid until the next call. */
+  /**
+   * The current record's data is source[dataStart, dataEnd). These fields change on the next call
+   * of `next`.
+   */
   source: Buffer = Buffer.alloc(0);
   dataStart = 0;
   dataEnd = 0;
   stop: SegmentStop = { kind: "end" };
-  /** May be raised after a stop at the end, when the segment has grown. */
+  /**
+   * The number of bytes to read. If the segment grows, the caller may increase this and continue
+   * after an "end" stop.
+   */
   sizeBytes: number;
   readonly #file: DiskFile;
   readonly #windowBytes: number;
   readonly #fields = new FieldReader(Buffer.alloc(0));
   #frameEnd = 0;
   #windowStart = 0;
-  /** False until the first crc record: a reader that starts in the middle of a log takes its word. */
+  /**
+   * False while the checksum is unknown. A reader that starts in the middle of the WAL trusts the
+   * first CRC record.
+   */
   #crcKnown: boolean;
 
   constructor(
@@ -55,12 +70,15 @@ export class SegmentReader {
     this.#crcKnown = crc !== undefined;
   }
 
-  /** Where the frame behind the current record begins. */
+  /** The offset of the frame after the current record. */
   get end(): number {
     return this.#frameEnd;
   }
 
-  /** Goes to the next record; false when there is none or it is not sound: see `stop`. */
+  /**
+   * Advances to the next record. Returns false if there is no valid one, and `stop` then holds the
+   * reason.
+   */
   async next(): Promise<boolean> {
     const at = this.#frameEnd;
     this.offset = at;
@@ -95,7 +113,10 @@ export class SegmentReader {
     return true;
   }
 
-  /** Parses and verifies the record at source[start, end); undefined when it is sound. */
+  /**
+   * Parses and verifies the record at source[start, end). Returns a description of the problem, or
+   * undefined if it is valid.
+   */
   #check(start: number, end: number, paddingBytes: number): string | undefined {
     const fields = this.#fields.reset(this.source, start, end);
     let type = 0;
@@ -143,7 +164,7 @@ export class SegmentReader {
     return offset >= this.#windowStart && offset + bytes <= this.#windowStart + this.source.length;
   }
 
-  /** Moves the window to `offset`; false when the file has fewer bytes. */
+  /** Moves the window to `offset`. Returns false if fewer than `bytes` bytes could be read. */
   async #load(offset: number, bytes: number): Promise<boolean> {
     const wanted = Math.min(Math.max(bytes, this.#windowBytes), this.sizeBytes - offset);
     const window = Buffer.allocUnsafeSlow(Math.max(0, wanted));

@@ -1,5 +1,6 @@
-// The file that is to be the log's next segment, filled with zeros in the background. A log that needs it sooner takes
-// it as far as it has come: on a busy member all 64 MB would keep every write waiting for a tenth of a second.
+// Preallocates the WAL's next segment in the background. If the WAL needs the file before it is
+// fully zeroed, it takes the file as it is. Waiting for all 64 MB would stall writes for about 100
+// ms on a busy member.
 
 import { join } from "node:path";
 import type { Disk } from "../../io/disk/disk.ts";
@@ -8,7 +9,10 @@ import { SegmentFile } from "./segment-file.ts";
 export class SpareSegment {
   readonly #path: string;
   readonly #disk: Disk;
-  /** Resolves to undefined when it could not be made; that is tried again when it is needed. */
+  /**
+   * The spare file. It resolves to undefined if preparing the file failed, and `take` then tries
+   * again.
+   */
   #prepared: Promise<SegmentFile | undefined> | undefined;
 
   constructor(folder: string, disk: Disk) {
@@ -16,20 +20,26 @@ export class SpareSegment {
     this.#disk = disk;
   }
 
-  /** Does nothing when it has been called since the last `take`. */
+  /**
+   * Starts preparing the spare file. Does nothing if it was already called since the last `take`.
+   */
   prepare(sizeBytes: number): void {
     if (this.#prepared !== undefined) return;
     const prepared = this.#create().catch(() => undefined);
     this.#prepared = prepared;
     void prepared.then((file) =>
       file?.ensure(sizeBytes).catch(() => {
-        // The last of the disk is of more use to the database. What can not be removed now is by the next one.
+        // Free the space, because the database needs it more. If removal fails, the next `#create`
+        // removes the file.
         if (this.#prepared === prepared) this.#prepared = this.#remove(file).catch(() => undefined);
       }),
     );
   }
 
-  /** The caller renames or removes the file before it prepares the next. */
+  /**
+   * Returns the spare file, creating it if necessary. The caller must rename or remove it before
+   * calling `prepare` again.
+   */
   async take(): Promise<SegmentFile> {
     return (await this.#letGo()) ?? this.#create();
   }

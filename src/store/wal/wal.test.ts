@@ -21,7 +21,7 @@ function entry(index: number, random: Random, maxLength = 900): WalEntry {
   return { term: 1, index, type: 0, data };
 }
 
-/** Appends a batch whose hard state commits what went before, as a lone member does. */
+/** Appends a batch whose hard state commits all earlier entries, as in a single-member cluster. */
 async function appendBatch(wal: Wal, random: Random, log: WalEntry[], count: number) {
   const batch: WalEntry[] = [];
   for (let i = 0; i < count; i++) batch.push(entry(log.length + i + 1, random));
@@ -275,7 +275,7 @@ test("a segment may begin with a note of a snapshot that trails the log", async 
   while (wal.segmentCount === 1 && wal.sizeBytes < segmentBytes) {
     await appendBatch(wal, random, log, 3);
   }
-  // The note cuts the log; the entries that it speaks of lie in the segment before.
+  // This record starts a new segment, while the entry that it refers to is in the previous one.
   await wal.saveSnapshot({ index: log.length - 2, term: 1, confState: Buffer.from([8, 7]) });
   expect(wal.segmentCount).toBe(2);
   const cutAt = log.length;

@@ -1,6 +1,9 @@
-// The log on disk, in etcd's format: what makes a write durable. Each call is one write, durable when it resolves,
-// and calls take turns. Gathering them into batches is the caller's business.
-// Invariant: position, checksum and last index are those of what is durable; a batch that fails changes none.
+// The write-ahead log, in etcd's format. Writes run one at a time in call order, and each is
+// durable when its promise resolves. The caller is responsible for group commit. torn-write.ts
+// describes recovery after a crash.
+//
+// Invariant: the position, checksum and last index always describe durable data. A failed batch
+// changes none of them.
 
 import { dirname, join } from "node:path";
 import { assert } from "../../base/assert.ts";
@@ -36,9 +39,9 @@ export type { WalRecovered, WalStart } from "./recover.ts";
 
 export interface WalOptions {
   readonly folder: string;
-  /** A segment that reaches this size is followed by a new one; 64 MB unless a test wants less. */
+  /** The size at which a new segment is started. Defaults to 64 MB. */
   readonly segmentBytes?: number | undefined;
-  /** Segments that `release` leaves at least, for those who read the log's past; 1 unless told. 0: all. */
+  /** Minimum number of segments that `release` keeps. Defaults to 1, and 0 keeps all segments. */
   readonly maxWals?: number | undefined;
 }
 
@@ -46,7 +49,7 @@ export interface WalDependencies {
   readonly disk: Disk;
 }
 
-/** What becomes durable with one write. */
+/** The records of one durable write. */
 interface Batch {
   readonly entries?: readonly WalEntry[];
   readonly hardState?: WalHardState | undefined;
@@ -67,7 +70,7 @@ export class Wal {
   #lastIndex: number;
   #snapshotIndex: number;
   #hardState: WalHardState | undefined;
-  /** Handed in without mustSync: goes out with the next write. */
+  /** A hard state that was appended without `mustSync`. It is included in the next write. */
   #deferredState: WalHardState | undefined;
   readonly #records = new RecordEncoder();
   #lastCall = Promise.resolve();
@@ -99,12 +102,15 @@ export class Wal {
     this.#hardState = state.recovered?.hardState;
   }
 
-  /** True when the folder holds a log. */
+  /** Returns whether the directory contains a WAL. */
   static async exists(folder: string, dependencies: WalDependencies): Promise<boolean> {
     return (await listSegments(dependencies.disk, folder)).length > 0;
   }
 
-  /** Makes a new log; it appears in `folder` complete or, after a crash, not at all. Other files there stay. */
+  /**
+   * Creates a WAL atomically: after a crash, it is either complete or absent. Other files in the
+   * directory are kept.
+   */
   static async create(
     options: WalOptions & { readonly nodeId: bigint; readonly clusterId: bigint },
     dependencies: WalDependencies,
@@ -114,7 +120,8 @@ export class Wal {
     if (await Wal.exists(folder, dependencies)) {
       throw new StatusError(Status.ALREADY_EXISTS, `Cannot create a log: ${folder} holds one`);
     }
-    // One that is there is somebody's choice: a mount point, a link, or shared with other things.
+    // Do not replace an existing directory, because it may be a mount point or a symlink, or
+    // contain other files.
     const isGiven = await disk.exists(folder);
     const building = isGiven ? join(folder, "first.tmp") : `${folder.replace(/\/+$/, "")}.tmp`;
     await disk.remove(building);
@@ -150,8 +157,9 @@ export class Wal {
   }
 
   /**
-   * Opens an existing log for appending and returns what it holds. A torn last write is wiped out; any other
-   * mismatch rejects with WalCorruptError and changes nothing. Without `from`, all retained entries are returned.
+   * Opens a WAL for appending and returns its contents. A torn last write is erased. Any other
+   * inconsistency rejects with WalCorruptError and leaves the files unchanged. Without `from`, all
+   * retained entries are returned.
    */
   static async open(
     options: WalOptions & { readonly from?: WalStart | undefined },
@@ -180,12 +188,15 @@ export class Wal {
     return this.#lastIndex;
   }
 
-  /** Bytes in use: full segments count whole. */
+  /** The approximate size of the WAL. Each completed segment counts as `segmentBytes`. */
   get sizeBytes(): number {
     return (this.#segments.length - 1) * this.#segmentBytes + this.#position;
   }
 
-  /** Bytes of the segments that follow the one with entry `index`; 0 if that is the last. Counted as in `sizeBytes`. */
+  /**
+   * Returns the size of the segments after the one that holds entry `index`, counted as in
+   * `sizeBytes`.
+   */
   bytesAfter(index: number): number {
     const at = this.#segments.findLastIndex(({ firstIndex }) => firstIndex <= index);
     const following = this.#segments.length - 1 - Math.max(0, at);
@@ -203,12 +214,12 @@ export class Wal {
   }
 
   /**
-   * Resolves when the entries, and the hard state if given, are durable. Entries with an index that is there
-   * already replace it and all after it.
-   * A hard state alone may go without `mustSync`: it is written with what comes next.
+   * Appends entries and an optional hard state, and resolves when they are durable. An entry with
+   * an existing index replaces that entry and all later ones. A hard state without entries or
+   * `mustSync` is deferred until the next write.
    *
-   * Rejects with WalRefusedError: nothing of it is in the log; append again later.
-   * Rejects with WalFailedError: the disk failed, what is on it is unknown, and the log takes nothing more.
+   * Rejects with WalRefusedError if nothing was written and the caller can retry later. Rejects
+   * with WalFailedError if the disk failed, after which the WAL accepts no more writes.
    */
   append(
     entries: readonly WalEntry[],
@@ -222,7 +233,10 @@ export class Wal {
     });
   }
 
-  /** Notes durably that everything up to this entry is kept elsewhere; `release` goes no further than the newest. */
+  /**
+   * Durably records that a snapshot covers the log up to its index. `release` never removes entries
+   * after the latest one.
+   */
   saveSnapshot(snapshot: WalSnapshot): Promise<void> {
     // Recovery trusts the last record. An older one must not follow the record of a snapshot that is being installed.
     return this.#inTurn(() =>
@@ -231,8 +245,8 @@ export class Wal {
   }
 
   /**
-   * Removes segments that are not needed to read on from `index`, or from the newest saved snapshot if that is
-   * earlier. The last segments stay, as many as were asked for, and one at least.
+   * Removes the segments that are not needed to read from `index`, or from the latest snapshot
+   * record if that is earlier. At least `keptSegments` segments remain.
    */
   async release(index: number): Promise<void> {
     if (this.#maxWals === 0) return;
@@ -243,7 +257,7 @@ export class Wal {
       (this.#segments[1] as SegmentName).firstIndex <= limit
     ) {
       const { sequence, firstIndex } = this.#segments.shift() as SegmentName;
-      await this.#finishing; // the file may still be being cut
+      await this.#finishing; // The segment may still be being truncated.
       const path = join(this.#folder, segmentFileName(sequence, firstIndex));
       await (this.#disk.removeGently?.(path) ?? this.#disk.remove(path));
       removed++;
@@ -251,19 +265,25 @@ export class Wal {
     if (removed > 0) await this.#disk.syncFolder(this.#folder);
   }
 
-  /** Writes what was deferred, waits for the disk, and closes. Later calls are bugs, except another close. */
+  /**
+   * Writes any deferred hard state, waits for pending I/O and closes the files. Only `close` may be
+   * called afterwards.
+   */
   async close(): Promise<void> {
     if (this.#closed) return;
     const last = this.#inTurn(() => this.#deferredState && this.#write({}));
     this.#closed = true;
-    await last.catch(() => undefined); // a deferred hard state is not promised to anyone
+    await last.catch(() => undefined); // A deferred hard state need not be durable.
     await this.#finishing;
     await this.#probe.close();
     await this.#tail.close();
     await this.#spare.close();
   }
 
-  /** When no other call is under way, the disk has begun before this returns. */
+  /**
+   * Runs `work` after all earlier calls. If none is pending, it starts synchronously, so that the
+   * write reaches the disk sooner.
+   */
   #inTurn(work: () => Promise<void> | undefined): Promise<void> {
     assert(!this.#closed || this.#failure !== undefined, "a write to a closed log");
     const run = async () => {
@@ -306,7 +326,7 @@ export class Wal {
     this.#layAhead();
   }
 
-  /** Returns what will be the last index. */
+  /** Encodes `entries` and returns the last index that the WAL will have after they are written. */
   #encode(entries: readonly WalEntry[]): number {
     let lastIndex = this.#lastIndex;
     for (const { term, index, type, data } of entries) {
@@ -324,7 +344,10 @@ export class Wal {
     if (failpoints.walAfterSync !== undefined) await failpoints.walAfterSync.reach();
   }
 
-  /** Writes the batch as the beginning of a new segment, which appears under its name when it is durable. */
+  /**
+   * Writes the batch to a new segment. The file gets its final name only after the batch is
+   * durable.
+   */
   async #cut(records: RecordEncoder, headBytes: number): Promise<void> {
     const file = await this.#spare.take();
     const last = this.#segments[this.#segments.length - 1] as SegmentName;
@@ -346,13 +369,16 @@ export class Wal {
     // A reader must never see the new segment with the length of the old one.
     this.#position = records.length;
     this.#segments.push(name);
-    // Zeros behind a finished segment do no harm, so it does not matter whether this succeeds.
+    // Errors are ignored, because recovery accepts trailing zeros in a completed segment.
     this.#finishing = this.#finishing
       .then(() => finished.finish(finishedBytes))
       .catch(() => undefined);
   }
 
-  /** A segment that had its name may come back with it after a crash: then with its head alone, not with the batch. */
+  /**
+   * Removes a new segment after a failure. If it was already renamed, it could reappear after a
+   * crash, so it is first truncated to its header to remove the rejected batch.
+   */
   async #discard(file: SegmentFile, headBytes: number | undefined): Promise<void> {
     if (headBytes === undefined) await file.close();
     else {
@@ -363,7 +389,11 @@ export class Wal {
     await this.#disk.remove(file.path);
   }
 
-  /** Of a failed write: erases what may have got into the last segment, up to `end`, and returns what to tell the caller. */
+  /**
+   * Handles a failed write and returns the error to report. After a transient error, it erases the
+   * last segment up to `end`. Any other error, including a failure to erase, makes the WAL fail
+   * permanently.
+   */
   async #takeBack(error: unknown, end: number | undefined): Promise<Error> {
     try {
       const refusal = refusalOf(this.#tail.path, error);
@@ -380,8 +410,9 @@ export class Wal {
   }
 
   /**
-   * Keeps zeros ahead of the log: a young segment grows by four as it fills, and the next segment is made when this
-   * one is half full. A member that writes little costs the disk little.
+   * Preallocates space ahead of the write position. The segment grows by a factor of four whenever
+   * half of its preallocated space is used, so a member with few writes uses little disk space. The
+   * next segment is prepared when this one is half full.
    */
   #layAhead(): void {
     const { zeroedTo } = this.#tail;
