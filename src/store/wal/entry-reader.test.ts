@@ -20,7 +20,7 @@ function textOf(entries: readonly WalEntry[]): string {
   return entries.map(({ index, term, data }) => `${index} ${term} ${data}`).join("\n");
 }
 
-test.each([1, 2, 3, 4, 5])("reads committed entries of a growing log, seed %i", async (seed) => {
+test.each([1, 2, 3, 4, 5])("reads committed entries from a growing WAL, seed %i", async (seed) => {
   const random = new Random(seed);
   const { wal } = await create(2000);
   const reader = wal.openReader();
@@ -48,7 +48,7 @@ test.each([1, 2, 3, 4, 5])("reads committed entries of a growing log, seed %i", 
   await wal.close();
 });
 
-test("a page is bounded in bytes", async () => {
+test("limits the size of a page", async () => {
   const { wal } = await create(3_000_000);
   for (let index = 1; index <= 6; index++)
     await wal.append([entry(index, 1, 1 << 20)], undefined, true);

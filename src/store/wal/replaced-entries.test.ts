@@ -28,7 +28,7 @@ async function reopen(disk: MemoryDisk, wal: Wal, index: number, term: number) {
   return opened;
 }
 
-test("what a later leader replaced up to the start does not come back behind it", async () => {
+test("an entry before the start index discards the replaced entries after it", async () => {
   const { disk, wal } = await create();
   await wal.append(entries(1, 50, 2), { term: 2, vote: 7n, commit: 20 }, true);
   await wal.append(entries(21, 30, 3), { term: 3, vote: 7n, commit: 30 }, true);
@@ -37,7 +37,7 @@ test("what a later leader replaced up to the start does not come back behind it"
   expect(recovered.lastIndex).toBe(30);
 });
 
-test("a snapshot of another member ends the log that it came in place of", async () => {
+test("a snapshot from the leader discards the log that it replaces", async () => {
   const { disk, wal } = await create();
   await wal.append(entries(1, 50, 2), { term: 2, vote: 7n, commit: 10 }, true);
   void wal.append([], { term: 5, vote: 0n, commit: 40 }, false);
@@ -53,7 +53,7 @@ test("a snapshot of another member ends the log that it came in place of", async
   ]);
 });
 
-test("a note on what the database holds leaves the entries behind it", async () => {
+test("a local snapshot record keeps the entries after it", async () => {
   const { disk, wal } = await create();
   await wal.append(entries(1, 50, 2), { term: 2, vote: 7n, commit: 45 }, true);
   await wal.saveSnapshot({ index: 40, term: 2, confState });
@@ -63,7 +63,7 @@ test("a note on what the database holds leaves the entries behind it", async () 
   ]);
 });
 
-test("noting the same snapshot again keeps what came after the first note", async () => {
+test("a repeated snapshot record keeps the entries appended after the first one", async () => {
   const { disk, wal } = await create();
   await wal.append(entries(1, 50, 2), { term: 2, vote: 7n, commit: 10 }, true);
   void wal.append([], { term: 5, vote: 0n, commit: 60 }, false);

@@ -39,7 +39,7 @@ function expectSame(found: readonly WalEntry[], expected: readonly WalEntry[]) {
   }
 }
 
-test("what was appended is there after opening, across segments", async () => {
+test("recovers appended entries across segments", async () => {
   const disk = new MemoryDisk(1);
   const random = new Random(1);
   const log: WalEntry[] = [];
@@ -64,7 +64,7 @@ test("what was appended is there after opening, across segments", async () => {
   await expect(open(disk, log.length + 1)).rejects.toThrow("which the database holds");
 });
 
-test("as many segments stay as were asked for", async () => {
+test("release keeps the configured number of segments", async () => {
   const disk = new MemoryDisk(3);
   const random = new Random(3);
   const log: WalEntry[] = [];
@@ -83,7 +83,7 @@ test("as many segments stay as were asked for", async () => {
   }
 });
 
-test("later entries replace earlier ones; concurrent appends keep their order", async () => {
+test("concurrent appends keep their order, and later entries replace earlier ones", async () => {
   const disk = new MemoryDisk(2);
   const wal = await create(disk);
   const data = Buffer.from("x");
@@ -104,7 +104,7 @@ test("later entries replace earlier ones; concurrent appends keep their order", 
   await again.close();
 });
 
-test("power loss at any write: everything acknowledged is there, and nothing out of order", async () => {
+test("recovers all acknowledged entries in order after a power loss at any write", async () => {
   for (let seed = 0; seed < byLength({ short: 37, full: 150 }); seed++) {
     const disk = new MemoryDisk(seed);
     const random = new Random(seed + 1000);
@@ -136,7 +136,7 @@ test("power loss at any write: everything acknowledged is there, and nothing out
   }
 });
 
-test("a flipped byte before the last two appends is always found", async () => {
+test("detects any corrupted byte before the last two appends", async () => {
   const disk = new MemoryDisk(3);
   const random = new Random(3);
   const log: WalEntry[] = [];
@@ -167,7 +167,7 @@ test("a flipped byte before the last two appends is always found", async () => {
   await whole.close();
 });
 
-test("a bit that makes the last record seem longer is damage, not a torn write", async () => {
+test("treats a flipped bit in the last record's length as corruption, not as a torn write", async () => {
   const disk = new MemoryDisk(3);
   const wal = await create(disk);
   const start = wal.sizeBytes;
@@ -177,7 +177,7 @@ test("a bit that makes the last record seem longer is damage, not a torn write",
   await expect(open(disk)).rejects.toBeInstanceOf(WalCorruptError);
 });
 
-test("a cut or missing segment is named", async () => {
+test("reports a truncated or missing segment", async () => {
   const disk = new MemoryDisk(4);
   const random = new Random(4);
   const wal = await create(disk);
@@ -201,7 +201,7 @@ test("a cut or missing segment is named", async () => {
   await expect(open(disk, 0)).rejects.toThrow(WalCorruptError);
 });
 
-test("a full disk refuses, loses nothing, and takes appends again when space returns", async () => {
+test("rejects appends on a full disk without losing data, and recovers when space is freed", async () => {
   const disk = new MemoryDisk(5);
   const random = new Random(5);
   const log: WalEntry[] = [];
@@ -229,7 +229,7 @@ test.each([
   ["ENFILE", "syncFolder", WalDescriptorsError],
   ["ENOSPC", "syncFolder", WalFullError],
 ])(
-  "%s at %s of a new segment passes, and what it refused never appears",
+  "%s in %s of a new segment is transient, and the rejected batch is never recovered",
   async (code, at, kind) => {
     for (let seed = 0; seed < 16; seed++) {
       const disk = new MemoryDisk(seed);
@@ -251,7 +251,7 @@ test.each([
   },
 );
 
-test("a failed write ends the log until it is opened again", async () => {
+test("rejects all appends after a disk failure until it is reopened", async () => {
   const disk = new MemoryDisk(6);
   const random = new Random(6);
   const log: WalEntry[] = [];
@@ -267,7 +267,7 @@ test("a failed write ends the log until it is opened again", async () => {
   await again.close();
 });
 
-test("a segment may begin with a note of a snapshot that trails the log", async () => {
+test("recovers a segment that starts with a snapshot record for an earlier entry", async () => {
   const disk = new MemoryDisk(5);
   const random = new Random(5);
   const log: WalEntry[] = [];
@@ -288,7 +288,7 @@ test("a segment may begin with a note of a snapshot that trails the log", async 
   await reopened.wal.close();
 });
 
-test("the disk has an append at once, and a new segment is begun before all its zeros are laid", async () => {
+test("starts an append synchronously and uses a new segment before it is fully preallocated", async () => {
   const disk = new MemoryDisk(7);
   const open = disk.open.bind(disk);
   let writes = 0;
