@@ -19,7 +19,7 @@ import {
   socketRef,
   subchannelMessage,
 } from "./channelz-messages.ts";
-import { PartIds } from "./part-ids.ts";
+import { PartIds } from "./entity-ids.ts";
 
 /** Maximum number of entries in one response. */
 const maxPage = 100;

@@ -10,7 +10,7 @@ import { RetryThrottle } from "../../retry/retry-throttle.ts";
 import { pickedInCallersContext } from "../balancer/guarded-balancer.ts";
 import { DeadlineWheel } from "../deadline-wheel.ts";
 import { Metadata } from "../metadata.ts";
-import { RepeatedCall, type RepeatWorld } from "../retry/repeated-call.ts";
+import { RepeatedCall, type RepeatWorld } from "../retry/retrying-call.ts";
 import { textOf } from "../rpc-error.ts";
 import type {
   CallCredentials,
@@ -21,7 +21,7 @@ import type {
 } from "../types.ts";
 import { deadlineOf } from "./call-options.ts";
 import { closingText } from "./call-watch.ts";
-import { CallerListener, inCallersContext, isQuiet } from "./caller-listener.ts";
+import { CallerListener, inCallersContext, isQuiet } from "./caller-context-listener.ts";
 import type { ChannelOptions } from "./channel-options.ts";
 import { type CallOwner, ClientCall } from "./client-call.ts";
 import { type Connections, tooManyText } from "./connections.ts";

@@ -6,7 +6,7 @@ import type { StatusCode } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { Metadata } from "../metadata.ts";
 import type { CallReport, ClientCallListener, MethodInfo } from "../types.ts";
-import { PassingListener } from "./passing-listener.ts";
+import { PassingListener } from "./forwarding-listener.ts";
 
 export class FinishListener extends PassingListener {
   /** The call, set as soon as it has started. */

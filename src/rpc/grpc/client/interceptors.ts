@@ -13,8 +13,8 @@ import type {
   StartCall,
 } from "../types.ts";
 import { checkedOptions, checkedWithNotes } from "./call-options.ts";
-import { isQuiet, type OwnListener } from "./caller-listener.ts";
-import { PassingListener } from "./passing-listener.ts";
+import { isQuiet, type OwnListener } from "./caller-context-listener.ts";
+import { PassingListener } from "./forwarding-listener.ts";
 
 /**
  * The key under which the caller's own listener travels through the interceptors in the call

@@ -19,7 +19,7 @@ import type {
   WriteOptions,
 } from "../types.ts";
 import { writeRules } from "./call-options.ts";
-import type { OwnListener } from "./caller-listener.ts";
+import type { OwnListener } from "./caller-context-listener.ts";
 import type { Channel } from "./channel.ts";
 import { writeOnly } from "./unary-listener.ts";
 

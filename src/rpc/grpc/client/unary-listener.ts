@@ -5,7 +5,7 @@ import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Metadata } from "../metadata.ts";
 import { RpcError, statusOfError } from "../rpc-error.ts";
 import type { CallOptions, ClientCallHandle } from "../types.ts";
-import type { OwnListener } from "./caller-listener.ts";
+import type { OwnListener } from "./caller-context-listener.ts";
 
 export class UnaryListener<Response> implements OwnListener {
   readonly #decode: (source: Buffer, start: number, end: number) => Response;

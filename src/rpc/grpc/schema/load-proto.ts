@@ -10,7 +10,7 @@ import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
 import type { FileInit } from "../../../wire/file-descriptors.ts";
 import { grpcOptionRules } from "../option-kinds.ts";
 import type { MessageType, MethodDefinition, ServiceDefinition } from "../types.ts";
-import { GivenMessages } from "./given-messages.ts";
+import { GivenMessages } from "./outgoing-messages.ts";
 import { describeFiles } from "./parsed-descriptors.ts";
 import { cannotLoad, ProtoFinder } from "./proto-finder.ts";
 import { type ParsedProto, ProtoSource } from "./proto-source.ts";

@@ -3,7 +3,7 @@
 // unset, so that forwarding a received message does not change it.
 
 import type protobuf from "protobufjs";
-import { checkDepth } from "./misfit.ts";
+import { checkDepth } from "./field-mismatch.ts";
 import { anyName, type LoadedMessage, plainFormOf } from "./well-known.ts";
 
 export interface ReceivedSettings {

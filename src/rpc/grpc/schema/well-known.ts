@@ -2,7 +2,7 @@
 // Date, or Struct and object.
 
 import { types } from "node:util";
-import { checkDepth, misfit, within } from "./misfit.ts";
+import { checkDepth, misfit, within } from "./field-mismatch.ts";
 
 /** A message loaded at run time, as a plain object of its fields. */
 // biome-ignore lint/suspicious/noExplicitAny: nobody knows the type of a field before the file is read

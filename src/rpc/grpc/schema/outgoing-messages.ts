@@ -4,8 +4,8 @@
 
 import { types } from "node:util";
 import type protobuf from "protobufjs";
-import { enumReader, scalarReader } from "./given-scalars.ts";
-import { checkDepth, Misfit, misfit, within } from "./misfit.ts";
+import { checkDepth, Misfit, misfit, within } from "./field-mismatch.ts";
+import { enumReader, scalarReader } from "./scalar-reader.ts";
 import {
   anyName,
   isPlainObject,
