@@ -1,6 +1,7 @@
-// What programs import: the client, a member to embed, and the client of the native protocol.
+// The package's main entry point: the client, the embedded server and the client for the native
+// protocol.
 
-// For users
+// Exports for applications.
 
 export type { Logger } from "./base/log/logger.ts";
 export { Status, type StatusCode, StatusError } from "./base/status.ts";
@@ -12,7 +13,8 @@ export { ConfigError } from "./store/config/config-error.ts";
 export type { FlagName } from "./store/config/flags/flag-table.ts";
 export type * as Native from "./wire/generated/portal.ts";
 
-// For those who build on it: loggers, clocks and sources of keys of their own, and the parts of the types above
+// Exports for libraries: types for custom loggers, clocks and key sources, and types that the
+// exports above refer to.
 
 export type { LogFields, LogLevel, LogThreshold } from "./base/log/logger.ts";
 export type { StatusErrorOptions } from "./base/status.ts";

@@ -1,5 +1,6 @@
-// The one file that reads the process: arguments, environment, streams and signals become plain values
-// here and go to the command that was asked for. Loads no more than that command needs.
+// The CLI's main module. It turns the process's arguments, environment, streams and signals into
+// plain values and passes them to the requested command. It imports only the code that the command
+// needs.
 
 import type { ServerEnd, ServerIo, StartServer } from "./cli/server/server-command.ts";
 import { toolName } from "./cli/tool-name.ts";
@@ -11,7 +12,7 @@ import type { Program } from "./store/config/server-config.ts";
 
 const [command, ...rest] = process.argv.slice(2);
 
-// Whoever started this process with a channel to it, as `npm start` does, takes it along when he ends.
+// If the parent opened an IPC channel, as `npm start` does, shut down when the parent exits.
 if (process.send) process.once("disconnect", () => process.kill(process.pid, "SIGTERM"));
 
 closeDeadTerminalsOnExit();
@@ -75,7 +76,8 @@ function tool(): string {
 }
 
 function processIo(): ServerIo {
-  // Unheard, the error of a full disk or of a reader that left ends the process. Each line is tried afresh.
+  // An unhandled stream error, from a full disk or a closed pipe, would crash the process. Later
+  // writes are still attempted.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
   return {
     environment: process.env,
@@ -90,10 +92,13 @@ function processIo(): ServerIo {
   };
 }
 
-/** A signal that ended the server ends the process in its own way, as etcd's parent expects. */
+/**
+ * Exits the process. If a signal stopped the server, the signal is raised again, because etcd's
+ * parent processes expect that exit status.
+ */
 function finish(end: ServerEnd): void {
   if ("exitCode" in end) process.exit(end.exitCode);
-  // The first process of a container is not ended by signals that it does not handle.
+  // PID 1 in a container ignores signals for which it has no handler.
   if (process.pid === 1) process.exit(0);
   process.removeAllListeners(end.signal);
   process.kill(process.pid, end.signal);

@@ -1,4 +1,5 @@
-// A member inside this process: the same server as `portal server`, started and stopped by a program.
+// The embedded server: the same member as `portal server`, started and stopped from within a
+// program.
 
 import { type Logger, silentLogger } from "./base/log/logger.ts";
 import { hint, LenientRules } from "./base/options/lenient-rules.ts";
@@ -10,17 +11,25 @@ import type { FlagTexts } from "./store/config/sources/arguments.ts";
 import type { RunningServer } from "./store/server/start-server.ts";
 
 export interface PortalOptions {
-  /** Where the data lives. Default "./portal-data". */
+  /** Directory that holds the data. The default is "./portal-data". */
   readonly dataDir?: string;
-  /** Keeps everything in memory, for tests; nothing touches the disk and everything ends with `close`. */
+  /**
+   * Keeps all data in memory, which is useful for tests. Nothing is written to disk, and `close`
+   * discards the data.
+   */
   readonly memory?: boolean;
-  /** Address for other processes' clients. Default "127.0.0.1:0", a free port; see `endpoints`. */
+  /**
+   * Address (host:port) to listen on for clients. The default, "127.0.0.1:0", picks a free port,
+   * which `endpoints` reports.
+   */
   readonly listen?: string;
-  /** Name of the member. Default "default". */
+  /** Name of the member. The default is "default". */
   readonly name?: string;
-  /** Any flag of `portal server` by its name, for instance `{ "quota-backend-bytes": "8589934592" }`. */
+  /**
+   * Any flags of `portal server`, by name, for example `{ "quota-backend-bytes": "8589934592" }`.
+   */
   readonly flags?: Readonly<Partial<Record<FlagName, string>>>;
-  /** Receives what the member reports. Default: nothing is written. */
+  /** Receives the member's log. By default, nothing is logged. */
   readonly log?: Logger;
 }
 
@@ -28,7 +37,7 @@ const rules = new LenientRules<PortalOptions>(
   "Portal.start",
   {
     dataDir: Kind.text,
-    // Nothing but `true` itself gives up the disk.
+    // Require a real boolean, so that a merely truthy value cannot disable persistence.
     memory: Kind.oneOf(true, false),
     listen: Kind.text,
     name: Kind.text,
@@ -46,13 +55,16 @@ const rules = new LenientRules<PortalOptions>(
  * ```
  */
 export class Portal implements AsyncDisposable {
-  /** Where clients of other processes connect: "http://127.0.0.1:40123". */
+  /** URLs at which clients in other processes can connect, such as "http://127.0.0.1:40123". */
   readonly endpoints: readonly string[];
-  /** Where it speaks the native protocol, if the flag `listen-native-urls` asks for it. */
+  /**
+   * Addresses (host:port) that serve the native protocol. The list is empty unless the flag
+   * `listen-native-urls` is set.
+   */
   readonly nativeEndpoints: readonly string[];
-  /** A client of this member; closed with it. */
+  /** A client that is connected to this member. `close` closes it too. */
   readonly client: Client;
-  /** Rejects when the member can not go on (its disk failed); else pending for ever. */
+  /** Rejects if the member fails permanently, for example after a disk error. It never resolves. */
   readonly failure: Promise<never>;
   readonly #server: RunningServer;
   #closing: Promise<void> | undefined;
@@ -65,19 +77,23 @@ export class Portal implements AsyncDisposable {
     this.client = new Client({ endpoints: server.clientUrls });
   }
 
-  /** Resolves when the member serves. Rejects with a ConfigError or StatusError that says what to do. */
+  /**
+   * Starts a member and resolves once it is serving clients. Rejects with a ConfigError for invalid
+   * settings, or with a StatusError if the member cannot start.
+   */
   static async start(given: PortalOptions = {}): Promise<Portal> {
     const options = rules.read(given);
     const url = `http://${options.listen ?? "127.0.0.1:0"}`;
     const texts = new Map<FlagName, string>([
       ["listen-client-urls", url],
       ["advertise-client-urls", url],
-      // Only when asked for.
+      // The native protocol is off unless `flags` enables it.
       ["listen-native-urls", ""],
       ["data-dir", options.dataDir ?? "./portal-data"],
     ]);
     if (options.name !== undefined) texts.set("name", options.name);
-    // Loaded here: who imports the client alone does not wait for the server.
+    // Import the server lazily, so that programs that use only the client do not pay for loading
+    // it.
     const [{ buildServerConfig }, { startServer }, { unknownFlag }, { isFlagName }] =
       await Promise.all([
         import("./store/config/server-config.ts"),
@@ -97,7 +113,10 @@ export class Portal implements AsyncDisposable {
     return new Portal(server);
   }
 
-  /** Ends what is under way, writes everything to disk and lets go of the data directory. */
+  /**
+   * Closes the client, drains the calls in flight, flushes all data to disk and unlocks the data
+   * directory.
+   */
   close(): Promise<void> {
     this.#closing ??= this.client.close().then(() => this.#server.close());
     return this.#closing;

@@ -11,7 +11,10 @@ beforeEach(() => {
   return () => rmSync(folder, { recursive: true });
 });
 
-/** One run of a program: what its main chunk exports, and which chunks had to be compiled. */
+/**
+ * Runs a program once. Returns the exports of its main chunk and the names of the chunks that had
+ * to be compiled.
+ */
 function run(chunks: Record<string, string>, cache = new CodeCache(folder)) {
   const write = vi.spyOn(cache, "write");
   const readChunk = (name: string) => Buffer.from(chunks[name] as string);

@@ -1,5 +1,6 @@
-// `require` for the chunks of the bundled command, with their compiled code kept from run to run: that takes a third
-// off a client command. Node's own compile cache does the same, but neither on Node 20 nor inside an executable.
+// Implements `require` for the chunks of the bundled CLI, with a V8 compile cache that persists
+// between runs. The cache saves a third of a client command's run time. Node's own compile cache
+// works neither on Node 20 nor in a single executable.
 
 import { join } from "node:path";
 import { Script } from "node:vm";
@@ -7,7 +8,7 @@ import type { CodeCache } from "./code-cache.ts";
 
 export interface ChunkLoaderDependencies {
   readonly readChunk: (name: string) => Buffer;
-  /** For all that is no chunk. */
+  /** Loads any module that is not a chunk. */
   readonly require: (name: string) => unknown;
   readonly cache: CodeCache | undefined;
 }
@@ -16,7 +17,10 @@ interface Module {
   exports: unknown;
 }
 
-/** V8 compiles a function at its first call: after so long, those of the start have had theirs. */
+/**
+ * Delay before the cache is written. V8 compiles a function on its first call, so the delay lets
+ * startup code get compiled.
+ */
 const keepAfterMs = 1000;
 
 export class ChunkLoader {
@@ -25,19 +29,25 @@ export class ChunkLoader {
   readonly #modules = new Map<string, Module>();
   readonly #unkept: { name: string; source: Buffer; script: Script }[] = [];
 
-  /** `folder`: where the chunks believe they are. */
+  /** `folder` becomes `__dirname` in the chunks. */
   constructor({ folder }: { readonly folder: string }, dependencies: ChunkLoaderDependencies) {
     this.#folder = folder;
     this.#dependencies = dependencies;
   }
 
-  /** Runs a chunk, and keeps what was compiled also when the process ends soon. */
+  /**
+   * Runs the entry chunk, and saves the compile cache even if the process exits before the delay
+   * has passed.
+   */
   runMain(name: string): void {
     process.once("exit", () => this.keep());
     this.load(name);
   }
 
-  /** The exports of a chunk, which runs at the first call. One that threw runs again at the next. */
+  /**
+   * Runs a chunk on the first call and returns its exports. A chunk that threw runs again on the
+   * next call.
+   */
   load(name: string): unknown {
     const known = this.#modules.get(name);
     if (known !== undefined) return known.exports;
@@ -54,7 +64,7 @@ export class ChunkLoader {
     return module.exports;
   }
 
-  /** Gives the cache what it did not have. */
+  /** Writes the compiled code of the chunks that were missing from the cache. */
   keep(): void {
     for (const { name, source, script } of this.#unkept.splice(0)) {
       this.#dependencies.cache?.write(name, source, () => script.createCachedData());

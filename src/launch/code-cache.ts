@@ -1,6 +1,9 @@
-// Compiled code in files, one for each chunk: the CRC-32 of source and code, then the code. V8 runs whatever it is given
-// and compares no more than the source's length, so a file that is old, damaged or somebody else's is passed over here.
-// Nothing depends on the cache: whatever fails costs time alone.
+// A compile cache with one file per chunk. Each file holds a CRC-32 of the source and the code,
+// followed by the code.
+//
+// V8 checks only the length of the source before it runs cached code, so this class must reject
+// files that are stale, corrupt or owned by another user. The cache is optional, and any failure
+// only costs time.
 
 import fs from "node:fs";
 import { isAbsolute, join } from "node:path";
@@ -19,13 +22,17 @@ export class CodeCache {
     this.#folder = folder;
   }
 
-  /** In `programFolder`, so that it goes with the package; among the user's caches where that can not be written. */
+  /**
+   * Opens the cache in `programFolder`, so that it is deleted with the package, or else in the
+   * user's cache directory. Returns undefined if caching is disabled or no directory is usable.
+   */
   static open(environment: Environment, programFolder?: string): CodeCache | undefined {
-    // Node 21 to 22.1 have no CRC-32.
+    // zlib.crc32 is missing in Node 21 to 22.1.
     if (environment.NODE_DISABLE_COMPILE_CACHE || zlib.crc32 === undefined) return undefined;
     const folder = folderFor(environment, programFolder);
     if (folder === undefined) return undefined;
-    // Code fits one V8 with one set of flags; members and clients have different ones.
+    // Compiled code is valid for only one V8 version and set of flags, and servers use other flags
+    // than clients.
     const flags = zlib.crc32(process.execArgv.join(" ")).toString(16);
     const kind = [process.version, process.arch, process.getuid?.() ?? 0, flags].join("-");
     return new CodeCache(join(folder, kind));
@@ -42,7 +49,10 @@ export class CodeCache {
     }
   }
 
-  /** Who reads meanwhile, or after a crash, finds a wrong sum. After one failure it tries no more. */
+  /**
+   * Writes a cache file. The write need not be atomic, because a partial file fails its checksum.
+   * After one failure, later writes are skipped.
+   */
   write(name: string, source: Buffer, compiled: () => Buffer): void {
     if (!this.#takesWrites) return;
     const path = join(this.#folder, name);
@@ -51,7 +61,7 @@ export class CodeCache {
       const code = compiled();
       const sum = Buffer.alloc(sumBytes);
       sum.writeUInt32LE(sumOf(source, code));
-      // A new file, never through a link that somebody has left there.
+      // Always create a new file, so that the write cannot follow a symlink planted at this path.
       fs.rmSync(path, { force: true });
       fs.writeFileSync(path, Buffer.concat([sum, code]), { flag: "wx", mode: 0o600 });
     } catch {
@@ -70,7 +80,10 @@ function folderFor(environment: Environment, programFolder?: string): string | u
   return isOwnFolder(HOME) ? join(HOME, ".cache/portal") : undefined;
 }
 
-/** Root may write anywhere, but would leave files that the folder's owner can not remove. */
+/**
+ * Returns whether the directory is writable and belongs to this user. Root can write anywhere, but
+ * would leave files that the directory's owner cannot delete.
+ */
 function isOwnFolder(path: string): boolean {
   try {
     fs.accessSync(path, fs.constants.W_OK);

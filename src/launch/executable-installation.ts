@@ -1,5 +1,6 @@
-// What src/io/installation.ts is inside the executable: files are its assets, and its programs are itself. Nothing is
-// unpacked but native code, which the system loads from files alone, and that only until it is loaded.
+// Replaces src/io/installation.ts in the single executable. Files come from the embedded assets,
+// and helper programs run as the executable itself. Only native addons are unpacked, because the
+// system can load them only from files. They are deleted once loaded.
 
 import { accessSync, constants, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -8,7 +9,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import { getRawAsset } from "node:sea";
 import type { Installation } from "../io/installation.ts";
 
-/** Before the name of one of its own programs. */
+/** Argument that precedes the name of a helper program on the executable's command line. */
 export const OWN_PROGRAM_FLAG = "--own-program";
 
 export const installation: Installation = {
@@ -37,7 +38,10 @@ function read(path: string): Buffer {
   return Buffer.from(getRawAsset(path) as ArrayBuffer);
 }
 
-/** Hardened machines have a /tmp from which nothing may run, containers one that can not be written. */
+/**
+ * Unpacks a native addon into the first directory that works. /tmp may be mounted noexec on a
+ * hardened machine, or be read-only in a container.
+ */
 function acquireAddon(name: string): ReturnType<Installation["acquireAddon"]> {
   const code = read(`addons/${name}`);
   const { XDG_RUNTIME_DIR, STATE_DIRECTORY, HOME } = process.env;

@@ -1,5 +1,6 @@
-// The first file of the executable that `npm run package` makes. It is `portal`; `etcd` when it is called so; and
-// what an agent starts beside itself. It loads no code from the folders around it.
+// Entry point of the single executable that `npm run package` builds. It runs as `portal`, as
+// `etcd` when invoked by that name, or as one of the agent's helper programs. It never loads code
+// from the surrounding directories.
 
 import { createRequire, isBuiltin } from "node:module";
 import { basename } from "node:path";
@@ -19,10 +20,12 @@ new ChunkLoader(
   },
 ).runMain(`${chooseProgram(process.argv)}.cjs`);
 
-/** Leaves `argv` as that program expects it. */
+/**
+ * Returns the name of the program to run, and edits `argv` into the form that the program expects.
+ */
 function chooseProgram(argv: string[]): string {
   if (argv[2] === OWN_PROGRAM_FLAG) return argv.splice(2, 2)[1] ?? "main";
-  // Also etcd-v3.5.21, as installers that keep several versions call it.
+  // Names such as etcd-v3.5.21 match too, because installers that keep several versions use them.
   if (/^etcd($|[-.])/.test(basename(process.argv0))) argv.splice(2, 0, "etcd");
   return "main";
 }

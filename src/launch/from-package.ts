@@ -1,4 +1,5 @@
-// The first file of the command in a clone or an installed package. Built to dist/program/launch.cjs, beside the chunks.
+// Entry point of the CLI in a clone or an installed package. It is built to
+// dist/program/launch.cjs, next to the chunks.
 
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";

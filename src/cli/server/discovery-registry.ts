@@ -1,4 +1,5 @@
-// The cluster where members of a new one find each other, reached by Portal's own client.
+// Adapts Portal's client to the registry interface that v3 discovery uses to find the members of a
+// new cluster.
 
 import { Client, type ClientOptions } from "../../client/client.ts";
 import type { DiscoverySettings } from "../../store/config/discovery-settings.ts";

@@ -13,7 +13,7 @@ test("bin/etcd tells its version without Node, also through a link, and as the s
   try {
     const link = join(folder, "etcd");
     await symlink(launcher, link);
-    // Only the shell's own tools: starting Node would fail.
+    // This environment makes any attempt to start Node fail.
     const options = { env: { PATH: "/usr/bin:/bin", NODE_OPTIONS: "--no-such-option" } };
     const { stdout } = await promisify(execFile)(link, ["--version"], options);
     expect(stdout).toMatch(/^etcd Version: 3\.7\.3\n/);

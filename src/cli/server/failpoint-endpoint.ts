@@ -1,7 +1,15 @@
-// Lets a test switch failpoints, as gofail does it in etcd: GOFAIL_FAILPOINTS names points that are on from the
-// start ("name=term;name=term"), GOFAIL_HTTP an address for the rest: GET / lists them, PUT /<name> takes a term,
-// DELETE /<name> switches off, GET /<name>/count tells how often a point was reached while on. Loaded only
-// when one of the two is set; whoever reaches the address can end the process.
+// Lets tests control failpoints through the same interface as etcd's gofail.
+//
+// GOFAIL_FAILPOINTS enables failpoints at startup ("name=term;name=term"). GOFAIL_HTTP sets the
+// address of an HTTP endpoint:
+//
+// - GET / lists the failpoints.
+// - PUT /<name> enables one with the term in the body.
+// - DELETE /<name> disables one.
+// - GET /<name>/count returns how often one was triggered.
+//
+// This module is loaded only if one of the variables is set, because any client of the endpoint can
+// kill the process.
 
 import http from "node:http";
 import {
@@ -16,14 +24,17 @@ import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 
 export interface FailpointWorld {
-  /** Ends the process at once, with nothing tidied up. */
+  /** Kills the process immediately, without cleanup. */
   readonly die: () => void;
   readonly write: (line: string) => void;
 }
 
 const maxTermBytes = 4096;
 
-/** Switches on what the environment names and listens where it says. Rejects when it can not. */
+/**
+ * Enables the failpoints that the environment names and starts the HTTP endpoint. Rejects if either
+ * step fails.
+ */
 export async function serveFailpoints(
   environment: Readonly<Record<string, string | undefined>>,
   world: FailpointWorld,
@@ -60,7 +71,7 @@ class Switchboard {
     return this.term(name) === undefined ? undefined : (this.#counts.get(name) ?? 0);
   }
 
-  /** Returns what is wrong with it, or undefined. */
+  /** Enables a failpoint. Returns an error message, or undefined on success. */
   set(name: string, term: string): string | undefined {
     if (!isFailpointName(name)) return `there is no failpoint "${name}"`;
     if (term === "off") return this.clear(name);
@@ -112,11 +123,14 @@ interface Act {
   readonly kind: "panic" | "sleep" | "return" | "print";
   readonly sleepMs: number;
   readonly text: string;
-  /** How often; -1 without end. */
+  /** Number of times to trigger, or -1 for no limit. */
   readonly times: number;
 }
 
-/** gofail's terms, one at a time: `2*sleep("1s")`, `sleep(500)`, `panic("why")`, `return("text")`. */
+/**
+ * Parses a single gofail term, such as `2*sleep("1s")`, `sleep(500)`, `panic("why")` or
+ * `return("text")`.
+ */
 function parseTerm(term: string): Act | undefined {
   const match = /^(?:(\d+)\*)?(panic|sleep|return|print)(?:\((.*)\))?$/s.exec(term.trim());
   if (match === null) return undefined;

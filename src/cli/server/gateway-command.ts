@@ -63,7 +63,10 @@ function givenEndpoint(endpoint: string): GatewayEndpoint {
   return { ...addressOfFlag(bare, "endpoints"), priority: 0, weight: 0 };
 }
 
-/** A gateway that forwards to itself would do so until it has no descriptors left. */
+/**
+ * Throws if an endpoint resolves to the gateway itself, which would forward in a loop until it ran
+ * out of file descriptors.
+ */
 async function refuseItself(
   listen: { readonly host: string; readonly port: number },
   endpoints: readonly GatewayEndpoint[],
@@ -79,7 +82,10 @@ async function refuseItself(
   await Promise.all(endpoints.filter(({ port }) => port === listen.port).map(check));
 }
 
-/** A member whose name gets no answer must not keep the gateway from serving the others. An unknown name is an error. */
+/**
+ * Resolves a host name, or returns no addresses if DNS does not answer, so that the gateway can
+ * still serve the other members. Rejects if the name does not exist.
+ */
 async function addressesIfAnswered(host: string): Promise<readonly string[]> {
   try {
     return (await waitAtMost(systemClock, 2_000, systemHostNames.addressesOf(host))) ?? [];

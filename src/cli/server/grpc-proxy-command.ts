@@ -104,7 +104,9 @@ function pings(flags: Flags): Pick<ChannelOptions, "keepalive"> {
   return { keepalive: { timeMs, timeoutMs, permitWithoutStream: flags.permitWithoutStream } };
 }
 
-/** TLS for clients; undefined without. */
+/**
+ * Loads the TLS settings for client connections. Resolves to undefined if TLS is not configured.
+ */
 function listenTls(flags: Flags): Promise<ServerTls | undefined> {
   // The proxy has no flags for these TLS settings.
   const settings = {
@@ -125,7 +127,10 @@ function listenTls(flags: Flags): Promise<ServerTls | undefined> {
   });
 }
 
-/** The proxy's own certificate is what it shows to itself as well, as etcd's does. */
+/**
+ * Returns the TLS options for the proxy's connection to itself. As in etcd, it presents its own
+ * server certificate.
+ */
 function selfTls({ options }: ServerTls, flags: Flags): ChannelOptions["tls"] {
   const { cert, key, ca } = options;
   if (flags.certFile === "") return { rejectUnauthorized: false };
@@ -142,7 +147,7 @@ function upstreamTls(flags: Flags, log: Logger): ChannelOptions["tls"] {
   }
   const tls = readTlsFiles({ caFile: cacert, certFile, keyFile, skipVerify });
   const { cert } = tls;
-  // Members would take the name for that of whoever calls through the proxy.
+  // Members would authenticate every client of the proxy as the user with this common name.
   const name = cert && /^CN=(.+)$/m.exec(new X509Certificate(cert).subject)?.[1];
   if (name) throw new ConfigError(`cert has non empty Common Name (${name}): ${certFile}`);
   if (skipVerify) {

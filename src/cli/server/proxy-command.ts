@@ -1,5 +1,5 @@
-// What `gateway` and `grpc-proxy` have in common as commands: help, the log, errors as a person reads them, and
-// running until a signal comes.
+// The code that the `gateway` and `grpc-proxy` commands share: help, logging, error reporting and
+// running until a signal arrives.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { StatusError } from "../../base/status.ts";
@@ -21,11 +21,14 @@ export interface ProxyCommand<Table extends FlagTable> {
   readonly summary: string;
   readonly flags: Table;
   readonly isDebugging: (values: SettingsOf<Table>) => boolean;
-  /** Throws or rejects with what went wrong. */
+  /** Starts the proxy. Rejects if it cannot start. */
   readonly start: (values: SettingsOf<Table>, log: Logger) => Promise<RunningProxy>;
 }
 
-/** Never rejects for what the world or the caller did wrong. */
+/**
+ * Runs a proxy until SIGINT or SIGTERM. Invalid flags and system errors are printed and give exit
+ * code 1. Only a bug causes a rejection.
+ */
 export async function runProxyCommand<const Table extends FlagTable>(
   command: ProxyCommand<Table>,
   argv: readonly string[],
@@ -62,7 +65,7 @@ export async function runProxyCommand<const Table extends FlagTable>(
   return { signal };
 }
 
-/** Of the address a flag names; "localhost:2379", ":2379". */
+/** Parses a flag's value as an address, such as "localhost:2379" or ":2379". */
 export function addressOfFlag(text: string, flag: string): { host: string; port: number } {
   const address = parseAddress(text);
   if (typeof address === "string") {
@@ -71,13 +74,16 @@ export function addressOfFlag(text: string, flag: string): { host: string; port:
   return address;
 }
 
-/** Those to listen on: no host is every address. */
+/** Parses an address to listen on. An empty host means all interfaces. */
 export function parseListenAddress(text: string, flag: string): { host: string; port: number } {
   const { host, port } = addressOfFlag(text, flag);
   return { host: host === "" ? "::" : host, port };
 }
 
-/** The members that a domain names; none when no domain is given. */
+/**
+ * Looks up the members in the SRV records of --discovery-srv. Returns an empty list if that flag is
+ * not set.
+ */
 export async function discover(
   flags: SettingsOf<typeof commonProxyFlags>,
   log: Logger,

@@ -1,5 +1,5 @@
-// Reads the command lines of `gateway start` and `grpc-proxy start`: flags stand before or behind the word `start`, as
-// --name=value, --name value or, for what is on or off, --name.
+// Parses the command lines of `gateway start` and `grpc-proxy start`. Flags may come before or
+// after the word `start`, as --name=value, --name value or, for booleans, --name.
 
 import { ConfigError, nearest } from "../../store/config/config-error.ts";
 import {
@@ -26,7 +26,10 @@ export const commonProxyFlags = {
   ),
 };
 
-/** "help" when the words ask for it. Throws a ConfigError for what can not be understood. */
+/**
+ * Returns the settings, or "help" if the command line asks for help. Throws a ConfigError for
+ * invalid arguments.
+ */
 export function parseProxyFlags<const Table extends FlagTable>(
   table: Table,
   argv: readonly string[],
@@ -58,7 +61,7 @@ export function parseProxyFlags<const Table extends FlagTable>(
   throw new ConfigError(`unknown command "${words.join(" ")}"`, { hint: "There is: start." });
 }
 
-/** The flags, one a line, for the help. */
+/** Formats the flags for the help output. */
 export function describeFlags(table: FlagTable): string {
   const lines = Object.values(table).map(({ name, kind, defaultText, help }) => {
     const value = kind === "boolean" ? "" : ` ${kind}`;

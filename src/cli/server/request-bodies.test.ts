@@ -24,7 +24,8 @@ test("long bodies that are begun and never ended take a bounded part of the memo
   const refused = async () => {
     const { request, status } = begin({ "content-length": 100_000 });
     request.write("[");
-    // As long as the first ones have not all been seen it waits for the rest of the body.
+    // Until the server has seen all three large requests, it admits this one and waits for the rest
+    // of its body.
     const answer = await Promise.race([status, new Promise((resolve) => setTimeout(resolve, 200))]);
     request.destroy();
     return answer;

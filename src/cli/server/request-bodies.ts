@@ -1,5 +1,6 @@
-// Bodies are read before anybody knows who sends them. So long ones may not hold more than a certain amount together; short
-// ones always pass, so that nobody who begins many long ones keeps others from what they have to do.
+// Limits the total size of large request bodies in flight. A body is read before its sender is
+// authenticated, so any client could otherwise exhaust the memory. Small bodies are always
+// admitted, so that a client that opens many large requests cannot block ordinary ones.
 
 import type { FastifyInstance } from "fastify";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
@@ -7,9 +8,9 @@ import { ByteBudget } from "../../base/limits/byte-budget.ts";
 const shortBytes = 16 * 1024;
 
 export interface BodyLimits {
-  /** The longest body. */
+  /** Maximum size of one body, in bytes. */
   readonly bodyLimit: number;
-  /** All long ones that are under way. */
+  /** Maximum total size of the large bodies in flight, in bytes. */
   readonly bytesMax: number;
 }
 
@@ -18,7 +19,7 @@ export function limitBodies(server: FastifyInstance, { bodyLimit, bytesMax }: Bo
   server.addHook("onRequest", async ({ headers }, reply) => {
     const isCounted = headers["transfer-encoding"] === undefined;
     const length = isCounted ? Number(headers["content-length"] ?? 0) : bodyLimit;
-    // What is too long is refused before it is read.
+    // Fastify rejects a body above the limit without reading it.
     if (length <= shortBytes || length > bodyLimit) return;
     if (!budget.tryAcquire(length)) {
       return reply.code(503).header("retry-after", "1").send({

@@ -1,4 +1,4 @@
-// Putting log files aside: names, numbers, ages, compression, as lumberjack's.
+// Tests that log rotation follows lumberjack's rules for names, counts, ages and compression.
 
 import { openSync } from "node:fs";
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";

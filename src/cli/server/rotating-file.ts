@@ -1,7 +1,10 @@
-// A log file that is put aside when it is large enough, with the names and rules of lumberjack, which etcd uses: the
-// file keeps its name, what was put aside gets the time into its name, is compressed if wanted, and is removed when
-// it is too old or there are too many. Writing is synchronous, so that a line is out before the process ends.
-// Invariant: a log that can not be written never stops the member.
+// A log file that rotates by size, with the file names and rules of lumberjack, the library that
+// etcd uses.
+//
+// The active file keeps its name. A backup gets a timestamp in its name, is optionally compressed,
+// and is deleted when it is too old or there are too many. Writes are synchronous, so that no line
+// is lost when the process exits. A failed write must never stop the member, so the caller catches
+// errors from `write`.
 
 import {
   closeSync,
@@ -30,10 +33,10 @@ export class RotatingFile {
   readonly #now: () => Date;
   #file: number;
   #bytes: number;
-  /** Compressing and removing what was put aside, one after another. */
+  /** Chain of background tasks that compress and delete backups, one at a time. */
   #tidying: Promise<void> = Promise.resolve();
 
-  /** Opens the file to append to it; throws when that is not possible. */
+  /** Opens the file for appending. Throws if it cannot be opened. */
   constructor(path: string, rotation: LogRotation, now: () => Date = () => new Date()) {
     this.#path = path;
     this.#rotation = rotation;
@@ -51,7 +54,7 @@ export class RotatingFile {
     this.#bytes += bytes.length;
   }
 
-  /** Resolves when nothing is compressed or removed any more. */
+  /** Resolves when the pending compression and deletion of backups has finished. */
   whenTidy(): Promise<void> {
     return this.#tidying;
   }
@@ -64,7 +67,8 @@ export class RotatingFile {
       aside = this.#nameAside(new Date(this.#now().getTime() + later));
     }
     renameSync(path, aside);
-    // Closed last: its number goes to the next file that anybody opens, and later lines would go with it.
+    // Close the old descriptor only after the new file is open. Otherwise a failed open would leave
+    // a stale descriptor number, and later lines would go to whichever file reuses it.
     const full = this.#file;
     try {
       this.#file = openSync(path, "a", mode & 0o777);
@@ -77,7 +81,10 @@ export class RotatingFile {
     this.#tidy();
   }
 
-  /** "etcd.log" -> "etcd-2026-01-02T03-04-05.678.log". */
+  /**
+   * Returns the path of a backup. For example, "etcd.log" becomes
+   * "etcd-2026-01-02T03-04-05.678.log".
+   */
   #nameAside(date: Date): string {
     const extension = extname(this.#path);
     const stem = basename(this.#path, extension);
@@ -86,7 +93,7 @@ export class RotatingFile {
   }
 
   #tidy(): void {
-    // What fails is tried again at the next rotation.
+    // A failed cleanup is retried at the next rotation.
     this.#tidying = this.#tidying.then(() => this.#tidyNow()).catch(() => {});
   }
 
@@ -126,7 +133,7 @@ async function compress(path: string): Promise<void> {
   rmSync(path, { force: true });
 }
 
-/** "2026-01-02T03-04-05.678". */
+/** Formats a date as "2026-01-02T03-04-05.678". */
 function stampOf(date: Date, isLocalTime: boolean): string {
   const shifted = isLocalTime ? new Date(date.getTime() - date.getTimezoneOffset() * 60_000) : date;
   return shifted.toISOString().slice(0, -1).replaceAll(":", "-");

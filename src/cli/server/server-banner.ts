@@ -1,18 +1,19 @@
-// What a person sees when a server is ready: what it is, where it listens, what to type next.
+// The banner that `portal server` prints when it is ready: its addresses, its data directory and
+// some commands to try.
 
 import type { ServerConfig } from "../../store/config/server-config.ts";
 import { shellWord } from "../tool-name.ts";
 
 export interface BannerFacts {
   readonly config: ServerConfig;
-  /** Where it listens, with the real ports. */
+  /** Client URLs, with the ports that were actually bound. */
   readonly clientUrls: readonly string[];
   readonly nativeUrls: readonly string[];
-  /** Of the dashboard that is started with it, and that runs workers. */
+  /** URL of the dashboard, if one was started with the server. Its process also runs workers. */
   readonly dashboardUrl?: string | undefined;
-  /** From the start of the process. */
+  /** Time from the start of the process until the server was ready. */
   readonly startMs: number;
-  /** How the command line tool is called from here. */
+  /** The command that runs the CLI from the current directory. */
   readonly tool: string;
   readonly colors: boolean;
 }
@@ -75,7 +76,10 @@ function dashboardLine({ dashboardUrl }: BannerFacts, dim: (text: string) => str
   return [["dashboard", `${dashboardUrl}  ${dim("(workers, keys, cluster; REST calls)")}`]];
 }
 
-/** Only where there are others: alone, there is nothing to say. How many they are is not in the flags for long. */
+/**
+ * Returns the cluster line, which a single member omits. It gives no member count, because the
+ * flags describe only the initial cluster.
+ */
 function clusterLine(config: ServerConfig): Line[] {
   if (config.member.initialCluster.length < 2 || config.member.forceNewCluster) return [];
   return [

@@ -1,6 +1,6 @@
-// `portal server`, and the same server in etcd's clothes: reads the settings, starts the member, says
-// when it is ready, waits for a signal and stops it in order. The server itself is handed in, so that
-// nothing of it is loaded for --help or a typing error.
+// Runs `portal server` and the etcd replacement. It parses the settings, starts the member,
+// announces readiness, and shuts down gracefully on a signal. The caller passes in the function
+// that starts the member, so this module does not import the server.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { serverVersion } from "../../base/versions.ts";
@@ -24,35 +24,41 @@ export type StartServer = (
   options: { readonly signal: AbortSignal } & Pick<StartOptions, "openRegistry">,
 ) => Promise<RunningServer>;
 
-/** A cluster that starts together is there sooner. */
+/**
+ * Delay before the server reports that it is waiting for a quorum. Members that start together are
+ * ready sooner.
+ */
 const waitingNoteMs = 3000;
 
 type Signal = "SIGINT" | "SIGTERM" | "SIGHUP";
 type AnySignal = Signal | "SIGUSR2";
 
-/** The world as the server command sees it. */
+/** The parts of the process that the server command uses. Tests replace them. */
 export interface ServerIo {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly stdout: { write(text: string): unknown; readonly isTTY?: boolean };
   readonly stderr: { write(text: string): unknown; readonly isTTY?: boolean };
-  /** How the command line tool is called from here: "portal", "bin/portal". */
+  /** The command that runs the CLI from the current directory, such as "portal" or "bin/portal". */
   readonly tool: string;
   onSignal(signal: AnySignal, listener: () => void): void;
   /** Milliseconds since the process started. */
   uptimeMs(): number;
-  /** For the process that started this one. */
+  /** Notifies the parent process that the server is ready. */
   tellReady?(facts: { readonly clientUrls: readonly string[]; readonly dataDir: string }): void;
 }
 
 export type ServerEnd = { readonly exitCode: number } | { readonly signal: Signal };
 
-/** The client is loaded by members that need it. */
+/** Imports the client lazily, because only members that use discovery need it. */
 const openLater: NonNullable<StartOptions["openRegistry"]> = async (settings) => {
   const { openRegistry } = await import("./discovery-registry.ts");
   return openRegistry(settings);
 };
 
-/** Runs until a signal or a failure ends it. Never rejects for what the world did wrong. */
+/**
+ * Runs the server until a signal arrives or the member fails. Failures are reported and become an
+ * exit code. Only a bug causes a rejection.
+ */
 export async function runServer(
   program: Program,
   argv: readonly string[],
@@ -113,7 +119,10 @@ export async function runServer(
   return await reportFailure("the member can not go on", ended.failure, config, log, io);
 }
 
-/** One of several members is ready when enough of them run: whoever looks on is told whom it waits for. */
+/**
+ * Reports the other members if startup is slow, because a member is not ready until a quorum is
+ * running. Returns a function that cancels the report.
+ */
 function sayWaiting(config: ServerConfig, log: Logger, io: ServerIo): () => void {
   const others = config.member.initialCluster.filter(
     (member) => member.name !== config.member.name,
@@ -130,7 +139,7 @@ function sayWaiting(config: ServerConfig, log: Logger, io: ServerIo): () => void
   return () => clearTimeout(timer);
 }
 
-/** SIGUSR2: all lines from now on, and at the next one what the flags say again. */
+/** Makes SIGUSR2 toggle the log between debug level and the configured level. */
 function switchLevelOnSignal(log: Logger, io: ServerIo): void {
   const { threshold } = log;
   if (threshold === undefined) return;
@@ -159,7 +168,10 @@ async function printWords(
   return { exitCode: 0 };
 }
 
-/** Settings that can not be used: told as a person reads it, and as etcd does in etcd's clothes. */
+/**
+ * Reports invalid settings. The etcd replacement uses etcd's format, and `portal server` prints
+ * plain text.
+ */
 async function refuse(error: unknown, program: Program, io: ServerIo): Promise<ServerEnd> {
   if (!(error instanceof ConfigError)) throw error;
   const { message, exitCode } = error;
@@ -234,7 +246,10 @@ async function stop(
   return end(signal, config, log, io);
 }
 
-/** In order, and as whoever sent the signal expects it. */
+/**
+ * Reports a clean shutdown. Like etcd, the etcd replacement then exits by the signal. `portal
+ * server` exits with status 0.
+ */
 function end(signal: Signal, config: ServerConfig, log: Logger, io: ServerIo): ServerEnd {
   const { dataDir } = config;
   const { name } = config.member;
@@ -243,7 +258,10 @@ function end(signal: Signal, config: ServerConfig, log: Logger, io: ServerIo): S
   return config.program === "etcd" ? { signal } : { exitCode: 0 };
 }
 
-/** Nothing went wrong: somebody asked the cluster to go on without this member. */
+/**
+ * Reports that the member was removed from the cluster. Removal is deliberate, so the exit status
+ * is 0.
+ */
 function reportRemoval(
   { message }: MemberRemovedError,
   config: ServerConfig,

@@ -1,4 +1,4 @@
-// Says in words why a server could not start or go on, and what to do about it.
+// Turns the error that stopped a server into a message and a suggested remedy.
 
 import { AssertionError } from "../../base/assert.ts";
 import { StatusError } from "../../base/status.ts";
@@ -7,9 +7,9 @@ import { ConfigError } from "../../store/config/config-error.ts";
 
 export interface Explanation {
   readonly message: string;
-  /** What to do next; empty when the message says it. */
+  /** Suggested remedy, or "" if there is none beyond the message. */
   readonly hint: string;
-  /** Where it happened; only for our own bugs. */
+  /** Stack trace. It is set only for errors that indicate a bug in Portal. */
   readonly stack?: string;
 }
 
@@ -21,7 +21,7 @@ interface SystemError extends Error {
   readonly port?: number;
 }
 
-/** `dataDir` is named where the disk is to blame. */
+/** Explains an error. Messages about disk errors mention `dataDir` if the error has no path. */
 export function explainServerFailure(error: unknown, dataDir: string): Explanation {
   if (error instanceof ConfigError) return { message: error.message, hint: error.hint };
   if (error instanceof StatusError) {
@@ -41,7 +41,7 @@ export function explainServerFailure(error: unknown, dataDir: string): Explanati
   };
 }
 
-/** For a failure that the system's error is the cause of. */
+/** Returns the hint for the file system error that caused a StatusError, or "" if there is none. */
 function diskHint({ cause }: StatusError, dataDir: string): string {
   const isOfFile = cause instanceof Error && (cause as SystemError).syscall !== "listen";
   return (isOfFile && explainSystemError(cause, dataDir)?.hint) || "";
@@ -86,7 +86,7 @@ function explainSystemError(error: SystemError, dataDir: string): Explanation | 
     return { message: "too many open files", hint: "Raise the limit: ulimit -n 65536." };
   }
   if (error.syscall === "listen" || error.syscall === "bind") {
-    // The port of a unix socket is -1.
+    // Node reports the port of a Unix socket as -1.
     const isTcp = error.port !== undefined && error.port >= 0;
     const where = isTcp ? `${error.address}:${error.port}` : (error.address ?? "");
     return explainListenError(error, where);

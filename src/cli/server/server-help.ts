@@ -1,4 +1,4 @@
-// What `portal server --help` and `etcd --help` print, made from the table of flags.
+// Generates the output of `portal server --help` and `etcd --help` from the flag table.
 
 import type { Flag } from "../../store/config/flags/flag.ts";
 import { flagGroups } from "../../store/config/flags/flag-table.ts";
@@ -6,10 +6,10 @@ import { isIgnoredFlag } from "../../store/config/flags/ignored-flags.ts";
 import { defaultDataDirs } from "../../store/config/flags/server-flags.ts";
 import type { Program } from "../../store/config/server-config.ts";
 
-/** The release whose flags, files and calls this server stands in for. */
+/** The etcd release whose flags, files and API this server is compatible with. */
 const etcdVersion = "3.7.3";
 
-/** The lines of `etcd --version`; bin/etcd prints the same without starting Node. */
+/** Returns the output of `etcd --version`. bin/etcd prints the same text without starting Node. */
 export function versionText(): string {
   return [
     `etcd Version: ${etcdVersion}`,
@@ -80,7 +80,7 @@ function flagLines(program: Program, flag: Flag): string[] {
 
 const helpColumns = 76;
 
-/** Indented, and no wider than a terminal. */
+/** Wraps and indents a help text to fit an 80-column terminal. */
 function helpLines(text: string): string[] {
   const lines: string[] = [];
   let line = "";

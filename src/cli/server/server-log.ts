@@ -1,4 +1,5 @@
-// Where the server's log goes: standard error, standard output, files, as --log-outputs says.
+// Opens the server's log on the destinations in --log-outputs: standard error, standard output or
+// files.
 
 import { openSync, writeSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
@@ -16,8 +17,9 @@ export interface LogStreams {
 type LineWriter = (line: string) => void;
 
 /**
- * The log of a server. A person at `portal server` gets warnings and errors only, since the banner
- * says the rest; whoever asked for a log, and everyone who runs it as etcd, gets all of it.
+ * Opens the server's log. Without log flags, `portal server` logs only warnings and errors, because
+ * its banner covers the rest. With a log flag, or when run as etcd, it uses the configured level
+ * and format.
  */
 export function openServerLog(settings: LogSettings, streams: LogStreams): Logger {
   const writers = settings.outputs.map((output) => writerTo(output, settings, streams));
@@ -31,7 +33,10 @@ export function openServerLog(settings: LogSettings, streams: LogStreams): Logge
   return createLogger({ level: settings.level, format: settings.format, write, now }, "portal");
 }
 
-/** Systemd hands what comes out of a service's standard error to its journal. */
+/**
+ * Returns a writer for one output. "systemd/journal" uses standard error, which systemd forwards to
+ * the journal.
+ */
 function writerTo(
   output: string,
   { rotation }: LogSettings,
@@ -59,7 +64,10 @@ function fileWriter(path: string, rotation: LogSettings["rotation"]): LineWriter
   };
 }
 
-/** A disk that is full must not end the member; what does not fit is said once elsewhere. */
+/**
+ * Wraps a writer so that a full disk does not stop the member. The first of a series of failures is
+ * reported on standard error.
+ */
 function orElse(writer: LineWriter, path: string, stderr: LogStreams["stderr"]): LineWriter {
   let hasFailed = false;
   return (line) => {

@@ -1,5 +1,5 @@
-// What `portal transfer` runs: the HTTP server, its part in planning, and, where asked for, this machine's agent. When
-// one of them can not start or go on, the others do.
+// Runs `portal transfer`: the HTTP server, a candidate for the planner and, optionally, this
+// machine's agent. If the agent fails, the other components keep running.
 
 import { hostname } from "node:os";
 import { errorText } from "../../base/error-text.ts";
@@ -64,7 +64,7 @@ export async function runTransfer(
     const parts: Part[] = [];
     if (flags.http) {
       const { dashboard: hasDashboard, hostName: hosts = [] } = flags;
-      // To people on other machines a path on this one is of no use.
+      // A local path to the CLI is useless to users on other machines.
       const tool = isLoopback(host) ? run.cli.name : undefined;
       const options = { host, port, tls, hosts, hasDashboard, tool };
       const server = await openTransferServer(options, { client, log }).catch(explainListen(flags));
@@ -79,7 +79,8 @@ export async function runTransfer(
     notices.ready();
     await aborted(interruption.signal);
     await notices.stopping();
-    // The agent's workers end first, while everything they may need is there.
+    // The agent comes first, so that its workers stop while the other components are still
+    // available.
     for (const part of parts) await part.end();
     log.info("ended");
   };
@@ -128,7 +129,7 @@ async function startAgent(
         reserveCpu: 0,
         reserveMemoryBytes: 0,
         ...(await accessOf(run.globals)),
-        // This process stands for planning already.
+        // This process already runs its own planner candidate.
         plans: false,
       },
       { store: new ClientStore(client), log: log.named("scheduler/agent"), clock },

@@ -1,4 +1,5 @@
-// One HTTP server for the scheduler's REST calls and, beside them, the dashboard. Keeps nothing: any number may run.
+// The HTTP server for the scheduler's REST API and the dashboard. It is stateless, so any number of
+// instances may run.
 
 import type { SecureContextOptions, Server as TlsServer } from "node:tls";
 import fastify, { type FastifyInstance } from "fastify";
@@ -20,13 +21,13 @@ import { limitBodies } from "./request-bodies.ts";
 
 export interface TransferServerOptions {
   readonly host: string;
-  /** 0: any that is free. */
+  /** Port to listen on. 0 selects a free port. */
   readonly port: number;
   readonly tls?: Pick<SecureContextOptions, "cert" | "key" | "ca"> | undefined;
-  /** Names under which it is opened, beside addresses and the machine's own. */
+  /** Host names that requests may use, in addition to IP addresses and this machine's own name. */
   readonly hosts: readonly string[];
   readonly hasDashboard: boolean;
-  /** How the command line tool is called, in the commands that the page offers. Default "portal". */
+  /** Name of the CLI in the commands that the dashboard suggests. The default is "portal". */
   readonly tool?: string | undefined;
 }
 
@@ -37,17 +38,25 @@ export interface RunningTransfer {
 
 const limits = {
   bodyLimit: 4 * 1024 * 1024,
-  /** For a request to arrive as a whole. */
+  /** Time allowed for a whole request to arrive. */
   requestTimeout: 30_000,
-  /** Longer than proxies and Go's clients keep theirs. */
+  /**
+   * Longer than the idle timeouts of proxies and Go clients, so that they close a connection first.
+   */
   keepAliveTimeout: 620_000,
-  /** For a part of it to start. None: on a busy machine 10 s may not do, and nothing is wrong then. */
+  /**
+   * Disables Fastify's plugin startup timeout. A busy machine can exceed the default of 10 s
+   * without any fault.
+   */
   pluginTimeout: 0,
 } as const;
 const maxConnections = 10_000;
 const maxBodiesBytes = 128 * 1024 * 1024;
 
-/** Rejects with the system's error when the address can not be had. The client stays the caller's to close. */
+/**
+ * Starts the server. Rejects with the system error if it cannot listen. The caller remains
+ * responsible for closing `client`.
+ */
 export async function openTransferServer(
   options: TransferServerOptions,
   { client, log }: { readonly client: Client; readonly log: Logger },
@@ -57,9 +66,9 @@ export async function openTransferServer(
   const common = {
     ...limits,
     http,
-    // Whoever watches or follows a log would hold up the end.
+    // Open watches and log streams would otherwise block the shutdown.
     forceCloseConnections: true,
-    // Left to limitHeaders.
+    // limitHeaders handles client errors.
     clientErrorHandler() {},
   };
   const https = tls && { ...http, ...tls, requestCert: tls.ca !== undefined };
@@ -79,7 +88,8 @@ export async function openTransferServer(
       hint: "/openapi.json lists what there is",
     }),
   );
-  // As nobody: what a request may do hangs on the token that it brings.
+  // The routes use a client without credentials, so a request has only the permissions of its own
+  // token.
   const nobody = client.as("");
   await server.register(transferRoutes, { store: new ClientStore(nobody), client, hosts, log });
   const fetchText = (url: string, timeoutMs: number) => fetchMetrics(url, client, timeoutMs);
@@ -101,7 +111,7 @@ export async function openTransferServer(
   };
 }
 
-/** A member's page, with the certificates that the client has for its members. */
+/** Fetches a member's metrics over HTTP, using the client's TLS settings. */
 async function fetchMetrics(url: string, { tls }: Client, timeoutMs: number): Promise<string> {
   const { status, body } = await fetchPage(url, tls ?? {}, timeoutMs);
   if (status !== 200) throw new Error(`${url} answered ${status}`);

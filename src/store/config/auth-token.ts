@@ -1,5 +1,6 @@
-// --auth-token and what belongs to it: the kind of token, and for JSON web tokens the method, the keys and how long
-// they hold. Keys are read once, at start. Errors have etcd's words, and never what a file holds.
+// Parses --auth-token: the token type and, for JSON Web Tokens, the signing method, keys and TTL.
+// Keys are read once, at startup. Errors use etcd's messages and never include a key file's
+// contents.
 
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -7,14 +8,14 @@ import { parseDuration } from "../../base/text/durations.ts";
 import { normalizePem } from "../../io/net/pem.ts";
 import { ConfigError } from "./config-error.ts";
 
-/** What --auth-token says, before any file is read. */
+/** The parsed value of --auth-token, before any key file is read. */
 export interface AuthTokenSettings {
-  /** "none": nobody can get a token. */
+  /** With "none", no tokens are issued. */
   readonly kind: "simple" | "jwt" | "none";
   readonly options: ReadonlyMap<string, string>;
 }
 
-/** Ready to sign and verify. */
+/** The loaded keys and settings for signing and verifying JWTs. */
 export interface JwtKeys {
   readonly method: string;
   readonly signKey: KeyObject | undefined;
@@ -31,7 +32,7 @@ const curves: Readonly<Record<string, string>> = {
 };
 const jwtOptionNames: readonly string[] = ["sign-method", "pub-key", "priv-key", "ttl"];
 
-/** Taken instead of a cost that bcrypt does not know. */
+/** The default cost, which also replaces a cost outside bcrypt's range. */
 export const defaultBcryptCost = 10;
 export const minBcryptCost = 4;
 export const maxBcryptCost = 31;
@@ -40,7 +41,7 @@ export function isBcryptCost(cost: number): boolean {
   return cost >= minBcryptCost && cost <= maxBcryptCost;
 }
 
-/** Throws a ConfigError for what etcd refuses to start with. */
+/** Parses --auth-token. Throws a ConfigError for the values that etcd rejects. */
 export function parseAuthToken(text: string): AuthTokenSettings {
   const [kind = "", ...pairs] = text.split(",");
   const options = new Map<string, string>();
@@ -55,7 +56,7 @@ export function parseAuthToken(text: string): AuthTokenSettings {
   throw invalidOptions(`The kind of token is "simple" or "jwt", not "${kind}".`);
 }
 
-/** What to tell the operator of settings that are taken all the same. */
+/** Returns warnings about authentication settings that are invalid but tolerated. */
 export function authWarnings(token: AuthTokenSettings, bcryptCost: number): string[] {
   const warnings: string[] = [];
   if (!isBcryptCost(bcryptCost)) {
@@ -70,7 +71,9 @@ export function authWarnings(token: AuthTokenSettings, bcryptCost: number): stri
   return warnings;
 }
 
-/** Reads the keys. Throws a ConfigError. */
+/**
+ * Loads the keys that the JWT options name. Throws a ConfigError if an option or key is invalid.
+ */
 export function readJwtKeys(options: ReadonlyMap<string, string>): JwtKeys {
   const ttlText = options.get("ttl") ?? "";
   const ttlMs = ttlText === "" ? defaultTtlMs : parseDuration(ttlText);

@@ -1,10 +1,15 @@
-// What a host to listen on means, as it does to Go and so to etcd: "0.0.0.0" and "::" are both every address of both
-// families, or of IPv4 where the machine has no other; "localhost" is 127.0.0.1, whatever the resolver prefers.
+// Interprets a listen host as Go, and therefore etcd, does. Both "0.0.0.0" and "::" mean all IPv4
+// and IPv6 addresses, or only IPv4 on a machine without IPv6. "localhost" means 127.0.0.1,
+// regardless of the resolver.
 
 import { type HostPort, isWildcardHost } from "../../base/text/address.ts";
 import type { ListenUrl } from "./listen-url.ts";
 
-/** Calls `open` with what to bind, twice at most. `others` are bound too: IPv6 is left to one that has the same port. */
+/**
+ * Calls `open` with the address to bind, and once more with IPv4 if a dual-stack bind fails.
+ * `others` lists the process's other listen URLs. If one of them uses IPv6 on the same port,
+ * "0.0.0.0" binds only IPv4.
+ */
 export async function bindHost<Bound>(
   { host, port }: HostPort,
   open: (address: HostPort) => Promise<Bound>,

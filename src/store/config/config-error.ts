@@ -1,9 +1,8 @@
-// The one error of bad settings: what is wrong, what to do about it, and the exit status that etcd
-// gives for it (2 for a flag that can not be read, 1 for settings that can not be used).
+// The error for invalid settings, and helpers for its messages and hints.
 
 export class ConfigError extends Error {
   override readonly name = "ConfigError";
-  /** What to do next, one sentence; empty when the message says it all. */
+  /** A suggested remedy, or "" if there is none beyond the message. */
   readonly hint: string;
   readonly exitCode: 1 | 2;
 
@@ -17,13 +16,18 @@ export class ConfigError extends Error {
   }
 }
 
-/** With the file's name, which the system's error lacks for a folder: Docker makes one of a mount that is misspelled. */
+/**
+ * Describes why a file could not be read. The system's error for a directory omits the path, and
+ * that case is common because Docker creates a directory for a misspelled mount.
+ */
 export function whyUnreadable(error: unknown, file: string): string {
   const { code, message } = error as NodeJS.ErrnoException;
   return code === "EISDIR" ? `${file} is a folder` : message;
 }
 
-/** The candidate nearest to `word` by edit distance, or undefined when none is near. */
+/**
+ * Returns the candidate with the smallest edit distance to `word`, or undefined if none is close.
+ */
 export function nearest(word: string, candidates: Iterable<string>): string | undefined {
   let best: string | undefined;
   let bestDistance = Math.max(2, Math.floor(word.length / 3)) + 1;

@@ -1,4 +1,4 @@
-// The flags of upkeep and of the log: what they mean, and what is refused.
+// Tests of the settings that are derived from several flags, and of how settings are logged.
 
 import { expect, test } from "vitest";
 import { parseFeatureGates } from "./flags/feature-gates.ts";

@@ -71,7 +71,7 @@ test("a file of the same size and time is another one when it was replaced, or a
   }
   const { applied, watch } = start(file);
   renameSync(join(folder, "next"), file);
-  watch.check(); // this load fails
+  watch.check(); // This load fails.
   const link = join(folder, "link");
   symlinkSync(join(folder, "other"), link);
   renameSync(link, file);

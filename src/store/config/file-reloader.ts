@@ -1,5 +1,6 @@
-// Loads TLS files again when they change: looked at before each handshake, as etcd does, and every second for
-// connections that this member opens. Files that can not be used leave everything as it was, and that is said once.
+// Reloads files, such as TLS certificates and the limits file, when they change. The files are
+// checked every second. Listeners also check before each TLS handshake, as etcd does. If the new
+// files are unusable, the old contents stay in effect and one warning is logged.
 
 import { statSync } from "node:fs";
 import type { Logger } from "../../base/log/logger.ts";
@@ -7,14 +8,20 @@ import type { Clock, Timer } from "../../io/time/clock.ts";
 
 const checkIntervalMs = 1000;
 
-/** What was made of some files at one moment. */
+/** A value that was loaded from a set of files. */
 export interface LoadedFiles {
   readonly files: readonly string[];
-  /** Of the files, taken before they were read: what changes while they are read is found the next time. */
+  /**
+   * Fingerprint taken before the files were read, so that the next check detects a change made
+   * during the read.
+   */
   readonly fingerprint: string;
 }
 
-/** A text that changes when one of the files does, is replaced, or comes and goes. */
+/**
+ * Returns a string that changes whenever one of the files is modified, replaced, created or
+ * deleted.
+ */
 export function fingerprintOf(files: readonly string[]): string {
   return files.map(stateOf).join(" ");
 }
@@ -39,7 +46,10 @@ export class CertificateWatch<Tls extends LoadedFiles> {
   #timer: Timer | undefined = undefined;
   #closed = false;
 
-  /** `what` they are, for the log. `load` throws when the files can not be used; `apply` gets what it made of them after each change. */
+  /**
+   * After each change, `load` reads the files and `apply` receives the result. `load` throws if the
+   * files are unusable. `what` names the files in log messages.
+   */
   constructor(
     loaded: Tls,
     load: () => Tls,
@@ -58,7 +68,7 @@ export class CertificateWatch<Tls extends LoadedFiles> {
     if (this.#files.length > 0) this.#schedule();
   }
 
-  /** Costs some microseconds when nothing has changed. */
+  /** Reloads the files if they have changed. It takes only microseconds if they have not. */
   check(): void {
     if (this.#closed) return;
     const fingerprint = fingerprintOf(this.#files);

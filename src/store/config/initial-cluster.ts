@@ -1,12 +1,12 @@
-// --initial-cluster: who founds a cluster, as "name=url,name=url". A member with several URLs stands
-// there several times. The order, and what is refused, are etcd's.
+// Parses --initial-cluster, which lists a new cluster's members as "name=url,name=url". A member
+// with several URLs appears once for each. The ordering and the validation match etcd's.
 
 import { parseMemberUrls } from "../../wire/peer-urls.ts";
 import { ConfigError } from "./config-error.ts";
 
 export interface ClusterMember {
   readonly name: string;
-  /** Sorted. */
+  /** Peer URLs, in sorted order. */
   readonly peerUrls: readonly string[];
 }
 

@@ -1,5 +1,5 @@
-// Reads the limits file: YAML with rates and quotas. What is misspelled is refused and named: a limit that silently does not
-// hold would be worse than none.
+// Loads the limits file, a YAML file with rate limits and quotas. An unknown key is an error,
+// because a misspelled limit would otherwise go unenforced without any notice.
 
 import type { LimitRules, QuotaRule, RateRule } from "../../base/limits/limit-rules.ts";
 import { ConfigError, nearest } from "./config-error.ts";
@@ -7,7 +7,7 @@ import { fingerprintOf, type LoadedFiles } from "./file-reloader.ts";
 import type { readYamlFile } from "./sources/yaml-file.ts";
 import { isMapping, yamlNumber } from "./sources/yaml-values.ts";
 
-/** As the file was at one moment. */
+/** The contents of the limits file at the time it was loaded. */
 export class LimitsFile implements LoadedFiles {
   readonly files: readonly string[];
   readonly fingerprint: string;
@@ -31,18 +31,18 @@ export class LimitsFile implements LoadedFiles {
     };
   }
 
-  /** Throws ConfigError. */
+  /** Loads the file. Throws a ConfigError if it is unreadable or invalid. */
   static async load(path: string): Promise<LimitsFile> {
     return new LimitsFile(path, (await import("./sources/yaml-file.ts")).readYamlFile);
   }
 
-  /** The same from the file as it is now. Throws ConfigError. */
+  /** Loads the file's current contents. Throws a ConfigError if it is unreadable or invalid. */
   reload(): LimitsFile {
     return new LimitsFile(this.files[0] as string, this.#read);
   }
 }
 
-/** Throws ConfigError. */
+/** Converts a parsed YAML document into rules. Throws a ConfigError if it is invalid. */
 export function parseLimits(settings: unknown, path: string): LimitRules {
   const root = mapping(settings ?? {}, path, ["rates", "quotas"]);
   return {
@@ -123,7 +123,10 @@ function positive(value: unknown, where: string): number | undefined {
   throw new ConfigError(`${where} must be a number above 0`);
 }
 
-/** Keys are bytes, which the rules hold as latin1 text. */
+/**
+ * Encodes a prefix as UTF-8 and returns the bytes as a latin1 string, which is how the rules store
+ * keys.
+ */
 function latin1(name: string): string {
   return Buffer.from(name, "utf8").toString("latin1");
 }

@@ -1,11 +1,11 @@
-// The addresses a member listens on and advertises: http, https, unix and unixs URLs, with the rules
-// and texts that etcd has for them.
+// Parses the http, https, unix and unixs URLs that a member listens on and advertises, with etcd's
+// rules and error messages.
 
 import { formatAddress, isWildcardHost, parseAddress } from "../../base/text/address.ts";
 
 /** One address to listen on. */
 export interface ListenUrl {
-  /** As it was given, trimmed. */
+  /** The URL as it was written, without surrounding whitespace. */
   readonly url: string;
   readonly secure: boolean;
   readonly target:
@@ -13,7 +13,7 @@ export interface ListenUrl {
     | { readonly kind: "unix"; readonly path: string };
 }
 
-/** Parses one URL; a string result is the reason why it is none. */
+/** Parses one URL. Returns an error message if it is invalid. */
 export function parseListenUrl(text: string): ListenUrl | string {
   const url = text.trim();
   const match = /^([A-Za-z][A-Za-z0-9+.-]*):(?:\/\/)?(.*)$/.exec(url);
@@ -40,7 +40,10 @@ export function parseListenUrl(text: string): ListenUrl | string {
   };
 }
 
-/** Parses a comma-separated list, without repeats, in etcd's order (sorted); a string is the reason why it can not. */
+/**
+ * Parses a comma-separated list of URLs, then deduplicates and sorts it as etcd does. Returns an
+ * error message if a URL is invalid.
+ */
 export function parseListenUrls(text: string): readonly ListenUrl[] | string {
   const parsed = new Map<string, ListenUrl>();
   for (const part of text.split(",")) {
@@ -51,7 +54,10 @@ export function parseListenUrls(text: string): readonly ListenUrl[] | string {
   return [...parsed.values()].sort((a, b) => (a.url < b.url ? -1 : 1));
 }
 
-/** Addresses of the native protocol: as above, also "host:port", tcp://host:port and tls://host:port. */
+/**
+ * Parses a list of native protocol addresses, which may also be "host:port", tcp://host:port or
+ * tls://host:port. Returns an error message if one is invalid.
+ */
 export function parseNativeUrls(text: string): readonly ListenUrl[] | string {
   const parsed: ListenUrl[] = [];
   for (const part of text.split(",")) {
@@ -68,7 +74,10 @@ export function parseNativeUrls(text: string): readonly ListenUrl[] | string {
   return parsed;
 }
 
-/** Where the native protocol is served when nobody says where: beside the clients' usual port. */
+/**
+ * Returns the default addresses of the native protocol: port 2378 on each host that serves clients
+ * on port 2379.
+ */
 export function nativeUrlsBeside(clientUrls: readonly ListenUrl[]): readonly ListenUrl[] {
   return clientUrls.flatMap(({ secure, target }) => {
     if (target.kind !== "tcp" || target.port !== usualClientPort) return [];
@@ -80,7 +89,7 @@ export function nativeUrlsBeside(clientUrls: readonly ListenUrl[]): readonly Lis
 const usualClientPort = 2379;
 const usualNativePort = 2378;
 
-/** True for an address that stands for all of the machine's addresses. */
+/** Returns whether the URL's host means all of the machine's addresses. */
 export function isWildcard(listen: ListenUrl): boolean {
   return listen.target.kind === "tcp" && isWildcardHost(listen.target.host);
 }

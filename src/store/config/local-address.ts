@@ -1,10 +1,14 @@
-// --feature-gates=SetMemberLocalAddr: connections to other members begin at the address at which this one is reached,
-// so that a certificate made out for that address fits on machines with several.
+// Implements the SetMemberLocalAddr feature gate. Connections to other members originate from this
+// member's advertised address, so that a certificate issued for that address is accepted even if
+// the machine has several.
 
 import { hostOf } from "../../base/text/address.ts";
 import { isExternalAddress } from "../../io/net/ip-address.ts";
 
-/** The first advertised peer URL that names an address other machines can reach; undefined when none does. */
+/**
+ * Returns the first IP address in the peer URLs that other machines can reach, or undefined if
+ * there is none.
+ */
 export function localAddressFrom(advertisePeerUrls: readonly string[]): string | undefined {
   return advertisePeerUrls.map(hostOfUrl).find(isExternalAddress);
 }

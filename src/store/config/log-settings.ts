@@ -1,33 +1,36 @@
-// What the flags say about the log: how much, in which form, where to, and when a file is put aside.
+// Resolves the logging flags: level, format, outputs and rotation.
 
 import { ConfigError } from "./config-error.ts";
 import type { FlagSettings } from "./flags/flag-table.ts";
 import { defaultLogSizeMiB } from "./flags/log-flags.ts";
 
-/** When a log file is put aside, and what becomes of it then. */
+/** Settings for when a log file is rotated and how its backups are kept. */
 export interface LogRotation {
   readonly bytesMax: number;
-  /** 0: any age. */
+  /** Age at which a backup is deleted, in days. 0 means no limit. */
   readonly ageMaxDays: number;
-  /** 0: any number. */
+  /** Number of backups to keep. 0 means no limit. */
   readonly backupsMax: number;
-  /** Times in names are local ones. */
+  /** Whether the timestamps in backup names use local time instead of UTC. */
   readonly isLocalTime: boolean;
   readonly isCompressed: boolean;
 }
 
 export interface LogSettings
   extends Omit<FlagSettings["log"], "rotates" | "rotationJson" | "logger"> {
-  /** Of the one file among the outputs. */
+  /** Rotation settings for the single file among the outputs. */
   readonly rotation?: LogRotation | undefined;
-  /** Lines for machines: bin/etcd, or any of the log flags given. Else Portal talks to a person. */
+  /**
+   * True when running as etcd or when a log flag is set. If false, the server prints human-readable
+   * output instead of a full log.
+   */
   readonly isExplicit: boolean;
 }
 
 const mebibyte = 1024 * 1024;
 const notFiles: readonly string[] = ["default", "stderr", "stdout", "systemd/journal"];
 
-/** Throws ConfigError for outputs that do not go together, or a rotation that can not be read. */
+/** Throws a ConfigError if the outputs conflict or the rotation settings are invalid. */
 export function resolveLogSettings(
   { rotates, rotationJson, logger: _, ...settings }: FlagSettings["log"],
   isExplicit: boolean,
@@ -43,7 +46,7 @@ export function resolveLogSettings(
   const rotation = rotates ? rotationFrom(rotationJson, outputs) : undefined;
   return {
     ...settings,
-    // Who names /dev/null wants nothing to be written.
+    // /dev/null among the outputs disables logging entirely.
     outputs: outputs.includes("/dev/null") ? ["/dev/null"] : outputs,
     rotation,
     isExplicit,
@@ -67,7 +70,7 @@ function rotationFrom(text: string, outputs: readonly string[]): LogRotation {
   if (typeof plain !== "object" || plain === null || Array.isArray(plain)) {
     throw new ConfigError("invalid log rotation config: it must be a JSON object");
   }
-  // Go's JSON does not mind how the names are spelled.
+  // Go's JSON decoder matches keys case-insensitively.
   const settings = new Map(Object.entries(plain).map(([key, value]) => [key.toLowerCase(), value]));
   const size = count(settings, "maxsize");
   return {

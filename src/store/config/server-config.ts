@@ -57,9 +57,9 @@ const deprecationWarnings: Readonly<Partial<Record<FlagName, string>>> = {
 };
 
 /**
- * Reads the command line and the environment, or the configuration file when one is named; then
- * everything else is ignored, as etcd does. `argv` holds the flags only. Resolves to what was asked
- * for when that is not a server. Throws ConfigError.
+ * Builds the configuration from `argv`, which holds only flags, and the environment. As in etcd, a
+ * configuration file replaces both. Returns "help" or "version" if the command line asks for one.
+ * Throws a ConfigError for invalid settings.
  */
 export async function parseServerConfig(
   program: Program,
@@ -93,7 +93,10 @@ export async function parseServerConfig(
   return { ...built, warnings: [...warnings, ...built.warnings] };
 }
 
-/** etcd refuses a variable that a flag overrides; Portal lets the flag win and says so. */
+/**
+ * Handles variables that a flag overrides. The etcd replacement rejects them, as etcd does. `portal
+ * server` only warns.
+ */
 function refuseShadowed(program: Program, shadowed: readonly string[], warnings: string[]): void {
   const first = shadowed[0];
   if (first === undefined) return;

@@ -1,5 +1,4 @@
-// The settings in effect, for the line of the log that a server begins with, and command lines as they may be
-// logged. Secrets are left out of both.
+// Prepares the settings and the command line for the startup log, with secrets masked.
 
 import type { FlagTexts } from "../sources/arguments.ts";
 import { type FlagName, flagNames, flags } from "./flag-table.ts";
@@ -12,10 +11,13 @@ const hidden = "********";
 const secretFlags: ReadonlySet<string> = new Set(["discovery-password"]);
 /** Flags that may hold "user:password". */
 const userFlags: ReadonlySet<string> = new Set(["discovery-user"]);
-/** What a user says and what is in effect all the same. */
+/** Values that are in effect regardless of what the user sets. */
 const enforced: Readonly<Partial<Record<FlagName, string>>> = { "v2-deprecation": "write-only" };
 
-/** Every flag by its name, with its value: numbers, booleans, lists, else text. */
+/**
+ * Returns the value of every flag, by name. Numbers, booleans and lists keep their type, and other
+ * values are text.
+ */
 export function settingFacts(texts: FlagTexts): SettingFacts {
   const facts: Record<string, unknown> = {};
   for (const name of flagNames) {
@@ -28,7 +30,7 @@ export function settingFacts(texts: FlagTexts): SettingFacts {
   return facts;
 }
 
-/** The arguments as they were given, with every secret hidden. */
+/** Returns the command-line arguments with every secret masked. */
 export function loggableArguments(argv: readonly string[]): string[] {
   let nextIsOf: string | undefined;
   return argv.map((argument) => {

@@ -1,5 +1,6 @@
-// Reads command lines and the environment: which flags are set, and to what text. Follows the rules
-// of Go's flag package (--f=v, --f v, -f v; a boolean takes no separate value; the last one wins).
+// Reads flag values from the command line and the environment. The syntax is that of Go's flag
+// package: --f=v, --f v or -f v. A boolean takes no separate value, and the last value of a flag
+// wins.
 
 import { ConfigError, nearest } from "../config-error.ts";
 import { FlagValueError } from "../flags/flag.ts";
@@ -10,18 +11,18 @@ import { meantValue } from "./normalize-flag-value.ts";
 
 export type FlagTexts = ReadonlyMap<FlagName, string>;
 
-/** By the names that were used, which may be older ones. */
+/** Flag values keyed by the names that the user wrote, which may be legacy names. */
 export type GivenTexts = ReadonlyMap<string, string>;
 
 export interface ParsedArguments {
   readonly texts: GivenTexts;
   readonly configFile: string;
-  /** Set when the command line asks for words instead of a server. */
+  /** Set if the command line asks for the help or the version instead of starting a server. */
   readonly asksFor: "help" | "version" | undefined;
   readonly warnings: readonly string[];
 }
 
-/** Throws a ConfigError for anything that is no flag of the server. */
+/** Parses the command line. Throws a ConfigError for an unknown flag or an invalid value. */
 export function parseArguments(argv: readonly string[]): ParsedArguments {
   const texts = new Map<string, string>();
   const warnings: string[] = [];
@@ -62,7 +63,8 @@ export function parseArguments(argv: readonly string[]): ParsedArguments {
 }
 
 export function unknownFlag(name: string): ConfigError {
-  // What other servers call it; by its letters, --port is nearest to --cors.
+  // Other servers use these names for the listen address. Edit distance alone would suggest --cors
+  // for --port.
   const isAddress = ["port", "host", "bind", "listen", "address"].includes(name);
   const near = isAddress
     ? "listen-client-urls"
@@ -73,7 +75,9 @@ export function unknownFlag(name: string): ConfigError {
   });
 }
 
-/** Returns `value` when the flag can read it; else throws, naming `source`. */
+/**
+ * Returns `value` if it is valid for the flag. Otherwise throws a ConfigError that names `source`.
+ */
 export function checked(flag: FlagSyntax, value: string, source: string, exitCode: 1 | 2): string {
   try {
     flag.parse(value);
@@ -87,17 +91,20 @@ export function checked(flag: FlagSyntax, value: string, source: string, exitCod
 
 export interface ParsedEnvironment {
   readonly texts: GivenTexts;
-  /** Flags whose variable is set although the command line sets them too. */
+  /** Flags that are set both by a variable and on the command line. */
   readonly shadowed: readonly string[];
   readonly warnings: readonly string[];
 }
 
-/** The variable that stands for a flag: "data-dir" -> "ETCD_DATA_DIR". */
+/** Returns a flag's environment variable, such as "ETCD_DATA_DIR" for "data-dir". */
 export function environmentName(flag: string): string {
   return `ETCD_${flag.toUpperCase().replaceAll("-", "_")}`;
 }
 
-/** Reads ETCD_* variables; what the command line set keeps its value. */
+/**
+ * Reads the ETCD_* variables, except those for flags in `set`, which holds the command line's
+ * values.
+ */
 export function parseEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
   set: GivenTexts,
@@ -106,7 +113,8 @@ export function parseEnvironment(
   const shadowed: string[] = [];
   const warnings: string[] = [];
   for (const [written, given] of Object.entries(environment)) {
-    // The first variable of a file may come with its byte-order mark.
+    // The first variable in an environment file may start with a byte order mark, which trim()
+    // removes.
     const variable = written.trim();
     if (!variable.startsWith("ETCD_") || !given || otherVariables.has(variable)) continue;
     const name = variable.slice("ETCD_".length).toLowerCase().replaceAll("_", "-");
@@ -126,7 +134,7 @@ export function parseEnvironment(
   return { texts, shadowed, warnings };
 }
 
-/** Variables with a meaning of their own. */
+/** ETCD_* variables that do not correspond to a flag in the table. */
 const otherVariables: ReadonlySet<string> = new Set([
   "ETCD_CONFIG_FILE",
   "ETCD_UNSUPPORTED_ARCH",

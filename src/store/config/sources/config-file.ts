@@ -1,6 +1,6 @@
-// Reads a configuration file in etcd's form: YAML (or JSON) whose keys are the flags' names, with TLS
-// and socket settings in sections of their own. Durations may be nanoseconds, as etcd wants them, or
-// text as on the command line. Keys that are unknown are told and left alone, as etcd leaves them.
+// Reads an etcd configuration file: YAML or JSON whose keys are flag names, with TLS, discovery and
+// socket settings in nested sections. A duration is either nanoseconds, as etcd requires, or text
+// as on the command line. Unknown keys are ignored as in etcd, but with a warning.
 
 import { ConfigError, nearest } from "../config-error.ts";
 import { type FlagName, flagNames } from "../flags/flag-table.ts";
@@ -10,7 +10,7 @@ import { namesData } from "./normalize-flag-value.ts";
 import { readYamlFile } from "./yaml-file.ts";
 import { isMapping, yamlBoolean, yamlNumber } from "./yaml-values.ts";
 
-/** Flags by the keys of a section, where the two differ from `prefix + key`. */
+/** Maps each key of a nested section to its flag. */
 const sections: Readonly<Record<string, Readonly<Record<string, FlagName>>>> = {
   "client-transport-security": {
     "cert-file": "cert-file",
@@ -67,7 +67,7 @@ export interface ParsedFile {
   readonly warnings: readonly string[];
 }
 
-/** Reads and checks the file; throws a ConfigError that names the file and the key. */
+/** Reads and validates the file. Throws a ConfigError that names the file and the offending key. */
 export function readConfigFile(path: string): ParsedFile {
   const { documents, repeatedKeys, remergedKeys } = readYamlFile(path, "--config-file");
   const { texts, warnings } = parseConfigFile(documents[0], path);
@@ -86,7 +86,7 @@ export function readConfigFile(path: string): ParsedFile {
   return { texts, warnings: [...notes, ...warnings] };
 }
 
-/** The settings of a parsed file. */
+/** Extracts the flag values from a parsed YAML document. */
 export function parseConfigFile(settings: unknown, path: string): ParsedFile {
   const texts = new Map<string, string>();
   const warnings: string[] = [];
@@ -135,18 +135,20 @@ function unknownKey(key: string, path: string, near: string | undefined): string
   return `unknown key ${key} in ${path} is ignored${near ? `; did you mean ${near}?` : ""}`;
 }
 
-/** A YAML value as the command line would write it; undefined where it stands for the default. */
+/** Converts a YAML value to command-line text. Returns undefined if the value means the default. */
 function textOf(name: string, { kind }: FlagSyntax, text: string): string | undefined {
   if (kind === "boolean") return String(yamlBoolean(text) ?? text);
   if (kind === "choice" && text === "") return undefined;
   if (name === "self-signed-cert-validity" && text === "0") return undefined;
   const number = yamlNumber(kind === "text" ? text : text.replace(/^0(?=[0-7]+$)/, "0o"));
   if (Number.isNaN(number)) {
-    // A folded value (>) ends with a line feed.
+    // A folded scalar (>) ends with a newline, which is dropped unless the name with the newline
+    // already has data.
     return namesData(name, text) ? text : text.replace(/\n+$/, "");
   }
   if (kind === "duration") return `${number}ns`;
-  // `data-dir: 01` may have made a folder "1".
+  // If `data-dir: 01` was once read as a number, the data is in a directory named "1", so keep
+  // using that.
   const isNumber =
     kind === "number" ||
     name === "auto-compaction-retention" ||

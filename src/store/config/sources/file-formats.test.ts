@@ -1,4 +1,5 @@
-// Settings as people and their tools write them: YAML 1.1, other encodings, environment files, older names.
+// Tests of settings as users and their tools write them: YAML 1.1, other encodings, environment
+// files and legacy flags.
 
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,13 +1,17 @@
-// What scripts and environment files leave on a value: the carriage return of Windows, blanks, the quotes that Docker's
-// --env-file keeps, letters lost with a code page. On the path of the data each of these names another, empty folder.
+// Cleans up what scripts and environment files leave on a value: Windows carriage returns,
+// whitespace, and the quotes that Docker's --env-file keeps. It also detects characters lost to a
+// wrong encoding. In a data path, any of these would silently select a different, empty directory.
 
 import { existsSync } from "node:fs";
 import { ConfigError } from "../config-error.ts";
 
-/** `source` names the flag or the variable. Throws ConfigError. */
+/**
+ * Returns the cleaned value. Throws a ConfigError, which names `source`, if a name or path is not
+ * valid UTF-8.
+ */
 export function meantValue(name: string, given: string, source: string): string {
   const line = given.replace(/\r+$/, "");
-  // In a secret, blanks and quotes may be meant.
+  // Whitespace and quotes may be part of a secret.
   const meant = /password|user|token$/.test(name) ? line : unquoted(line);
   const isGarbled = meant.includes("\uFFFD") && /^name$|-(dir|file)$/.test(name);
   if ((meant === given && !isGarbled) || namesData(name, given)) return given;
@@ -17,7 +21,10 @@ export function meantValue(name: string, given: string, source: string): string 
   });
 }
 
-/** Whether a member's data lies where this value leads. Then it stays, however odd it looks. */
+/**
+ * Returns whether the value selects a directory that already exists. Such a value is kept
+ * unchanged, however odd it looks.
+ */
 export function namesData(name: string, value: string): boolean {
   if (name === "name") return existsSync(`${value}.etcd`);
   return name.endsWith("-dir") && existsSync(value);

@@ -1,5 +1,6 @@
-// Reads the YAML files of a server. Values stay the text that was written, and the setting that takes one says what it
-// is: so `pre-vote: no` is false as in YAML 1.1, while a member may be called `no` or `007`.
+// Reads the server's YAML files. Scalars stay strings, and each setting interprets its own value.
+// That way `pre-vote: no` is false, as in YAML 1.1, while a member can still be named `no` or
+// `007`.
 
 import { readFileSync } from "node:fs";
 import { isNode, isScalar, parseAllDocuments, visit } from "yaml";
@@ -7,18 +8,27 @@ import { EncodingError, parseTextFile } from "../../../base/text/decode-text-fil
 import { ConfigError, whyUnreadable } from "../config-error.ts";
 
 export interface YamlFile {
-  /** Those that are not empty: objects with keys in lower case, arrays, strings and null. Merge keys are resolved. */
+  /**
+   * The non-empty documents, made of objects with lowercase keys, arrays, strings and null. Merge
+   * keys are resolved.
+   */
   readonly documents: readonly unknown[];
-  /** Keys that stand more than once in one mapping. The last one counts. */
+  /** Keys that appear more than once in a mapping. The last value wins. */
   readonly repeatedKeys: readonly string[];
-  /** Keys that a merge key after them brings again. The first one counts, as YAML says; for etcd the last one does. */
+  /**
+   * Keys that a later merge key sets again. The explicit value wins, as YAML specifies, whereas
+   * etcd uses the merged one.
+   */
   readonly remergedKeys: readonly string[];
 }
 
 const maxMendedLines = 100;
 const deepIndent = " ".repeat(32);
 
-/** `flag` is who names the file. Throws ConfigError. */
+/**
+ * Reads and parses a file. Throws a ConfigError. `flag` is the flag that named the file, for use in
+ * messages.
+ */
 export function readYamlFile(path: string, flag: string): YamlFile {
   let bytes: Buffer;
   try {
@@ -37,7 +47,8 @@ export function readYamlFile(path: string, flag: string): YamlFile {
 }
 
 function parse(text: string): YamlFile {
-  // What is copied from a web page is laid out with no-break spaces, which would make a section's keys unknown ones.
+  // Text copied from a web page is often indented with no-break spaces, which YAML would treat as
+  // part of a key.
   const source = text.replace(/(?:^|(?<=:))[ \u00a0]+/gm, (blanks) => " ".repeat(blanks.length));
   const repeatedKeys: string[] = [];
   const remergedKeys: string[] = [];
@@ -63,7 +74,11 @@ function parse(text: string): YamlFile {
   return { documents: documents.filter((one) => one !== null), repeatedKeys, remergedKeys };
 }
 
-/** etcd lets what is in brackets or quotes go on in lines that are not indented. Those are indented here, one by one. */
+/**
+ * Parses the documents, tolerating bracketed or quoted values that continue on unindented lines, as
+ * etcd does. Each such line is indented in turn and the parse is retried. Only the parser's message
+ * distinguishes these errors from others with the same code.
+ */
 function parseDocuments(given: string) {
   let source = given;
   let firstError: Error | undefined;

@@ -1,6 +1,7 @@
-// What the text of a YAML value means where a number or a truth is wanted, in YAML 1.1, which etcd reads.
+// Interprets YAML scalars as numbers and booleans according to YAML 1.1, the version that etcd
+// reads.
 
-/** 1_000, 0x10, 0b11, 1.5e6, .inf; NaN for anything else. */
+/** Parses forms such as 1_000, 0x10, 0b11, 1.5e6 and .inf. Returns NaN for anything else. */
 export function yamlNumber(text: string): number {
   if (/^\+?\.inf$/i.test(text)) return Number.POSITIVE_INFINITY;
   return /^[-+]?\.?\d/.test(text) ? Number(text.replaceAll("_", "")) : Number.NaN;

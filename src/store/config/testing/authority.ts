@@ -46,7 +46,7 @@ export class TestAuthority {
     return new TestAuthority(certificate, keys);
   }
 
-  /** An intermediate authority. */
+  /** Creates an intermediate CA that this one signs. */
   async delegate(name: string, validDays = 1): Promise<TestAuthority> {
     const keys = await makeKeys();
     const certificate = await X509CertificateGenerator.create({
@@ -62,7 +62,7 @@ export class TestAuthority {
     return new TestAuthority(certificate, keys);
   }
 
-  /** For both ends of a connection. */
+  /** Issues a certificate that is valid for both server and client authentication. */
   async issue(commonName: string, names: readonly string[] = ["127.0.0.1"]): Promise<TestPair> {
     const keys = await makeKeys();
     const serial = (this.#issued++).toString(16).padStart(8, "0");
@@ -90,7 +90,10 @@ export class TestAuthority {
     };
   }
 
-  /** DER. A list that was to be replaced yesterday, as etcd's own tests use. */
+  /**
+   * Returns a DER revocation list. Its next update is already overdue, like the list in etcd's own
+   * tests.
+   */
   async revoke(...serials: readonly string[]): Promise<Buffer> {
     const list = await X509CrlGenerator.create({
       issuer: this.#certificate.subject,

@@ -1,5 +1,6 @@
-// Whose certificate it is: host names, addresses and common names, compared as etcd (Go) does. Names in the subject
-// do not stand in for missing host names, and a wildcard stands for one whole label.
+// Matches a certificate against host names, IP addresses and common names, by the rules of Go and
+// etcd. The subject is never a fallback for missing host names, and a wildcard matches exactly one
+// whole label.
 
 import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate, PeerCertificate } from "node:tls";
@@ -7,7 +8,7 @@ import { hostOf } from "../../../base/text/address.ts";
 import { isIpAddress } from "../listen-url.ts";
 import { type RevokedSerials, revokedSerial } from "./revocation-list.ts";
 
-/** Which certificates may come in, besides being signed by the right CA. */
+/** Conditions that a certificate must meet in addition to being signed by a trusted CA. */
 export interface CertificateRules {
   readonly allowedCommonNames: readonly string[];
   readonly allowedHostnames: readonly string[];
@@ -16,7 +17,10 @@ export interface CertificateRules {
 
 const asInGo = { subject: "never", wildcards: true, partialWildcards: false } as const;
 
-/** Why this (verified) certificate is refused, in etcd's words; undefined lets it in. Without one there is nothing to check. */
+/**
+ * Returns etcd's message for rejecting a verified certificate, or undefined if the certificate is
+ * acceptable or absent.
+ */
 export function refusal(
   certificate: DetailedPeerCertificate | undefined,
   rules: CertificateRules,
@@ -33,7 +37,7 @@ export function refusal(
   return serial === undefined ? undefined : `transport: certificate serial ${serial} revoked`;
 }
 
-/** Whether a certificate carries one of these host names or addresses. */
+/** Returns whether the certificate is valid for one of these host names or IP addresses. */
 export function carriesName(certificate: PeerCertificate, names: readonly string[]): boolean {
   const parsed = new X509Certificate(certificate.raw);
   return names.some((name) => matchesName(parsed, name));

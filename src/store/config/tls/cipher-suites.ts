@@ -1,7 +1,10 @@
-// Cipher suites by their IANA names, as etcd's --cipher-suites takes them, and what OpenSSL calls them. As in etcd the
-// list is about TLS 1.2; the suites of TLS 1.3 are always on offer.
+// Translates the IANA cipher suite names in --cipher-suites to OpenSSL's names. As in etcd, the
+// flag restricts only TLS 1.2, and the TLS 1.3 suites are always offered.
 
-/** IANA name -> OpenSSL's. Undefined: etcd takes the name, but OpenSSL no longer has the cipher. */
+/**
+ * OpenSSL's name for each IANA name. It is undefined if etcd accepts the suite but OpenSSL has
+ * dropped it.
+ */
 const openSslNames: Readonly<Record<string, string | undefined>> = {
   TLS_AES_128_GCM_SHA256: "TLS_AES_128_GCM_SHA256",
   TLS_AES_256_GCM_SHA384: "TLS_AES_256_GCM_SHA384",
@@ -33,7 +36,7 @@ const openSslNames: Readonly<Record<string, string | undefined>> = {
   TLS_RSA_WITH_RC4_128_SHA: undefined,
 };
 
-/** AES with 128 bits first: with hardware for AES it is the quickest, and etcd's choice too. */
+/** AES-128 comes first, as in etcd, because it is the fastest with hardware AES support. */
 const version13 = [
   "TLS_AES_128_GCM_SHA256",
   "TLS_AES_256_GCM_SHA384",
@@ -55,17 +58,20 @@ const version12 = [
 
 export const cipherSuiteNames = Object.keys(openSslNames);
 
-/** The first name that etcd would not take. */
+/** Returns the first name that etcd would reject, if any. */
 export function unknownCipherSuite(suites: readonly string[]): string | undefined {
   return suites.find((suite) => !Object.hasOwn(openSslNames, suite));
 }
 
-/** Those that etcd takes and that can not be used here. */
+/** Returns the suites that etcd accepts but OpenSSL no longer supports. */
 export function unavailableCipherSuites(suites: readonly string[]): readonly string[] {
   return suites.filter((suite) => openSslNames[suite] === undefined);
 }
 
-/** For OpenSSL; all names are known ones. An empty list is a safe choice. Undefined when nothing is left. */
+/**
+ * Returns an OpenSSL cipher list for validated names. An empty input selects secure defaults.
+ * Returns undefined if none of the suites is available.
+ */
 export function cipherList(suites: readonly string[]): string | undefined {
   if (suites.length === 0) return [...version13, ...version12].join(":");
   const names = suites.flatMap((suite) => openSslNames[suite] ?? []);

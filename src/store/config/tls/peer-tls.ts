@@ -1,5 +1,5 @@
-// TLS between members: what the peer addresses listen with, what other members are dialled with, and
-// which members are let in and talked to.
+// TLS between members: the options for listening and dialing, and the checks on a peer's
+// certificate.
 
 import { X509Certificate } from "node:crypto";
 import { hostname } from "node:os";
@@ -25,13 +25,16 @@ import {
   versionsAndCiphers,
 } from "./server-tls.ts";
 
-/** Names behind an address, and addresses behind a name. */
+/** Forward and reverse DNS lookups. */
 export interface NameLookup {
   addressesOf(name: string): Promise<readonly string[]>;
   namesOf(address: string): Promise<readonly string[]>;
 }
 
-/** Where the certificate comes from: given or self-made. Without either, both names are empty. */
+/**
+ * The settings and the certificate files in use, whether configured or generated. The paths are
+ * empty if there is no certificate.
+ */
 interface PeerTlsSource {
   readonly settings: ServerConfig["peerTls"];
   readonly certFile: string;
@@ -39,16 +42,19 @@ interface PeerTlsSource {
   readonly isSelfMade: boolean;
 }
 
-/** As the files were at one moment. */
+/** The peer TLS configuration at the time its files were loaded. */
 export class PeerTls {
-  /** Undefined when the members of this cluster talk without TLS. */
+  /** Listener options, or undefined if this member has no peer certificate. */
   readonly server: TlsOptions | undefined;
   readonly client: ConnectionOptions;
   readonly files: readonly string[];
   readonly fingerprint: string;
-  /** Set when --peer-auto-tls made a certificate just now. */
+  /** Path of the certificate if --peer-auto-tls generated it during this load. */
   readonly madeCertificate: string | undefined;
-  /** Set when other members will not take the certificate, though an authority has signed it. */
+  /**
+   * Path of the certificate if it is signed by a CA but other members will mistake it for
+   * self-signed.
+   */
   readonly unusableCertificate: string | undefined;
   readonly #source: PeerTlsSource;
   readonly #rules: CertificateRules;
@@ -69,7 +75,10 @@ export class PeerTls {
     this.unusableCertificate = isUnusable ? clientCertFile || certFile : undefined;
   }
 
-  /** Throws ConfigError. */
+  /**
+   * Loads the files, generating a certificate first if --peer-auto-tls needs one. Throws a
+   * ConfigError if they are unusable.
+   */
   static async load(config: ServerConfig): Promise<PeerTls> {
     const { peerTls: settings } = config;
     const isSelfMade = settings.certFile === "" && settings.autoTls;
@@ -79,14 +88,14 @@ export class PeerTls {
     return new PeerTls({ settings, certFile, keyFile, isSelfMade }, isNew);
   }
 
-  /** The same from the files as they are now. Throws ConfigError. */
+  /** Loads the files' current contents. Throws a ConfigError if they are unusable. */
   reload(): PeerTls {
     return new PeerTls(this.#source, undefined);
   }
 
   /**
-   * Why a member with this (verified) certificate may not connect from `address`; undefined lets it in. Its names must
-   * be among those allowed, if any are given, and lead to where it comes from.
+   * Returns the reason for rejecting a peer with this verified certificate, or undefined to admit
+   * it. The certificate must satisfy the allow lists, and one of its names must match `address`.
    */
   async refuses(
     certificate: DetailedPeerCertificate | undefined,
@@ -105,14 +114,17 @@ export class PeerTls {
   }
 }
 
-/** A certificate without names may come from anywhere. */
+/**
+ * Returns whether one of the certificate's names matches `address`. A certificate without names
+ * matches any address.
+ */
 async function leadsTo(
   certificate: X509Certificate,
   address: string,
   lookup: NameLookup,
 ): Promise<boolean> {
   const names = certificate.subjectAltName ?? "";
-  // A unix socket has no address, and whoever reaches it is on this machine.
+  // A Unix socket has no address, and its peer is necessarily on this machine.
   if (address === "" || certificate.checkIP(address) !== undefined) return true;
   const dnsNames = [...names.matchAll(/DNS:([^,\s]+)/g)].map((match) => match[1] as string);
   if (dnsNames.length === 0) return !names.includes("IP Address:");
@@ -135,7 +147,7 @@ function readClientOptions(source: PeerTlsSource, rules: CertificateRules): Conn
     ...(certFile === "" && settings.trustedCaFile === ""
       ? {}
       : authorities(settings.trustedCaFile, "--peer-trusted-ca-file")),
-    // etcd looks at the names here too; revoked members are not talked to either.
+    // Like etcd, apply the allow lists and the revocation list to outgoing connections too.
     checkServerIdentity: (host, certificate) => checkServer(host, certificate, rules),
   };
   if (clientCertFile !== "") {
@@ -143,10 +155,11 @@ function readClientOptions(source: PeerTlsSource, rules: CertificateRules): Conn
   } else if (certFile !== "") {
     Object.assign(options, readPair(certFile, keyFile, "peer-"));
   }
-  // Each member made its own certificate: they can not know each other's, only encrypt.
+  // Members cannot verify each other's self-signed certificates, so TLS provides only encryption.
   if (isSelfMade) options.rejectUnauthorized = false;
   const file = clientCertFile || certFile || settings.trustedCaFile;
-  // Without a file there is nothing to check, and a context would have each start load Node's own authorities.
+  // Skip the check if there are no files, because creating a context would load Node's root CAs at
+  // every start.
   if (file !== "") checkContext(options, file);
   return options;
 }

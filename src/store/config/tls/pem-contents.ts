@@ -1,4 +1,5 @@
-// Says what is in a file that should have held a certificate or a key: kinds and public names, never a key's bytes.
+// Describes the contents of a file that should have held a certificate or key, for error messages.
+// It reports block types and public names, and never key material.
 
 import { X509Certificate } from "node:crypto";
 import { type PemBlock, pemBlocks } from "../../../io/net/pem.ts";
@@ -13,7 +14,7 @@ export function isPrivateKey({ label }: PemBlock): boolean {
   return label.endsWith("PRIVATE KEY");
 }
 
-/** To follow "it": "is empty", "has a private key". */
+/** Returns a phrase that follows "it", such as "is empty" or "has a private key". */
 export function describeContents(bytes: Buffer): string {
   const blocks = pemBlocks(bytes);
   if (blocks.length > 0) {
@@ -27,7 +28,10 @@ export function describeContents(bytes: Buffer): string {
   return `has ${bytes.length} bytes without a line "-----BEGIN"`;
 }
 
-/** Undefined while it is valid. */
+/**
+ * Describes why the certificate is expired or not yet valid. Returns undefined if it is currently
+ * valid.
+ */
 export function describeLapse({ validFrom, validTo }: X509Certificate): string | undefined {
   const [from, to, now] = [new Date(validFrom), new Date(validTo), new Date()];
   if (now > to) return `expired at ${to.toISOString()}`;
