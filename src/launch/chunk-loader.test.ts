@@ -26,7 +26,7 @@ function run(chunks: Record<string, string>, cache = new CodeCache(folder)) {
 
 const one = { main: "module.exports = 1" };
 
-test("chunks run once, also in a circle, and are compiled in the first run alone", () => {
+test("runs each chunk once despite circular imports, and compiles it only in the first run", () => {
   const chunks = {
     main: 'exports.runs = 0; require("./other"); exports.other = require("./other") // end',
     other: 'require("./main").runs++; module.exports = require("node:fs")',
@@ -36,17 +36,17 @@ test("chunks run once, also in a circle, and are compiled in the first run alone
   expect(run(chunks)).toEqual({ result, compiled: [] });
 });
 
-test("a chunk that threw is not taken for loaded", () => {
+test("does not cache the exports of a chunk that threw", () => {
   const main = 'try { require("./bad") } catch {} require("./bad")';
   expect(() => run({ main, bad: 'throw new Error("bad")' })).toThrow("bad");
 });
 
-test("a new source of the same length does not run the old code", () => {
+test("does not run stale code for a changed source of the same length", () => {
   run(one);
   expect(run({ main: "module.exports = 2" })).toEqual({ result: 2, compiled: ["main"] });
 });
 
-test("a file that is damaged or cut short is made anew", () => {
+test("rewrites a corrupt or truncated cache file", () => {
   run(one);
   const path = join(folder, "main");
   const sound = readFileSync(path);
@@ -58,15 +58,18 @@ test("a file that is damaged or cut short is made anew", () => {
   }
 });
 
-test.runIf(process.getuid?.() === 0)("another user's code is not run, nor their home used", () => {
-  run(one);
-  chownSync(join(folder, "main"), 1234, 1234);
-  expect(run(one).compiled).toEqual(["main"]);
-  chownSync(folder, 1234, 1234);
-  expect(CodeCache.open({ HOME: folder }, folder)).toBeUndefined();
-});
+test.runIf(process.getuid?.() === 0)(
+  "does not run another user's cached code or use their home directory",
+  () => {
+    run(one);
+    chownSync(join(folder, "main"), 1234, 1234);
+    expect(run(one).compiled).toEqual(["main"]);
+    chownSync(folder, 1234, 1234);
+    expect(CodeCache.open({ HOME: folder }, folder)).toBeUndefined();
+  },
+);
 
-test("a cache that can not be written is no failure, and it can be turned off", () => {
+test("tolerates an unwritable cache, and can be disabled", () => {
   writeFileSync(join(folder, "file"), "");
   expect(run(one, new CodeCache(join(folder, "file/below"))).result).toBe(1);
   expect(CodeCache.open({}, folder)).toBeDefined();

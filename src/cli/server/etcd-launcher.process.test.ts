@@ -8,7 +8,7 @@ import { versionText } from "./server-help.ts";
 
 const launcher = resolve(import.meta.dirname, "../../../bin/etcd");
 
-test("bin/etcd tells its version without Node, also through a link, and as the server tells it", async () => {
+test("bin/etcd prints the server's version text without starting Node, even through a symlink", async () => {
   const folder = await mkdtemp(join(tmpdir(), "portal-launcher-"));
   try {
     const link = join(folder, "etcd");

@@ -22,7 +22,7 @@ const ask = async (path: string, method = "GET", body?: string) => {
   return { status: response.status, text: await response.text() };
 };
 
-test("lists every point, with the terms of those that are on", async () => {
+test("lists every failpoint, with the terms of the enabled ones", async () => {
   const { status, text } = await ask("");
   expect(status).toBe(200);
   expect(text).toContain('afterCommit=sleep("5ms")\n');
@@ -30,7 +30,7 @@ test("lists every point, with the terms of those that are on", async () => {
   expect(text.trim().split("\n")).toHaveLength(failpointNames.length);
 });
 
-test("switches a point on and off", async () => {
+test("enables and disables a failpoint", async () => {
   expect((await ask("raftBeforeSave", "PUT", "panic")).status).toBe(204);
   expect((await ask("raftBeforeSave")).text).toBe("panic\n");
   failpoints.raftBeforeSave?.reachSync();
@@ -40,7 +40,7 @@ test("switches a point on and off", async () => {
   expect(failpoints.raftBeforeSave).toBeUndefined();
 });
 
-test("sleeps, as long as it was told and as often", async () => {
+test("sleeps for the requested duration, the requested number of times", async () => {
   await ask("walBeforeSync", "PUT", '1*sleep("60ms")');
   const startedMs = performance.now();
   await failpoints.walBeforeSync?.reach();
@@ -52,12 +52,12 @@ test("sleeps, as long as it was told and as often", async () => {
   expect(performance.now() - startedMs).toBeGreaterThan(75);
 });
 
-test("hands the text of a return to the code", async () => {
+test("passes the text of a return term to the caller", async () => {
   await ask("defragBeforeCopy", "PUT", 'return("no copy today")');
   expect(await failpoints.defragBeforeCopy?.reach()).toBe("no copy today");
 });
 
-test("refuses names and terms that it does not know", async () => {
+test("rejects unknown failpoint names and terms", async () => {
   expect((await ask("someOtherPoint", "PUT", "panic")).status).toBe(404);
   expect((await ask("raftBeforeSave", "PUT", "explode")).status).toBe(404);
   expect((await ask("raftBeforeSave", "PUT", "sleep(soon)")).text).toContain("none of panic");

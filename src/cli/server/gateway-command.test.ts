@@ -3,7 +3,7 @@ import { systemHostNames } from "../../io/dns/host-names.ts";
 import { runGateway } from "./gateway-command.ts";
 import type { ServerIo } from "./server-command.ts";
 
-test("the check that a gateway does not forward to itself skips a name that gets no answer", async () => {
+test("the forwarding loop check skips a host whose DNS lookup times out", async () => {
   const lookUp = vi.spyOn(systemHostNames, "addressesOf").mockImplementation(async (name) => {
     if (name !== "dead.test") return ["127.0.0.1"];
     throw Object.assign(new Error(`getaddrinfo EAI_AGAIN ${name}`), { code: "EAI_AGAIN" });

@@ -3,7 +3,7 @@ import fastify from "fastify";
 import { expect, test } from "vitest";
 import { limitBodies } from "./request-bodies.ts";
 
-test("long bodies that are begun and never ended take a bounded part of the memory, and hold up no short ones", async () => {
+test("bounds the memory of unfinished large bodies without blocking small requests", async () => {
   const bodyLimit = 1024 * 1024;
   const server = fastify({ bodyLimit, forceCloseConnections: true });
   limitBodies(server, { bodyLimit, bytesMax: 3 * bodyLimit });

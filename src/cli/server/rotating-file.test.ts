@@ -38,7 +38,7 @@ function open(rotation: Partial<LogRotation> = {}): RotatingFile {
 const line = (mark: string) => `${mark.repeat(59)}\n`;
 const names = async () => (await readdir(join(folder, "log"))).sort();
 
-test("a file that would be too large is put aside under the time; nothing is lost", async () => {
+test("rotates a full file to a timestamped name without losing lines", async () => {
   const file = open();
   for (const mark of ["a", "b", "c"]) {
     file.write(line(mark));
@@ -57,14 +57,14 @@ test("a file that would be too large is put aside under the time; nothing is los
   expect((await stat(join(folder, "log", "etcd.log"))).mode & 0o777).toBe(0o600);
 });
 
-test("several within a millisecond do not overwrite each other", async () => {
+test("does not overwrite a backup when it rotates several times in one millisecond", async () => {
   const file = open();
   for (const mark of ["a", "b", "c", "d"]) file.write(line(mark));
   await file.whenTidy();
   expect((await names()).length).toBe(4);
 });
 
-test("too many and too old ones are removed, the rest compressed; other files stay", async () => {
+test("deletes excess and expired backups, compresses the rest and leaves other files alone", async () => {
   const file = open({ backupsMax: 2, ageMaxDays: 1, isCompressed: true });
   await writeFile(join(folder, "log", "etcd-2025-12-31T00-00-00.000.log"), "old");
   await writeFile(join(folder, "log", "etcd-other.log"), "not ours");
@@ -83,7 +83,7 @@ test("too many and too old ones are removed, the rest compressed; other files st
   expect(gunzipSync(zipped).toString()).toBe(line("c"));
 });
 
-test("an opened file is gone on with, up to its size", async () => {
+test("appends to an existing file until it reaches the size limit", async () => {
   open().write(line("a"));
   const again = open();
   again.write("short\n");
@@ -93,7 +93,7 @@ test("an opened file is gone on with, up to its size", async () => {
   expect((await names()).length).toBe(2);
 });
 
-test("when the next file can not be opened, one line is lost and the next tries again", async () => {
+test("loses only one line and retries when the new file cannot be opened", async () => {
   const file = open();
   file.write(line("a"));
   vi.mocked(openSync).mockImplementationOnce(() => {

@@ -59,7 +59,7 @@ async function until(condition: () => boolean): Promise<void> {
   await expect.poll(condition).toBe(true);
 }
 
-test("a person sees what it is, where it listens and what to type next; Ctrl-C stops it", async () => {
+test("prints a banner with addresses and example commands, and stops on Ctrl-C", async () => {
   const { start, state } = starter();
   const { end, io } = await run("portal", [], start);
   await until(() => io.out.includes("ready to serve client requests"));
@@ -74,7 +74,7 @@ test("a person sees what it is, where it listens and what to type next; Ctrl-C s
   expect(io.err).toBe("");
 });
 
-test("in etcd's clothes it logs JSON lines and ends by the signal", async () => {
+test("as etcd, logs JSON lines and exits by the signal that it received", async () => {
   const { start } = starter();
   const { end, io } = await run("etcd", ["--name", "m1"], start);
   await until(() => io.err.includes("serving client traffic"));
@@ -91,7 +91,7 @@ test("in etcd's clothes it logs JSON lines and ends by the signal", async () => 
   expect(io.out).toBe("");
 });
 
-test("help and version are printed without starting anything", async () => {
+test("prints help and version without starting a member", async () => {
   const { start, state } = starter();
   const help = await run("portal", ["--help"], start);
   expect(await help.end).toEqual({ exitCode: 0 });
@@ -103,7 +103,7 @@ test("help and version are printed without starting anything", async () => {
   expect(state.started).toBe(0);
 });
 
-test("typing errors are told with a way out and etcd's exit codes", async () => {
+test("reports invalid flags with a hint and etcd's exit codes", async () => {
   const { start } = starter();
   const person = await run("portal", ["--data-dri", "x"], start);
   expect(await person.end).toEqual({ exitCode: 2 });
@@ -121,7 +121,7 @@ test("typing errors are told with a way out and etcd's exit codes", async () => 
   });
 });
 
-test("a failed start is explained to people and logged for programs", async () => {
+test("reports a failed start as plain text for portal and as a log line for etcd", async () => {
   const inUse = Object.assign(new Error("listen EADDRINUSE"), {
     code: "EADDRINUSE",
     syscall: "listen",
@@ -137,7 +137,7 @@ test("a failed start is explained to people and logged for programs", async () =
   expect(program.io.logLines().at(-1)).toMatchObject({ level: "fatal", msg: "failed to start" });
 });
 
-test("a member that can not go on ends the process with its reason", async () => {
+test("exits with the reason when the member fails", async () => {
   const failure = Promise.reject(new StatusError(Status.UNAVAILABLE, "the disk failed"));
   failure.catch(() => undefined);
   const { start } = starter({ failure });
@@ -146,7 +146,7 @@ test("a member that can not go on ends the process with its reason", async () =>
   expect(io.err).toBe("portal server: the disk failed\n");
 });
 
-test("log lines go to the files that are named", async () => {
+test("writes the log to the files in --log-outputs", async () => {
   const folder = await mkdtemp(join(tmpdir(), "portal-log-"));
   try {
     const file = join(folder, "server.log");
@@ -166,7 +166,7 @@ test("log lines go to the files that are named", async () => {
   }
 });
 
-test("what the system refuses is put into words", () => {
+test("explains system errors and suggests a remedy", () => {
   const system = (code: string, more: object = {}) =>
     explainServerFailure(Object.assign(new Error(code), { code, ...more }), "/data");
   expect(system("EACCES", { path: "/data/member" }).message).toBe("no permission for /data/member");
@@ -185,7 +185,7 @@ test("what the system refuses is put into words", () => {
   expect(bug.stack).toContain("TypeError");
 });
 
-test("one of several members says whom it waits for, and a signal ends the wait", async () => {
+test("reports which members it is waiting for, and stops waiting on a signal", async () => {
   vi.useFakeTimers();
   try {
     const argv = [
@@ -205,7 +205,7 @@ test("one of several members says whom it waits for, and a signal ends the wait"
   }
 });
 
-test("a member that the cluster removed ends in order and says where its data are", async () => {
+test("shuts down cleanly when the member is removed from the cluster", async () => {
   const failure = Promise.reject(new MemberRemovedError());
   failure.catch(() => undefined);
   const { start, state } = starter({ failure });

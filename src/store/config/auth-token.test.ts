@@ -42,7 +42,7 @@ function refusal(text: string): string {
   throw new Error(`${text} was taken`);
 }
 
-test("the kind of token, and options that make no sense", () => {
+test("parses the token type and rejects malformed options", () => {
   expect(parseAuthToken("simple").kind).toBe("simple");
   expect(parseAuthToken("").kind).toBe("none");
   expect([...parseAuthToken("jwt,pub-key=a,ttl=5m").options]).toEqual([
@@ -54,7 +54,7 @@ test("the kind of token, and options that make no sense", () => {
   }
 });
 
-test("keys of every kind; with a public key alone tokens are only verified", () => {
+test("loads every type of key, and only verifies tokens if it has just a public key", () => {
   const both = keysOf(`jwt,sign-method=RS256,pub-key=${rsa.pub},priv-key=${rsa.priv},ttl=10m`);
   expect(both).toMatchObject({ method: "RS256", ttlMs: 600_000 });
   expect(both.signKey?.type).toBe("private");
@@ -67,7 +67,7 @@ test("keys of every kind; with a public key alone tokens are only verified", () 
   expect(keysOf(`jwt,sign-method=HS256,priv-key=${file("secret")}`).verifyKey.type).toBe("secret");
 });
 
-test("what etcd does not start with is refused in its words", () => {
+test("rejects the same options as etcd, with etcd's messages", () => {
   expect(refusal("jwt")).toBe("auth: invalid auth options");
   expect(refusal("jwt,sign-method=RS1")).toBe("auth: invalid auth options");
   expect(refusal(`jwt,sign-method=RS256,pub-key=${join(folder, "none")}`)).toBe(
@@ -83,14 +83,14 @@ test("what etcd does not start with is refused in its words", () => {
   );
 });
 
-test("a key of another kind is refused at start, and no error shows what a file holds", () => {
+test("rejects a key of the wrong type without revealing the file's contents", () => {
   expect(refusal(`jwt,sign-method=ES384,priv-key=${p256.priv}`)).toContain("ES384");
   expect(refusal(`jwt,sign-method=RS256,priv-key=${ed25519.priv}`)).toContain("RS256");
   const secret = file("hunter2 is no key");
   expect(refusal(`jwt,sign-method=RS256,priv-key=${secret}`)).not.toContain("hunter2");
 });
 
-test("a cost that bcrypt does not know and unknown options are told", () => {
+test("warns about an invalid bcrypt cost and unknown JWT options", () => {
   const token = parseAuthToken("jwt,color=blue,ttl=1m");
   expect(authWarnings(token, 3)).toEqual([
     expect.stringContaining("--bcrypt-cost=3"),

@@ -14,7 +14,7 @@ test.each([
   { host: "::", code: "EAFNOSUPPORT", bound: "0.0.0.0" },
   { host: "::", code: "EADDRINUSE", bound: "nothing" },
   { host: "::1", code: "EAFNOSUPPORT", bound: "nothing" },
-])("%j", async ({ host, beside, code, bound }) => {
+])("chooses the address to bind for %j", async ({ host, beside, code, bound }) => {
   const open = async (address: HostPort) => {
     if (code && address.host.includes(":")) throw Object.assign(new Error(code), { code });
     return address.host;

@@ -9,7 +9,7 @@ import type { FlagTexts } from "./sources/arguments.ts";
 const build = (texts: Record<string, string>) =>
   buildServerConfig("etcd", new Map(Object.entries(texts)) as FlagTexts);
 
-test("a retention is a duration, hours, or revisions, as etcd reads it", () => {
+test("parses the retention as a duration, hours or revisions, as etcd does", () => {
   const auto = (mode: string, retention: string) =>
     build({ "auto-compaction-mode": mode, "auto-compaction-retention": retention }).config
       .maintenance.autoCompaction;
@@ -22,7 +22,7 @@ test("a retention is a duration, hours, or revisions, as etcd reads it", () => {
   expect(() => auto("periodic", "soon")).toThrow("error parsing auto-compaction-retention");
 });
 
-test("comparing compactions is on unless it is switched off, alone or with its stage", () => {
+test("enables the compaction hash check unless its gate or its stage is disabled", () => {
   const times = (gates: string) => {
     const { maintenance, featureGates } = build({ "feature-gates": gates }).config;
     return [maintenance.compactHashCheckMs, featureGates.enabled.has("InitialCorruptCheck")];
@@ -38,7 +38,7 @@ test("comparing compactions is on unless it is switched off, alone or with its s
   expect(() => build({ "feature-gates": "Nonsense=true" })).toThrow("unrecognized feature gate");
 });
 
-test("a rotated log needs one file and a configuration that can be read", () => {
+test("log rotation requires exactly one file and valid JSON", () => {
   const rotation = (outputs: string, json: string) =>
     build({
       "enable-log-rotation": "true",
@@ -59,7 +59,7 @@ test("a rotated log needs one file and a configuration that can be read", () => 
   expect(() => build({ "log-outputs": "default,stdout" })).toThrow("multi logoutput");
 });
 
-test("what etcd calls deprecated is said in its words; secrets are not said at all", () => {
+test("uses etcd's deprecation warnings and never logs secrets", () => {
   const { warnings, facts } = build({
     "max-snapshots": "10",
     "v2-deprecation": "gone",

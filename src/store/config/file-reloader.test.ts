@@ -40,7 +40,7 @@ function start(file: string) {
   return { watch, loads, applied, tick: () => timers.at(-1)?.() };
 }
 
-test("changed files are loaded once; ones that can not be used change nothing and are told once", () => {
+test("reloads changed files once, and keeps the old ones with one warning if loading fails", () => {
   const file = join(folder, "cert.pem");
   writeFileSync(file, "1");
   const { watch, loads, applied, tick } = start(file);
@@ -62,7 +62,7 @@ test("changed files are loaded once; ones that can not be used change nothing an
   expect(loads).toHaveLength(3);
 });
 
-test("a file of the same size and time is another one when it was replaced, or a link leads elsewhere", () => {
+test("detects a replaced file or a retargeted symlink even if size and time are unchanged", () => {
   const file = join(folder, "cert.pem");
   const at = new Date(1_000_000);
   for (const name of ["cert.pem", "next", "other"]) {

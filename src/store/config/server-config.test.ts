@@ -30,7 +30,7 @@ async function refusal(argv: string[], environment?: Record<string, string>) {
   return { message: error.message, hint: error.hint, exitCode: error.exitCode };
 }
 
-test("durations as Go reads and prints them", () => {
+test("parses and formats durations as Go does", () => {
   const cases: [string, number | undefined][] = [
     ["300ms", 300],
     ["1h30m", 5_400_000],
@@ -50,7 +50,7 @@ test("durations as Go reads and prints them", () => {
   expect(printed).toEqual(["0s", "250µs", "300ms", "1.5s", "1m30s", "2h0m0s", "-1s"]);
 });
 
-test("URLs to listen on", () => {
+test("parses, deduplicates and sorts listen URLs", () => {
   expect(parseListenUrl(" http://[::1]:2379 ")).toMatchObject({
     url: "http://[::1]:2379",
     secure: false,
@@ -71,7 +71,7 @@ test("URLs to listen on", () => {
   ]);
 });
 
-test("defaults are etcd's", async () => {
+test("uses etcd's defaults", async () => {
   const { config, warnings } = await parse([]);
   expect(config).toMatchObject({
     dataDir: "default.etcd",
@@ -102,7 +102,7 @@ test("defaults are etcd's", async () => {
   expect(portal.warnings).toEqual([]);
 });
 
-test("both ways to write a flag, and the last one wins", async () => {
+test("accepts --flag=value and -flag value, and the last value wins", async () => {
   const { config } = await parse([
     "--name=a",
     "-name",
@@ -124,7 +124,7 @@ test("both ways to write a flag, and the last one wins", async () => {
   ]);
 });
 
-test("several members, each with its URLs in order", async () => {
+test("groups --initial-cluster by member and sorts each member's URLs", async () => {
   const cluster = "m1=http://c:1,m2=http://b:2,m1=http://a:1,m2=https://[::1]:4";
   const { config } = await parse(["--name=m1", `--initial-cluster=${cluster}`]);
   expect(config.member.initialCluster).toEqual([
@@ -134,12 +134,12 @@ test("several members, each with its URLs in order", async () => {
   expect(config.member).toMatchObject({ strictReconfigCheck: true, maxLearners: 1, preVote: true });
 });
 
-test("help and version are asked for, not errors", async () => {
+test("recognizes requests for help and version", async () => {
   expect(await parseServerConfig("etcd", ["--version"], {})).toBe("version");
   expect(await parseServerConfig("portal", ["-h"], {})).toBe("help");
 });
 
-test("mistakes are told with a way out and etcd's exit status", async () => {
+test("reports invalid flags with a hint and etcd's exit status", async () => {
   expect(await refusal(["--data-dri=x"])).toEqual({
     message: "flag provided but not defined: --data-dri",
     hint: "Did you mean --data-dir?",
@@ -174,7 +174,7 @@ test("mistakes are told with a way out and etcd's exit status", async () => {
   }
 });
 
-test("settings that contradict each other are refused", async () => {
+test("rejects inconsistent settings", async () => {
   const cases: [string[], string][] = [
     [["--heartbeat-interval=900"], "should be at least as 5 times"],
     [["--election-timeout=60000"], "is too long"],
@@ -218,7 +218,7 @@ test("settings that contradict each other are refused", async () => {
   }
 });
 
-test("portal advertises where it listens unless that means every address", async () => {
+test("portal advertises its listen URLs unless one is a wildcard address", async () => {
   const { config } = await parse(["--listen-client-urls=http://127.0.0.1:4000"], {
     program: "portal",
   });
@@ -228,7 +228,7 @@ test("portal advertises where it listens unless that means every address", async
   ).rejects.toThrow("--advertise-client-urls is required");
 });
 
-test("the environment fills in what the command line leaves open", async () => {
+test("reads flags that the command line omits from the environment", async () => {
   const environment = { ETCD_NAME: "env", ETCD_SNAPSHOT_COUNT: "5", ETCD_NAMME: "x", OTHER: "y" };
   const { config, warnings } = await parse([], { environment });
   expect([config.member.name, config.member.snapshotCount]).toEqual(["env", 5]);
@@ -243,12 +243,12 @@ test("the environment fills in what the command line leaves open", async () => {
   expect(portal.warnings.join()).toContain("ETCD_NAME ignored");
 });
 
-test("flags without effect are taken and told once", async () => {
+test("accepts flags that have no effect, with one warning", async () => {
   const { warnings } = await parse(["--name=a", "--max-wals=5", "--memory-mlock"]);
   expect(warnings).toEqual(["accepted, but without effect here: --memory-mlock"]);
 });
 
-test("a configuration file stands alone", async () => {
+test("ignores flags and variables when a configuration file is given", async () => {
   const folder = await mkdtemp(join(tmpdir(), "portal-config-"));
   try {
     const path = join(folder, "etcd.yaml");
@@ -300,12 +300,12 @@ test("a configuration file stands alone", async () => {
   }
 });
 
-test("the nearest word is found, and none when all are far", () => {
+test("suggests the nearest flag name, or none if all are too different", () => {
   expect(nearest("lisen-client-urls", flagNames)).toBe("listen-client-urls");
   expect(nearest("qqqqqq", flagNames)).toBeUndefined();
 });
 
-test("the native protocol is served beside the usual port, and elsewhere when told to", async () => {
+test("serves the native protocol on port 2378 by default, or on the configured addresses", async () => {
   const urlsOf = async (program: Program, ...argv: string[]) =>
     (await parse(argv, { program })).config.listenNativeUrls.map(({ url }) => url);
   const flag = "--listen-native-urls";

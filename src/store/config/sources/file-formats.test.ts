@@ -48,28 +48,28 @@ test.each<[string, object]>([
     "client-transport-security: &tls {cert-file: a, key-file: b}\npeer-transport-security:\n  <<: *tls\n  key-file: c",
     { peerTls: { certFile: "a", keyFile: "c" } },
   ],
-])("%j", async (text, expected) => {
+])("reads the configuration file %j", async (text, expected) => {
   expect((await fromFile(text)).config).toMatchObject(expected);
 });
 
-test("the last of equal keys and the first of several documents count, and that is told", async () => {
+test("uses the last duplicate key and the first document, with warnings", async () => {
   const { config, warnings } = await fromFile("---\nname: a\nname: b\n---\nname: c\n---\n");
   expect(config.member.name).toBe("b");
   expect(warnings.join("\n")).toMatch(/name stands more than once.*\n.* has 2 documents/);
   expect((await fromFile("")).warnings[0]).toContain("is empty");
 });
 
-test("a key counts before a merge key too, which is told", async () => {
+test("prefers an explicit key to a later merge key, with a warning", async () => {
   const { config, warnings } = await fromFile("name: own\n<<: {name: merged}");
   expect([config.member.name, warnings[0]]).toEqual(["own", expect.stringContaining("merge key")]);
 });
 
-test("a quote or bracket that is never closed is refused at its place", async () => {
+test("reports the line of an unclosed quote or bracket", async () => {
   await expect(fromFile('name: "a\ndata-dir: "b"\n')).rejects.toThrow("at line 1");
   await expect(fromFile("cors: [a\nname: b\n")).rejects.toThrow("at line 2");
 });
 
-test("a file names the same folder in every encoding, or is refused", async () => {
+test("reads the same path from every supported encoding, and rejects the others", async () => {
   const text = "# für alle\r\ndata-dir: données\r\n";
   expect((await fromFile(Buffer.from(`\uFEFF${text}`, "utf16le"))).config.dataDir).toBe("données");
   await expect(fromFile(Buffer.from(text, "latin1"))).rejects.toThrow("line 2 is not UTF-8");
@@ -77,7 +77,7 @@ test("a file names the same folder in every encoding, or is refused", async () =
   await expect(fromFile("data-dir: {{ folder }}")).rejects.toThrow("not a section");
 });
 
-test("what environment files leave on a value is taken off, unless the data lies there", async () => {
+test("strips whitespace and quotes from a variable unless that exact directory exists", async () => {
   const dataDir = async (value: string) =>
     (await parse([], { "\uFEFFETCD_DATA_DIR": value, ETCD_WAL_DIR: "\r" })).config.dataDir;
   const path = join(folder, "data");
@@ -88,7 +88,7 @@ test("what environment files leave on a value is taken off, unless the data lies
   expect(await dataDir(`${path}\r`)).toBe(`${path}\r`);
 });
 
-test("a limits file loses no rule", async () => {
+test("keeps every rule of a limits file and rejects duplicate keys", async () => {
   const text =
     "\uFEFFQuotas:\r\n- &a {prefix: é, keys: 1_000}\r\n- {<<: *a, prefix: no}\r\n---\r\nquotas: [{keys: 5}]";
   expect((await LimitsFile.load(saved(Buffer.from(text, "utf16le")))).rules.quotas).toEqual([
@@ -99,7 +99,7 @@ test("a limits file loses no rule", async () => {
   await expect(LimitsFile.load(saved("rates: []\nrates: []"))).rejects.toThrow("stands twice");
 });
 
-test("older flags work and name their successors, wherever they are given", async () => {
+test("translates legacy flags from every source and names their successors", async () => {
   const [check, interval] = [
     "experimental-initial-corrupt-check",
     "experimental-watch-progress-notify-interval",

@@ -5,7 +5,7 @@ import { parseServerConfig } from "../server-config.ts";
 import { type NameLookup, PeerTls } from "./peer-tls.ts";
 import { makeSelfSigned } from "./self-signed.ts";
 
-test("a peer is admitted by its own name although other look-ups get no answer", async () => {
+test("admits a peer by one of its names while other DNS lookups hang", async () => {
   const parsed = await parseServerConfig("portal", [], {});
   if (typeof parsed === "string") throw new Error("no config");
   const tls = await PeerTls.load(parsed.config);
