@@ -1,4 +1,5 @@
-// Users, roles and what they may do. Administrative: all of it needs the root role once authentication is on.
+// Client for the Auth service, which manages users, roles and permissions. Once authentication is
+// enabled, the management calls require the root role.
 
 import { insteadOf } from "../base/options/lenient-rules.ts";
 import { Kind } from "../base/options/option-rules.ts";
@@ -13,7 +14,10 @@ import { headerOf, type ResponseHeader } from "./results.ts";
 
 export type PermissionType = "read" | "write" | "readwrite";
 
-/** What a role may do with a key (`rangeEnd` is empty) or a range; a `rangeEnd` of one zero byte is the end of all keys. */
+/**
+ * A role's access to one key (`rangeEnd` is empty) or to a range. A `rangeEnd` of a single zero
+ * byte extends the range to the end of the key space.
+ */
 export interface Permission extends WireRange {
   readonly type: PermissionType;
 }
@@ -21,7 +25,7 @@ export interface Permission extends WireRange {
 export interface AuthStatus {
   readonly header: ResponseHeader;
   readonly enabled: boolean;
-  /** Counts every change of users, roles and permissions. */
+  /** Increases with every change to users, roles or permissions. */
   readonly authRevision: number;
 }
 
@@ -45,7 +49,10 @@ export interface RoleList {
   readonly roles: readonly string[];
 }
 
-/** A password, or none: then the user is known by the name in a client certificate alone. */
+/**
+ * A new user's password. A user with `noPassword` can authenticate only with a client certificate
+ * that bears the user's name.
+ */
 export type NewUser = { readonly password: string } | { readonly noPassword: true };
 
 const WIRE_TYPES = {
@@ -75,7 +82,7 @@ export class Auth {
     this.#caller = caller;
   }
 
-  /** Turns authentication on. Needs a user "root" with the role "root". */
+  /** Enables authentication. A user "root" with the role "root" must already exist. */
   enable(options: CallOptions = {}): Promise<ResponseHeader> {
     return this.#change((auth, rpc) => auth.authEnable({}, rpc), options);
   }
@@ -90,7 +97,10 @@ export class Auth {
     return { header: headerOf(response), enabled, authRevision };
   }
 
-  /** A token for `CallOptions.token`. Clients with `auth` ask for theirs by themselves. */
+  /**
+   * Logs in and returns a token for `CallOptions.token`. A client created with the `auth` option
+   * logs in automatically.
+   */
   async authenticate(name: string, password: string, options: CallOptions = {}): Promise<string> {
     const { auth } = this.#caller.transport;
     const response = await this.#caller.unary(
@@ -123,7 +133,7 @@ export class Auth {
     return { header: headerOf(response), users: response.users };
   }
 
-  /** Tokens that were given out for the old password end. */
+  /** Changes a user's password and invalidates the tokens that were issued for the old one. */
   userChangePassword(
     name: string,
     password: string,
@@ -159,7 +169,9 @@ export class Auth {
     return { header: headerOf(response), roles: response.roles };
   }
 
-  /** Lets a role read or write a key or a range; replaces what it was given for the same range before. */
+  /**
+   * Grants a role access to a key or range, replacing any earlier permission for the same range.
+   */
   async roleGrantPermission(
     name: string,
     type: PermissionType,
@@ -170,7 +182,7 @@ export class Auth {
     return this.#change((auth, rpc) => auth.roleGrantPermission(request, rpc), options);
   }
 
-  /** Takes back what was granted for exactly these keys. */
+  /** Revokes the permission that was granted for exactly this key or range. */
   roleRevokePermission(
     role: string,
     keys: KeySelector | WireRange,

@@ -1,4 +1,4 @@
-// Keys and values as callers give them: text or bytes. Text is UTF-8.
+// Converts keys and values between strings and bytes. Strings are encoded as UTF-8.
 
 import { type Bytes, typeName, viewAsBytes } from "../base/encoding/to-bytes.ts";
 import { invalidArgument } from "./errors.ts";
@@ -9,8 +9,11 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /**
- * The bytes of `input`, copied: a request may be sent later, and again, while its caller fills the buffer anew. Throws for what is
- * neither text nor bytes, of which a message would make an empty value.
+ * Returns a copy of `input` as bytes. The copy lets the caller reuse its buffer while the request
+ * is queued or retried.
+ *
+ * Throws if `input` is neither a string nor bytes, because the protobuf encoder would silently send
+ * an empty value.
  */
 export function toBytes(input: Bytes): Uint8Array {
   if (typeof input === "string") return encoder.encode(input);
@@ -20,7 +23,7 @@ export function toBytes(input: Bytes): Uint8Array {
   throw invalidArgument(text);
 }
 
-/** `bytes` as UTF-8; what is not UTF-8 becomes U+FFFD. */
+/** Decodes `bytes` as UTF-8. Invalid sequences become U+FFFD. */
 export function toText(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }

@@ -1,24 +1,37 @@
-// What every call of the client takes, and how options are made sure of before anything is sent.
+// Defines the options that every client call accepts, and the rules that validate options before a
+// request is sent.
 
 import { types } from "node:util";
 import { type Advice, LenientRules } from "../base/options/lenient-rules.ts";
 import { Kind, type OptionKind, type OptionKinds } from "../base/options/option-rules.ts";
 import { invalidArgument } from "./errors.ts";
 
-/** What every call of the client takes. */
+/** Options that every client call accepts. */
 export interface CallOptions {
-  /** Ends the call with CANCELLED when it aborts. */
+  /** Aborting this signal fails the call with CANCELLED. */
   readonly signal?: AbortSignal;
   /**
-   * For the whole call, login and retries included. Default: the client's `timeoutMs`. `Infinity` is no limit; 0 or less
-   * is a deprecated way to say the same, so give what is left of a time as `deadline`.
+   * Time limit for the whole call, including login and retries. Defaults to the client's
+   * `timeoutMs`. `Infinity` disables the limit.
+   *
+   * A value of 0 or less also disables the limit, but this is deprecated. To pass on the remainder
+   * of a time budget, use `deadline`.
    */
   readonly timeoutMs?: number;
-  /** The same as a point in time, in the place of the client's `timeoutMs`. Once it is past, nothing is sent. */
+  /**
+   * Time by which the call must finish. It replaces the client's `timeoutMs`. If it has already
+   * passed, no request is sent.
+   */
   readonly deadline?: Date;
-  /** Makes the call as somebody else than the client: a token of `auth.authenticate`, "" for nobody. */
+  /**
+   * Makes the call with this token from `auth.authenticate` instead of the client's own
+   * credentials. An empty string makes the call anonymous.
+   */
   readonly token?: string;
-  /** Doing it twice is the same as once: also tried again when it may have been executed. */
+  /**
+   * Declares the call idempotent, so that the client retries it even if it may already have been
+   * executed.
+   */
   readonly repeatable?: boolean;
 }
 
@@ -33,7 +46,7 @@ export function clientOptionRules<Options extends object>(
 
 export const callKinds = {
   signal: Kind.signal,
-  // NaN, as of a variable that is not set, is no limit.
+  // NaN is accepted and means no limit. It typically comes from an unset environment variable.
   timeoutMs: { ...Kind.timeout, accepts: (value: unknown) => typeof value === "number" },
   deadline: {
     wanted: "a valid Date",
@@ -45,13 +58,16 @@ export const callKinds = {
 
 export const callRules = clientOptionRules<CallOptions>("this call", callKinds);
 
-/** Messages take them as bigints and as digits, too, which is how other clients of etcd hand revisions out. */
+/**
+ * Accepts integers, including bigints and digit strings, because other etcd clients return
+ * revisions in those forms.
+ */
 export const wholeNumber: OptionKind = {
   wanted: "a whole number",
   accepts: (value) => Number.isInteger(value) || /^-?\d+$/.test(String(value)),
 };
 
-/** The limit that a given `timeoutMs` stands for. */
+/** Converts a `timeoutMs` option to a time limit. Values that are not positive mean no limit. */
 export function limitMsOf(timeoutMs = 0): number {
   return timeoutMs > 0 ? timeoutMs : Number.POSITIVE_INFINITY;
 }

@@ -1,5 +1,8 @@
-// Every unary call goes through here: its deadline, its token, its retries, and the typed error at
-// the end. Invariant: a write is sent again only when it is certain that it was not executed.
+// Runs the client's calls. It applies the deadline, attaches the auth token, retries failures and
+// converts errors to `PortalError`.
+//
+// Invariant: a write is retried only if it was certainly not executed, or if the caller has marked
+// it as repeatable.
 
 import { orAborted } from "../base/async/or-aborted.ts";
 import { Status, StatusError } from "../base/status.ts";
@@ -15,7 +18,7 @@ import { ClosedError, cancelled, timedOut, toPortalError } from "./errors.ts";
 import type { Transport } from "./transport.ts";
 
 export interface RetryOptions {
-  /** How often a call is tried in all. 1 never retries. */
+  /** Maximum number of attempts, including the first. A value of 1 disables retries. */
   readonly attempts: number;
   readonly minDelayMs: number;
   readonly maxDelayMs: number;
@@ -38,13 +41,16 @@ export interface CallerDependencies {
 const STALE_TOKEN_TEXTS: ReadonlySet<string> = new Set([
   EtcdErrors.invalidAuthToken.message,
   EtcdErrors.authOldRevision.message,
-  // Authentication was turned on after this client had found it off.
+  // Authentication was enabled after this client had found it disabled.
   EtcdErrors.userEmpty.message,
 ]);
 
 const loginGraceMs = 50;
 
-/** As a gateway says it, so that the certificate of the connection does not count: it is not the asker's. */
+/**
+ * Metadata for an anonymous call. It marks the call as coming from a gateway, so the server does
+ * not derive a user from the connection's client certificate.
+ */
 const asNobody = { "grpcgateway-accept": "*/*" };
 
 export class Caller {
@@ -76,7 +82,10 @@ export class Caller {
     this.#closing.abort();
   }
 
-  /** Runs `call`, again where that is safe and helps. `rules` are for calls with more options. Rejects with a PortalError. */
+  /**
+   * Runs `call` and retries it when that is safe and may succeed. Rejects with a `PortalError`.
+   * Calls that accept more than `CallOptions` pass their own `rules`.
+   */
   async unary<Response>(
     call: (options: RpcCallOptions) => Promise<Response>,
     safety: Safety,
@@ -114,7 +123,10 @@ export class Caller {
     }
   }
 
-  /** The replies of a call that has many. It has no time limit but the given one, and is not repeated. */
+  /**
+   * Yields the responses of a server-streaming call. The client's default timeout does not apply,
+   * and the call is not retried.
+   */
   async *stream<Response>(
     call: (options: RpcCallOptions) => AsyncIterable<Response>,
     options: CallOptions,
@@ -129,7 +141,10 @@ export class Caller {
     }
   }
 
-  /** Options for a long-lived stream, which should fail rather than hang on a member without a leader. */
+  /**
+   * Returns the RPC options for a long-lived stream. They require a leader, so that the stream
+   * fails instead of hanging on a member that has none.
+   */
   async streamOptions(
     options: CallOptions,
     metadata?: Readonly<Record<string, string>>,
@@ -141,18 +156,23 @@ export class Caller {
     return this.#rpcOptions(signal, deadlineMs, who, { ...metadata, hasleader: "true" });
   }
 
-  /** Tells that a stream failed, so that a token which went stale is asked for anew. */
+  /** Records a stream failure. If a stale token caused it, the next call logs in again. */
   noteStreamFailure(error: unknown): void {
     if (this.isStaleToken(error)) this.#tokens?.invalidateCurrent();
   }
 
-  /** Whether a new token may help: the old one is not known any more, is of before a change, or was never asked for. */
+  /**
+   * Reports whether logging in again may fix `error`: the token is unknown, predates an auth change
+   * or is missing.
+   */
   isStaleToken(error: unknown): boolean {
     if (this.#tokens === undefined || !(error instanceof StatusError)) return false;
     return STALE_TOKEN_TEXTS.has(error.message);
   }
 
-  /** On our clock. Throws when it is past. */
+  /**
+   * Returns the call's deadline on the monotonic clock. Throws if the deadline has already passed.
+   */
   #deadlineOf({ timeoutMs, deadline }: CallOptions, defaultMs: number): number {
     if (!deadline) return this.clock.now() + limitMsOf(timeoutMs ?? defaultMs);
     const leftMs = Math.min(limitMsOf(timeoutMs), deadline.getTime() - this.clock.wallNow());
@@ -160,7 +180,10 @@ export class Caller {
     return this.clock.now() + leftMs;
   }
 
-  /** Options for one attempt. An infinite deadline sends none; the token "" is nobody's. */
+  /**
+   * Builds the RPC options for one attempt. An infinite deadline sends no timeout, and an empty
+   * token makes the call anonymous.
+   */
   #rpcOptions(
     signal: AbortSignal | undefined,
     deadlineMs: number,
@@ -177,7 +200,10 @@ export class Caller {
     return options;
   }
 
-  /** The login goes on for other callers when this one gives up. */
+  /**
+   * Waits for a token. If this call times out or is cancelled, the shared login continues for other
+   * calls.
+   */
   async #logIn(
     tokens: TokenSource,
     signal: AbortSignal | undefined,
@@ -185,7 +211,8 @@ export class Caller {
   ): Promise<string> {
     const login = signal ? orAborted(tokens.get(), signal) : tokens.get();
     try {
-      // The login's own limit may be the same, and its failure tells more: it gets the moment to come first.
+      // The login may have the same deadline as this call, and its own error is more informative.
+      // The grace period lets that error arrive first.
       const token = await waitAtMost(
         this.clock,
         deadlineMs + loginGraceMs - this.clock.now(),

@@ -1,8 +1,11 @@
-// Names that callers choose from, such as relations and orders.
+// Looks up enumerated options, such as comparison operators and sort orders, by name.
 
 import { invalidArgument } from "./errors.ts";
 
-/** What `choices` has under `name`. Throws for other names: a message without the field would mean the first choice. */
+/**
+ * Returns `choices[name]`. Throws for an unknown name, because an unset protobuf enum field would
+ * silently select the first value.
+ */
 export function chosen<Name extends string, Choice>(
   choices: Readonly<Record<Name, Choice>>,
   name: Name,

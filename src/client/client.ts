@@ -1,5 +1,5 @@
-// The client: calls to Portal or etcd, grouped by feature. It owns its connections and its two shared
-// streams (watches, lease renewals), and closes them.
+// The client for Portal and etcd. It owns its connections and two shared streams, one for watches
+// and one for lease renewals, and closes them in `close`.
 
 import { hint } from "../base/options/lenient-rules.ts";
 import { Kind } from "../base/options/option-rules.ts";
@@ -25,34 +25,52 @@ import { WatchMultiplexer } from "./watch-multiplexer.ts";
 
 export interface ClientOptions {
   /**
-   * `host:port`, `http://host:port`, `https://host:port` or `unix:/path`; tried in turn when one
-   * fails. Default: 127.0.0.1:2379.
+   * Server addresses, as `host:port`, `http://host:port`, `https://host:port` or `unix:/path`. When
+   * one fails, the client tries the next. Defaults to 127.0.0.1:2379.
    */
   readonly endpoints?: string | readonly string[];
-  /** Certificates. TLS is used when this is given or an endpoint says https. */
+  /**
+   * TLS settings. The client uses TLS if this option is set or an endpoint has the https scheme.
+   */
   readonly tls?: TlsOptions;
   readonly auth?: Credentials;
-  /** For a call that gives none, retries included. Default 10,000; `Infinity` is no limit (0, deprecated, too). */
+  /**
+   * Default time limit for a call, including retries. Defaults to 10,000. `Infinity` disables the
+   * limit, as does the deprecated value 0.
+   */
   readonly timeoutMs?: number;
-  /** How long to try one endpoint before the next. Default 5,000. */
+  /**
+   * Time limit for connecting to one endpoint before the client tries the next. Defaults to 5,000.
+   */
   readonly connectTimeoutMs?: number;
-  /** Default: 12 attempts, 25 ms to 1,000 ms apart. Writes are repeated only when surely not executed. */
+  /**
+   * Retry policy. The default is 12 attempts with a backoff from 25 ms to 1,000 ms. A write is
+   * retried only if it was certainly not executed.
+   */
   readonly retry?: Partial<RetryOptions>;
-  /** The largest reply that is accepted. Default 256 MiB. */
+  /** Maximum size of a response. Defaults to 256 MiB. */
   readonly maxReceiveMessageBytes?: number;
-  /** All keys are seen under this prefix. */
+  /**
+   * A prefix that the client adds to every key that it sends and strips from every key that it
+   * returns.
+   */
   readonly namespace?: Bytes;
-  /** Keeps the process alive also without a call, a watch or a lease that is renewed. Default false. */
+  /**
+   * Keeps the process alive even when no call, watch or lease renewal is active. Defaults to false.
+   */
   readonly holdsProcess?: boolean;
 }
 
-/** What a test puts in the place of the world. */
+/** Replacements for the clock, randomness and transport, intended for tests. */
 export interface ClientDependencies {
   /** @internal */
   readonly transport?: Transport;
-  /** Leases count by it as it is: it should go on while the machine sleeps. */
+  /**
+   * The clock for timeouts and lease expiry. It should keep advancing while the machine is
+   * suspended.
+   */
   readonly clock?: Clock;
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random?: () => number;
 }
 
@@ -97,20 +115,20 @@ const clientRules = clientOptionRules<ClientOptions>(
 );
 
 /**
+ * A client for Portal or etcd. It connects when the first call is made.
+ *
  * ```ts
  * await using client = new Client({ endpoints: ["127.0.0.1:2379"] });
  * await client.put("greeting", "hello");
  * console.log((await client.get("greeting"))?.text);
  * ```
- *
- * Connects when the first call is made.
  */
 export class Client extends KeyspaceClient implements AsyncDisposable {
   readonly cluster: Cluster;
   readonly maintenance: Maintenance;
   readonly auth: Auth;
   readonly endpoints: readonly string[];
-  /** As it was given. */
+  /** The TLS options that were passed to the constructor. */
   readonly tls: TlsOptions | undefined;
   readonly #connections: Connections;
   readonly #options: ClientOptions;
@@ -131,20 +149,29 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
   }
 
   /**
-   * A client that does everything as the holder of `token` ("": as nobody), watches included, over this client's
-   * connections. Costs next to nothing; closing it ends what it does, and closing this client ends both.
+   * Returns a lightweight client that shares this client's connections but authenticates every call
+   * and watch with `token`. An empty token makes it anonymous.
+   *
+   * Closing the returned client stops only its own watches and lease renewals. Closing this client
+   * stops both.
    */
   as(token: string): Client {
     const transport = { ...this.#connections.transport, close: async () => {} };
     return new Client({ ...this.#options, auth: { token } }, { ...this.#dependencies, transport });
   }
 
-  /** A client of its own for other endpoints, e.g. those of one member; as this one in everything else. Close both. */
+  /**
+   * Returns an independent client with the same options but different endpoints, for example those
+   * of a single member. It must be closed separately.
+   */
   at(endpoints: readonly string[]): Client {
     return new Client({ ...this.#options, endpoints }, this.#dependencies);
   }
 
-  /** Ends watches and lease renewals (the leases live on until they expire), and the connections. */
+  /**
+   * Stops watches and lease renewals and closes the connections. Leases are not revoked and remain
+   * until they expire.
+   */
   async close(): Promise<void> {
     const { caller, multiplexer, keepAlive, transport } = this.#connections;
     if (caller.closed) return;
@@ -223,7 +250,7 @@ function tokenSource(
       const isOff =
         error instanceof StatusError && error.message === EtcdErrors.authNotEnabled.message;
       if (isOff) return "";
-      // Whatever call this was for has not been sent.
+      // The login failed, so the call that needed the token was never sent.
       throw toPortalError(error, true);
     }
   });

@@ -1,4 +1,4 @@
-// The members of the cluster.
+// Client for the Cluster service, which lists and changes the cluster's members.
 
 import { insteadOf } from "../base/options/lenient-rules.ts";
 import { Kind } from "../base/options/option-rules.ts";
@@ -10,7 +10,7 @@ import { headerOf, type ResponseHeader } from "./results.ts";
 
 export interface Member {
   readonly id: bigint;
-  /** Empty until the member has started for the first time. */
+  /** The member's name. It is empty until the member has started for the first time. */
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];

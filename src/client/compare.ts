@@ -1,4 +1,4 @@
-// The conditions of a transaction.
+// Builds the conditions of a transaction.
 
 import {
   Compare_CompareResult as CompareResult,
@@ -13,9 +13,12 @@ import type { Keyspace } from "./keyspace.ts";
 
 export type Relation = "=" | "!=" | ">" | "<";
 
-/** One condition. Make them with `compare`. With a range it must hold for every key in it. */
+/**
+ * A transaction condition, created with `compare`. A condition on a range must hold for every key
+ * in the range.
+ */
 export interface Comparison {
-  /** @deprecated Not for programs: `Txn.commit` calls it. */
+  /** @deprecated This method is internal. `Txn.commit` calls it. */
   toWire(keyspace: Keyspace): DeepPartial<WireCompare>;
 }
 

@@ -1,12 +1,14 @@
-// Who the client is. A name and a password become a token, asked for when the first call needs one and
-// again when the server calls it stale; callers that wait at the same time share one request. A server
-// without authentication gives none; then calls go without until one is refused for that.
+// Obtains and caches the client's auth token.
+//
+// The client logs in when the first call needs a token, and again when the server rejects the token
+// as stale. Concurrent callers share one login request. If authentication is disabled on the
+// server, calls carry no token until the server rejects one for lacking it.
 
 import { inRootContext } from "../base/async/call-context.ts";
 
 export type Credentials =
   | { readonly name: string; readonly password: string }
-  /** Made elsewhere, e.g. a signed JWT. It is not renewed. */
+  /** A token issued elsewhere, such as a signed JWT. The client does not refresh it. */
   | { readonly token: string };
 
 export class TokenSource {
@@ -14,17 +16,20 @@ export class TokenSource {
   #token: string | undefined;
   #pending: Promise<string> | undefined;
 
-  /** `authenticate` resolves to "" when the server has no authentication. */
+  /** `authenticate` must resolve to an empty string if authentication is disabled on the server. */
   constructor(authenticate: () => Promise<string>) {
     this.#authenticate = authenticate;
   }
 
-  /** Undefined: `get` has to ask for one. */
+  /** The cached token, or undefined if `get` must log in first. */
   get current(): string | undefined {
     return this.#token;
   }
 
-  /** Not cancelled with one caller's signal: others may wait for the same token. */
+  /**
+   * Returns the token, logging in if necessary. It takes no abort signal because several callers
+   * may share one login.
+   */
   async get(): Promise<string> {
     if (this.#token !== undefined) return this.#token;
     this.#pending ??= inRootContext(this.#authenticate).finally(() => {
@@ -34,7 +39,7 @@ export class TokenSource {
     return this.#token;
   }
 
-  /** Forgets `token`, unless a newer one has replaced it. */
+  /** Discards `token`, unless a newer token has already replaced it. */
   invalidate(token: string): void {
     if (this.#token === token) this.#token = undefined;
   }

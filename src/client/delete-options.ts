@@ -1,4 +1,4 @@
-// The options of a delete, alone or in a transaction.
+// Defines the options of a delete, which also apply inside a transaction.
 
 import { Kind } from "../base/options/option-rules.ts";
 import type { CallOptions } from "./call-options.ts";
@@ -6,7 +6,7 @@ import { callKinds, clientOptionRules } from "./call-options.ts";
 import { rangeAdvice } from "./key-range.ts";
 
 export interface DeleteOptions extends CallOptions {
-  /** Return what the deleted keys held. */
+  /** Returns the deleted key-value pairs in the result. */
   readonly prevKv?: boolean;
 }
 

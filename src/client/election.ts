@@ -1,5 +1,6 @@
-// An election: of all candidates under a name one leads, and says something that everyone can read and watch. A
-// leader that dies is followed by the next candidate when its lease ends. The keys are those of etcd's own recipe.
+// Leader election. One of the candidates for a name is the leader and publishes a value that any
+// client can read or watch. If the leader dies, the next candidate takes over when the leader's
+// lease expires. The key layout matches etcd's election recipe.
 
 import { Status } from "../base/status.ts";
 import type { Bytes } from "./bytes.ts";
@@ -10,7 +11,9 @@ import type { KeyValue } from "./key-value.ts";
 import type { LockOptions, Queues } from "./queues.ts";
 import { Turn, type TurnDependencies } from "./turn.ts";
 
-/** As for locks: the lease, or the TTL of its own one, and what stops waiting. */
+/**
+ * Options for a campaign. They are the same as for a lock: a lease or TTL, a timeout and a signal.
+ */
 export type CampaignOptions = LockOptions;
 
 export class Election {
@@ -23,21 +26,26 @@ export class Election {
     this.name = name;
   }
 
-  /** Stands as a candidate and waits until elected. `value` is what the leader says. */
+  /**
+   * Joins the election and waits until this candidate is elected. `value` is published as the
+   * leader's value.
+   */
   async campaign(value: Bytes, options: CampaignOptions = {}): Promise<Leadership> {
     const wish = { name: this.name, value: toBytes(value), waits: true } as const;
     return new Leadership(await this.#queues.take(wish, options));
   }
 
-  /** The leader's key and what it says; undefined while nobody leads. */
+  /** Returns the leader's key and value, or undefined if there is no leader. */
   async leader(options: CallOptions = {}): Promise<KeyValue | undefined> {
     const first = await this.#queues.named(this.name, options).first();
     return first && this.#queues.keyspace.keyValue(first.kv);
   }
 
   /**
-   * The leader now, and then every time that another leads or the leader says something new. May leave out what was
-   * replaced soon; always comes to the latest. Ends when the loop is left; throws when the signal aborts.
+   * Yields the current leader, and then each change of the leader or its value. Short-lived values
+   * may be skipped, but the latest one is always delivered.
+   *
+   * Leaving the loop stops the observation. The generator throws when the signal aborts.
    */
   async *observe(options: { readonly signal?: AbortSignal } = {}): AsyncGenerator<KeyValue, void> {
     for await (const { kv } of this.#queues.named(this.name, options).observe()) {
@@ -46,7 +54,7 @@ export class Election {
   }
 }
 
-/** Held by who leads, until it resigns or its lease is lost. */
+/** The elected candidate's handle. It is valid until the leader resigns or loses its lease. */
 export class Leadership extends Turn {
   readonly #say: TurnDependencies["say"];
   #isDeposed = false;
@@ -57,19 +65,25 @@ export class Leadership extends Turn {
     this.#say = parts.say;
   }
 
-  /** False once it has resigned, its lease ended, or `proclaim` found its key gone. */
+  /**
+   * False once the leader has resigned, its lease has ended or `proclaim` has found its key
+   * deleted.
+   */
   override get held(): boolean {
     return !this.#isDeposed && super.held;
   }
 
-  /** Says something new. Rejects with FAILED_PRECONDITION when the leadership is lost. */
+  /** Publishes a new value. Rejects with FAILED_PRECONDITION if leadership has been lost. */
   async proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
     if (await this.#say(toBytes(value), options)) return;
     this.#isDeposed = true;
     throw new PortalError(Status.FAILED_PRECONDITION, "election: not leader");
   }
 
-  /** Stands down; the next candidate leads. When that fails, it may be called again. */
+  /**
+   * Gives up leadership, so that the next candidate is elected. If it fails, it can be called
+   * again.
+   */
   resign(): Promise<void> {
     return this[Symbol.asyncDispose]();
   }

@@ -1,4 +1,4 @@
-// Endpoints as people write them: `host`, `host:port`, `http://…`, `https://…`, `unix:/path`.
+// Parses endpoints of the forms `host`, `host:port`, `http://…`, `https://…` and `unix:/path`.
 
 import { formatAddress, parseRemoteAddress, splitScheme } from "../base/text/address.ts";
 import { invalidArgument, type PortalError } from "./errors.ts";
@@ -9,7 +9,7 @@ export type Endpoint =
   | { readonly kind: "tcp"; readonly host: string; readonly port: number; readonly secure: boolean }
   | { readonly kind: "unix"; readonly path: string; readonly secure: boolean };
 
-/** Throws a PortalError (INVALID_ARGUMENT) for what is not an endpoint. */
+/** Parses an endpoint. Throws a `PortalError` with INVALID_ARGUMENT if it is malformed. */
 export function parseEndpoint(text: string): Endpoint {
   const { scheme, rest } = splitScheme(text.trim());
   const secure = scheme.endsWith("s");
@@ -25,7 +25,7 @@ export function parseEndpoint(text: string): Endpoint {
   return { kind: "tcp", ...address, secure };
 }
 
-/** `host:port` or the socket's path, for messages. */
+/** Formats an endpoint for messages, as `host:port` or the socket path. */
 export function formatEndpoint(endpoint: Endpoint): string {
   if (endpoint.kind === "unix") return endpoint.path;
   return formatAddress(endpoint.host, endpoint.port);

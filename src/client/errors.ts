@@ -1,6 +1,6 @@
-// The errors of the client: one class with a gRPC code and a stable reason, so that nobody has to
-// compare texts. The reason is the name of etcd's status where the text is one of them, else the
-// name of the code.
+// The client's errors. Each has a gRPC status code and a stable `reason`, so callers do not need to
+// match message texts. The reason is the name of the etcd error if the message is one of etcd's,
+// and otherwise the name of the status code.
 
 import { Status, type StatusCode, StatusError, type StatusErrorOptions } from "../base/status.ts";
 import { causeOf } from "../rpc/grpc/failure-cause.ts";
@@ -28,14 +28,17 @@ const REASONS_BY_CODE = {
 
 export type CodeReason = (typeof REASONS_BY_CODE)[StatusCode];
 
-/** Why a call failed, e.g. "compacted", "leaseNotFound", "unavailable". Stable: branch on this. */
+/**
+ * The reason why a call failed, such as "compacted", "leaseNotFound" or "unavailable". These values
+ * are stable, so programs can branch on them.
+ */
 export type ErrorReason = EtcdErrorName | CodeReason | "leaseLost" | "closed";
 
 const reasonsByText: ReadonlyMap<string, EtcdErrorName> = new Map(
   Object.entries(EtcdErrors).map(([name, error]) => [error.message, name as EtcdErrorName]),
 );
 
-/** Every failure of a client's call that is not the caller's bug. */
+/** The base class of the errors with which client calls fail. */
 export class PortalError extends StatusError {
   override readonly name: string = "PortalError";
   readonly reason: ErrorReason;
@@ -50,10 +53,10 @@ export class PortalError extends StatusError {
   }
 }
 
-/** A watch or a read wanted history that has been compacted away. */
+/** A watch or read requested a revision that has been compacted. */
 export class CompactedError extends PortalError {
   override readonly name = "CompactedError";
-  /** The oldest revision that can still be watched; 0 when the server did not say. */
+  /** The oldest revision that can still be watched, or 0 if the server did not report it. */
   readonly compactRevision: number;
 
   constructor(compactRevision: number, options: ErrorOptions = {}) {
@@ -62,7 +65,10 @@ export class CompactedError extends PortalError {
   }
 }
 
-/** A lease ended before its holder let it go: it expired, was revoked, or could not be renewed in time. */
+/**
+ * A lease ended before its holder released it: it expired, was revoked or could not be renewed in
+ * time.
+ */
 export class LeaseLostError extends PortalError {
   override readonly name = "LeaseLostError";
   readonly leaseId: bigint;
@@ -76,7 +82,7 @@ export class LeaseLostError extends PortalError {
   }
 }
 
-/** The client, watcher or lease was closed while the call ran. */
+/** The client, watcher or lease was closed before or during the call. */
 export class ClosedError extends PortalError {
   override readonly name = "ClosedError";
 
@@ -115,14 +121,17 @@ export function cancelled(signal: AbortSignal): PortalError {
   });
 }
 
-/** For a call that has had no effect. */
+/** Returns a DEADLINE_EXCEEDED error for a call that was not executed. */
 export function timedOut(when: string): PortalError {
   return new PortalError(Status.DEADLINE_EXCEEDED, `context deadline exceeded ${when}`, {
     notExecuted: true,
   });
 }
 
-/** Cleans up after a failure, which is what must be told: what fails here a lease ends sooner or later. */
+/**
+ * Runs a best-effort cleanup and ignores any `PortalError` from it, so that it cannot mask the
+ * original failure. Keys that the cleanup leaves behind are deleted when their lease expires.
+ */
 export async function quietly(clean: () => Promise<unknown>): Promise<void> {
   try {
     await clean();
@@ -132,8 +141,8 @@ export async function quietly(clean: () => Promise<unknown>): Promise<void> {
 }
 
 /**
- * Any failure of the transport as a PortalError; what is not a StatusError is a bug and is left alone. `isUnsent`: what
- * failed came before the call itself.
+ * Converts a transport's `StatusError` to a `PortalError`. Any other error indicates a bug and is
+ * returned unchanged. Pass `isUnsent` if the failure occurred before the call itself was sent.
  */
 export function toPortalError(error: unknown, isUnsent = false): unknown {
   if (error instanceof PortalError || !(error instanceof StatusError)) return error;
@@ -150,7 +159,10 @@ export function toPortalError(error: unknown, isUnsent = false): unknown {
   });
 }
 
-/** The error behind a text that a server sent outside of a gRPC status, e.g. as a reason to cancel a watch. */
+/**
+ * Converts an error text that the server sent outside a gRPC status, such as a watch's cancel
+ * reason, to a `PortalError`.
+ */
 export function errorFromText(text: string): PortalError {
   const bare = text.replace(/^rpc error: code = \w+ desc = /, "");
   const reason = reasonsByText.get(bare);

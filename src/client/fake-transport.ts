@@ -1,12 +1,12 @@
-// A transport without a network, for tests: unary calls are answered by functions, streams are driven by
-// hand.
+// An in-memory transport for tests. Functions answer the unary calls, and the test drives the
+// streams directly.
 
 import { Wakeup } from "../base/async/wakeup.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { BidiStream, CallOptions } from "../rpc/grpc/types.ts";
 import type { Transport } from "./transport.ts";
 
-/** One bidirectional stream as the test, in the server's place, sees it. */
+/** The server side of a bidirectional stream, controlled by the test. */
 export class FakeStream<Request, Response> {
   readonly requests: Request[] = [];
   readonly options: CallOptions;
@@ -48,7 +48,7 @@ export class FakeStream<Request, Response> {
     return this.requests;
   }
 
-  /** The client's end. */
+  /** Returns the client side of the stream. */
   asBidi(): BidiStream<Request, Response> {
     const never = new Promise<never>(() => {});
     return {
@@ -79,7 +79,9 @@ export class FakeStream<Request, Response> {
   }
 }
 
-/** Missing methods answer UNIMPLEMENTED. */
+/**
+ * Builds a transport from the given handlers. Methods without a handler fail with UNIMPLEMENTED.
+ */
 export function fakeTransport(
   services: {
     readonly [Service in "kv" | "watch" | "lease" | "cluster" | "maintenance" | "auth"]?: Partial<

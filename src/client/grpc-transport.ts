@@ -1,5 +1,5 @@
-// The transport in production: one gRPC channel for all endpoints, which goes on to the next endpoint when
-// a connection is lost.
+// The production transport. It uses one gRPC channel for all endpoints, and the channel fails over
+// to the next endpoint when a connection is lost.
 
 import { formatAddress } from "../base/text/address.ts";
 import { Channel, type ChannelOptions } from "../rpc/grpc/client/channel.ts";
@@ -16,7 +16,7 @@ import {
 import { parseEndpoint } from "./endpoint.ts";
 import type { Transport } from "./transport.ts";
 
-/** As for node:tls: `ca`, `cert`, `key`, `rejectUnauthorized`, `servername` and the like. */
+/** The options of node:tls, such as `ca`, `cert`, `key`, `rejectUnauthorized` and `servername`. */
 export type TlsOptions = NonNullable<ChannelOptions["tls"]>;
 
 export interface TransportOptions {
@@ -27,11 +27,17 @@ export interface TransportOptions {
   readonly maxReceiveMessageBytes: number;
 }
 
-/** Below what etcd's servers take for too many pings (one in 5 s), above what a lease of a few seconds can bear. */
+/**
+ * HTTP/2 keepalive settings. The ping interval stays above etcd's enforced minimum of 5 s. As a
+ * result, a dead connection is detected too late to save a lease of only a few seconds.
+ */
 const KEEPALIVE = { timeMs: 10_000, timeoutMs: 5_000, permitWithoutStream: false } as const;
 const BACKOFF = { initialMs: 50, maxMs: 2_000 } as const;
 
-/** Throws a PortalError (INVALID_ARGUMENT) for an endpoint that can not be used. Connects with the first call. */
+/**
+ * Creates a transport that connects on its first call. Throws a `PortalError` with INVALID_ARGUMENT
+ * if an endpoint is malformed.
+ */
 export function connectTransport(options: TransportOptions): Transport {
   const endpoints = options.endpoints.map((text) => parseEndpoint(text));
   const isSecure = options.tls !== undefined || endpoints.some((endpoint) => endpoint.secure);

@@ -1,4 +1,4 @@
-// What programs import of the client.
+// The client's public exports.
 
 export type {
   Auth,

@@ -1,6 +1,8 @@
-// Keeps all leases of a client alive on one stream. Each is renewed every third of its TTL, counted from
-// when the renewal was sent, so that the client gives a lease up no later than the server does. The time in
-// which the machine slept counts: the server's clock went on.
+// Renews all of a client's leases over one stream.
+//
+// Each lease is renewed after a third of its TTL. The TTL is counted from the moment that the
+// renewal was sent, so the client considers a lease lost no later than the server does. Time during
+// which the machine was suspended counts too, because the server's clock kept running.
 
 import { inRootContext } from "../base/async/call-context.ts";
 import type { Clock, Timer } from "../io/time/clock.ts";
@@ -13,12 +15,15 @@ import type { Caller } from "./caller.ts";
 import type { Lease } from "./lease.ts";
 import { StandingStream } from "./standing-stream.ts";
 
-/** Who is told about one lease. */
+/** Receives the renewal results for one lease. */
 export interface Renewable {
   readonly id: bigint;
-  /** The object that stands for the lease in the program. */
+  /** The `Lease` object that the application holds. */
   readonly handle?: Lease;
-  /** `expiresAtMs`: by the clock of the KeepAlive, the lease lasts until then at least. */
+  /**
+   * Called after each renewal. The lease is valid at least until `expiresAtMs` on the `KeepAlive`
+   * clock.
+   */
   onRenewed(response: LeaseKeepAliveResponse, expiresAtMs: number): void;
   onLost(why: string, cause?: unknown): void;
 }
@@ -29,17 +34,29 @@ interface Entry {
   expiresAtMs: number;
   renewAtMs: number;
   sentAtMs: number;
-  /** When the questions were sent that this stream has not answered: it answers them in order. */
+  /**
+   * Send times of the renewals that the current stream has not answered yet. The server answers
+   * them in order.
+   */
   unansweredMs: number[];
 }
 
-/** While an answer is awaited, the question is not repeated sooner. */
+/** Minimum time before an unanswered renewal is sent again. */
 const repeatMinMs = 500;
-/** Timers stand still while the machine sleeps. So soon after it wakes up, a holder hears that its lease is over. */
+/**
+ * Maximum timer delay. Timers stop while the machine is suspended, so this bounds how long after a
+ * resume a holder learns that its lease has expired.
+ */
 const lookMs = 250;
-/** What is due within this share of its TTL is renewed along, so that many leases take few passes. */
+/**
+ * A lease that is due within this fraction of its TTL is renewed early, so that one pass handles
+ * many leases.
+ */
 const earlyShare = 1 / 30;
-/** A step of the wall clock that may have been a pause of a virtual machine, which no other clock shows. */
+/**
+ * A wall clock jump larger than this may mean that the virtual machine was paused, which no other
+ * clock reveals.
+ */
 const wallStepMs = 1_000;
 
 export class KeepAlive {
@@ -47,11 +64,11 @@ export class KeepAlive {
   readonly #entries = new Map<bigint, Entry>();
   readonly #stream: StandingStream<DeepPartial<LeaseKeepAliveRequest>, LeaseKeepAliveResponse>;
   #timer: Timer | undefined;
-  /** No lease needs anything before then. */
+  /** The earliest time at which any lease needs renewal or expires. */
   #dueAtMs = Number.POSITIVE_INFINITY;
   #lastFailure: unknown;
 
-  /** `clock` goes on while the machine sleeps. */
+  /** `clock` must keep advancing while the machine is suspended. */
   constructor(caller: Caller, clock: Clock) {
     this.clock = clock;
     this.#stream = new StandingStream(caller, {
@@ -64,7 +81,7 @@ export class KeepAlive {
     });
   }
 
-  /** `askedAtMs`: when the lease was asked for. */
+  /** Starts renewing a lease. `requestedAtMs` is the time at which the grant request was sent. */
   add(lease: Renewable, ttlSeconds: number, askedAtMs: number): void {
     const ttlMs = ttlSeconds * 1000;
     const entry: Entry = {
@@ -85,7 +102,7 @@ export class KeepAlive {
     return this.#entries.get(id)?.lease.handle;
   }
 
-  /** Stops renewing. The lease itself lives on until it expires. */
+  /** Stops renewing a lease. The lease remains on the server until it expires. */
   remove(id: bigint): void {
     this.#entries.delete(id);
     if (this.#entries.size > 0) return;
@@ -99,7 +116,10 @@ export class KeepAlive {
     await this.#stream.ended;
   }
 
-  /** What was asked on the broken stream may be lost: it is asked again on the next. */
+  /**
+   * Handles a broken stream. Unanswered renewals may have been lost, so they are sent again on the
+   * next stream.
+   */
   #interrupted(failure: unknown): void {
     this.#lastFailure = failure;
     for (const entry of this.#entries.values()) {
@@ -115,7 +135,8 @@ export class KeepAlive {
       this.#lose(entry, "it expired or was revoked");
       return;
     }
-    // Of a question that was repeated the answer may be to the first: the lease lasts from then on for sure, no longer.
+    // If the renewal was sent more than once, this response may answer the first attempt. Counting
+    // the TTL from the oldest send time is therefore the only safe choice.
     const sentAtMs = entry.unansweredMs.shift() ?? entry.expiresAtMs - entry.ttlMs;
     entry.ttlMs = response.TTL * 1000;
     entry.expiresAtMs = sentAtMs + entry.ttlMs;
@@ -124,7 +145,10 @@ export class KeepAlive {
     entry.lease.onRenewed(response, entry.expiresAtMs);
   }
 
-  /** Renews what is due, gives up what is over, and sets the timer for the next. */
+  /**
+   * Renews the leases that are due, reports expired ones as lost and sets the timer for the next
+   * pass.
+   */
   #pass(): void {
     const now = this.clock.now();
     this.#dueAtMs = Number.POSITIVE_INFINITY;
@@ -144,7 +168,7 @@ export class KeepAlive {
   }
 
   #plan({ renewAtMs, expiresAtMs }: Entry): void {
-    // Without a stream only the expiry matters; opening one makes a pass.
+    // While the stream is down, only expiry needs a timer. Opening the stream triggers a pass.
     const dueAtMs = this.#stream.isOpen ? Math.min(renewAtMs, expiresAtMs) : expiresAtMs;
     if (dueAtMs >= this.#dueAtMs) return;
     this.#dueAtMs = dueAtMs;
@@ -158,7 +182,8 @@ export class KeepAlive {
     this.#timer?.cancel();
     this.#timer = clock.setTimer(delayMs, () => {
       const now = clock.now();
-      // It may as well have been set, so nothing is given up for it: the server is asked.
+      // The jump may also be a mere clock adjustment, so no lease is declared lost. All leases are
+      // renewed immediately instead, and the server decides.
       const hasStepped = clock.wallNow() - now > wallAheadMs + wallStepMs;
       if (hasStepped) for (const entry of this.#entries.values()) entry.renewAtMs = now;
       if (hasStepped || now >= this.#dueAtMs) this.#pass();

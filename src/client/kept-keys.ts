@@ -1,6 +1,8 @@
-// Keys that are there as long as their owner is: they hang on one lease, renewed by the client's one stream. When
-// the lease is lost (a pause, a cut network, a cluster that was away), or somebody has deleted a key, they are written
-// again. What registers a service, a cache's peer or an address keeps it here.
+// Keeps keys in the store for as long as their owner is alive. Service registrations, cache peers
+// and endpoint addresses all use it.
+//
+// The keys share one lease. They are written again if another client deletes them, or if the lease
+// is lost because of a process pause, a network partition or a cluster outage.
 
 import { Backoff } from "../base/async/backoff.ts";
 import { markHandled } from "../base/async/mark-handled.ts";
@@ -19,13 +21,16 @@ import type { Lease } from "./lease.ts";
 import { op } from "./operation.ts";
 
 export interface KeptKeysOptions {
-  /** How long the keys outlive a process that dies. Rounded up to whole seconds; default 10,000. */
+  /**
+   * How long the keys remain after the process dies, rounded up to whole seconds. Defaults to
+   * 10,000.
+   */
   readonly ttlMs?: number;
   /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
-  /** How often it is looked whether all keys are still there. Default 30,000. */
+  /** Interval between checks that all keys still exist. Defaults to 30,000. */
   readonly checkMs?: number;
-  /** Hears of failures that are mended in the background. */
+  /** Receives the failures that are retried in the background. */
   readonly log?: Logger;
   readonly clock?: Clock;
 }
@@ -45,14 +50,16 @@ const rules = clientOptionRules<KeptKeysOptions>("KeptKeys", {
   clock: Kind.object,
 });
 
-/** etcd takes 128 steps in a transaction. */
+/** Stays below etcd's default limit of 128 operations per transaction. */
 const maxSteps = 100;
 
 /**
+ * A set of keys that exist while this object is open and its process is alive.
+ *
  * ```ts
  * const keys = new KeptKeys(client, { ttlMs: 5_000 });
  * await keys.put("peers/a", "127.0.0.1:9000");
- * await keys.close(); // the key goes at once
+ * await keys.close(); // Deletes the key immediately.
  * ```
  */
 export class KeptKeys implements AsyncDisposable {
@@ -63,9 +70,9 @@ export class KeptKeys implements AsyncDisposable {
   readonly #checkMs: number;
   readonly #backoff = new Backoff({ initialMs: 100, maxMs: 5_000, jitter: "half" });
   readonly #wanted = new Map<string, Uint8Array>();
-  /** Of the wanted keys, those that the current lease does not hold yet as they are wanted. */
+  /** Keys whose desired value has not been written under the current lease yet. */
   readonly #unwritten = new Set<string>();
-  /** What the current lease may still hold although nobody wants it any more. */
+  /** Keys that the owner has deleted but that may still exist under the current lease. */
   readonly #unwanted = new Set<string>();
   #lease: Lease | undefined;
   readonly #turns = new SerialQueue();
@@ -89,15 +96,17 @@ export class KeptKeys implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the key is there. Rejects with a PortalError when that did not work at once; it is tried again all the
-   * same, until the key is written, deleted or this is closed.
+   * Writes a key and resolves once it is stored. If the first attempt fails, the promise rejects
+   * with a `PortalError`, but retries continue in the background until the key is written or
+   * deleted, or this object is closed.
    */
   put(key: string, value: Bytes): Promise<void> {
     if (this.#isClosed) {
       return markHandled(Promise.reject(new ClosedError("The owner of the keys")));
     }
     try {
-      // One that can not be written would keep the others from being written.
+      // Validate the key and value now, because an invalid one would fail the transaction that also
+      // writes the other keys.
       this.#wanted.set(checkedKey(key), toBytes(value));
     } catch (error) {
       return Promise.reject(error);
@@ -108,8 +117,9 @@ export class KeptKeys implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the key is gone; if somebody else owns it by now, it stays. Rejects when that did not work at once; it is tried
-   * again all the same, since the lease goes on for the other keys.
+   * Deletes a key, unless another owner has taken it over. If the first attempt fails, the promise
+   * rejects, but retries continue in the background because the shared lease would otherwise keep
+   * the key alive.
    */
   delete(key: string): Promise<void> {
     if (this.#isClosed || !(this.#wanted.delete(key) || this.#unwanted.has(key))) {
@@ -120,7 +130,10 @@ export class KeptKeys implements AsyncDisposable {
     return markHandled(this.#write());
   }
 
-  /** All keys go, at once if the store can be reached, else with their lease. */
+  /**
+   * Removes all keys by revoking the lease. If the store is unreachable, they disappear when the
+   * lease expires.
+   */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -145,7 +158,8 @@ export class KeptKeys implements AsyncDisposable {
       const delayMs = this.#backoff.nextDelayMs();
       if (!this.#isClosed)
         this.#log.warn("cannot write the keys, trying again", { error, delayMs });
-      // The pause keeps the process alive in the place of the lease, unless the client is closed.
+      // With no lease renewal active, the retry timer must keep the process alive, unless the
+      // client is closed.
       this.#schedule(delayMs, () => this.#write(), { unref: hasReason(error, "closed") });
       throw error;
     }
@@ -168,7 +182,7 @@ export class KeptKeys implements AsyncDisposable {
         this.#forget(lease);
         continue;
       }
-      // Lost while the keys were written on it: they will go with it.
+      // The lease was lost during the write, so these keys will be deleted with it.
       if (this.#lease !== lease) continue;
       keys.forEach((key, i) => {
         if (this.#wanted.get(key) === values[i]) this.#unwritten.delete(key);
@@ -199,7 +213,7 @@ export class KeptKeys implements AsyncDisposable {
       if (this.#lease !== lease) return;
       this.#log.warn("the lease was lost, writing the keys again", { error });
       this.#forget(lease);
-      // A write that fails logs it, and sees to its next attempt.
+      // `#write` logs its own failures and schedules the retry.
       void this.#write().catch(() => undefined);
     });
     return lease;
@@ -212,7 +226,10 @@ export class KeptKeys implements AsyncDisposable {
     for (const key of this.#wanted.keys()) this.#unwritten.add(key);
   }
 
-  /** Writes what somebody has deleted: nobody else is told of a key that is as it should be. */
+  /**
+   * Restores keys that another client has deleted. Existing keys are not rewritten, so watchers see
+   * no spurious events.
+   */
   async #check(): Promise<void> {
     await this.#turns
       .run(async () => {
@@ -221,7 +238,7 @@ export class KeptKeys implements AsyncDisposable {
           const lease = this.#lease;
           const repairs = keys.slice(i, i + maxSteps / 2).flatMap((key) => {
             const value = this.#wanted.get(key);
-            if (value === undefined) return []; // Deleted meanwhile.
+            if (value === undefined) return []; // The owner deleted it meanwhile.
             const repair = this.#client.txn().when(compare.missing(key));
             return [repair.do(op.put(key, value, { lease }))];
           });
@@ -242,7 +259,7 @@ export class KeptKeys implements AsyncDisposable {
   ): void {
     this.#timer?.cancel();
     if (this.#isClosed || this.#wanted.size + this.#unwanted.size === 0) return;
-    // A write that fails logs it, and sees to its next attempt.
+    // `#write` logs its own failures and schedules the retry.
     const run = () => void work().catch(() => undefined);
     this.#timer = this.#clock.setTimer(delayMs, run, options);
   }

@@ -1,5 +1,5 @@
-// Which keys a call is about: one key, a prefix, an interval, or all of them, and the `key` and
-// `range_end` bytes that say so on the wire.
+// Selects the keys of a call (one key, a prefix, an interval or all keys) and encodes the selection
+// as the `key` and `range_end` fields of a request.
 
 import { prefixEnd as endOfPrefix } from "../base/bytes.ts";
 import { typeName, viewAsBytes } from "../base/encoding/to-bytes.ts";
@@ -9,24 +9,28 @@ import { type Bytes, toBytes } from "./bytes.ts";
 import { clientOptionRules } from "./call-options.ts";
 import { invalidArgument } from "./errors.ts";
 
-/** Several keys. `to` is exclusive. */
+/** A range of keys. `to` is exclusive. */
 export type KeyRange =
   | { readonly prefix: Bytes }
   | { readonly from: Bytes; readonly to?: Bytes }
   | { readonly all: true };
 
-/** One key, or several. */
+/** A single key or a range of keys. */
 export type KeySelector = Bytes | KeyRange;
 
-/** A range as requests carry it. An empty `rangeEnd` means the one key; a single zero byte means "to the end". */
+/**
+ * A range in wire format. An empty `rangeEnd` selects only `key`, and a single zero byte selects
+ * all keys from `key` onward.
+ */
 export interface WireRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
 }
 
-/** For options by which other clients of etcd say which keys are meant. */
+/** Advice for the options that other etcd clients use to select a range. */
 export const rangeAdvice: Readonly<Record<string, Advice>> = {
-  // A text is there when one object is both the range and the options.
+  // A string or byte value is tolerated, because callers may pass one object as both the range and
+  // the options.
   prefix: {
     text: "give { prefix } in the place of the key",
     isFatal: ({ prefix }) => !Kind.bytes.accepts(prefix),
@@ -36,25 +40,34 @@ export const rangeAdvice: Readonly<Record<string, Advice>> = {
 
 const selectorKinds = { prefix: Kind.any, from: Kind.any, to: Kind.any, all: Kind.any };
 const selectorRules = clientOptionRules("a range of keys", selectorKinds);
-/** An end under another name would be no end, and a delete would take all keys behind. */
+/**
+ * Strict rules for a range without `to`. A misspelled `to` would leave the range open-ended, and a
+ * delete would then remove every later key.
+ */
 const endlessRules = new OptionRules("a range of keys", selectorKinds);
-/** Texts that are no end, where one object is both the range and the options. */
+/**
+ * String options that are not a misspelled `to`. They appear when one object serves as both the
+ * range and the options.
+ */
 const textOptions: ReadonlySet<string> = new Set(["sortBy", "order", "ignore", "token"]);
 
 const NOTHING = new Uint8Array(0);
 const ZERO = Uint8Array.of(0);
 
-/** All keys that begin with `prefix`; with an empty prefix, all keys. */
+/** Selects all keys that start with `prefix`. An empty prefix selects every key. */
 export function prefix(prefix: Bytes): KeyRange {
   return { prefix };
 }
 
-/** All keys from `from` to before `to`, or to the end. */
+/**
+ * Selects the keys from `from` (inclusive) to `to` (exclusive). Without `to`, the range has no
+ * upper bound.
+ */
 export function range(from: Bytes, to?: Bytes): KeyRange {
   return to === undefined ? { from } : { from, to };
 }
 
-/** Every key there is. */
+/** Selects every key. */
 export const allKeys: KeyRange = Object.freeze({ all: true });
 
 export function isKeyRange(selector: KeySelector): selector is KeyRange {
@@ -92,12 +105,15 @@ function rangeOf(selector: KeyRange): WireRange {
   return { key, rangeEnd: selector.to === undefined ? ZERO : toBytes(selector.to) };
 }
 
-/** The first key after every key that begins with `prefix`; a single zero byte when there is none. */
+/**
+ * Returns the smallest key that sorts after all keys with this prefix, or a single zero byte if
+ * there is no such key.
+ */
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
   return endOfPrefix(prefix) ?? ZERO;
 }
 
-/** The first key after `key`. */
+/** Returns the smallest key that sorts after `key`. */
 export function keyAfter(key: Uint8Array): Uint8Array {
   const next = new Uint8Array(key.length + 1);
   next.set(key);

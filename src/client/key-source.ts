@@ -1,5 +1,5 @@
-// What it takes to follow keys: reading them as of one revision, and the changes after it. Keys are texts; values
-// are bytes, JSON by convention. `LiveView` keeps a picture up to date from it.
+// The interface that `LiveView` needs to mirror keys: a consistent read at one revision, and a
+// watch for the changes after it. Keys are strings, and values are bytes that usually hold JSON.
 
 import { Kind } from "../base/options/option-rules.ts";
 import { clientOptionRules } from "./call-options.ts";
@@ -11,12 +11,14 @@ import { watchUntilSetBack } from "./set-back.ts";
 export interface Entry {
   readonly key: string;
   readonly value: Uint8Array;
-  /** The revision that created it: new when it was deleted and written again. */
+  /**
+   * The revision at which the key was created. It changes if the key is deleted and written again.
+   */
   readonly createRevision: number;
   readonly modRevision: number;
 }
 
-/** All entries under some prefixes, as of one revision. */
+/** All entries under a set of prefixes, read at one revision. */
 export interface Snapshot {
   readonly revision: number;
   readonly entries: readonly Entry[];
@@ -24,33 +26,40 @@ export interface Snapshot {
 
 export interface KeyChange {
   readonly type: "put" | "delete";
-  /** After a deletion: its key and revisions, no value. */
+  /** The entry after the change. For a deletion, it has the key and revisions but no value. */
   readonly entry: Entry;
 }
 
-/** All calls reject with a PortalError when the store does not answer in time. */
+/**
+ * A source of snapshots and changes. Its calls reject with a `PortalError` if the store does not
+ * respond in time.
+ */
 export interface KeySource {
   read(prefixes: readonly string[]): Promise<Snapshot>;
   /**
-   * Changes after `revision`, in order, all of one revision together. Ends when `signal` aborts; throws when the store
-   * has forgotten that revision: read again then.
+   * Yields the changes after `revision` in order, and never splits a revision across batches.
+   * Returns when `signal` aborts. Throws if the revision has been compacted, in which case the
+   * caller must read again.
    */
   watch(prefix: string, revision: number, signal: AbortSignal): AsyncIterable<readonly KeyChange[]>;
 }
 
-/** How often a read begins again whose revision was compacted away while it went from page to page. */
+/** Maximum attempts for a paged read whose revision is compacted between pages. */
 const readAttempts = 5;
 
 const rules = clientOptionRules("ClientKeySource", { keysOnly: Kind.boolean });
 
 const noValue = new Uint8Array(0);
 
-/** The keys of Portal or etcd, in the client's namespace. */
+/** A `KeySource` that reads from Portal or etcd, within the client's namespace. */
 export class ClientKeySource implements KeySource {
   readonly #client: KeyspaceClient;
   readonly #keysOnly: boolean;
 
-  /** `keysOnly`: entries have no values, for a view that stays small however large the values are. */
+  /**
+   * With `keysOnly`, entries omit their values, which keeps a view small even if the values are
+   * large.
+   */
   constructor(client: KeyspaceClient, options: { readonly keysOnly?: boolean } = {}) {
     this.#client = client;
     this.#keysOnly = rules.read(options).keysOnly ?? false;
@@ -106,6 +115,7 @@ export class ClientKeySource implements KeySource {
 
 export function toEntry(kv: KeyValue): Entry {
   const { keyText: key, createRevision, modRevision } = kv;
-  // A copy: the value is a piece of a whole message, which would be kept with it.
+  // Copy the value. It is a view into the response buffer and would otherwise retain the whole
+  // response.
   return { key, value: new Uint8Array(kv.value), createRevision, modRevision };
 }

@@ -1,4 +1,4 @@
-// One key with its value and its place in history, as reads and watches return it.
+// A key with its value and revision metadata, as returned by reads and watches.
 
 import type { KeyValue as WireKeyValue } from "../wire/generated/kv.ts";
 import { toText } from "./bytes.ts";
@@ -6,13 +6,13 @@ import { toText } from "./bytes.ts";
 export class KeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** The revision at which the key came to be. */
+  /** The revision at which the key was created. */
   readonly createRevision: number;
-  /** The revision of its last change. */
+  /** The revision at which the key was last modified. */
   readonly modRevision: number;
-  /** How often it was written since it came to be; 1 for a new key. */
+  /** The number of writes since the key was created. A new key has version 1. */
   readonly version: number;
-  /** The lease that it is attached to; 0n for none. */
+  /** The ID of the lease that the key is attached to, or 0n if it has none. */
   readonly lease: bigint;
 
   /** @internal */
@@ -25,17 +25,17 @@ export class KeyValue {
     this.lease = wire.lease;
   }
 
-  /** The key as UTF-8. */
+  /** The key, decoded as UTF-8. */
   get keyText(): string {
     return toText(this.key);
   }
 
-  /** The value as UTF-8. */
+  /** The value, decoded as UTF-8. */
   get text(): string {
     return toText(this.value);
   }
 
-  /** The value parsed as JSON. Throws a SyntaxError when it is not. */
+  /** Parses the value as JSON. Throws a `SyntaxError` if it is not valid JSON. */
   json<Value = unknown>(): Value {
     return JSON.parse(this.text) as Value;
   }

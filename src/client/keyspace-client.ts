@@ -1,5 +1,5 @@
-// Everything of a client that is about keys, in one namespace: what it reads, writes, leases and watches
-// lies under the namespace's prefix, which the caller does not see.
+// The key-related part of the client: reads, writes, watches, leases, locks and elections within
+// one namespace. The namespace's prefix is added to and stripped from keys transparently.
 
 import type { Bytes } from "./bytes.ts";
 import type { DeleteOptions } from "./delete-options.ts";
@@ -19,7 +19,9 @@ import type { Txn } from "./txn.ts";
 import { Watcher, type WatchOptions } from "./watcher.ts";
 
 export class KeyspaceClient {
-  /** All calls about keys; the common ones are also methods of the client. */
+  /**
+   * The complete key-value API. The most common calls are also available directly on the client.
+   */
   readonly kv: Kv;
   readonly leases: Leases;
   readonly #keyspace: Keyspace;
@@ -35,7 +37,10 @@ export class KeyspaceClient {
     this.leases = shared.leases.under(keyspace);
   }
 
-  /** The same client under a further prefix. Close the client, not this. */
+  /**
+   * Returns a view of this client in which all keys have an additional prefix. The view shares the
+   * client's connections and does not need to be closed.
+   */
   namespace(prefix: Bytes): KeyspaceClient {
     return new KeyspaceClient(this.#keyspace.under(prefix), this.#shared);
   }
@@ -76,13 +81,15 @@ export class KeyspaceClient {
     });
   }
 
-  /** Asks the server to tell all watches that want `progressNotify` how far they have come. */
+  /**
+   * Asks the server to report the current revision to every watch that has `progressNotify` set.
+   */
   requestWatchProgress(): void {
     this.#shared.multiplexer.requestProgress();
   }
 
   /**
-   * Waits for a lock that one holder in the whole cluster has at a time.
+   * Acquires a cluster-wide mutual exclusion lock, waiting until it is available.
    *
    * ```ts
    * const lock = await client.lock("reports/nightly", { ttlMs: 10_000 });
@@ -97,18 +104,21 @@ export class KeyspaceClient {
     return new Lock(name, await this.#queues.take({ name, waits: true }, options));
   }
 
-  /** The lock, or undefined at once when somebody else has it. */
+  /** Acquires the lock without waiting. Resolves to undefined if it is already held. */
   async tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
     const turn = await this.#queues.take({ name, waits: false }, options);
     return turn && new Lock(name, turn);
   }
 
-  /** The election with this name: to stand in it, to see who leads, to watch it. */
+  /**
+   * Returns the election with this name, which is used to campaign and to read or observe the
+   * leader.
+   */
   election(name: string): Election {
     return new Election(this.#queues, name);
   }
 
-  /** A new lease that is kept alive: short for `leases.grant`. */
+  /** Grants a lease and keeps it alive. This is shorthand for `leases.grant`. */
   lease(options: LeaseOptions): Promise<Lease>;
   /** @deprecated Use `lease({ ttlMs })`. */
   lease(ttlSeconds: number, options?: GrantOptions): Promise<Lease>;

@@ -1,5 +1,5 @@
-// A namespace: all keys of a client seen under a fixed prefix, which callers never see. The empty
-// prefix is the whole store and costs nothing.
+// Translates keys between a namespace and the store by adding or stripping a fixed prefix. An empty
+// prefix covers the whole store and copies nothing.
 
 import type { KeyValue as WireKeyValue } from "../wire/generated/kv.ts";
 import { type Bytes, concatBytes, toBytes } from "./bytes.ts";
@@ -13,21 +13,25 @@ export class Keyspace {
     this.prefix = toBytes(prefix);
   }
 
-  /** A namespace inside this one. */
+  /** Returns a namespace nested inside this one. */
   under(prefix: Bytes): Keyspace {
     return new Keyspace(concatBytes(this.prefix, toBytes(prefix)));
   }
 
-  /** The key as the server knows it. */
+  /** Returns the key with the namespace's prefix added. */
   key(key: Uint8Array): Uint8Array {
     return this.prefix.length === 0 ? key : concatBytes(this.prefix, key);
   }
 
-  /** The range as the server knows it; one that is open-ended ends with the namespace. */
+  /**
+   * Returns the range with the namespace's prefix added. An open-ended range stops at the end of
+   * the namespace.
+   */
   range(range: WireRange): WireRange {
     if (this.prefix.length === 0) return range;
     const { key, rangeEnd } = range;
-    // A lone zero byte stands for "the first key", which in a namespace is the bare prefix.
+    // A single zero byte means "from the first key", and the first key of a namespace is the prefix
+    // itself.
     const fromStart = isOpenEnded(key) && rangeEnd.length > 0;
     return {
       key: fromStart ? this.prefix : this.key(key),
@@ -40,12 +44,12 @@ export class Keyspace {
     };
   }
 
-  /** What the caller gets to see of a stored pair. */
+  /** Converts a stored pair to a `KeyValue` without the namespace's prefix. */
   keyValue(wire: WireKeyValue): KeyValue {
     return new KeyValue(this.prefix.length === 0 ? wire : { ...wire, key: this.#strip(wire.key) });
   }
 
-  /** Those of `keys` that lie in the namespace, as the caller knows them. */
+  /** Returns the keys that belong to the namespace, without its prefix. */
   strip(keys: readonly Uint8Array[]): Uint8Array[] {
     const own = keys.filter(
       (key) => Buffer.compare(key.subarray(0, this.prefix.length), this.prefix) === 0,

@@ -1,4 +1,4 @@
-// Keys and values: get, put, delete, ranges, transactions, compaction.
+// Client for the KV service: reads, writes, deletes, transactions and compaction.
 
 import { Kind } from "../base/options/option-rules.ts";
 import type { Bytes } from "./bytes.ts";
@@ -39,17 +39,17 @@ export class Kv {
     this.#keyspace = keyspace;
   }
 
-  /** One key; undefined when it does not exist. */
+  /** Reads one key. Resolves to undefined if the key does not exist. */
   async get(key: Bytes, options: ReadOptions = {}): Promise<KeyValue | undefined> {
     return (await this.getAll(key, options)).kvs[0];
   }
 
-  /** All that `selector` selects, in one reply: see `pages` for what may be large. */
+  /** Reads all selected keys in one response. Use `pages` for ranges that may be large. */
   getAll(selector: KeySelector, options: RangeOptions = {}): Promise<RangeResult> {
     return this.#range(selector, options);
   }
 
-  /** How many keys there are; the keys are not transferred. */
+  /** Counts the selected keys without transferring them. */
   async count(selector: KeySelector, options: ReadOptions = {}): Promise<RangeResult> {
     return this.#range(selector, { ...options, countOnly: true });
   }
@@ -80,14 +80,16 @@ export class Kv {
     return deleteResult(response, this.#keyspace);
   }
 
-  /** An empty transaction to add to; see `Txn`. */
+  /** Returns an empty transaction builder. See `Txn`. */
   txn(): Txn {
     return new Txn(this.#caller, this.#keyspace, { conditions: [], success: [], failure: [] });
   }
 
   /**
-   * A range of any size in pages, all as of one revision, in key order, with bounded memory. Throws
-   * a CompactedError when that revision is compacted away meanwhile. The deadline is per page.
+   * Reads a range of any size in pages, in key order and with bounded memory. All pages are read at
+   * the same revision, and the timeout applies to each page separately.
+   *
+   * Throws a `CompactedError` if that revision is compacted before the last page.
    */
   async *pages(range: KeyRange, options: ScanOptions = {}): AsyncGenerator<RangeResult, void> {
     const { rangeEnd, key: first } = this.#keyspace.range(toWireRange(range));
@@ -111,12 +113,15 @@ export class Kv {
     }
   }
 
-  /** Like `pages`, pair by pair. */
+  /** Reads a range like `pages`, but yields one key-value pair at a time. */
   async *scan(range: KeyRange, options: ScanOptions = {}): AsyncGenerator<KeyValue, void> {
     for await (const page of this.pages(range, options)) yield* page.kvs;
   }
 
-  /** A range in chunks that the server chooses, in one call (RangeStream; etcd 3.7, Portal). */
+  /**
+   * Reads a range with a single RangeStream call, in chunks whose size the server chooses. Requires
+   * Portal or etcd 3.7.
+   */
   async *stream(selector: KeySelector, options: RangeOptions = {}): AsyncGenerator<RangeResult> {
     const request = rangeRequest(this.#keyspace.range(toWireRange(selector)), options);
     const { kv } = this.#caller.transport;
@@ -130,8 +135,8 @@ export class Kv {
   }
 
   /**
-   * Drops history before `revision`: reads and watches from before it fail with a CompactedError.
-   * With `physical`, resolves when the space is free for reuse.
+   * Discards the history before `revision`. Reads and watches of earlier revisions then fail with a
+   * `CompactedError`. With `physical`, the call resolves only when the space can be reused.
    */
   async compact(
     revision: number,

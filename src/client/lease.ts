@@ -1,4 +1,5 @@
-// A lease that this client holds: it is renewed in the background until it is released, revoked or lost.
+// A lease held by this client. It is renewed in the background until it is released, revoked or
+// lost.
 
 import { callAbortController } from "../base/async/call-signal.ts";
 import { invokeCallback } from "../base/async/invoke-callback.ts";
@@ -12,7 +13,7 @@ import { SeatGates } from "./seat-gates.ts";
 export interface LeaseRenewal {
   readonly header: ResponseHeader;
   readonly id: bigint;
-  /** From now. */
+  /** The lease's remaining lifetime after the renewal. */
   readonly ttlMs: number;
   /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds: number;
@@ -21,18 +22,18 @@ export interface LeaseRenewal {
 export interface LeaseTimeToLive {
   readonly header: ResponseHeader;
   readonly id: bigint;
-  /** What is left; less than 0 when there is no such lease. */
+  /** The remaining lifetime. It is negative if the lease does not exist. */
   readonly ttlMs: number;
   /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds: number;
   readonly grantedTtlMs: number;
   /** @deprecated Use `grantedTtlMs`. */
   readonly grantedTtlSeconds: number;
-  /** Attached keys; only with `keys`. */
+  /** The keys attached to the lease. The list is empty unless the `keys` option was set. */
   readonly keys: readonly Uint8Array[];
 }
 
-/** The calls that a lease makes about itself. */
+/** The subset of `Leases` that a `Lease` calls. */
 interface LeaseCalls {
   timeToLive(id: bigint, options?: CallOptions): Promise<LeaseTimeToLive>;
   keepAliveOnce(id: bigint, options?: CallOptions): Promise<LeaseRenewal>;
@@ -41,13 +42,15 @@ interface LeaseCalls {
 
 export class Lease implements AsyncDisposable {
   readonly id: bigint;
-  /** What the server granted, which may be more than was asked for. */
+  /** The TTL that the server granted, which may be longer than the requested one. */
   readonly grantedTtlMs: number;
   /** @deprecated Use `grantedTtlMs`. */
   readonly grantedTtlSeconds: number;
-  /** Of the reply that granted it. */
+  /** The header of the response that granted the lease. */
   readonly header: ResponseHeader;
-  /** Resolves when the lease is lost; never when it is revoked or released by its holder. */
+  /**
+   * Resolves when the lease is lost. It never resolves if the holder revokes or releases the lease.
+   */
   readonly lost: Promise<LeaseLostError>;
 
   readonly #leases: LeaseCalls;
@@ -70,12 +73,15 @@ export class Lease implements AsyncDisposable {
     },
     dependencies: {
       readonly leases: LeaseCalls;
-      /** The gates of another object for the same lease. */
+      /** Gates to share with another `Lease` object that has the same ID. */
       readonly gates?: SeatGates | undefined;
       readonly stopRenewing: () => void;
-      /** It is kept alive, and was not renewed in time. */
+      /** Reports whether automatic renewal is enabled and has missed this expiry time. */
       readonly isOver: (expiresAtMs: number) => boolean;
-      /** How far the clock that leases count by is ahead of the client's. */
+      /**
+       * Returns the total time that the machine was suspended, which is how far the lease clock is
+       * ahead of the client's clock.
+       */
       readonly sleptMs: () => number;
     },
   ) {
@@ -94,20 +100,27 @@ export class Lease implements AsyncDisposable {
     });
   }
 
-  /** Aborts, with a LeaseLostError as its reason, when the lease is lost: hand it to what depends on it. */
+  /**
+   * Aborts with a `LeaseLostError` when the lease is lost. Pass it to any work that depends on the
+   * lease.
+   */
   get signal(): AbortSignal {
     return this.#abort.signal;
   }
 
-  /** False once it was lost, revoked or released; after a pause of the process or a sleep of the machine already before `signal` aborts. */
+  /**
+   * False once the lease is lost, revoked or released. After a process pause or a machine suspend,
+   * it becomes false even before `signal` aborts.
+   */
   get held(): boolean {
     return this.#held && !this.#isOver(this.#expiresAtMs);
   }
 
   /**
-   * By the client's clock (`performance.now()`): the lease lasts until then at least, whatever happens, unless somebody
-   * revokes it. Counted from when the last renewal that was answered had been sent. That clock stands still while the
-   * machine sleeps, so a sleep makes this earlier.
+   * The time, on the client's clock (`performance.now()`), until which the lease is guaranteed to
+   * last unless it is revoked. It is counted from when the last acknowledged renewal was sent.
+   *
+   * The client's clock stops while the machine is suspended, so a suspend moves this value earlier.
    */
   get expiresAtMs(): number {
     return this.#expiresAtMs - this.#sleptMs();
@@ -127,12 +140,12 @@ export class Lease implements AsyncDisposable {
     return this.#leases.timeToLive(this.id, options);
   }
 
-  /** Renews at once, besides what happens in the background. */
+  /** Renews the lease immediately, in addition to the background renewals. */
   renew(options?: CallOptions): Promise<LeaseRenewal> {
     return markHandled(this.#leases.keepAliveOnce(this.id, options));
   }
 
-  /** Ends the lease: the keys attached to it are deleted. */
+  /** Revokes the lease, which deletes the keys attached to it. */
   revoke(options?: CallOptions): Promise<void> {
     this.release();
     return markHandled(this.#revoke(options));
@@ -142,28 +155,28 @@ export class Lease implements AsyncDisposable {
     try {
       await this.#leases.revoke(this.id, options);
     } catch (error) {
-      if (!hasReason(error, "leaseNotFound")) throw error; // It is gone, which is what was wanted.
+      if (!hasReason(error, "leaseNotFound")) throw error; // The lease has already ended.
     }
   }
 
-  /** Stops renewing; the lease and its keys live on until the TTL is over. */
+  /** Stops renewing the lease. The lease and its keys remain until the TTL expires. */
   release(): void {
     this.#held = false;
     this.#stopRenewing();
     this.#gates?.rejectWaiters();
   }
 
-  /** Revokes. */
+  /** Revokes the lease if it is still held. */
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#held) await this.revoke();
   }
 
-  /** @deprecated Not for programs: use `renew`. */
+  /** @deprecated This method is internal. Use `renew`. */
   noteRenewed(expiresAtMs: number): void {
     this.#expiresAtMs = expiresAtMs;
   }
 
-  /** @deprecated Not for programs: use `release` or `revoke`. */
+  /** @deprecated This method is internal. Use `release` or `revoke`. */
   noteLost(why: string, cause: unknown): void {
     if (!this.#held) return;
     this.#held = false;

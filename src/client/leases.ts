@@ -1,4 +1,4 @@
-// The lease calls.
+// Client for the Lease service, which grants, renews, inspects and revokes leases.
 
 import { AsyncResource } from "node:async_hooks";
 import { invokeCallback } from "../base/async/invoke-callback.ts";
@@ -19,15 +19,15 @@ import { headerOf, type ResponseHeader } from "./results.ts";
 import type { SeatGates } from "./seat-gates.ts";
 
 export interface GrantOptions extends CallOptions {
-  /** Default: the server chooses one. */
+  /** The ID of the new lease. By default, the server chooses one. */
   readonly id?: bigint;
-  /** Renew in the background. Default true. */
+  /** Whether to renew the lease in the background. Defaults to true. */
   readonly keepAlive?: boolean;
   readonly onRenewed?: (renewal: LeaseRenewal) => void;
 }
 
 export interface LeaseOptions extends GrantOptions {
-  /** How long it lasts without a renewal. Rounded up to whole seconds. */
+  /** How long the lease lasts without a renewal, rounded up to whole seconds. */
   readonly ttlMs: number;
 }
 
@@ -57,12 +57,12 @@ export class Leases {
     this.#keepAlive = keepAlive;
   }
 
-  /** @deprecated Not for programs: use `client.namespace(prefix).leases`. */
+  /** @deprecated This method is internal. Use `client.namespace(prefix).leases`. */
   under(keyspace: Keyspace): Leases {
     return new Leases(this.#caller, keyspace, this.#keepAlive);
   }
 
-  /** A new lease, kept alive until it is released, revoked or lost. */
+  /** Grants a lease and keeps it alive until it is released, revoked or lost. */
   grant(options: LeaseOptions): Promise<Lease>;
   /** @deprecated Use `grant({ ttlMs })`. */
   grant(ttlSeconds: number, options?: GrantOptions): Promise<Lease>;
@@ -93,7 +93,10 @@ export class Leases {
     return this.#hold(grant, startedMs, options);
   }
 
-  /** Takes over a lease that exists, and keeps it alive. Rejects with "leaseNotFound" when it does not. */
+  /**
+   * Starts keeping an existing lease alive. Rejects with the reason "leaseNotFound" if the lease
+   * does not exist.
+   */
   async keepAlive(
     id: bigint,
     options: CallOptions & Pick<GrantOptions, "onRenewed"> = {},
@@ -106,7 +109,7 @@ export class Leases {
     return this.#hold(grant, startedMs, options, this.#keepAlive.handleOf(id)?.gates);
   }
 
-  /** Renews once. Rejects with "leaseNotFound" when there is no such lease. */
+  /** Renews a lease once. Rejects with the reason "leaseNotFound" if the lease does not exist. */
   keepAliveOnce(id: bigint, options: CallOptions = {}): Promise<LeaseRenewal> {
     return markHandled(this.#keepAliveOnce(id, options));
   }
@@ -116,11 +119,11 @@ export class Leases {
     const response = await this.#caller.unary(
       async (rpc) => {
         const stream = this.#caller.transport.lease.leaseKeepAlive(rpc);
-        stream.write({ ID }).catch(() => {}); // The loop below rejects as well.
+        stream.write({ ID }).catch(() => {}); // The loop below sees the same error.
         for await (const answer of stream) return answer;
         throw new PortalError(Status.UNAVAILABLE, "Keep-alive stream ended without an answer");
       },
-      "read", // Renewing twice does no harm.
+      "read", // A renewal is idempotent, so it is safe to retry.
       options,
       rules,
     );
@@ -221,7 +224,10 @@ export class Leases {
   }
 }
 
-/** The store counts in seconds. What is no number would get the shortest lease that there is. */
+/**
+ * Rounds a TTL up to the whole seconds that the store uses. Throws for a non-numeric TTL, which
+ * would otherwise get the shortest possible lease.
+ */
 function wholeSeconds(ttlSeconds: number): number {
   const seconds = Math.ceil(Number(String(ttlSeconds)));
   if (Number.isSafeInteger(seconds)) return seconds;
@@ -229,7 +235,7 @@ function wholeSeconds(ttlSeconds: number): number {
   throw invalidArgument(text);
 }
 
-/** A message without an id would ask about the lease 0. */
+/** Validates a lease ID. A request without one would silently refer to lease 0. */
 function checkedId(id: bigint): bigint {
   if (["bigint", "number", "string"].includes(typeof id)) return id;
   throw invalidArgument(`Cannot tell which lease is meant by ${typeName(id)}: give its id`);

@@ -1,6 +1,8 @@
-// A view of some prefixes that stays up to date: read once, then kept by a watch. Changes come in their order, and
-// all of one transaction at a time. When the watch fails, or history that it needs is gone, it reads again; while
-// watches keep failing that amounts to polling, at growing intervals up to five seconds.
+// An in-memory mirror of the keys under a set of prefixes. It reads them once and then applies
+// changes from a watch, in order and one whole transaction at a time.
+//
+// If the watch fails or its revision is compacted, the view reads all keys again. While watches
+// keep failing, this amounts to polling with a backoff of up to five seconds.
 
 import { Backoff } from "../base/async/backoff.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
@@ -12,13 +14,16 @@ import { hasReason, invalidArgument, isCompacted } from "./errors.ts";
 import type { Entry, KeyChange, KeySource, Snapshot } from "./key-source.ts";
 
 export interface LiveViewOptions {
-  /** Whoever begins alike is watched as one: the longest prefix that all have in common. */
+  /** The prefixes to mirror. A single watch on their longest common prefix covers all of them. */
   readonly prefixes: readonly string[];
-  /** Keys and values together. When there is more, the view stays as it was and says so. Default 256 MiB. */
+  /**
+   * Maximum total size of keys and values. If the data exceeds it, the view keeps its previous
+   * contents and sets `failure`. Defaults to 256 MiB.
+   */
   readonly bytesMax?: number;
   /**
-   * Told after the changes are in the view. After reading again these are the differences: whoever follows them sees
-   * every key in its latest state, but not each state on the way.
+   * Called after changes have been applied to the view. After a full re-read, it receives only the
+   * differences, so it sees the latest state of every key but may miss intermediate states.
    */
   readonly onChange?: (changes: readonly KeyChange[]) => void;
 }
@@ -36,6 +41,8 @@ const rules = clientOptionRules<LiveViewOptions>("LiveView", {
 });
 
 /**
+ * An in-memory mirror of the keys under a set of prefixes, kept current by a watch.
+ *
  * ```ts
  * const view = new LiveView({ prefixes: ["jobs/"] }, { store: new ClientKeySource(client) });
  * await view.ready;
@@ -44,7 +51,7 @@ const rules = clientOptionRules<LiveViewOptions>("LiveView", {
  * ```
  */
 export class LiveView implements AsyncDisposable {
-  /** Resolves when everything has been read for the first time; also when the view is closed before that. */
+  /** Resolves after the initial read, or when the view is closed if that happens first. */
   readonly ready: Promise<void>;
   readonly #options: LiveViewOptions;
   readonly #store: KeySource;
@@ -77,17 +84,20 @@ export class LiveView implements AsyncDisposable {
     this.#running = this.#run();
   }
 
-  /** The store's revision up to which the view has everything; 0 before it is ready. */
+  /** The store revision that the view reflects, or 0 before the initial read. */
   get revision(): number {
     return this.#revision;
   }
 
-  /** Why the view is not kept up to date at the moment; undefined while it is. */
+  /** The error that currently prevents updates, or undefined while the view is healthy. */
   get failure(): unknown {
     return this.#failure;
   }
 
-  /** All entries under one of the view's prefixes. The map is the live one. */
+  /**
+   * Returns the entries under one of the view's prefixes. The map is not a copy and changes with
+   * the view.
+   */
   under(prefix: string): ReadonlyMap<string, Entry> {
     const entries = this.#byPrefix.get(prefix);
     if (!entries) throw new TypeError(`The view is of other prefixes than ${prefix}`);
@@ -99,8 +109,8 @@ export class LiveView implements AsyncDisposable {
   }
 
   /**
-   * Waits until the view has come so far, as after a commit of one's own under its prefixes. False when that takes longer than
-   * `timeoutMs`, or the view is closed.
+   * Waits until the view reflects `revision`, for example to read back a write under one of its
+   * prefixes. Resolves to false if `timeoutMs` elapses or the view is closed first.
    */
   async reaches(revision: number, timeoutMs = 5_000): Promise<boolean> {
     const deadlineMs = this.#clock.now() + timeoutMs;
@@ -112,7 +122,7 @@ export class LiveView implements AsyncDisposable {
     return true;
   }
 
-  /** Resolves when nothing of it goes on any more. */
+  /** Stops the view and resolves when its background work has finished. */
   async close(): Promise<void> {
     this.#abort.abort();
     this.#wakeup.wake();
@@ -218,7 +228,8 @@ export class LiveView implements AsyncDisposable {
 
   /** Resolves at the next change, when the view is closed, or after `timeoutMs`. */
   #changed(timeoutMs: number): Promise<void> {
-    // As its watch does, a pause keeps the process alive, unless the client is closed.
+    // Like the watch that it replaces, the backoff timer keeps the process alive unless the client
+    // is closed.
     const unref = hasReason(this.#failure, "closed");
     return this.#wakeup.waitAtMost(this.#clock, timeoutMs, { unref });
   }

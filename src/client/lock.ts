@@ -1,4 +1,5 @@
-// A named lock that one holder in the whole cluster has at a time. Fair: who waits gets it in the order of asking.
+// A named, cluster-wide mutual exclusion lock. It is fair: contenders acquire it in the order in
+// which they requested it.
 
 import type { LockOptions } from "./queues.ts";
 import { Turn, type TurnDependencies } from "./turn.ts";
@@ -17,7 +18,10 @@ export class Lock extends Turn {
     this.name = name;
   }
 
-  /** Gives it back; the next in line has it at once. When that fails, it may be called again. */
+  /**
+   * Releases the lock, which passes immediately to the next contender. If the call fails, it can be
+   * repeated.
+   */
   unlock(): Promise<void> {
     return this[Symbol.asyncDispose]();
   }

@@ -1,5 +1,7 @@
-// How one member fares. These calls are answered by the member that gets them; a client with several
-// endpoints asks whichever it is connected to, so ask with `new Client({ endpoints: [one] })`.
+// Client for the Maintenance service: status, hashes, snapshots, alarms and defragmentation.
+//
+// Each call is handled by the member that receives it. A client with several endpoints may be
+// connected to any of them, so use a client with a single endpoint to address a specific member.
 
 import { Kind } from "../base/options/option-rules.ts";
 import {
@@ -18,8 +20,8 @@ import { headerOf, type ResponseHeader } from "./results.ts";
 
 export interface SnapshotOptions extends CallOptions {
   /**
-   * Asks for the database's own files, which are saved and restored many times as fast, but by Portal alone. An etcd
-   * sends its own format all the same.
+   * Requests an archive of the database's own files. An archive is much faster to save and restore,
+   * but only Portal can read it. etcd ignores this option and sends its usual format.
    */
   readonly archive?: boolean;
 }
@@ -47,9 +49,9 @@ export interface MemberStatus {
   readonly storageVersion: string;
   readonly dbSizeBytes: number;
   readonly dbSizeInUseBytes: number;
-  /** 0 when the server did not say. */
+  /** The database quota, or 0 if the server did not report one. */
   readonly dbQuotaBytes: number;
-  /** The member that leads, in this member's eyes; 0n when none does. */
+  /** The ID of the leader as known to this member, or 0n if it knows of none. */
   readonly leader: bigint;
   readonly raftIndex: number;
   readonly raftTerm: number;
@@ -66,16 +68,19 @@ export interface Hash {
 
 export interface KvHash extends Hash {
   readonly hashRevision: number;
-  /** -1 when nothing has been compacted. */
+  /** The revision of the last compaction, or -1 if there has been none. */
   readonly compactRevision: number;
 }
 
-/** Part of a snapshot: a database file as etcd keeps it, then the SHA-256 of the file. */
+/**
+ * A chunk of a snapshot stream. The stream consists of a database file in etcd's format, followed
+ * by the file's SHA-256 hash.
+ */
 export interface SnapshotPart {
   readonly bytes: Uint8Array;
-  /** Of the file, without the hash, after this part. */
+  /** The number of bytes of the file that follow this chunk, excluding the hash. */
   readonly remainingBytes: number;
-  /** Of the storage, e.g. "3.7.0"; empty from an etcd before 3.6. */
+  /** The storage version, such as "3.7.0". It is empty for etcd versions before 3.6. */
   readonly version: string;
 }
 
@@ -116,14 +121,17 @@ export class Maintenance {
     return memberStatus(response);
   }
 
-  /** The hash of the whole database file; comparable only between equal files. */
+  /** Returns a hash of the whole database file. It is useful only for comparing identical files. */
   async hash(options: CallOptions = {}): Promise<Hash> {
     const { maintenance } = this.#caller.transport;
     const response = await this.#caller.unary((rpc) => maintenance.hash({}, rpc), "read", options);
     return { header: headerOf(response), hash: response.hash };
   }
 
-  /** The hash of all history up to `revision` (0: now); equal on all members that agree. */
+  /**
+   * Returns a hash of the key history up to `revision`, where 0 means the current revision.
+   * Consistent members return the same hash.
+   */
   async hashKv(revision = 0, options: CallOptions = {}): Promise<KvHash> {
     const { maintenance } = this.#caller.transport;
     const response = await this.#caller.unary(
@@ -140,8 +148,8 @@ export class Maintenance {
   }
 
   /**
-   * One member's whole database as of now, part by part. Waits for the reader. Without `timeoutMs` it may take as
-   * long as it does.
+   * Streams a point-in-time copy of one member's database in chunks, with backpressure. The call
+   * has no time limit unless `timeoutMs` is set.
    */
   async *snapshot(options: SnapshotOptions = {}): AsyncGenerator<SnapshotPart, void> {
     const checked = snapshotRules.read(options);
@@ -156,7 +164,7 @@ export class Maintenance {
     }
   }
 
-  /** Makes another member with a vote the leader. Only the leader can: ask it alone. */
+  /** Transfers leadership to another voting member. The call must be sent to the current leader. */
   async moveLeader(to: bigint, options: CallOptions = {}): Promise<void> {
     const { maintenance } = this.#caller.transport;
     await this.#caller.unary(
@@ -166,7 +174,7 @@ export class Maintenance {
     );
   }
 
-  /** The alarms that are raised in the cluster. */
+  /** Lists the cluster's active alarms. */
   async alarms(options: CallOptions = {}): Promise<AlarmList> {
     const { maintenance } = this.#caller.transport;
     const request = { action: AlarmAction.GET, memberID: 0n, alarm: AlarmType.NONE };
@@ -178,7 +186,7 @@ export class Maintenance {
     return alarmList(response);
   }
 
-  /** Ends one alarm, as `alarms` shows it. Its cause must be gone, or it comes back. */
+  /** Clears an alarm that `alarms` returned. The alarm is raised again if its cause persists. */
   async disarm(alarm: Alarm, options: CallOptions = {}): Promise<AlarmList> {
     const { maintenance } = this.#caller.transport;
     const request = {
@@ -194,7 +202,10 @@ export class Maintenance {
     return alarmList(response);
   }
 
-  /** Gives space that the member's database does not use back to its disk. Ask one member at a time. */
+  /**
+   * Returns the unused space in the member's database to the file system. Defragment one member at
+   * a time.
+   */
   async defragment(options: CallOptions = {}): Promise<ResponseHeader> {
     const { maintenance } = this.#caller.transport;
     const response = await this.#caller.unary(
@@ -205,7 +216,10 @@ export class Maintenance {
     return headerOf(response);
   }
 
-  /** Prepares the cluster for members of the version before, e.g. "3.6"; resolves to the cluster's version. */
+  /**
+   * Validates, enables or cancels a downgrade to the previous version, such as "3.6". Resolves to
+   * the cluster's version.
+   */
   async downgrade(
     action: "validate" | "enable" | "cancel",
     targetVersion = "",

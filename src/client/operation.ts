@@ -1,4 +1,4 @@
-// The operations that a transaction can hold, each with the type of its result.
+// Builds the operations of a transaction. Each operation carries the type of its result.
 
 import type { DeepPartial, RequestOp, ResponseOp } from "../wire/generated/rpc.ts";
 import type { Bytes } from "./bytes.ts";
@@ -17,21 +17,21 @@ import {
   rangeResult,
 } from "./results.ts";
 
-/** One step of a transaction. Make them with `op`. */
+/** An operation in a transaction, created with `op`. */
 export interface Operation<Result> {
   readonly writes: boolean;
-  /** @deprecated Not for programs: `Txn.commit` calls it. */
+  /** @deprecated This method is internal. `Txn.commit` calls it. */
   toWire(keyspace: Keyspace): DeepPartial<RequestOp>;
-  /** @deprecated Not for programs: `Txn.commit` calls it. */
+  /** @deprecated This method is internal. `Txn.commit` calls it. */
   fromWire(response: ResponseOp, keyspace: Keyspace): Result;
 }
 
-/** The results of a list of operations, in their order. */
+/** The result types of a list of operations, in the same order. */
 export type OperationResults<Operations extends readonly Operation<unknown>[]> = {
   [Index in keyof Operations]: Operations[Index] extends Operation<infer Result> ? Result : never;
 };
 
-/** The options of a call, without what only the whole transaction has. */
+/** A call's options without those that apply only to the transaction as a whole. */
 export type StepOptions<Options> = Omit<Options, "signal" | "timeoutMs" | "deadline">;
 
 export const op = {
@@ -50,7 +50,7 @@ export const op = {
     };
   },
 
-  /** One key; undefined when it does not exist. */
+  /** Reads one key. The result is undefined if the key does not exist. */
   get(key: Bytes, options: StepOptions<RangeOptions> = {}): Operation<KeyValue | undefined> {
     const all = op.getAll(key, options);
     return {
@@ -102,7 +102,9 @@ export const op = {
 
 type ResponseCase = NonNullable<ResponseOp["response"]>["$case"];
 
-/** The body of `response`. A server that answers another operation than the one asked is broken. */
+/**
+ * Returns the body of `response`. Throws if the server responded to a different kind of operation.
+ */
 export function take<Case extends ResponseCase>(
   response: ResponseOp,
   expected: Case,

@@ -1,4 +1,5 @@
-// How many pairs to ask for at a time, so that a page is about a mebibyte whatever the values' size.
+// Adapts the limit of a paged read so that each page is about 1 MiB, regardless of the size of the
+// values.
 
 import type { KeyValue } from "../wire/generated/kv.ts";
 
@@ -14,7 +15,7 @@ export class PageSize {
     return this.#limit;
   }
 
-  /** Learns from a full page. */
+  /** Adjusts the limit to the average pair size of a full page. */
   note(kvs: readonly KeyValue[]): void {
     let bytes = 0;
     for (const kv of kvs) bytes += kv.key.length + kv.value.length + 16;

@@ -1,4 +1,4 @@
-// The options of a write, and the PutRequest they make.
+// Defines the options of a put and builds its `PutRequest`.
 
 import { typeName } from "../base/encoding/to-bytes.ts";
 import { insteadOf } from "../base/options/lenient-rules.ts";
@@ -10,13 +10,16 @@ import { callKinds, clientOptionRules } from "./call-options.ts";
 import { invalidArgument } from "./errors.ts";
 
 export interface PutOptions extends CallOptions {
-  /** Attach the key to this lease: it is deleted when the lease ends. */
+  /** Attaches the key to this lease, so that the key is deleted when the lease ends. */
   readonly lease?: bigint | { readonly id: bigint };
-  /** Return what the key held before. */
+  /** Returns the previous key-value pair in the result. */
   readonly prevKv?: boolean;
-  /** Keep the value (give "" for it); fails when the key does not exist. */
+  /**
+   * Keeps the key's current value. Pass an empty string as the value. The put fails if the key does
+   * not exist.
+   */
   readonly ignoreValue?: boolean;
-  /** Keep the lease; fails when the key does not exist. */
+  /** Keeps the key's current lease. The put fails if the key does not exist. */
   readonly ignoreLease?: boolean;
 }
 
@@ -34,7 +37,7 @@ export const putRules = clientOptionRules<PutOptions>(
   { ttl: leaseAdvice, ttlMs: leaseAdvice },
 );
 
-/** With the key as the caller knows it. */
+/** Builds a put request. The key does not yet include the namespace's prefix. */
 export function putRequest(key: Bytes, value: Bytes, options: PutOptions): PutRequest {
   const { ignoreValue = false } = options;
   return {
@@ -47,9 +50,12 @@ export function putRequest(key: Bytes, value: Bytes, options: PutOptions): PutRe
   };
 }
 
-/** Throws for what is no lease: the key would stay for ever. */
+/**
+ * Returns the ID of the `lease` option. Throws if the option is not a lease, because ignoring it
+ * would make the key permanent.
+ */
 function leaseId(lease: PutOptions["lease"] = 0n): bigint {
-  // As `isTemporary && lease` gives, and as etcd writes "none".
+  // `false` results from `isTemporary && lease`, and etcd uses 0 for "no lease".
   if ([false, 0, "0"].includes(lease as never)) return 0n;
   const id = typeof lease === "bigint" ? lease : lease?.id;
   if (typeof id === "bigint") return id;

@@ -1,5 +1,6 @@
-// How the client reaches the queues that locks and elections are (src/client/recipes/key-queue.ts), and takes a seat in one: with a
-// lease, for as long as the caller wants to wait, and so that nothing is left behind by who does not get its turn.
+// Acquires locks and election leadership for the client, using the `KeyQueue` recipe. It provides
+// the lease, applies the caller's timeout and signal, and removes the contender's key if the
+// acquisition fails.
 
 import { anySignal } from "../base/async/any-signal.ts";
 import { latin1 } from "../base/bytes.ts";
@@ -42,17 +43,23 @@ export interface LockOptions {
    * for a lock that it holds waits for itself. Default: a new lease, which is revoked when the lock is released.
    */
   readonly lease?: Lease;
-  /** Of the lock's own lease. Rounded up to whole seconds; default 60,000. */
+  /**
+   * The TTL of the lease that the lock creates when `lease` is not set, rounded up to whole
+   * seconds. Defaults to 60,000.
+   */
   readonly ttlMs?: number;
   /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
-  /** Stops waiting, with DEADLINE_EXCEEDED. Default: no limit; 0 says the same, as in every call of the client. */
+  /**
+   * Maximum time to wait before failing with DEADLINE_EXCEEDED. By default, or with 0, there is no
+   * limit.
+   */
   readonly timeoutMs?: number;
-  /** Stops waiting, with CANCELLED. */
+  /** Aborting this signal stops the wait with CANCELLED. */
   readonly signal?: AbortSignal;
 }
 
-/** What all namespaces of a client share. */
+/** The connection state that all namespaces of a client share. */
 export interface SharedConnections {
   readonly caller: Caller;
   readonly multiplexer: WatchMultiplexer;
@@ -87,7 +94,10 @@ export class Queues {
     return new KeyQueue(this.#fullName(name), this.#store(options));
   }
 
-  /** Resolves when it is our turn; to undefined for who does not wait for that. */
+  /**
+   * Resolves when the contender reaches the head of the queue. If `waits` is false and another
+   * contender is ahead, it resolves to undefined.
+   */
   take(wish: Wish & { readonly waits: true }, options?: LockOptions): Promise<TurnDependencies>;
   take(wish: Wish, options?: LockOptions): Promise<TurnDependencies | undefined>;
   async take(wish: Wish, given: LockOptions = {}): Promise<TurnDependencies | undefined> {
@@ -145,7 +155,8 @@ export class Queues {
       const abandoned = gates.abandoned.get(gate);
       if (abandoned) await leave(this.#store({ signal }), abandoned);
       gates.abandoned.delete(gate);
-      // On a lease that lives on, a seat that we had not heard of would hold everybody up: its answer is awaited.
+      // With a caller's lease, this request is not cancellable. If it were abandoned but still
+      // created the key, that key would block the queue for as long as the lease lives.
       const seat = await this.named(name, ownsLease ? { signal } : {}).enter(lease.id, value);
       taken = seat;
       if (seat.isNew && signal.aborted) throw cancelled(signal);

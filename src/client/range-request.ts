@@ -1,4 +1,4 @@
-// The options of a read, and the RangeRequest they make.
+// Defines the options of a read and builds its `RangeRequest`.
 
 import { Kind } from "../base/options/option-rules.ts";
 import type { DeepPartial, RangeRequest } from "../wire/generated/rpc.ts";
@@ -9,9 +9,11 @@ import type { WireRange } from "./key-range.ts";
 import { rangeAdvice } from "./key-range.ts";
 
 export interface ReadOptions extends CallOptions {
-  /** Read as of this revision instead of now. */
+  /** Reads at this revision instead of the current one. */
   readonly revision?: number;
-  /** Accept what the answering member has, which may be behind, instead of asking the leader. */
+  /**
+   * Reads the member's local state without confirming it with the leader. The result may be stale.
+   */
   readonly serializable?: boolean;
 }
 
@@ -19,12 +21,15 @@ export type SortTarget = "key" | "version" | "createRevision" | "modRevision" | 
 export type SortOrder = "ascending" | "descending";
 
 export interface RangeOptions extends ReadOptions {
-  /** At most this many pairs; `count` still counts all. 0 or absent for no limit. */
+  /**
+   * Maximum number of pairs to return. By default, or with 0, there is no limit. The result's
+   * `count` is not affected.
+   */
   readonly limit?: number;
   readonly sortBy?: SortTarget;
-  /** Default ascending when `sortBy` is given. */
+  /** The sort order. Defaults to ascending when `sortBy` is set. */
   readonly order?: SortOrder;
-  /** Leave the values out. */
+  /** Omits the values from the result. */
   readonly keysOnly?: boolean;
   readonly minModRevision?: number;
   readonly maxModRevision?: number;

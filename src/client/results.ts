@@ -1,4 +1,4 @@
-// What calls resolve to, and how it is made from the wire.
+// Defines the results of key-value calls and builds them from wire responses.
 
 import type {
   DeleteRangeResponse,
@@ -9,7 +9,7 @@ import type {
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
 
-/** Who answered, and at which revision of the store. */
+/** Identifies the member that responded and the store's revision at that time. */
 export interface ResponseHeader {
   readonly clusterId: bigint;
   readonly memberId: bigint;
@@ -21,27 +21,27 @@ export interface PutResult {
   readonly header: ResponseHeader;
   /** The revision of this write. */
   readonly revision: number;
-  /** What the key held before; only with `prevKv`. */
+  /** The previous key-value pair. It is set only with `prevKv`, and only if the key existed. */
   readonly previous: KeyValue | undefined;
 }
 
 export interface RangeResult {
   readonly header: ResponseHeader;
-  /** The store's revision when it answered. */
+  /** The store's revision at the time of the response. */
   readonly revision: number;
   readonly kvs: readonly KeyValue[];
-  /** How many keys are in the range, whatever the limit. */
+  /** The total number of keys in the range, regardless of the limit. */
   readonly count: number;
-  /** True when the limit left some out. */
+  /** True if the limit excluded some keys. */
   readonly more: boolean;
 }
 
 export interface DeleteResult {
   readonly header: ResponseHeader;
   readonly revision: number;
-  /** How many keys were deleted. */
+  /** The number of deleted keys. */
   readonly deleted: number;
-  /** What they held; only with `prevKv`. */
+  /** The deleted key-value pairs. The list is empty unless `prevKv` was set. */
   readonly previous: readonly KeyValue[];
 }
 

@@ -19,7 +19,7 @@ type Waiter = (error?: Error) => void;
 
 /** The gates of one lease. A `name` is the queue's name including the client's namespace, as a latin1 string. */
 export class SeatGates {
-  /** Seats whose deletion has failed, by name. */
+  /** Contenders whose key could not be deleted, by queue name. */
   readonly abandoned = new Map<string, Seat>();
   /** Has an entry while a task is past the gate. The set holds the waiting tasks in arrival order. */
   readonly #waiters = new Map<string, Set<Waiter>>();

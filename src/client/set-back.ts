@@ -1,5 +1,6 @@
-// A store that was started afresh, or from a backup, may be at a lower revision than a watch has reached. It takes the
-// watch all the same, as one of the future, and tells nothing until it has come so far again.
+// Detects that a watched store has rolled back, because it was recreated or restored from a backup.
+// Such a store treats a resumed watch as starting at a future revision, and delivers nothing until
+// it reaches that revision again.
 
 import { systemClock } from "../io/time/clock.ts";
 import { delay } from "../io/time/delay.ts";
@@ -10,7 +11,10 @@ import type { WatchOptions } from "./watcher.ts";
 
 const retryMs = 1_000;
 
-/** The batches of a watch. When the store turns out to be set back it throws as after a compaction: read again then. */
+/**
+ * Yields the batches of a watch. Throws a `CompactedError` if the store has rolled back, in which
+ * case the caller must read its keys again.
+ */
 export async function* watchUntilSetBack(
   client: KeyspaceClient,
   prefix: string,
@@ -26,7 +30,8 @@ export async function* watchUntilSetBack(
     while (isAsking && !signal.aborted) {
       const reached = watcher.nextRevision - 1;
       try {
-        // A read, since the watch's own answers may come from a member that is behind.
+        // Use a linearizable read, because the watch's own responses may come from a lagging
+        // member.
         const { revision } = await client.kv.count(`${prefix}\0`, { signal });
         isAsking = false;
         if (revision >= reached) return;
@@ -34,7 +39,8 @@ export async function* watchUntilSetBack(
         watcher.cancel();
       } catch (error) {
         if (hasReason(error, "closed")) return;
-        // The store is still away. What lasts ends the watch, too.
+        // The store is still unreachable. A permanent error also ends the watch, which stops this
+        // loop.
         await delay(systemClock, retryMs, signal);
       }
     }

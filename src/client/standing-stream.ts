@@ -1,5 +1,6 @@
-// A stream that all of a client's watches, or all of its leases, share: open for as long as it is wanted, and opened again
-// after a pause when it breaks. It belongs to no caller, and runs in nobody's asynchronous context.
+// A bidirectional stream that all of a client's watches, or all of its leases, share. It stays open
+// while its owner needs it and reconnects with backoff when it breaks. It runs in the root async
+// context, because it does not belong to any one caller.
 
 import { Backoff } from "../base/async/backoff.ts";
 import { inRootContext } from "../base/async/call-context.ts";
@@ -10,13 +11,16 @@ import type { Caller } from "./caller.ts";
 import { PortalError, toPortalError } from "./errors.ts";
 
 export interface StreamOwner<Request, Response> {
-  /** The longest pause between two attempts. */
+  /** Maximum backoff between two connection attempts. */
   readonly pauseMsMax: number;
   isWanted(): boolean;
   open(options: CallOptions): BidiStream<Request, Response>;
   onOpen(): void;
   onResponse(response: Response): void;
-  /** What was sent may be lost. `failure` is undefined when the stream was only not wanted any more. */
+  /**
+   * Called when the stream ends. Requests that were sent may have been lost. `failure` is undefined
+   * if the stream was closed because it was no longer needed.
+   */
   onEnd(failure: unknown): void;
 }
 
@@ -36,27 +40,29 @@ export class StandingStream<Request, Response> {
     return this.#stream !== undefined;
   }
 
-  /** Resolves when nothing of it goes on any more. */
+  /** Resolves when the reconnect loop has stopped. */
   get ended(): Promise<void> {
     return this.#running ?? Promise.resolve();
   }
 
-  /** To be called when `isWanted` may have changed. */
+  /**
+   * Opens or closes the stream as needed. The owner calls it whenever `isWanted` may have changed.
+   */
   update(): void {
     if (!this.#isWanted) return this.#abort?.abort();
     this.#running ??= inRootContext(() => this.#run()).finally(() => {
       this.#running = undefined;
-      // Somebody may have come while the loop was on its way out.
+      // The owner may have needed the stream again while the loop was exiting.
       this.update();
     });
   }
 
   send(request: Request): void {
-    // A write fails only with the stream, which the reading loop sees as well.
+    // A write fails only if the stream fails, and the read loop handles that error.
     this.#stream?.write(request).catch(() => {});
   }
 
-  /** Breaks it, so that another is opened. */
+  /** Cancels the current stream, so that the loop opens a new one. */
   replace(): void {
     this.#stream?.cancel();
   }

@@ -1,4 +1,4 @@
-// For tests: a client over a fake transport, without a network.
+// Builds a client on a fake transport, for tests.
 
 import { type Clock, systemClock } from "../io/time/clock.ts";
 import { Caller, type CallerOptions } from "./caller.ts";

@@ -1,5 +1,5 @@
-// The narrow interface between the client and whatever carries its calls: a gRPC channel in
-// production, a fake in tests. It knows services, not sockets.
+// The interface between the client and its RPC layer, with one stub per service. Production uses a
+// gRPC channel, and tests use a fake.
 
 import type { Client as RpcClient } from "../rpc/grpc/types.ts";
 import type {
@@ -18,6 +18,6 @@ export interface Transport {
   readonly cluster: RpcClient<ClusterDefinition>;
   readonly maintenance: RpcClient<MaintenanceDefinition>;
   readonly auth: RpcClient<AuthDefinition>;
-  /** Ends open calls with CANCELLED and releases the connections. */
+  /** Fails the calls in flight with CANCELLED and closes the connections. */
   close(): Promise<void>;
 }

@@ -1,5 +1,8 @@
-// What the holder of a lock and the leader of an election both have: the first seat of a queue. It hangs on a lease, so who
-// dies or is cut off loses it when the lease ends. Who must not act after that puts `isOurs` into its transactions.
+// The base class of `Lock` and `Leadership`, which both represent the head of a `KeyQueue`.
+//
+// The holder's key is attached to a lease, so a holder that dies or is partitioned loses its
+// position when the lease expires. A holder that must not write after that point adds `isOurs` to
+// its transactions.
 
 import { markHandled } from "../base/async/mark-handled.ts";
 import type { CallOptions } from "./call-options.ts";
@@ -9,16 +12,19 @@ import type { ResponseHeader } from "./results.ts";
 
 export interface TurnDependencies extends Pick<Turn, "key" | "revision" | "header" | "lease"> {
   giveBack(): Promise<void>;
-  /** Undefined: the seat is not ours any more. */
+  /** Sets the value of the holder's key. Resolves to undefined if the position has been lost. */
   say(value: Uint8Array, options: CallOptions): Promise<ResponseHeader | undefined>;
 }
 
 export abstract class Turn implements AsyncDisposable {
-  /** Stands for the holder; it exists while the turn lasts. */
+  /** The holder's key. It exists for as long as the lock or leadership is held. */
   readonly key: string;
-  /** Higher for every later holder: what is guarded can refuse an earlier one by it. */
+  /**
+   * The key's create revision. It is higher for every later holder, so it can serve as a fencing
+   * token.
+   */
   readonly revision: number;
-  /** Of the answer that said that nobody is before us. */
+  /** The header of the response that confirmed the acquisition. */
   readonly header: ResponseHeader;
   readonly lease: Lease;
   readonly #giveBack: () => Promise<void>;
@@ -34,22 +40,24 @@ export abstract class Turn implements AsyncDisposable {
     this.#giveBack = parts.giveBack;
   }
 
-  /** False once it was given back or its lease ended. */
+  /** False once the lock or leadership has been released or its lease has ended. */
   get held(): boolean {
     return !this.#isOver && this.lease.held;
   }
 
-  /** Aborts when the lease is lost, and the turn with it. */
+  /** Aborts when the lease is lost, which also ends the lock or leadership. */
   get signal(): AbortSignal {
     return this.lease.signal;
   }
 
-  /** A condition for transactions that holds only while the turn is ours. */
+  /** A transaction condition that is true only while this lock or leadership is held. */
   get isOurs(): Comparison {
     return compare.createRevision(this.key, "=", this.revision);
   }
 
-  /** Gives it back; the next in line has it at once. When that fails, it may be called again. */
+  /**
+   * Releases the lock or leadership to the next contender. If the call fails, it can be repeated.
+   */
   [Symbol.asyncDispose](): Promise<void> {
     this.#isOver = true;
     this.#givingBack ??= this.#giveBack().catch((error: unknown) => {

@@ -1,6 +1,8 @@
-// Transactions: conditions, what to do when all hold, what to do otherwise; one atomic step. The
-// builder is immutable and carries the types of its results. (Its methods are not called `then`:
-// a thing with a `then` would be taken for a promise.)
+// The transaction builder. A transaction atomically evaluates its conditions and then runs one of
+// two lists of operations.
+//
+// The builder is immutable and tracks the types of its results. It has no method named `then`,
+// because `await` would treat it as a promise.
 
 import { typeName } from "../base/encoding/to-bytes.ts";
 import type {
@@ -20,7 +22,10 @@ import { headerOf, type ResponseHeader } from "./results.ts";
 
 export type Operations = readonly Operation<unknown>[];
 
-/** `succeeded` tells whether the conditions held, and with it which results these are. */
+/**
+ * The result of a transaction. `succeeded` reports whether all conditions held, and therefore which
+ * branch produced `results`.
+ */
 export type TxnResult<Success extends Operations, Failure extends Operations> = {
   readonly header: ResponseHeader;
   readonly revision: number;
@@ -36,6 +41,8 @@ interface TxnDependencies<Success extends Operations, Failure extends Operations
 }
 
 /**
+ * An immutable builder for an atomic transaction.
+ *
  * ```ts
  * const result = await client
  *   .txn()
@@ -60,19 +67,19 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
     this.#parts = parts;
   }
 
-  /** Adds conditions; all must hold. Without any, they do. */
+  /** Adds conditions, all of which must hold. A transaction without conditions always succeeds. */
   when(...conditions: Comparison[]): Txn<Success, Failure> {
     const all = [...this.#parts.conditions, ...conditions];
     return new Txn(this.#caller, this.#keyspace, { ...this.#parts, conditions: all });
   }
 
-  /** Adds steps for when the conditions hold. Another `Txn` may be a step. */
+  /** Adds operations to run if all conditions hold. Another `Txn` can be nested as an operation. */
   do<const More extends Operations>(...more: More): Txn<[...Success, ...More], Failure> {
     const success = [...this.#parts.success, ...more] as [...Success, ...More];
     return new Txn(this.#caller, this.#keyspace, { ...this.#parts, success });
   }
 
-  /** Adds steps for when they do not. */
+  /** Adds operations to run if any condition fails. */
   otherwise<const More extends Operations>(...more: More): Txn<Success, [...Failure, ...More]> {
     const failure = [...this.#parts.failure, ...more] as [...Failure, ...More];
     return new Txn(this.#caller, this.#keyspace, { ...this.#parts, failure });
@@ -92,12 +99,12 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
     return this.#result(response, this.#keyspace);
   }
 
-  /** @deprecated Not for programs: `Txn.commit` calls it. */
+  /** @deprecated This method is internal. `Txn.commit` calls it. */
   toWire(keyspace: Keyspace): DeepPartial<RequestOp> {
     return { request: { $case: "requestTxn", value: this.#request(keyspace) } } as const;
   }
 
-  /** @deprecated Not for programs: `Txn.commit` calls it. */
+  /** @deprecated This method is internal. `Txn.commit` calls it. */
   fromWire(response: ResponseOp, keyspace: Keyspace): TxnResult<Success, Failure> {
     return this.#result(take(response, "responseTxn"), keyspace);
   }
@@ -124,7 +131,10 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
   }
 }
 
-/** A step in the place of a condition would be sent as an empty one. */
+/**
+ * Checks that `part` is of the expected kind. An operation passed as a condition would otherwise be
+ * sent as an empty condition.
+ */
 function checkPart(part: Comparison | Operation<unknown>, wanted: "condition" | "step"): void {
   const kind =
     typeof part?.toWire !== "function" ? undefined : "fromWire" in part ? "step" : "condition";

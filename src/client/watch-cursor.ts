@@ -1,22 +1,24 @@
-// How far one watch has come. Pure. Invariant: every event with a revision below `nextRevision` was
-// handed out exactly once, and none at or above it; so a new server-side watch from `nextRevision`
-// continues without a gap and without a repetition.
+// Tracks the position of one watch.
+//
+// Invariant: every event with a revision below `nextRevision` has been delivered exactly once, and
+// no other event has been delivered. A new server-side watch that starts at `nextRevision`
+// therefore resumes without gaps or duplicates.
 
 import type { Event } from "../wire/generated/kv.ts";
 import type { WatchResponse } from "../wire/generated/rpc.ts";
 
 export interface Advance {
   readonly events: readonly Event[];
-  /** Everything up to and including this revision is known. */
+  /** The watch is complete up to and including this revision. */
   readonly revision: number;
 }
 
 export class WatchCursor {
   #nextRevision: number;
-  /** Events of a revision whose rest is still to come in further fragments. */
+  /** Buffered events of a revision whose remaining fragments have not arrived yet. */
   #incomplete: Event[] = [];
 
-  /** `startRevision` 0 means: from when the server creates the watch. */
+  /** A `startRevision` of 0 starts the watch at the moment that the server creates it. */
   constructor(startRevision: number) {
     this.#nextRevision = startRevision;
   }
@@ -25,17 +27,21 @@ export class WatchCursor {
     return this.#nextRevision;
   }
 
-  /** The server has created the watch, at `storeRevision`. */
+  /** Records that the server created the watch at `storeRevision`. */
   created(storeRevision: number): void {
     if (this.#nextRevision === 0) this.#nextRevision = storeRevision + 1;
   }
 
-  /** The stream broke: what was incomplete comes again. */
+  /**
+   * Discards any incomplete revision after the stream broke. The resumed watch delivers it again.
+   */
   interrupted(): void {
     this.#incomplete = [];
   }
 
-  /** Takes a response. Returns what is new; undefined when that is nothing. */
+  /**
+   * Processes a response and returns the new events or progress, or undefined if there is neither.
+   */
   accept(response: WatchResponse): Advance | undefined {
     if (response.events.length === 0 && this.#incomplete.length === 0) {
       return this.#progress(response.header?.revision ?? 0);
@@ -59,10 +65,10 @@ export class WatchCursor {
   }
 }
 
-/** How many leading events are of a revision before the last one. */
+/** Returns the number of events that precede the last revision in the list. */
 function withoutLastRevision(events: readonly Event[]): number {
   const last = events.at(-1);
-  // A huge revision comes in thousands of fragments, and must not be scanned again for each.
+  // A very large revision arrives in thousands of fragments, so avoid rescanning it for each one.
   if (!last || revisionOf(events[0] as Event) === revisionOf(last)) return 0;
   let count = events.length;
   while (count > 0 && revisionOf(events[count - 1] as Event) === revisionOf(last)) count--;

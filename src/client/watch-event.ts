@@ -1,4 +1,4 @@
-// What a watch delivers.
+// Defines the events and batches that a watch delivers.
 
 import type { Event as WireEvent } from "../wire/generated/kv.ts";
 import { Event_EventType as EventType } from "../wire/generated/kv.ts";
@@ -6,23 +6,29 @@ import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
 import type { ResponseHeader } from "./results.ts";
 
-/** One change of one key. */
+/** A change to one key. */
 export interface WatchEvent {
   readonly type: "put" | "delete";
-  /** The pair after the change. Of a deleted key: its name and the revision of its deletion. */
+  /**
+   * The pair after the change. For a deletion, it has only the key and the revision of the
+   * deletion.
+   */
   readonly kv: KeyValue;
-  /** The pair before the change; only with `prevKv`. When it is compacted, Portal ends the watch and etcd leaves it out. */
+  /**
+   * The pair before the change, if `prevKv` was set. If that version has been compacted, Portal
+   * cancels the watch, whereas etcd omits the pair.
+   */
   readonly previous: KeyValue | undefined;
   readonly revision: number;
 }
 
-/** What arrived together. All changes of one revision are in one batch, in order. */
+/** Events that arrived together, in order. A revision is never split across batches. */
 export interface WatchBatch {
   readonly header: ResponseHeader;
   readonly events: readonly WatchEvent[];
   /** Everything up to and including this revision has been delivered. */
   readonly revision: number;
-  /** True for a batch without events that only says how far the watch has come. */
+  /** True if the batch has no events and only reports the watch's revision. */
   readonly progress: boolean;
 }
 

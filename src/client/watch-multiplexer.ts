@@ -1,6 +1,8 @@
-// All watches of a client on one stream. Creates them anew on each
-// stream that is opened, and sorts what arrives. A watch's state on the stream is: awaiting creation
-// (in #pending, first in first out, as servers answer in order), or live (in #live by its id).
+// Multiplexes all of a client's watches over one stream. It routes responses to their watches and
+// recreates every watch when the stream reconnects.
+//
+// A watch is either pending or live. Pending watches wait in a FIFO queue, because the server
+// confirms creations in order. Live watches are indexed by their server-assigned ID.
 
 import { Status, StatusError } from "../base/status.ts";
 import type {
@@ -13,22 +15,25 @@ import type { Caller } from "./caller.ts";
 import { ClosedError, CompactedError, errorFromText } from "./errors.ts";
 import { StandingStream } from "./standing-stream.ts";
 
-/** One watch, as the multiplexer needs it. */
+/** The multiplexer's interface to one watch. */
 export interface Subscription {
-  /** The request that continues where the watch stands. */
+  /** Returns a create request that resumes the watch at its current position. */
   createRequest(): DeepPartial<WatchCreateRequest>;
   onCreated(response: WatchResponse): void;
   onResponse(response: WatchResponse): void;
-  /** The stream broke and is being opened again. */
+  /** Called when the stream has broken and is reconnecting. */
   onInterrupted(error: unknown): void;
-  /** The watch is over. */
+  /** Called when the watch has failed permanently. */
   onFailed(error: unknown): void;
 }
 
 export class WatchMultiplexer {
   readonly #caller: Caller;
   readonly #subscriptions = new Set<Subscription>();
-  /** Not on the server until they are added again. They keep the stream open, and with it the process alive. */
+  /**
+   * Watches that are cancelled on the server until they are added again. They keep the stream open,
+   * and therefore keep the process alive.
+   */
   readonly #paused = new Set<Subscription>();
   readonly #live = new Map<number, Subscription>();
   readonly #ids = new Map<Subscription, number>();
@@ -60,20 +65,26 @@ export class WatchMultiplexer {
     this.#stream.update();
   }
 
-  /** Nothing is delivered to `subscription` from now on. */
+  /** Cancels a watch. Nothing more is delivered to `subscription`. */
   remove(subscription: Subscription): void {
     this.#paused.delete(subscription);
     this.#withdraw(subscription);
     this.#stream.update();
   }
 
-  /** The same for one that will be added again, or removed. */
+  /**
+   * Cancels a watch on the server but keeps the stream open, until the watch is added again or
+   * removed.
+   */
   pause(subscription: Subscription): void {
     this.#paused.add(subscription);
     this.#withdraw(subscription);
   }
 
-  /** Asks the server how far all watches of this stream have come; it answers when they are up to date. */
+  /**
+   * Requests a progress notification for the stream's watches. The server responds only if they are
+   * all up to date.
+   */
   requestProgress(): void {
     this.#stream.send({ requestUnion: { $case: "progressRequest", value: {} } });
   }
@@ -91,7 +102,8 @@ export class WatchMultiplexer {
     this.#pending = [];
     if (failure === undefined) return;
     const isFinal = !isPassing(failure) && !this.#caller.isStaleToken(failure);
-    // They try for themselves when they go on; until then nobody asks again for what was refused.
+    // Drop the paused watches so that they do not keep reopening a rejected stream. Each one tries
+    // again when it resumes.
     if (isFinal) this.#paused.clear();
     for (const subscription of [...this.#subscriptions]) {
       if (isFinal) this.#fail(subscription, failure);
@@ -125,13 +137,13 @@ export class WatchMultiplexer {
       for (const subscription of this.#live.values()) subscription.onResponse(response);
     } else {
       const subscription = this.#live.get(response.watchId);
-      if (!subscription) return; // Sent before the server saw that the watch was cancelled.
+      if (!subscription) return; // The server sent this before it saw the cancel request.
       if (!response.canceled) {
         subscription.onResponse(response);
       } else {
         this.#forget(response.watchId);
-        // etcd keeps a watch that it cancelled itself among those of the stream, as one that is never
-        // up to date, and so answers no progress request until it is cancelled from here, too.
+        // When etcd cancels a watch, it keeps the watch on the stream as one that never catches up.
+        // It then answers no progress request until the client cancels that watch too.
         this.#sendCancel(response.watchId);
         this.#cancelled(subscription, response);
       }
@@ -152,7 +164,7 @@ export class WatchMultiplexer {
     }
   }
 
-  /** The server ended one watch and keeps the stream. */
+  /** Handles the server's cancellation of one watch. The stream itself remains open. */
   #cancelled(subscription: Subscription, response: WatchResponse): void {
     const error =
       response.compactRevision > 0
@@ -162,7 +174,7 @@ export class WatchMultiplexer {
       this.#fail(subscription, error);
       return;
     }
-    // The token belongs to the stream: open another.
+    // The token is sent when a stream opens, so a new token requires a new stream.
     subscription.onInterrupted(error);
     this.#caller.noteStreamFailure(error);
     this.#stream.replace();
@@ -182,7 +194,7 @@ export class WatchMultiplexer {
   }
 }
 
-/** Whether opening the stream again may help. */
+/** Reports whether reopening the stream may fix `error`. */
 function isPassing(error: unknown): boolean {
   if (!(error instanceof StatusError)) return false;
   switch (error.code) {

@@ -1,6 +1,8 @@
-// One watch as an async iterator. It survives reconnects without losing or repeating an event, and its
-// memory is bounded: when its reader falls behind, the server-side watch is cancelled and taken up
-// again at the same place once the reader has caught up.
+// Exposes one watch as an async iterator. It survives reconnects without losing or repeating
+// events.
+//
+// Its memory is bounded. When the reader falls behind, the watcher cancels the server-side watch,
+// and it resumes from the same revision once the reader has caught up.
 
 import { AsyncResource } from "node:async_hooks";
 import { invokeCallback } from "../base/async/invoke-callback.ts";
@@ -23,19 +25,27 @@ import { type WatchBatch, type WatchEvent, watchEvent } from "./watch-event.ts";
 import type { Subscription, WatchMultiplexer } from "./watch-multiplexer.ts";
 
 export interface WatchOptions {
-  /** Deliver changes from this revision on, also past ones. Default: from now on. */
+  /**
+   * The first revision to deliver, which may be in the past. By default, the watch delivers only
+   * future changes.
+   */
   readonly startRevision?: number;
-  /** Deliver what keys held before, too. */
+  /** Includes the previous key-value pair in each event. */
   readonly prevKv?: boolean;
-  /** Show batches without events that say how far the watch has come. */
+  /** Also delivers empty batches that report the watch's current revision. */
   readonly progressNotify?: boolean;
-  /** Leave out one kind of event. */
+  /** Filters out one type of event. */
   readonly ignore?: "puts" | "deletes";
-  /** Ends the watch: its loop throws a PortalError CANCELLED. */
+  /**
+   * Aborting this signal ends the watch, and the iterator throws a `PortalError` with CANCELLED.
+   */
   readonly signal?: AbortSignal;
-  /** Told that the connection was lost and is being made again. Events still come without a gap. */
+  /** Called when the connection is lost and the watch is reconnecting. No events are missed. */
   readonly onInterrupted?: (error: unknown) => void;
-  /** How many undelivered events are kept before the server is told to stop. Default 10,000. */
+  /**
+   * Maximum number of unread events to buffer before the watch is paused on the server. Defaults to
+   * 10,000.
+   */
   readonly bufferedEventsMax?: number;
 }
 
@@ -61,7 +71,7 @@ const maxBufferedEvents = 10_000;
 const FILTERS = { puts: [FilterType.NOPUT], deletes: [FilterType.NODELETE], none: [] };
 
 export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
-  /** Resolves when the server has created the watch; rejects when it never will. */
+  /** Resolves when the server has created the watch. Rejects if the watch ends before that. */
   readonly ready: Promise<void>;
 
   readonly #multiplexer: WatchMultiplexer;
@@ -118,17 +128,20 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     }
   }
 
-  /** The revision from which the next event may come; 0 while that is not known. */
+  /** The lowest revision that the next event can have, or 0 if it is not known yet. */
   get nextRevision(): number {
     return this.#cursor.nextRevision;
   }
 
-  /** The events one by one. A watcher can be read once, by this or by `batches`. */
+  /**
+   * Yields one event at a time. A watcher can be iterated only once, either directly or through
+   * `batches`.
+   */
   async *[Symbol.asyncIterator](): AsyncGenerator<WatchEvent, void> {
     for await (const batch of this.batches()) yield* batch.events;
   }
 
-  /** The events as they came together. Leaving the loop cancels the watch. */
+  /** Yields events in the batches in which they arrived. Leaving the loop cancels the watch. */
   async *batches(): AsyncGenerator<WatchBatch, void> {
     if (this.#taken) throw new TypeError("Watcher is already being read");
     this.#taken = true;
@@ -151,7 +164,9 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     }
   }
 
-  /** Ends the watch and the loop that reads it. What has arrived is still delivered. */
+  /**
+   * Cancels the watch. The iterator delivers the events that are already buffered and then ends.
+   */
   cancel(): void {
     this.#end(undefined);
   }
@@ -220,10 +235,11 @@ function createRequest(
   return {
     ...range,
     prevKv: options.prevKv ?? false,
-    // Always asked for: it moves an idle watch forward, so that a reconnect does not start in history
-    // that has been compacted since.
+    // Always request progress notifications. They advance an idle watch, so that a reconnect does
+    // not start at a revision that has since been compacted.
     progressNotify: true,
-    // Without it, a response over the server's message limit could not be sent at all.
+    // Without fragmentation, the server could not send a response that exceeds its message size
+    // limit.
     fragment: true,
     filters,
   };

@@ -1,34 +1,45 @@
-// How an endpoint of a service stands in the store, byte for byte as etcd's Go package naming/endpoints
-// writes it, so that Go programs and ours find each other: under `<service>/<anything>`, in JSON with the
-// fields Op (0: it is there), Addr and Metadata.
+// Encodes service endpoints exactly as etcd's Go package naming/endpoints does, so that Go and Node
+// programs can discover each other.
+//
+// A record is stored under `<service>/<any suffix>`. It is a JSON object with the fields Op (0
+// means "add"), Addr and Metadata.
 
 import { hostOf, isWildcardHost, parseRemoteAddress } from "../../base/text/address.ts";
 import { toText } from "../bytes.ts";
 import { invalidArgument } from "../errors.ts";
 
 export interface ServiceEndpoint {
-  /** `host:port`, as clients reach it. */
+  /** The `host:port` address at which clients reach the endpoint. */
   readonly address: string;
-  /** Anything that JSON can say. A `weight` in it is the endpoint's share of the calls, for balancers that weigh. */
+  /**
+   * Any JSON value. Weighted balancers use its `weight` property as the endpoint's share of the
+   * calls.
+   */
   readonly metadata?: unknown;
 }
 
 /**
- * Only this form is written and believed: other targets of channels could lead clients to their own machine's sockets, or
- * past TLS, if somebody wrote them here.
+ * Reports whether an address has the form `host:port`, the only one that is written or accepted.
+ * Other channel targets in a malicious record could direct clients to local sockets or bypass TLS.
  */
 function isHostPort(address: unknown): address is string {
   return typeof address === "string" && typeof parseRemoteAddress(address) !== "string";
 }
 
-/** What all endpoints of a service begin with. Throws a PortalError (INVALID_ARGUMENT) for a service without a name. */
+/**
+ * Returns the key prefix of a service's endpoints. Throws a `PortalError` with INVALID_ARGUMENT if
+ * the name is empty.
+ */
 export function endpointPrefix(service: string): string {
   const name = service.replace(/^\/+|\/+$/g, "");
   if (name !== "") return `${name}/`;
   throw invalidArgument("Cannot find a service: its name is empty");
 }
 
-/** Throws a PortalError (INVALID_ARGUMENT) for an address that clients could not use. */
+/**
+ * Encodes an endpoint record. Throws a `PortalError` with INVALID_ARGUMENT if clients could not
+ * connect to the address.
+ */
 export function encodeEndpoint({ address, metadata = null }: ServiceEndpoint): string {
   if (!isHostPort(address) || isWildcardHost(hostOf(address))) {
     const text = `Cannot register ${JSON.stringify(address)}: give host:port, as clients reach it`;
@@ -37,7 +48,7 @@ export function encodeEndpoint({ address, metadata = null }: ServiceEndpoint): s
   return JSON.stringify({ Op: 0, Addr: address, Metadata: metadata });
 }
 
-/** Undefined for what is no endpoint. */
+/** Decodes an endpoint record. Returns undefined if the value is not a valid record. */
 export function decodeEndpoint(value: Uint8Array): ServiceEndpoint | undefined {
   let record: unknown;
   try {
@@ -51,7 +62,7 @@ export function decodeEndpoint(value: Uint8Array): ServiceEndpoint | undefined {
   return { address: Addr, metadata: Metadata ?? undefined };
 }
 
-/** 1 when nothing is said about it. */
+/** Returns the endpoint's weight, which defaults to 1. */
 export function weightOf({ metadata }: ServiceEndpoint): number {
   const weight = (metadata as { readonly weight?: unknown } | null | undefined)?.weight;
   return typeof weight === "number" && weight > 0 ? weight : 1;

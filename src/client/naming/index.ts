@@ -1,4 +1,4 @@
-// What programs import to name services and to find them.
+// The public exports for service registration and discovery.
 
 export type { ServiceEndpoint } from "./endpoint-record.ts";
 export { registerEndpoint } from "./register-endpoint.ts";

@@ -1,17 +1,19 @@
-// Makes a server known under its service's name for as long as it lives.
+// Registers a server under a service name for as long as its process is alive.
 
 import type { KeptKeys } from "../kept-keys.ts";
 import { encodeEndpoint, endpointPrefix, type ServiceEndpoint } from "./endpoint-record.ts";
 
 /**
- * Resolves when clients can find the endpoint; see `KeptKeys.put` for what happens when the store is away. The address is also
- * the key's end, so a server that starts again replaces what it left.
+ * Registers an endpoint and resolves, once clients can discover it, to a function that deregisters
+ * it. `KeptKeys.put` describes the behaviour while the store is unreachable.
+ *
+ * The key ends with the address, so a restarted server overwrites its previous record.
  *
  * ```ts
  * const keys = new KeptKeys(client);
  * const leave = await registerEndpoint(keys, "shop/orders", { address: "10.0.0.5:9000" });
  * ...
- * await leave(); // no new calls; then wait for those under way, and close the server
+ * await leave(); // Then wait for the calls in flight and close the server.
  * ```
  */
 export async function registerEndpoint(

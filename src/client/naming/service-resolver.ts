@@ -1,5 +1,6 @@
-// Finds the endpoints of a service in the store and follows them, for gRPC channels: targets like
-// `portal:///shop/orders`. A store that is away costs nothing but news: the last list stays in use.
+// A gRPC name resolver that reads and watches a service's endpoints in the store, for targets such
+// as `portal:///shop/orders`. While the store is unreachable, the channel keeps using the last
+// known list.
 
 import { errorText } from "../../base/error-text.ts";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
@@ -18,15 +19,18 @@ import type { KeyspaceClient } from "../keyspace-client.ts";
 import { LiveView } from "../live-view.ts";
 import { decodeEndpoint, endpointPrefix, weightOf } from "./endpoint-record.ts";
 
-/** Between two lists. */
+/** Minimum interval between two updates to the channel. */
 const pauseMs = 20;
-/** More than any list of endpoints that is meant. */
+/** Maximum size of a service's records. It is far above any legitimate endpoint list. */
 const maxBytes = 16 * 1024 * 1024;
 
 /**
- * Resolvers for `etcd:///service` and `portal:///service`, which mean the same. The client must stay open as long as channels
- * use them. With TLS a server's certificate must bear the host that it has registered; a channel with the option `authority`
- * wants that name of all of them, so that whoever may write the keys can not bring in others.
+ * Returns resolvers for the equivalent targets `etcd:///service` and `portal:///service`. The
+ * client must stay open while channels use them.
+ *
+ * With TLS, a server's certificate must match the host that it registered. Set the channel's
+ * `authority` option to require one name of all servers instead. A client with write access to the
+ * keys then cannot redirect calls to other hosts.
  *
  * ```ts
  * const channel = new Channel("portal:///shop/orders", {
@@ -69,13 +73,13 @@ class ServiceResolver implements Resolver {
       { prefixes: [this.#prefix], bytesMax: maxBytes, onChange: () => this.#tell() },
       { ...dependencies, store },
     );
-    // A service without any endpoint is news too, and no change.
+    // An empty initial list does not trigger `onChange`, but the channel still needs to receive it.
     void this.#view.ready.then(() => {
       if (this.#view.revision > 0 && this.#endpoints().length === 0) this.#tell();
     });
   }
 
-  /** The view has everything as soon as the store has it. */
+  /** Does nothing, because the watch already delivers every change. */
   resolveNow(): void {}
 
   close(): void {
@@ -84,7 +88,10 @@ class ServiceResolver implements Resolver {
     void this.#view.close();
   }
 
-  /** At once; what comes right after it is told together: a thousand instances may start or end in a second. */
+  /**
+   * Publishes the endpoint list immediately, and coalesces the changes that follow within the
+   * minimum interval. A thousand instances may start or stop in one second.
+   */
   #tell(): void {
     this.#hasNews = this.#pause !== undefined;
     if (this.#hasNews || this.#isClosed) return;
@@ -111,7 +118,10 @@ function toResolved({ value }: Entry): ResolvedEndpoint[] {
   return [{ address, weight: weightOf(endpoint), attributes: { metadata } }];
 }
 
-/** The view tries again by itself; whoever waits for a first list should know why there is none. */
+/**
+ * Wraps `store` to report failed reads. The view retries automatically, but calls that wait for the
+ * first list need to know why there is none.
+ */
 function tellingFailures(store: KeySource, onFailed: (reason: string) => void): KeySource {
   return {
     async read(prefixes) {

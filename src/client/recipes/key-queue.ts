@@ -1,6 +1,11 @@
-// Locks and elections as etcd's own recipes keep them, so that programs in any language wait in the same queue: each contender
-// has a key `<name>/<lease in hexadecimal>` on its lease, and the oldest key holds the lock or leads. The client and the
-// member's Lock and Election services both stand on this. Invariant: a seat is ours while its key exists with our revision.
+// The queue behind locks and elections. The client and the server's Lock and Election services both
+// use it. Its key layout matches etcd's recipes, so programs in any language share one queue.
+//
+// Each contender creates the key `<name>/<lease ID in hexadecimal>` on its lease. The key with the
+// lowest create revision holds the lock or leads the election.
+//
+// Invariant: a contender keeps its place for as long as its key exists with the original create
+// revision.
 
 import { prefixEnd } from "../../base/bytes.ts";
 import type { KeyValue } from "../../wire/generated/kv.ts";
@@ -17,15 +22,24 @@ import {
   type TxnResponse,
 } from "../../wire/generated/rpc.ts";
 
-/** Of a lease that is made for a contender who brings none. */
+/** TTL of the lease that is created for a contender that supplies none. */
 export const sessionTtlSeconds = 60;
 
-/** The store as one caller reaches it. When the caller gives up, its calls reject. */
+/**
+ * The store operations that the queue needs, bound to one caller. They reject when that caller
+ * cancels.
+ */
 export interface QueueStore {
   range(request: DeepPartial<RangeRequest>): Promise<RangeResponse>;
-  /** Each may be sent twice: the second one finds what the first one did. */
+  /**
+   * Runs a transaction. The queue's transactions are idempotent, so an implementation may retry
+   * them.
+   */
   txn(request: DeepPartial<TxnRequest>): Promise<TxnResponse>;
-  /** Ends when changes were missed, as after a compaction: the queue is then looked at anew. */
+  /**
+   * Yields the changes from `startRevision` onward. The iteration ends if changes were missed, for
+   * example after a compaction, and the queue then reads its keys again.
+   */
   changes(keys: QueueKeys, startRevision: number): AsyncIterable<QueueChange>;
 }
 
@@ -34,7 +48,7 @@ export interface QueueKeys {
   readonly rangeEnd?: Uint8Array;
 }
 
-/** A key as it was at the header's revision. */
+/** A key-value pair as observed at the header's revision. */
 export interface Sighting {
   readonly header: ResponseHeader;
   readonly kv: KeyValue;
@@ -46,16 +60,16 @@ export interface QueueChange extends Sighting {
 
 export interface Seat {
   readonly key: Uint8Array;
-  /** Of the key's creation, and so higher for every later contender. */
+  /** The key's create revision, which is higher for every later contender. */
   readonly revision: number;
   readonly lease: bigint;
 }
 
 export interface TakenSeat extends Seat {
   readonly header: ResponseHeader;
-  /** Nobody was before it when it was taken. */
+  /** True if the contender was at the head of the queue when it entered. */
   readonly isFirst: boolean;
-  /** False: the lease had it already. */
+  /** False if the lease already had a key in this queue. */
   readonly isNew: boolean;
 }
 
@@ -69,7 +83,10 @@ export class KeyQueue {
     this.#store = store;
   }
 
-  /** Takes a seat at the end, or finds the one that the lease has. A candidate gives what it would say as the leader. */
+  /**
+   * Appends a contender to the queue, or finds the one that the lease already has. Election
+   * candidates pass the `value` that they publish as leader.
+   */
   async enter(lease: bigint, value?: Uint8Array): Promise<TakenSeat> {
     const key = Buffer.concat([this.#keys.key, Buffer.from(lease.toString(16))]);
     const getFirst = get(this.#oneBy(SortOrder.ASCEND));
@@ -89,7 +106,10 @@ export class KeyQueue {
     return { ...seat, header, isFirst, isNew: reply.succeeded };
   }
 
-  /** Waits until nobody is before the seat, watching only the one next before it. Undefined: the seat itself is gone by then. */
+  /**
+   * Waits until the contender is at the head of the queue, watching only its immediate predecessor.
+   * Resolves to undefined if the contender's own key has been deleted by then.
+   */
   async untilFirst(seat: TakenSeat): Promise<ResponseHeader | undefined> {
     if (seat.isFirst) return seat.header;
     const nextBefore = {
@@ -106,12 +126,15 @@ export class KeyQueue {
     return own?.kv.createRevision === seat.revision ? own.header : undefined;
   }
 
-  /** Who holds the lock or leads. */
+  /** Returns the key of the lock holder or leader, if there is one. */
   first(): Promise<Sighting | undefined> {
     return this.#find(this.#oneBy(SortOrder.ASCEND));
   }
 
-  /** The leader, each value that it proclaims, then the next leader. May leave out what was replaced soon. */
+  /**
+   * Yields the leader, each value that it proclaims, and then its successors. Short-lived values
+   * may be skipped.
+   */
   async *observe(): AsyncGenerator<Sighting, never> {
     for (;;) {
       const leader = await this.#firstToCome();
@@ -128,7 +151,7 @@ export class KeyQueue {
     const reply = await this.#store.range(this.#oneBy(SortOrder.ASCEND));
     const header = headerOf(reply);
     if (reply.kvs[0]) return { header, kv: reply.kvs[0] };
-    // To an empty queue nothing can happen but that somebody enters.
+    // The queue is empty, so the first change must be the arrival of a contender.
     for await (const change of this.#store.changes(this.#keys, header.revision + 1))
       return sightingOf(change);
     return undefined;
@@ -148,7 +171,9 @@ export class KeyQueue {
   }
 }
 
-/** Gives the seat's key a new value. Undefined: the seat is not ours any more. */
+/**
+ * Sets the value of a contender's key. Resolves to undefined if the contender has lost its place.
+ */
 export async function proclaim(
   store: QueueStore,
   { key, revision, lease }: Seat,
@@ -161,7 +186,10 @@ export async function proclaim(
   return reply.succeeded ? reply.header : undefined;
 }
 
-/** Gives the seat up if it is still ours; whoever waited behind it moves up. */
+/**
+ * Deletes a contender's key if it still has the original create revision, which lets the next
+ * contender advance.
+ */
 export async function leave(store: QueueStore, { key, revision }: Seat): Promise<ResponseHeader> {
   const remove = { request: { $case: "requestDeleteRange", value: { key } } } as const;
   return headerOf(await store.txn({ compare: [createdAt(key, revision)], success: [remove] }));
