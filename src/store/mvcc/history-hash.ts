@@ -1,5 +1,6 @@
-// HashKV: a CRC-32C that members compare, over "key" and then every kept revision with its encoded KeyValue, byte
-// for byte what etcd hashes, including which revisions it leaves out after a compaction.
+// Computes HashKV, the CRC-32C that members compare to detect divergence. It covers the string
+// "key" and then every retained revision with its encoded KeyValue. The input matches etcd's byte
+// for byte, including the revisions that etcd omits after a compaction.
 
 import type { Steps } from "../../base/async/steps.ts";
 import { copyRange, writeUint64 } from "../../base/bytes.ts";
@@ -28,7 +29,10 @@ export class HistoryHasher {
   #used = 0;
   #crc = updateCrc32c(0, name);
 
-  /** One revision as etcd keeps it: main, "_", sub, "t" for a tombstone; then the KeyValue at source[start, end). */
+  /**
+   * Adds one change as etcd stores it: main, "_", sub, "t" for a tombstone, and then the KeyValue
+   * at source[start, end).
+   */
   add(
     main: number,
     sub: number,
@@ -64,20 +68,21 @@ export class HistoryHasher {
   }
 }
 
-/** Changes and bytes that one step of a hash looks at: about a millisecond. */
+/** Limits on one step of hashing, which keep it to about a millisecond. */
 const changesPerStep = 1024;
 const bytesPerStep = 512 * 1024;
-/** Compactions that a hash begins anew for before they have to wait for it. */
+/** Number of times that compactions may restart a hash before they have to wait for it. */
 const maxRestarts = 3;
 
 /**
- * The hash of all changes up to a revision, taken in steps while the store goes on. A compaction that begins
- * meanwhile takes out what the hash covers, so the hash begins anew. Whoever waits for the same one shares the work.
+ * Computes the hash of all changes up to a revision in steps, while the store keeps running. A
+ * compaction that starts meanwhile removes changes that the hash covers, so the walk restarts.
+ * Callers that need the same revision share one walk.
  */
 export class HashWalk {
   readonly #state: StoreState;
   readonly #finishedCompaction: () => number;
-  /** 0: whatever is the newest when it begins. */
+  /** The revision to hash up to. 0 means the current revision when the walk starts. */
   readonly #asked: number;
   #backend: StoreState["backend"];
   #compactRevision = 0;
@@ -100,7 +105,7 @@ export class HashWalk {
     this.#begin();
   }
 
-  /** Does a bounded piece of work; true while there is more to do. */
+  /** Does one bounded step of work. Returns true while more remains. */
   step(): boolean {
     if (this.result) return false;
     const { backend, compactRevision, intactRevision } = this.#state;
@@ -116,7 +121,10 @@ export class HashWalk {
     return !this.result;
   }
 
-  /** It has begun anew too often: what it reads should be held at this revision, see `Store.hold`. */
+  /**
+   * The revision that the caller should pin with `Store.hold`, once the walk has restarted too
+   * often.
+   */
   get revisionToHold(): number | undefined {
     return this.#restarts >= maxRestarts ? this.#compactRevision : undefined;
   }
@@ -145,11 +153,15 @@ export class HashWalk {
     this.#sub = 0;
   }
 
-  /** Finds what the last compaction takes out, as far as it is not finished. */
+  /**
+   * Collects the versions that the last compaction has yet to remove, so that the hash can skip
+   * them.
+   */
   #collect(): void {
     const compactRevision = this.#compactRevision;
     const isDone = this.#walk((change) => {
-      // etcd leaves out what would be compacted at `revision`, but nothing when no key would be left.
+      // etcd omits the versions that a compaction at `revision` would remove, unless that would
+      // leave no key at all.
       if (change.main > compactRevision && !this.#keepsSome) return false;
       const replaced = change.replaced();
       if (replaced && replaced.main <= compactRevision) this.#gone.add(replaced);
@@ -173,7 +185,10 @@ export class HashWalk {
     this.result = { hash: this.#hasher.finish(), revision: this.#revision, compactRevision };
   }
 
-  /** Visits some changes and notes where to go on; true when there are no more, or `visit` wants none. */
+  /**
+   * Visits one step's worth of changes and records where to resume. Returns true if none remain or
+   * `visit` returned false.
+   */
   #walk(visit: (...change: Parameters<ChangeVisitor>) => boolean): boolean {
     let changes = 0;
     let bytes = 0;
@@ -196,7 +211,7 @@ export class HashWalk {
 
 export function* isAnyLive(state: StoreState, revision: number): Steps<boolean> {
   if (revision === state.currentRevision) return state.counts.total > 0;
-  // No key was ever written at the first revision.
+  // Revision 1 is the empty initial state.
   if (revision <= 1) return false;
   for (let span: KeySpan | undefined = { start: "", end: undefined }; span; ) {
     const page: Page = state.reader.page(span, state.stepKeys, revision);
@@ -217,7 +232,10 @@ class DeadVersions {
     this.#garbage.add(location);
   }
 
-  /** Must be called in ascending revision order, after the last `add`. */
+  /**
+   * Returns whether the version is dead. Calls must come in ascending revision order, after the
+   * last `add`.
+   */
   has(main: number, sub: number): boolean {
     if (!this.#rest) {
       this.#rest = this.#garbage.inOrder();

@@ -1,5 +1,5 @@
-// Walks all changes in revision order, those in the backend and those in memory: for watchers that catch up, for
-// hashes and for compaction.
+// Walks the history of changes in revision order, across the backend and the memtables. Watch
+// catch-up, hashing and MVCC compaction use it.
 
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { Backend } from "../storage/backend.ts";
@@ -17,7 +17,10 @@ import {
   subOfKey,
 } from "./tables/row-codec.ts";
 
-/** A change at source[start, end), valid only during the call; false ends the walk. */
+/**
+ * Receives a change and its encoded KeyValue at source[start, end), both valid only during the
+ * call. Returns false to stop the walk.
+ */
 export type ChangeVisitor = (
   change: {
     readonly main: number;
@@ -30,7 +33,10 @@ export type ChangeVisitor = (
   end: number,
 ) => boolean | undefined;
 
-/** The key of the chunk in which revision `main`, from `sub` on, begins; undefined when that is before all chunks. */
+/**
+ * Returns the key of the last chunk that starts at or before revision (`main`, `sub`), or undefined
+ * if there is none.
+ */
 export function chunkKeyOf(backend: Backend, main: number, sub = 0): Buffer | undefined {
   let found: Buffer | undefined;
   const range = { end: revisionKey(Math.max(0, main), sub + 1), reverse: true, limit: 1 };
@@ -41,7 +47,10 @@ export function chunkKeyOf(backend: Backend, main: number, sub = 0): Buffer | un
   return found;
 }
 
-/** Visits the chunks from `start` on whose first change is at or before revision `lastMain`, unpacked in `plain`. */
+/**
+ * Visits the stored chunks from key `start` through the last one that starts at or before revision
+ * `lastMain`. `plain` is scratch space for unpacking.
+ */
 export function walkChunks(
   backend: Pick<Backend, "scan">,
   start: Buffer | undefined,
@@ -61,7 +70,10 @@ export function walkChunks(
   });
 }
 
-/** Visits the changes from revision `firstMain` (and `firstSub` in it) to `lastMain`, both inclusive, in order. */
+/**
+ * Visits the changes from revision (`firstMain`, `firstSub`) through the end of revision
+ * `lastMain`, in order.
+ */
 export function walkHistory(
   state: StoreState,
   firstMain: number,
@@ -91,7 +103,10 @@ export function walkHistory(
   }
 }
 
-/** Visits a generation's Change objects and the chunks of its packed deletes in revision order, until a visitor returns false. */
+/**
+ * Visits a memtable's Change objects and the chunks of its packed deletes in revision order, until
+ * a visitor returns false.
+ */
 function walkGeneration(
   generation: Generation,
   firstMain: number,
@@ -120,10 +135,10 @@ export type EventsResult =
   | { readonly events: Event[]; readonly nextRevision: number; readonly nextSub: number }
   | { readonly error: "compacted" };
 
-/** What an event costs beside its bytes, as bytes that could be copied instead. */
+/** The fixed CPU cost of an event, expressed as the number of bytes that take as long to copy. */
 const eventCostBytes = 32;
 
-/** As EventHistory has it. */
+/** Implements `HoldableHistory.eventsSince` (watch/watch-event.ts). */
 export function eventsSince(
   state: StoreState,
   revision: number,

@@ -1,12 +1,13 @@
-// A stretch of keys in byte order, with one char per byte: what a request's key and range end mean.
+// A half-open range of keys in byte order, as latin1 strings. It is the decoded form of a request's
+// key and range end.
 
 export interface KeySpan {
   readonly start: string;
-  /** Exclusive; undefined: to the last key. */
+  /** Exclusive upper bound, or undefined if there is none. */
   readonly end: string | undefined;
 }
 
-/** A range end of one zero byte is no end. */
+/** Converts a request's key and range end. A range end of one zero byte means no upper bound. */
 export function spanOf(key: Buffer, rangeEnd: Buffer): KeySpan {
   const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
   return {

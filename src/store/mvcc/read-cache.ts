@@ -1,16 +1,25 @@
-// Values read from the backend, kept as bytes for keys that are read again and again. Bounded in bytes. Two
-// generations: what was used since the young one began survives when the old one is given up. A key gets in
-// when it is read a second time (TinyLFU's doorkeeper): else reads all over a large store would drive out the hot keys,
-// and pay for the Maps and the collector without ever a hit.
+// A cache of encoded KeyValues from the backend, for frequently read keys. Its size is bounded in
+// bytes. It approximates LRU with two maps: when the young map is full, it replaces the old one,
+// and a hit in the old map copies the entry to the young one.
+//
+// A key is admitted only on its second read, as with TinyLFU's doorkeeper. Otherwise, reads spread
+// over a large store would evict the hot keys, and would pay for map updates and garbage collection
+// without ever getting a hit.
 
 import { hashText } from "../../base/text/hash-text.ts";
 import type { Generation } from "./memtable/memtable.ts";
 
-/** What an entry takes beside its bytes, about. */
+/** Estimated heap size of an entry, excluding its key and value. */
 const entryOverheadBytes = 160;
-/** Looking more up would keep everyone waiting: all is forgotten instead. */
+/**
+ * If a flush changed more keys than this, the whole cache is cleared, because removing them one by
+ * one would block the event loop.
+ */
 const maxDroppedKeys = 30_000;
-/** A bit for each key that was read lately. All are cleared when one in sixteen is set: about as many as the cache holds. */
+/**
+ * Size of the doorkeeper, a bitmap of recently read keys. It is cleared when one bit in sixteen is
+ * set, which is about as many keys as the cache holds.
+ */
 const seenBits = 1 << 19;
 const maxSeenKeys = seenBits / 16;
 
@@ -34,7 +43,7 @@ export class ReadCache {
     return old;
   }
 
-  /** After `get` has not found `key`. */
+  /** Offers a value after a miss. It is cached only if the key was offered recently. */
   offer(key: string, value: Uint8Array): void {
     const bit = hashText(key) & (seenBits - 1);
     const byte = this.#seen[bit >> 3] as number;
@@ -58,7 +67,7 @@ export class ReadCache {
     this.#youngBytes += bytes;
   }
 
-  /** Forgets keys that have changed. */
+  /** Invalidates the keys that a flushed memtable changed. */
   drop({ newest: changed, packed }: Pick<Generation, "newest" | "packed">): void {
     if (packed || changed.size > maxDroppedKeys) {
       this.#young.clear();

@@ -1,6 +1,9 @@
-// Reads the store as one ordered map of keys, at the current revision or at an earlier one, merging what is in
-// memory with the backend. Works in pages, so that the memory a walk takes does not depend on its length.
-// Nothing may be written while a walk is under way; between two pages, anything.
+// Reads the store as one ordered map of keys, at the current revision or an earlier one, by merging
+// the memtables with the backend. It reads in pages, so the memory that a scan needs does not
+// depend on its length.
+//
+// Nothing may be written during a call to `walk`. Any writes are allowed between two calls to
+// `page`.
 
 import { assert } from "../../base/assert.ts";
 import { emptyBytes } from "../../base/bytes.ts";
@@ -24,7 +27,10 @@ import {
 } from "./tables/row-codec.ts";
 import { type Version, VersionsTable } from "./tables/versions-table.ts";
 
-/** A live version of a key: with numbers when they are known without reading the value. */
+/**
+ * A live version of a key. It is a KeyMeta if its create revision, version and lease are known
+ * without reading history.
+ */
 export type Found = KeyMeta | Version;
 
 /** Returns false to end the walk. */
@@ -37,11 +43,13 @@ export function copyInto(kvs: Uint8Array[]): BytesVisitor {
   return (source, start, end) => kvs.push(Buffer.from(source.subarray(start, end)));
 }
 
-/** Live keys in order. There may be none, and still more in `rest`. */
+/**
+ * Live keys in order, with their versions. A page may be empty even though `rest` has more keys.
+ */
 export interface Page {
   readonly keys: string[];
   readonly found: Found[];
-  /** What the page has not covered. */
+  /** The part of the span that remains to be read, or undefined if there is none. */
   readonly rest: KeySpan | undefined;
 }
 
@@ -54,9 +62,12 @@ export class Reader implements ValueSource {
   readonly #chunk = new ChunkReader();
   readonly #kept = Buffer.alloc(maxChunkBytes);
   readonly #chunkKey = Buffer.alloc(revisionKeyBytes);
-  /** Newest first: the generation that is written to, then one that is being flushed. */
+  /**
+   * All memtables, newest first: the active one, then the immutable ones that are waiting to be
+   * flushed.
+   */
   generations: readonly Generation[] = [];
-  /** Changes after this revision are not seen: they belong to a transaction that has paused. */
+  /** Changes after this revision are hidden, because they belong to a paused transaction. */
   horizon = Number.POSITIVE_INFINITY;
 
   constructor(backend: Backend, maxFoldedBytes: number) {
@@ -65,14 +76,14 @@ export class Reader implements ValueSource {
     this.versions = new VersionsTable(backend);
   }
 
-  /** What is known of a live key at the current revision. */
+  /** Returns the metadata of `key` if it is live at the current revision. */
   meta(key: string): KeyMeta | undefined {
     const change = this.newest(key);
     if (change) return change.isTombstone ? undefined : change;
     return this.current.get(key);
   }
 
-  /** The version of `key` that was live at revision `main`. */
+  /** Returns the version of `key` that was live at revision `main`. */
   metaAt(key: string, main: number): Found | undefined {
     const change = this.#changeAt(key, main);
     if (change) return change.isTombstone ? undefined : change;
@@ -82,7 +93,7 @@ export class Reader implements ValueSource {
     return version && !version.isTombstone ? version : undefined;
   }
 
-  /** Visits the keys that are live now, from `start` to below `end`, ascending. */
+  /** Visits the currently live keys in [start, end), in ascending order. */
   walk(start: string, end: string | undefined, visit: Visitor): void {
     for (let span: KeySpan | undefined = { start, end }; span; ) {
       const { keys, found, rest }: Page = this.page(span, walkPageKeys);
@@ -93,7 +104,10 @@ export class Reader implements ValueSource {
     }
   }
 
-  /** The first keys of `span`, now or at revision `main`, for the work of about `limit` keys, deleted ones included. */
+  /**
+   * Returns the first keys of `span`, at revision `main` or else at the current revision. It
+   * examines about `limit` keys, including deleted ones.
+   */
   page({ start, end }: KeySpan, limit: number, main?: number): Page {
     const keys: string[] = [];
     const found: Found[] = [];
@@ -123,7 +137,7 @@ export class Reader implements ValueSource {
     return { keys, found, rest };
   }
 
-  /** As `page`, of the last keys, descending. */
+  /** Like `page`, but returns the last keys of `span` in descending order. */
   lastPage(span: KeySpan, limit: number, main?: number): Page {
     const { start, end } = span;
     if (!isBelow(start, end)) return this.page(span, limit);
@@ -142,7 +156,10 @@ export class Reader implements ValueSource {
     return { keys: keys.reverse(), found: found.reverse(), rest };
   }
 
-  /** Of an earlier version they are read from history. */
+  /**
+   * Returns a version's full metadata. For an earlier version, this reads its KeyValue from
+   * history.
+   */
   numbersOf(found: Found): KeyMeta {
     if ("create" in found) return found;
     const kv = new KeyValueView();
@@ -150,14 +167,20 @@ export class Reader implements ValueSource {
     return { ...found, create: kv.createRevision, version: kv.version, lease: kv.lease };
   }
 
-  /** A copy of the encoded KeyValue at a location, or the bytes in memory; undefined when it is compacted. */
+  /**
+   * Returns the encoded KeyValue at a location, or undefined if it has been compacted. The result
+   * is a view into a memtable or a copy from the backend.
+   */
   load(location: Location): Uint8Array | undefined {
     const change = this.#changeBy(location);
     if (change) return change.bytes;
     return this.#seek(location) ? this.#chunk.copyKeyValue() : undefined;
   }
 
-  /** Hands over the encoded KeyValue of a version that exists, without a copy. Returns its length. */
+  /**
+   * Passes the encoded KeyValue of an existing version to `visit` without copying it. Returns its
+   * length.
+   */
   loadInto(found: Found, visit: BytesVisitor): number {
     if (found instanceof Change) {
       visit(found.slab, found.start, found.end);
@@ -169,14 +192,15 @@ export class Reader implements ValueSource {
     return keyValueEnd - keyValueStart;
   }
 
-  /** History has lost changes: the chunk that is kept may still have them. */
+  /** Discards the cached chunk, which may still contain changes that compaction has removed. */
   forgetChunk(): void {
     this.#chunk.reset(emptyBytes, 0, 0, 0, 0);
   }
 
   /**
-   * Goes to a change in the backend's history. Keys that were written together are often read together: a chunk that is
-   * asked for twice in a row is kept, and read on from where it was left.
+   * Positions `#chunk` on a change in the backend's history. Keys that were written together are
+   * often read together, so a chunk that is requested twice in a row is cached, and the next search
+   * continues from the last position.
    */
   #seek(location: Location): boolean {
     const { main, sub, chunkMain, chunkSub } = location;
@@ -196,7 +220,7 @@ export class Reader implements ValueSource {
       .find(main, sub);
   }
 
-  /** The sorted lists that together hold every key that was changed in memory. */
+  /** Returns sorted lists that together contain every key changed in a memtable. */
   #changedKeys(): Pick<SortedKeys, "slice" | "sliceDescending">[] {
     const lists = [];
     for (const { keys, packed } of this.generations) {
@@ -215,12 +239,12 @@ export class Reader implements ValueSource {
     return undefined;
   }
 
-  /** The newest change in memory. */
+  /** Returns the newest visible change to `key` in any memtable. */
   newest(key: string): Change | PackedDelete | undefined {
     return this.#changeAt(key, this.horizon);
   }
 
-  /** The newest change in memory at or before revision `main`. */
+  /** Returns the newest change to `key` at or before revision `main` in any memtable. */
   #changeAt(key: string, main: number): Change | PackedDelete | undefined {
     for (const generation of this.generations) {
       const change = generation.changeAt(key, main);
@@ -230,11 +254,14 @@ export class Reader implements ValueSource {
   }
 }
 
-/** Merges one page of the backend's keys with sorted keys from elsewhere, up to where all of them are complete. */
+/**
+ * Merges one page of keys from the `current` table with other sorted lists of keys. It stops at the
+ * first bound beyond which any list may be incomplete.
+ */
 class PageMerge {
   /** Exclusive upper bound of what this page covers. */
   bound: string | undefined;
-  /** Position of the last key returned in the backend's page; -1 when it is not there. */
+  /** Position in the backend's page of the last key returned, or -1 if that page lacks the key. */
   backendIndex = -1;
   /** Whether the last key returned is in a list other than the backend's page. */
   isElsewhere = false;
@@ -247,7 +274,7 @@ class PageMerge {
     this.bound = bound;
   }
 
-  /** Adds a list; when it was cut at `limit`, the page ends with its last key. */
+  /** Adds a sorted list. If the list was truncated at `limit`, the page ends with its last key. */
   addOverlay(keys: readonly string[], limit: number): void {
     if (keys.length >= limit) {
       const cut = successor(keys[keys.length - 1] as string);
@@ -279,7 +306,7 @@ class PageMerge {
     return least;
   }
 
-  /** As `next`, when there is nothing to merge. */
+  /** The fast path of `next` when the backend's page is the only list. */
   #nextOfBackend(): string | undefined {
     const at = this.#at[0] as number;
     const key = (this.#lists[0] as string[])[at];

@@ -1,4 +1,37 @@
-// What the parts of the store share: the numbers, the generations in memory and the readers of the tables.
+// The state that the parts of the store share: the revisions, the memtables and the table readers.
+//
+// The MVCC data layout
+//
+// A change is a put or a delete. Its revision is a pair: the main revision of its transaction, and
+// a sub-revision within that transaction. etcd stores changes by revision and keeps an index of all
+// keys in memory, which it rebuilds at startup. Portal keeps the index on disk too, so opening a
+// store does not scan its keys. There are four tables:
+//
+// - `history` holds every retained change in revision order, in chunks of about 4 KiB. It is the
+//   only table with values. Each change also records the location of the version that it replaced.
+// - `current` maps each live key to its metadata and the location of its value.
+// - `versions` lists the locations of each key's earlier versions and tombstones. A key that was
+//   written only once has no row.
+// - `counts` holds the number of live keys in each bucket of the key space.
+//
+// New changes go to the active memtable. A flush makes it immutable and writes it to all four
+// tables in one commit (memtable/flush.ts).
+//
+// A read at revision R takes the key's newest change at or before R from the memtables. Failing
+// that, it uses the `current` row if that is not newer than R, and otherwise the newest entry in
+// `versions` at or before R. It then loads the value from `history`. Watches and hashes read
+// `history` sequentially.
+//
+// Invariants:
+//
+// 1. The backend holds the changes up to `flushedRevision`, and the memtables hold exactly the
+//    later ones. The first match in the lookup order above is therefore the newest.
+// 2. A Location never changes. It is assigned in the memtable, and a chunk keeps its key when it is
+//    flushed or when compaction shrinks it. Merging or renaming chunks would invalidate the
+//    locations stored in all three of `history`, `current` and `versions`.
+// 3. Every version that a read at `intactRevision` or later can find is in `history` or a memtable.
+//    MVCC compaction removes only versions that were superseded by that revision. `versions` may
+//    briefly point to removed changes, but no permitted read selects those entries.
 
 import type { Backend } from "../storage/backend.ts";
 import { Generation, type StagedRow } from "./memtable/memtable.ts";
@@ -6,7 +39,10 @@ import { KeyZones } from "./range/zone-map.ts";
 import { type Found, Reader } from "./reader.ts";
 import { KeyCounts } from "./tables/key-counts.ts";
 
-/** Told when a put or delete takes a key from one lease to another; 0 is none. The key has one char per byte. */
+/**
+ * Called when a put or delete moves a key from one lease to another. Lease 0 means no lease. The
+ * key is a latin1 string.
+ */
 export type LeaseChangeListener = (key: string, oldLease: bigint, newLease: bigint) => void;
 
 export class StoreState {
@@ -14,20 +50,29 @@ export class StoreState {
   reader: Reader;
   counts: KeyCounts;
   zones: KeyZones;
-  /** Keys that one step of long work looks at. */
+  /** Number of keys that one step of a long operation processes. */
   readonly stepKeys: number;
   currentRevision: number;
-  /** What reads see: the current revision, or the next while a transaction that has changed something is at work. */
+  /**
+   * The revision that reads see. It is `currentRevision`, or one more while a transaction that has
+   * made changes is running and not paused.
+   */
   visibleRevision: number;
-  /** Compaction has touched nothing that a read at this revision or later needs. */
+  /**
+   * The lowest revision that can still be read from the data. It lags behind `compactRevision`
+   * until compaction starts to remove versions, which a hold delays.
+   */
   intactRevision: number;
-  /** Revisions below are gone; -1 before the first compaction, as in etcd. */
+  /**
+   * New reads below this revision fail as compacted. As in etcd, it is -1 before the first
+   * compaction.
+   */
   compactRevision: number;
   /** All changes up to this revision are in the backend. */
   flushedRevision: number;
   onLeaseChange: LeaseChangeListener | undefined;
   active: Generation;
-  /** Closed for writing, on their way to the backend, oldest first. */
+  /** The memtables that are waiting to be flushed, oldest first. */
   closed: ClosedGeneration[] = [];
   readonly #maxFoldedBytes: number;
 
@@ -53,7 +98,7 @@ export class StoreState {
     this.reader.generations = [this.active];
   }
 
-  /** Goes on with another database; whatever was in memory is gone. */
+  /** Switches to another database and discards all memtables. */
   adopt(backend: Backend, revision: number, compactRevision: number): void {
     this.backend = backend;
     this.reader = new Reader(backend, this.#maxFoldedBytes);
@@ -69,7 +114,10 @@ export class StoreState {
     this.reader.generations = [this.active];
   }
 
-  /** Closes the active generation, which reflects the log up to `index`, and opens the next. */
+  /**
+   * Makes the active memtable immutable and starts a new one. `index` is the last log entry that it
+   * reflects.
+   */
   turn(index: number): void {
     const generation = this.active;
     this.counts.balance((start, end, visit) => this.reader.walk(start, end, visit));
@@ -79,17 +127,23 @@ export class StoreState {
     this.#list();
   }
 
-  /** `revision` as the reader's pages take it: the newest one needs no look at earlier versions. */
+  /**
+   * Returns the revision to pass to `Reader.page`. It is undefined for the visible revision, which
+   * lets the reader skip the `versions` table.
+   */
   ifPast(revision: number): number | undefined {
     return revision === this.visibleRevision ? undefined : revision;
   }
 
-  /** What `reader` has found in an earlier step. In a database that was adopted since, it lies elsewhere. */
+  /**
+   * Revalidates a version that `reader` found in an earlier step. If the store has since adopted
+   * another database, the version has a different location and is looked up again.
+   */
   refind(reader: Reader, key: string, found: Found, revision: number): Found {
     return reader === this.reader ? found : (this.reader.metaAt(key, revision) as Found);
   }
 
-  /** Forgets the oldest closed generation, which is in the backend now. */
+  /** Drops the oldest immutable memtable, which is now in the backend. */
   dropOldest(): void {
     this.closed.shift();
     this.#list();
@@ -101,7 +155,10 @@ export class StoreState {
   }
 }
 
-/** A generation with the numbers that were true when it was closed. */
+/**
+ * A memtable that is waiting to be flushed, with the changed counts, log index and revision at the
+ * time of its rotation.
+ */
 export interface ClosedGeneration {
   readonly generation: Generation;
   readonly counts: readonly StagedRow[];

@@ -1,7 +1,10 @@
-// The multi-version store of one member: applies changes in memory, answers reads at any revision that is not
-// compacted, and moves changes to the backend in batches. Synchronous but for the flush; knows no clock. The
-// log makes a change durable, so what is in memory may be lost in a crash: it is applied again from the log after
-// the index that the last flush recorded.
+// A member's multi-version (MVCC) key-value store. It applies changes to a memtable, serves reads
+// at any revision that is not compacted, and flushes memtables to the backend. Everything but
+// flushing is synchronous, and the store never reads a clock.
+//
+// The WAL makes changes durable, so a crash may lose the memtables. The member then replays the log
+// from the index that the last flush recorded. store-state.ts describes the data layout,
+// memtable/flush.ts the flush protocol and write-txn.ts paused transactions.
 
 import { assert } from "../../base/assert.ts";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
@@ -30,15 +33,21 @@ import { rowNameOf } from "./tables/folded-keys.ts";
 import { WriteTxn } from "./write-txn.ts";
 
 export interface StoreOptions {
-  /** Bound of the cache of values read from the backend. */
+  /** Maximum size of the cache of values read from the backend. */
   readonly cacheBytes?: number;
-  /** Versions that one step of a compaction takes out, at most. */
+  /** Maximum number of versions that one step of a compaction removes. */
   readonly compactionBatchLimit?: number | undefined;
-  /** Keys that one step of long work looks at. It changes no result. */
+  /** Number of keys that one step of a long operation processes. It does not affect results. */
   readonly stepKeys?: number | undefined;
-  /** A transaction packs its deletes once its changes take this much memory. It changes no result. */
+  /**
+   * A transaction starts to pack its deletes once its changes take this much memory. It does not
+   * affect results.
+   */
   readonly packAfterBytes?: number | undefined;
-  /** The size of the heap, from which the limits on unflushed changes, sorts and folded keys follow. There are none by default. */
+  /**
+   * Size of the heap, from which the memory limits for unflushed changes, sorts and folded keys are
+   * derived. By default there are no limits.
+   */
   readonly heapBytes?: number | undefined;
 }
 
@@ -48,15 +57,18 @@ export interface StoreDependencies {
 
 const cacheBytesDefault = 16 * 1024 * 1024;
 const stepKeysDefault = 512;
-/** About 6,000 deletes of short keys with the default step. */
+/**
+ * Multiplied by `stepKeys`, the default for `packAfterBytes`. With the default step, that is about
+ * 6,000 deletes of short keys.
+ */
 const packAfterBytesPerStepKey = 4096;
-/** Every lookup searches each layer of packed deletes. */
+/** Limit on unflushed layers of packed deletes, because every lookup searches each layer. */
 const maxDeleteLayers = 16;
 /** The shares of the heap that unflushed changes and one row of folded keys may take. */
 const backlogHeapShare = 1 / 4;
 const foldedHeapShare = 1 / 16;
 const maxFewChanges = 8;
-/** Hashes that are being taken and that others may join. */
+/** Maximum number of hash walks in progress that other callers can join. */
 const maxSharedWalks = 16;
 
 export type HashFailure = { readonly error: "compacted" | "future" };
@@ -74,7 +86,10 @@ export class Store {
   #isAnnounced = false;
   readonly #writeWaiters: (() => void)[] = [];
   readonly #held = new Set<{ readonly revision: number }>();
-  /** Gets the events of a large command beforehand, so that `onEvents` has little left to do. */
+  /**
+   * Receives the events of a large command before it ends, to do most of the work of `onEvents` in
+   * steps.
+   */
   onManyEvents: ((batch: EventBatch, stepKeys: number) => Steps) | undefined;
   /** Called at the end of every command that changed something, before `end` returns. */
   onEvents: ((batch: EventBatch) => void) | undefined;
@@ -83,12 +98,18 @@ export class Store {
    * command's revision is the current one by then, and `eventsSince` reads its events in bounded pieces.
    */
   onLargeRevision: (() => void) | undefined;
-  /** Called when the store has gone over to another database, for whoever mirrors something of it. */
+  /**
+   * Called after the store has switched to another database, so that state derived from it can be
+   * reloaded.
+   */
   onAdopted: ((backend: Backend) => void) | undefined;
-  /** How the steps of a flush are run. A member lets others have their turn between them. */
+  /**
+   * Runs the steps of a flush. A member replaces it with a function that yields to the event loop
+   * between steps.
+   */
   runSteps: <Result>(steps: Steps<Result>) => Result | Promise<Result> = runSteps;
 
-  /** Costs the same whatever the number of keys. */
+  /** Opens a store on a backend, without scanning its keys. */
   static open(options: StoreOptions, { backend }: StoreDependencies): Store {
     return new Store(options, backend);
   }
@@ -112,9 +133,9 @@ export class Store {
   }
 
   /**
-   * Goes on with another database, whose state lies at or after this one's in the log: everything is read anew, and
-   * what was not flushed is dropped. No flush may be under way (`whenFlushed`). The old database is the caller's to
-   * close; no compaction or read touches it any more.
+   * Switches to another database, whose consistent index must be at least this one's. Unflushed
+   * changes are discarded. No flush may be in progress (see `whenFlushed`). The store stops using
+   * the old database, and the caller must close it.
    */
   adopt(backend: Backend): void {
     assert(!this.#txn.isOpen, "a database was changed within a write transaction");
@@ -143,22 +164,22 @@ export class Store {
     return this.#state.currentRevision;
   }
 
-  /** Revisions below can no longer be read; -1 before the first compaction. */
+  /** Revisions below this one can no longer be read. It is -1 before the first compaction. */
   get compactRevision(): number {
     return this.#state.compactRevision;
   }
 
-  /** The log index whose effects, and those of all before, are durable in the backend. */
+  /** Index of the last log entry whose effects are durable in the backend. */
   get consistentIndex(): number {
     return this.#consistentIndex;
   }
 
-  /** Live keys. */
+  /** Number of live keys. */
   get keyCount(): number {
     return this.#state.counts.total;
   }
 
-  /** Memory held by changes that are not yet in the backend, about. */
+  /** Estimated memory held by all memtables, in bytes. */
   get overlayBytes(): number {
     let bytes = 0;
     for (const generation of this.#state.reader.generations) bytes += generation.bytes;
@@ -180,7 +201,7 @@ export class Store {
     return layers > maxDeleteLayers || this.overlayBytes > this.backlogBytesMax;
   }
 
-  /** If this is false, `hasRoomFor` is true for every key. */
+  /** Whether any folded row is full. If none is, `canPutKey` is true for every key. */
   get hasFullKeyGroup(): boolean {
     return this.#state.reader.current.fullRows.size > 0;
   }
@@ -196,29 +217,32 @@ export class Store {
     return !isFull() || reader.current.get(keyText) !== undefined || !isFull();
   }
 
-  /** The most that one long command has added to `overlayBytes`. */
+  /** The largest share of `memtableBytes` that a single paused transaction has added. */
   get longCommandBytes(): number {
     return Math.max(...this.#state.reader.generations.map((one) => one.longCommandBytes));
   }
 
-  /** Changes that wait for the next flush. */
+  /** Number of changes in the active memtable. */
   get pendingChanges(): number {
     const { changes, packed } = this.#state.active;
     return changes.length + (packed?.count ?? 0);
   }
 
-  /** The keys that those changes are of. */
+  /** Approximate number of distinct keys in the active memtable. */
   get pendingKeys(): number {
     const { newest, packed } = this.#state.active;
     return newest.size + (packed?.count ?? 0);
   }
 
-  /** Who lets many keys wait for a flush calls this now and then: else the next range sorts them all at once. */
+  /**
+   * Sorts the active memtable's new keys. Call it periodically while many keys accumulate, or the
+   * next range read has to sort them all at once.
+   */
   sortPending(): void {
     this.#state.active.keys.sortPending();
   }
 
-  /** Whether a flush would write anything but an index. */
+  /** Whether a flush would write anything besides the consistent index. */
   get dirty(): boolean {
     return !this.#state.active.isEmpty || this.#state.closed.length > 0;
   }
@@ -227,7 +251,10 @@ export class Store {
     this.#state.onLeaseChange = listener;
   }
 
-  /** Called when the database in use turns out to be damaged. The read that found it has thrown. */
+  /**
+   * Sets the listener for corruption in the current database. A read that finds corruption also
+   * throws.
+   */
   set onDamage(listener: (error: Error) => void) {
     this.#state.backend.onDamage = listener;
   }
@@ -236,29 +263,35 @@ export class Store {
     return this.#state.backend.size();
   }
 
-  /** Begins the changes of one command. One at a time; it must end or pause before anybody else reads. */
+  /**
+   * Begins the transaction for one command. Only one can be open, and it must end or pause before
+   * any other request reads the store.
+   */
   begin(): WriteTxn {
     return this.#txn.open();
   }
 
-  /** The transaction that has begun and not ended. No flush can begin meanwhile. */
+  /** The open transaction, whether running or paused. No flush may start while there is one. */
   get openTxn(): WriteTxn | undefined {
     return this.#txn.isOpen ? this.#txn : undefined;
   }
 
-  /** Resolves when the open transaction has ended. The next may have begun by then. */
+  /** Resolves after the open transaction has ended. Another one may have begun by then. */
   whenWritten(): Promise<void> {
     return new Promise((resolve) => this.#writeWaiters.push(resolve));
   }
 
-  /** What is to be done between the last change of a large transaction and its end. */
+  /**
+   * Returns the steps that prepare a large transaction's watch events, to be run between its last
+   * change and `end`. Returns undefined for a small transaction.
+   */
   announce(): Steps | undefined {
     const { changes, revision } = this.#txn;
     if (changes && changes.length <= Math.min(maxFewChanges, this.stepKeys)) return undefined;
     return this.#announce(changes && { revision, events: changes });
   }
 
-  /** Nothing is left of the open transaction but its end. */
+  /** Whether the open transaction has prepared its events, so that only `end` remains. */
   get isAnnounced(): boolean {
     return this.#isAnnounced;
   }
@@ -273,12 +306,12 @@ export class Store {
     return this.#state.stepKeys;
   }
 
-  /** The encoded KeyValue of a live key. The bytes must not be changed. */
+  /** Returns the encoded KeyValue of a live key. The caller must not modify the bytes. */
   getCurrent(key: Buffer): Uint8Array | undefined {
     return this.getCurrentText(key.latin1Slice(0, key.length));
   }
 
-  /** As `getCurrent`, for a key made by latin1Key. */
+  /** Like `getCurrent`, but takes the key as a latin1 string. */
   getCurrentText(keyText: string): Uint8Array | undefined {
     const { reader } = this.#state;
     const change = reader.newest(keyText);
@@ -292,12 +325,15 @@ export class Store {
     return bytes;
   }
 
-  /** Within a transaction, its changes count. */
+  /**
+   * The point at which a read starting now is served. Inside a running transaction, it includes
+   * that transaction's changes.
+   */
   get point(): ReadPoint {
     return { revision: this.#state.visibleRevision, compactRevision: this.compactRevision };
   }
 
-  /** A range, to be read in steps. */
+  /** Starts a range read that the caller runs in steps. */
   scan(options: RangeOptions, point = this.point): RangeScan | RangeFailure {
     const asked = options.revision ?? 0;
     if (asked > point.revision) return { error: "future" };
@@ -306,21 +342,27 @@ export class Store {
     return new RangeScan(this.#state, options, revision);
   }
 
-  /** Compactions that come later free nothing until the result is called: for reads that have begun at `revision`. */
+  /**
+   * Keeps `revision` readable for reads that have already begun. Later compactions remove nothing
+   * until the returned function is called.
+   */
   hold(revision: number): () => void {
     const held = { revision };
     this.#held.add(held);
     return () => this.#held.delete(held);
   }
 
-  /** As `scan`, at once. */
+  /** Reads a range in one step and returns copies of its KeyValues. */
   range(options: RangeOptions): RangeResult {
     const kvs: Uint8Array[] = [];
     const summary = this.visitRange(options, copyInto(kvs));
     return "error" in summary ? summary : { ...summary, kvs };
   }
 
-  /** As `range`, handing over each KeyValue without a copy; the bytes are valid only during the call. */
+  /**
+   * Like `range`, but passes each KeyValue to `visit` without copying. The bytes are valid only
+   * during the call.
+   */
   visitRange(options: RangeOptions, visit: BytesVisitor): RangeSummary | RangeFailure {
     const scan = this.scan(options);
     if ("error" in scan) return scan;
@@ -328,12 +370,15 @@ export class Store {
     return failure ?? { count: scan.count, more: scan.more, revision: this.point.revision };
   }
 
-  /** As EventHistory has it. */
+  /** Implements `HoldableHistory.eventsSince`. */
   eventsSince(revision: number, limitBytes: number, sub?: number, isHeld?: boolean): EventsResult {
     return eventsSince(this.#state, revision, limitBytes, sub, isHeld);
   }
 
-  /** Makes revisions below `revision` unreadable at once; `compactionStep` frees their space. */
+  /**
+   * Makes revisions below `revision` unreadable immediately. `compactionStep` later removes their
+   * data.
+   */
   compact(revision: number): { readonly error?: "compacted" | "future" } {
     const state = this.#state;
     const previous = state.compactRevision;
@@ -349,8 +394,9 @@ export class Store {
   }
 
   /**
-   * A bounded piece of compaction work; true while there is more to do. Work may have to wait for a flush, a read or
-   * its last piece to reach the disk: then it does nothing, so call it again later rather than at once.
+   * Does one bounded step of MVCC compaction, and returns true while work remains. It does nothing
+   * while it waits for a flush, a hold or its last commit, so the caller must not call it in a
+   * tight loop.
    */
   compactionStep(): boolean {
     const state = this.#state;
@@ -359,12 +405,18 @@ export class Store {
     return this.#compactor.step();
   }
 
-  /** Why the last piece of compaction could not be written, once. The next step tries it again. */
+  /**
+   * Returns and clears the error of the last failed compaction commit. The next step retries that
+   * commit.
+   */
   takeCompactionFailure(): Error | undefined {
     return this.#compactor.takeFailure();
   }
 
-  /** The hash of all changes up to `revision` (0: the current one), as etcd's HashKV. Reads the whole history. */
+  /**
+   * Returns etcd's HashKV of all changes up to `revision` (0 for the current one). It reads the
+   * whole history in one call.
+   */
   hashKv(revision: number): KeyValueHash | HashFailure {
     const walk = this.hashWalk(revision);
     if (!(walk instanceof HashWalk)) return walk;
@@ -372,7 +424,10 @@ export class Store {
     return walk.result as KeyValueHash;
   }
 
-  /** As `hashKv`, to be taken in steps; or the hash, where it is known. */
+  /**
+   * Like `hashKv`, but returns a walk to run in steps, unless a compaction has already computed the
+   * hash.
+   */
   hashWalk(revision: number): HashWalk | KeyValueHash | HashFailure {
     const state = this.#state;
     const known = this.#compactor.hashes.find((hash) => hash.revision === revision);
@@ -384,31 +439,34 @@ export class Store {
     const walk = new HashWalk(state, revision, () => this.#compactor.finishedRevision);
     for (const [key, { result }] of this.#hashWalks) if (result) this.#hashWalks.delete(key);
     if (this.#hashWalks.size < maxSharedWalks) this.#hashWalks.set(revision, walk);
-    else this.#hashWalks.clear(); // whoever takes one goes on with it
+    else this.#hashWalks.clear(); // the callers of existing walks keep running them
     return walk;
   }
 
-  /** Of the last compaction that is done: all it made unreachable is gone. */
+  /** Revision of the last compaction that has finished removing its data. */
   get finishedCompaction(): number {
     return this.#compactor.finishedRevision;
   }
 
-  /** The one under way included. */
+  /** Number of unfinished compactions, including the one in progress. */
   get pendingCompactions(): number {
     return this.#compactor.pending;
   }
 
-  /** Versions that compactions have taken out since the database was opened. */
+  /** Number of versions that compactions have removed since the database was opened. */
   get compactedVersions(): number {
     return this.#compactor.dropped;
   }
 
-  /** Those taken of the last compactions, in order of their revisions. */
+  /** The hashes computed by the most recent compactions, in revision order. */
   get compactionHashes(): readonly KeyValueHash[] {
     return this.#compactor.hashes;
   }
 
-  /** A hash of everything kept, for tests: unlike hashKv it depends on how far compaction has come. */
+  /**
+   * Returns a hash of all stored history, for tests. Unlike `hashKv`, it depends on the progress of
+   * compaction.
+   */
   hash(): number {
     const hasher = new HistoryHasher();
     walkHistory(this.#state, 0, this.currentRevision, (change, source, start, end) => {
@@ -418,7 +476,10 @@ export class Store {
     return hasher.finish();
   }
 
-  /** A row that reaches the backend with the flush that covers this command; undefined deletes it. */
+  /**
+   * Stages a row to be written by the flush that covers the current command. An undefined value
+   * deletes the row.
+   */
   stage(table: TableName, key: Uint8Array, value: Uint8Array | undefined): void {
     this.#state.active.stage(table, asBuffer(key), value);
   }
@@ -437,9 +498,10 @@ export class Store {
   }
 
   /**
-   * Commits everything applied so far to the backend, with `index` as the log index that it reflects. Resolves
-   * to the index that is durable then. Flushes queue behind one another. Rejects with a StatusError when the
-   * disk fails or is full; nothing is lost then, and the next flush tries again.
+   * Commits everything applied so far to the backend, recording `index` as the last log entry that
+   * it reflects. Flushes run one at a time. Resolves to the index that is then durable. Rejects
+   * with a StatusError if the disk fails or is full. Nothing is lost in that case, and the next
+   * flush retries.
    */
   flush(index: number): Promise<number> {
     assert(!this.#txn.isOpen, "a flush came within a write transaction");
@@ -455,12 +517,12 @@ export class Store {
     return this.#flushesUnderWay > 0;
   }
 
-  /** Resolves when the flushes asked for so far have ended, however they did. */
+  /** Resolves when all flushes requested so far have succeeded or failed. */
   whenFlushed(): Promise<void> {
     return this.#flushes.whenIdle();
   }
 
-  /** The state as of the last flush: what it did not cover is not in it. */
+  /** Returns a snapshot of the backend. It does not include unflushed changes. */
   snapshot(): BackendSnapshot {
     return this.#state.backend.snapshot();
   }
@@ -483,12 +545,14 @@ export class Store {
     return this.#consistentIndex;
   }
 
-  /** The database that it works on; it belongs to the store's owner. */
+  /** The database that the store currently uses. */
   get backend(): Backend {
     return this.#state.backend;
   }
 
-  /** Finishes flushes under way. What was not flushed is in the log. */
+  /**
+   * Waits for the flushes in progress and closes the backend. Unflushed changes remain in the WAL.
+   */
   async close(): Promise<void> {
     await this.whenFlushed();
     await this.#state.backend.close();

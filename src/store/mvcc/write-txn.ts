@@ -1,10 +1,43 @@
-// One applied command's changes: all get the same main revision, taken with the first of them, and
-// sub-revisions from 0. Reads within see what was written before. Nothing is undone: a command is checked
-// before it begins to write. A long one pauses between its steps; meanwhile the store reads as of the revision before.
+// The write transaction of one applied command. Its changes share one main revision and have
+// sub-revisions from 0. A transaction without changes uses no revision. Reads inside it see its
+// earlier writes. There is no rollback, so a command must be validated before its first write.
 //
-// A transaction's first changes are Change objects, which the store hands to the watch hub. Once they exceed a size limit,
-// further deletes of many keys are packed (packed-deletes.ts), and watchers read the whole revision from history. Puts are
-// always objects, because the size of a request bounds their number. Packing changes no result.
+// Packed deletes
+//
+// A transaction's first changes are Change objects, which the store hands to the watch hub. Once
+// they exceed a size limit, further deletes of many keys are packed (memtable/packed-deletes.ts),
+// and watchers read the whole revision from history. Puts are always objects, because the size of a
+// request bounds their number. Packing does not affect results.
+//
+// Paused transactions
+//
+// One command can delete millions of keys, which would block the event loop for seconds. The member
+// therefore runs a long transaction in steps, and calls `pause` and `resume` around each turn of
+// the event loop (see member/apply). Reads are served during the pauses, but no other command is
+// applied.
+//
+// Invariant: during a pause, every read of the keys sees exactly the state before the transaction,
+// and `end` reveals all of its changes at once. The position of the pauses does not affect the
+// result, so members that pause at different points stay identical.
+//
+// The changes go straight into the active memtable, all with the revision `currentRevision + 1`.
+// Each kind of reader is kept from seeing them:
+//
+// - Key lookups and ranges skip changes above `Reader.horizon`, which `pause` sets to
+//   `currentRevision`. The replaced versions are still there to be found.
+// - Watches and hashes read history only up to `currentRevision`, which only `end` advances.
+// - Key counts have no revisions, so there are two copies, with and without the changes. `pause`
+//   and `resume` swap them.
+// - Puts only widen the zone map's bounds. Sorted ranges do not learn zones during a pause, because
+//   they would miss the hidden puts.
+// - The backend and the read cache never receive the changes early, because `Store.flush` asserts
+//   that no transaction is open. A flush that started earlier may finish, since it writes only
+//   immutable memtables.
+//
+// Rotating the memtable during a pause would break this, by persisting part of a log entry. So
+// would a second writer, whose changes would share the hidden revision, and any new derived state
+// that reads can see but `pause` does not hide. `onLeaseChange` is not deferred: it reports each
+// change as it is made.
 
 import { assert } from "../../base/assert.ts";
 import { runSteps, type Steps } from "../../base/async/steps.ts";
@@ -32,17 +65,21 @@ export class WriteTxn {
   #isOpen = false;
   #main = 0;
   #bytesBefore = 0;
-  /** From the first pause on there are two sets of counts, with and without its changes: the one that is not in use. */
+  /**
+   * The inactive copy of the key counts. It excludes this transaction's changes while the
+   * transaction runs, and includes them while it is paused. It is created by the first pause or
+   * packed delete.
+   */
   #otherCounts: KeyCounts | undefined;
 
-  /** Made once by the store and opened again for each command. */
+  /** The store creates one instance and reopens it for each command. */
   constructor(state: StoreState, packAfterBytes: number, finish: FinishListener) {
     this.#state = state;
     this.#packAfterBytes = packAfterBytes;
     this.#finish = finish;
   }
 
-  /** For the store: begins the next command. */
+  /** Begins the next command. Only the store calls this. */
   open(): this {
     assert(!this.#isOpen, "a write transaction is open");
     this.#isOpen = true;
@@ -60,12 +97,18 @@ export class WriteTxn {
     return this.#changes.length === this.#changeCount ? this.#changes : undefined;
   }
 
-  /** The revision of a reply made now: the new one once something changed. */
+  /**
+   * The revision for a response built now. It is the new revision once the transaction has changed
+   * something.
+   */
   get revision(): number {
     return this.#changeCount === 0 ? this.#main - 1 : this.#main;
   }
 
-  /** Returns the encoded KeyValue that was replaced, if there was one and it was asked for. */
+  /**
+   * Puts a key. Returns the replaced KeyValue, encoded, if there was one and `needsPrevious` is
+   * set.
+   */
   put(
     key: Buffer,
     value: Uint8Array,
@@ -76,7 +119,7 @@ export class WriteTxn {
     return this.putRange(keyText, value, 0, value.length, lease, needsPrevious);
   }
 
-  /** As `put`, with a key made by latin1Key and the value at source[start, end). */
+  /** Like `put`, but takes the key as a latin1 string and the value as source[start, end). */
   putRange(
     keyText: string,
     source: Uint8Array,
@@ -98,7 +141,7 @@ export class WriteTxn {
     return previous;
   }
 
-  /** Deletes a key made by latin1Key. Returns how many that were: 0 or 1. */
+  /** Deletes one key, given as a latin1 string. Returns the number of keys deleted, 0 or 1. */
   deleteKey(keyText: string, onPrevious?: BytesVisitor): number {
     const { reader } = this.#state;
     const meta = reader.meta(keyText);
@@ -108,7 +151,10 @@ export class WriteTxn {
     return 1;
   }
 
-  /** Deletes the live keys of a range (as RangeOptions: no end is one key, a zero byte is "to the last"); their number. */
+  /**
+   * Deletes the live keys of a range and returns their number. `rangeEnd` has the same meaning as
+   * in RangeOptions.
+   */
   *deleteInSteps(
     key: Buffer,
     rangeEnd: Buffer | undefined,
@@ -143,7 +189,7 @@ export class WriteTxn {
     this.#deleteAll(live, metas);
   }
 
-  /** As `deleteInSteps`, at once. */
+  /** Like `deleteInSteps`, but runs to completion in one call. */
   deleteRange(
     key: Buffer,
     rangeEnd: Buffer | undefined,
@@ -158,18 +204,21 @@ export class WriteTxn {
     return this.meta(key.latin1Slice(0, key.length)) !== undefined;
   }
 
-  /** What is known of a live key, made by latin1Key, without reading its value. */
+  /** Returns the metadata of a live key, given as a latin1 string, without reading its value. */
   meta(keyText: string): KeyMeta | undefined {
     return this.#state.reader.meta(keyText);
   }
 
-  /** The encoded KeyValue of a live key, own changes included. */
+  /** Returns the encoded KeyValue of a live key, including this transaction's changes. */
   get(key: Buffer): Uint8Array | undefined {
     const meta = this.#state.reader.meta(key.latin1Slice(0, key.length));
     return meta && this.#state.reader.load(meta);
   }
 
-  /** Hides its changes from all reads. Nothing but `resume` may be called next. */
+  /**
+   * Hides the transaction's changes from all reads. The next call on the transaction must be
+   * `resume`.
+   */
   pause(): void {
     const state = this.#state;
     this.#swapCounts();
@@ -187,7 +236,7 @@ export class WriteTxn {
     state.visibleRevision = this.revision;
   }
 
-  /** Makes the changes visible and tells watchers. Returns the revision of the reply. */
+  /** Makes the changes visible and notifies watchers. Returns the revision for the response. */
   end(): number {
     assert(this.#isOpen, "no write transaction is open");
     const revision = this.revision;
@@ -199,12 +248,18 @@ export class WriteTxn {
     return revision;
   }
 
-  /** A delete costs several times a look at its key, and far more before its code is compiled. */
+  /**
+   * Deletes get smaller steps, because a delete costs several times as much as reading a key, and
+   * far more before V8 has optimized the code.
+   */
   get #deletesPerStep(): number {
     return Math.ceil(this.#state.stepKeys / 4);
   }
 
-  /** Most commands make one change; an array that grows would begin with room for many. */
+  /**
+   * Records a change. The array is created with its first element, because most commands make one
+   * change and pushing to an empty array reserves space for many.
+   */
   #note(change: Change): void {
     this.#state.visibleRevision = this.#main;
     this.#changeCount++;

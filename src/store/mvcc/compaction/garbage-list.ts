@@ -1,12 +1,15 @@
-// The versions that a compaction has found dead. They are found in the order in which they were replaced, and wanted in
-// the order in which they lie, so that no chunk is rewritten twice. They wait as sorted runs of varints, some 6 bytes
-// each: an object for each would make the collector's pauses the longest waits of a compaction.
+// Collects the locations of the versions that an MVCC compaction will remove. They are discovered
+// in the order in which they were replaced, but are needed in revision order, so that each chunk is
+// rewritten only once.
+//
+// They are stored as sorted runs of varints, about 6 bytes each. With an object per version,
+// garbage collection would cause the longest pauses of a compaction.
 
 import { mergeSorted } from "../../../base/collections/merge-sorted.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
 import { compareRevisions, type Location, RowArena, RowReader } from "../tables/row-codec.ts";
 
-/** Sorted in a fraction of a millisecond. */
+/** Locations per run. This many can be sorted in a fraction of a millisecond. */
 const runLength = 1024;
 const maxLocationBytes = 8 + 5 + 8 + 5;
 
@@ -21,13 +24,13 @@ export class Garbage {
     if (this.#unsorted.push(location) === runLength) this.#endRun();
   }
 
-  /** All versions in revision order. Nothing may be added afterwards. */
+  /** Yields all locations in revision order. Nothing may be added afterwards. */
   inOrder(): Generator<Location, undefined> {
     this.#endRun();
     return mergeSorted(this.#runs.map(readRun), byRevision);
   }
 
-  /** For each chunk, in order, its dead versions, in order. */
+  /** Yields the locations grouped by chunk, in revision order. */
   *byChunk(): Generator<readonly Location[]> {
     let dead: Location[] = [];
     for (const location of this.inOrder()) {

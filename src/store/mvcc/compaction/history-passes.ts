@@ -1,6 +1,10 @@
-// A compaction's passes over history. Every change says which version it replaced, so the changes of the revisions
-// compacted name the garbage: no index and no look-up per live key. It is marked first, then swept from front to back.
-// Invariant: a change goes no sooner than the version that it names, so after a restart all that is left is found again.
+// The mark-and-sweep passes of an MVCC compaction over the `history` table. Every change records
+// the version that it replaced, so the changes in the compacted revisions identify all garbage
+// without an index or a lookup per live key. The garbage is marked first and then swept in revision
+// order.
+//
+// Invariant: a change is never removed before the version that it replaced. A pass that starts
+// again after a restart therefore finds all remaining garbage.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { copyRange } from "../../../base/bytes.ts";
@@ -15,11 +19,14 @@ import { bytesPerStep, type Removal, type Work } from "./removal-batcher.ts";
 
 export interface CompactedSpan {
   readonly revision: number;
-  /** That of the compaction before; -1 when there was none. */
+  /** Revision of the previous compaction, or -1 if there was none. */
   readonly previous: number;
 }
 
-/** old: versions from before the last compaction; young: the rest, and tombstones. */
+/**
+ * Selects the garbage to drop. "old" is the versions up to the previous compaction's revision.
+ * "young" is the later versions and the tombstones.
+ */
 type Age = "old" | "young" | "all";
 
 export class HistoryPasses {
@@ -30,7 +37,10 @@ export class HistoryPasses {
   readonly #chunk = new ChunkReader();
   readonly #plain = Buffer.allocUnsafe(maxChunkBytes);
 
-  /** When `maxMarks` versions are marked, they are swept before more are looked for. */
+  /**
+   * `maxMarks` bounds memory: once that many versions are marked, they are swept before marking
+   * continues.
+   */
   constructor(backend: Backend, span: CompactedSpan, removal: Removal, maxMarks: number) {
     this.#backend = backend;
     this.#span = span;
@@ -39,8 +49,11 @@ export class HistoryPasses {
   }
 
   /**
-   * The last of it stays in the batch, which must be committed before history is read again. `onHash` gets the hash of
-   * all history as it was before: one walk does for both, since only what the walk has passed is swept.
+   * Removes the garbage of the given age. The last removals stay in the batcher, and the caller
+   * must commit them before history is read again.
+   *
+   * `onHash` receives the hash of the history as it was before this pass. One walk serves both
+   * purposes, because the sweep removes only changes that the walk has already passed.
    */
   *drop(age: Age, onHash?: (hash: number) => void): Work {
     const { revision, previous } = this.#span;
@@ -69,7 +82,7 @@ export class HistoryPasses {
     yield* this.#sweep(garbage);
   }
 
-  /** The changes from the chunk `start` up to the compaction's revision. */
+  /** Visits the changes from the chunk with key `start` up to the compaction's revision. */
   *#walk(start: Buffer | undefined, visit: (change: ChunkReader) => void): Steps {
     const { revision } = this.#span;
     for (;;) {
@@ -95,7 +108,10 @@ export class HistoryPasses {
     }
   }
 
-  /** Takes versions out of their chunk, as far as they are still there. Returns the bytes that it has read. */
+  /**
+   * Rewrites a chunk without the given versions, ignoring any that are already gone. Returns the
+   * number of bytes read.
+   */
   #rewrite(dead: readonly Location[]): number {
     const { chunkMain, chunkSub } = dead[0] as Location;
     const key = revisionKey(chunkMain, chunkSub);
@@ -110,7 +126,8 @@ export class HistoryPasses {
         this.#removal.dropped++;
         continue;
       }
-      // It fits: a longer chunk has one change, the dead one. And it only ever moves down, so this may be in place.
+      // The kept changes fit in `#plain`, because an oversized chunk has only one change, the dead
+      // one. Bytes only move toward the front, so copying in place is safe.
       keptBytes = copyRange(bytes, chunk.entryStart, chunk.keyValueEnd, this.#plain, keptBytes);
       kept++;
     }
@@ -126,7 +143,10 @@ export class HistoryPasses {
   }
 }
 
-/** The bytes of one large value cost far less than as many of small changes. */
+/**
+ * Returns the cost of processing a chunk. One large value costs far less than the same number of
+ * bytes in small changes.
+ */
 function weightOf(chunkBytes: number): number {
   return chunkBytes <= maxChunkBytes ? chunkBytes : chunkBytes / 8;
 }

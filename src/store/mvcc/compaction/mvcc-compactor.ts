@@ -1,6 +1,11 @@
-// Frees what compactions have made unreachable, one after another, in bounded steps between other work. Each commit is
-// one atomic batch; after a restart the work begins again where the last finished compaction ended.
-// Invariant: only changes that are in the backend are touched, and never a row that a flush changes.
+// Performs MVCC compaction (etcd's Compact): deletes the versions that can no longer be read. The
+// deletes are ordinary backend commits, and LSM compaction reclaims their disk space later.
+//
+// Compactions run one after another, in bounded steps between other work. After a restart, an
+// unfinished compaction starts again from the revision of the last finished one.
+//
+// Invariant: the compactor touches only changes that are already in the backend, and never a row
+// that a flush modifies. Its commits and the flushes can therefore interleave in any order.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { failpoints } from "../../../base/failpoint.ts";
@@ -15,24 +20,33 @@ import { maxDropsPerStep, Removal, type Work } from "./removal-batcher.ts";
 import { dropVersions } from "./versions-pass.ts";
 
 const hashesKept = 10;
-/** With the usual steps two million marks, in some 16 MB. */
+/**
+ * Multiplied by `stepKeys`, the number of versions marked before a sweep. With the default step,
+ * that is two million versions in about 16 MB.
+ */
 const marksPerStepKey = 4096;
 
 interface Job extends CompactedSpan {
-  /** No part of it was done before a restart, so that a hash can be taken of it. */
+  /**
+   * False if the job resumes after a restart. Part of the history may then be gone already, so its
+   * hash cannot be computed.
+   */
   readonly isWhole: boolean;
 }
 
 export class Compactor {
-  /** Hashes taken while compacting, by revision, the newest few. */
+  /** The hashes computed by the most recent compactions, in revision order. */
   hashes: KeyValueHash[] = [];
   finishedRevision: number;
   readonly #state: StoreState;
   readonly #removal: Removal;
-  /** The first is under way once there is `#work`. */
+  /** Scheduled compactions, oldest first. The first is in progress while `#work` is set. */
   readonly #queue: Job[] = [];
   #work: Work | undefined;
-  /** Stays until it is committed. */
+  /**
+   * The batch to commit. It is kept until the commit succeeds, so that a failed commit can be
+   * retried.
+   */
   #batch: WriteBatch | undefined;
   #isLastBatch = false;
   #isCommitting = false;
@@ -52,12 +66,15 @@ export class Compactor {
     return this.#queue.length;
   }
 
-  /** Versions taken out so far. */
+  /** Number of versions removed so far. */
   get dropped(): number {
     return this.#removal.dropped;
   }
 
-  /** Does a bounded piece of work; false when there is none left. While a piece is on its way to disk it does nothing. */
+  /**
+   * Does one bounded step of work, or nothing while it waits for a commit or a flush. Returns false
+   * when no work remains.
+   */
   step(): boolean {
     if (this.#isCommitting) return true;
     const job = this.#queue[0];
@@ -76,8 +93,9 @@ export class Compactor {
   }
 
   /**
-   * What it covers must all be in the backend, and that it is compacted: else a database that is opened before the log is
-   * replayed would have gaps in a history that it takes for whole.
+   * Returns whether both the job's revisions and the record of its scheduling are in the backend.
+   * Without that record, a database opened before WAL replay would have gaps in a history that it
+   * believes to be complete.
    */
   #isFlushed({ revision }: Job): boolean {
     const { flushedRevision, backend } = this.#state;
@@ -88,8 +106,9 @@ export class Compactor {
     const { backend, reader, stepKeys } = this.#state;
     const removal = this.#removal;
     const history = new HistoryPasses(backend, job, removal, stepKeys * marksPerStepKey);
-    // etcd's hash of a compaction covers the revisions since the last one and, of what is older, only what is still
-    // live; but everything when nothing is.
+    // etcd's compaction hash covers every revision since the previous compaction, plus only those
+    // older versions that are still live. If the compaction keeps no version at all, the hash
+    // covers everything.
     const dropsOldFirst = job.isWhole && (yield* keepsAny(this.#state, job.revision));
     if (dropsOldFirst) {
       yield* history.drop("old");
@@ -129,17 +148,20 @@ export class Compactor {
         backend.reclaim?.();
       },
       (error: Error) => {
-        // Nothing was changed: the next step tries the same batch again.
+        // A failed commit changes nothing, so the next step retries the same batch.
         this.#failure = error;
         this.#isCommitting = false;
-        // It may be space that it lacks.
+        // The disk may be full, so let the backend reclaim space.
         backend.reclaim?.();
       },
     );
   }
 }
 
-/** A put at the revision is live there and a delete is kept. Only a new or a restored store has neither. */
+/**
+ * Returns whether a compaction at `revision` keeps any version. Any change at exactly that revision
+ * is kept, whether a put or a delete. Only a new or restored store has no such change.
+ */
 function* keepsAny(state: StoreState, revision: number): Steps<boolean> {
   let hasChange = false;
   walkHistory(state, revision, revision, () => {

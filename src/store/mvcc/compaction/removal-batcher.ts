@@ -1,20 +1,23 @@
-// What the passes of one compaction share: the batch that they fill, and the measure of a step.
+// Accumulates the writes of an MVCC compaction's passes into batches, and decides where a step and
+// a batch end.
 
 import { WriteBatch } from "../../storage/backend.ts";
 
-/** As Steps. A batch that it yields is committed before it goes on. */
+/**
+ * Like Steps, but it may yield a batch, which the caller must commit before resuming the generator.
+ */
 export type Work = Generator<WriteBatch | undefined, void, undefined>;
 
-/** Bounds of one step, a fraction of a millisecond each. */
+/** Limits on one step, which keep it to a fraction of a millisecond. */
 export const maxDropsPerStep = 32;
 export const bytesPerStep = 16 * 1024;
-/** Many steps share a commit, whose syncs the log's writes have to wait for. */
+/** Many steps share one commit, because WAL writes have to wait behind each commit's syncs. */
 const stepsPerCommit = 256;
 const bytesPerCommit = 4 * 1024 * 1024;
 
 export class Removal {
   batch = new WriteBatch();
-  /** Versions taken out of history. */
+  /** Number of versions removed from history. */
   dropped = 0;
   readonly #dropsPerStep: number;
   #stepDrops = 0;
@@ -24,7 +27,7 @@ export class Removal {
     this.#dropsPerStep = Math.min(dropsPerStep, maxDropsPerStep);
   }
 
-  /** Counts work that was done. True when that ends the step. */
+  /** Charges work to the current step. Returns true if the step is now over. */
   spend(drops: number, bytes: number): boolean {
     this.#stepDrops += drops;
     this.#stepBytes += bytes;
@@ -38,7 +41,7 @@ export class Removal {
     return rows >= stepsPerCommit * this.#dropsPerStep || bytes >= bytesPerCommit;
   }
 
-  /** What is to be committed, if anything. */
+  /** Returns the accumulated batch, or undefined if it is empty, and starts a new one. */
   take(): WriteBatch | undefined {
     const { batch } = this;
     this.batch = new WriteBatch();

@@ -1,6 +1,9 @@
-// A compaction's pass over the table of earlier versions, in key order: of each key, what came before the version that
-// stood at the compaction's revision goes, and that one too when it is a tombstone.
-// Invariant: all rows of a name change in one commit. A tombstone that went first would bring a put back to life.
+// The pass of an MVCC compaction over the `versions` table, in key order. For each key, it removes
+// the entries older than the version that was current at the compaction's revision. It removes that
+// version too if it is a tombstone.
+//
+// Invariant: all rows with the same row name change in one commit. Removing a tombstone before the
+// put that precedes it would resurrect that put.
 
 import type { Reader } from "../reader.ts";
 import { RowArena } from "../tables/row-codec.ts";
@@ -24,11 +27,13 @@ export function* dropVersions(reader: Reader, revision: number, removal: Removal
         if (dead < section.versions.length) {
           kept.push({ key: section.key, versions: section.versions.slice(dead) });
         }
-        // To look a folded key up is to read all that share its row.
+        // Yield after each folded key, because looking one up decodes every key that shares its
+        // row.
         if (sections.length > 1) yield;
       }
       if (!isChanged) continue;
-      // A row is named by its first entry; what is left may have another.
+      // A row's key contains the revision of its first entry, so the remaining entries may need a
+      // different key.
       removal.batch.delete("versions", key, bytes);
       if (kept.length > 0) reader.versions.add(removal.batch, arena, name, kept);
     }
@@ -37,7 +42,7 @@ export function* dropVersions(reader: Reader, revision: number, removal: Removal
   }
 }
 
-/** From the front. */
+/** Returns how many of the section's oldest versions a compaction at `revision` removes. */
 function countDead(reader: Reader, { key, versions }: VersionSection, revision: number): number {
   const at = versions.findLastIndex(({ main }) => main <= revision);
   if (at < 0) return 0;

@@ -1,4 +1,4 @@
-// Lays imported changes into chunks of history, by the same rule as a generation does for new ones.
+// Appends imported changes to history chunks, splitting them by the same rule as a memtable.
 
 import { maxChangeHeadBytes, maxChunkBytes, writeChangeHead } from "../tables/history-chunk.ts";
 import { isWorthPacking, packForeignChunk } from "../tables/packed-chunk.ts";
@@ -12,10 +12,10 @@ interface ChunkRow {
 const slabBytes = 256 * 1024;
 
 export class ChunkWriter {
-  /** The chunk of the change that was added last. */
+  /** Revision that identifies the chunk of the last change added. */
   chunkMain = 0;
   chunkSub = 0;
-  /** Of chunks that are complete and not taken yet. */
+  /** Total size of the completed chunks that `take` has not yet returned. */
   sizeBytes = 0;
   #chunks: ChunkRow[] = [];
   #slab: Buffer = Buffer.alloc(0);
@@ -50,7 +50,7 @@ export class ChunkWriter {
     this.#changes++;
   }
 
-  /** Completes the chunk that is open. */
+  /** Completes the open chunk. */
   close(): void {
     if (this.#at === this.#chunkStart) return;
     const plain = this.#slab.subarray(this.#chunkStart, this.#at);
@@ -62,7 +62,7 @@ export class ChunkWriter {
     this.#chunkStart = this.#at;
   }
 
-  /** The complete chunks, in order. */
+  /** Removes and returns the completed chunks, in order. */
   take(): readonly ChunkRow[] {
     const chunks = this.#chunks;
     this.#chunks = [];

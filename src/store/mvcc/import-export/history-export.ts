@@ -1,26 +1,35 @@
-// A database's history as etcd keeps it in its bucket `key`: one row per kept change, in revision order. Read from
-// a snapshot of the backend in bounded pieces, so that the store goes on meanwhile and memory does not grow with the
-// history.
+// Exports a database's history in the form of etcd's `key` bucket: one row per retained change, in
+// revision order. It reads a backend snapshot in bounded batches, so the store keeps running and
+// memory use does not grow with the history.
 
 import { readUint64, writeUint64 } from "../../../base/bytes.ts";
 import type { BackendSnapshot } from "../../storage/backend.ts";
 import { walkChunks } from "../history.ts";
 import { metaKeys } from "../memtable/flush.ts";
 
-/** Bytes of a revision key: main, "_", sub; a tombstone's has one more. */
+/**
+ * Length of etcd's revision key: main revision, "_", sub-revision. A tombstone's key has one more
+ * byte.
+ */
 export const exportedKeyBytes = 17;
 export const underscore = 0x5f;
 export const tombstoneMark = 0x74;
 
-/** A row: its revision key, and its encoded KeyValue at source[start, end). All valid only during the call. */
+/**
+ * Receives a row's revision key and its encoded KeyValue at source[start, end). The buffers are
+ * valid only during the call.
+ */
 export type RowVisitor = (key: Buffer, source: Buffer, start: number, end: number) => void;
 
-/** What a database says of the state it holds. */
+/** The values in the `meta` table that describe the state a database holds. */
 export interface StoreMarks {
-  /** The log index whose effects, and those of all before, are in it. */
+  /** Index of the last Raft log entry whose effects are in the database. */
   readonly consistentIndex: number;
   readonly revision: number;
-  /** Of the last compaction that was asked for, and of the last that is done; -1 when there was none. */
+  /**
+   * Revision of the last compaction requested, or -1 if there was none. `finishedCompaction` is the
+   * same for the last one completed.
+   */
   readonly scheduledCompaction: number;
   readonly finishedCompaction: number;
 }
@@ -43,15 +52,17 @@ export class HistoryExport {
   readonly #snapshot: BackendSnapshot;
   readonly #key = Buffer.alloc(exportedKeyBytes);
   readonly #tombstoneKey = Buffer.alloc(exportedKeyBytes + 1, tombstoneMark);
-  /** Where to go on; undefined at the start. */
+  /** Key from which the next call resumes, or undefined before the first call. */
   #cursor: Buffer | undefined;
 
-  /** The snapshot stays the caller's to close. */
+  /** The caller remains responsible for closing the snapshot. */
   constructor(snapshot: BackendSnapshot) {
     this.#snapshot = snapshot;
   }
 
-  /** Hands over the rows of about `limitBytes` of history, at least one row; false when none are left. */
+  /**
+   * Visits the next rows, about `limitBytes` in total. Returns false once the history is exhausted.
+   */
   next(limitBytes: number, visit: RowVisitor): boolean {
     let bytes = 0;
     walkChunks(this.#snapshot, this.#cursor, Number.MAX_SAFE_INTEGER - 1, (chunk, name) => {

@@ -1,14 +1,14 @@
-// The keys that an import has met since it last wrote their rows: what each of them is now, and which of its
-// versions became earlier ones. Taken out in key order.
+// Buffers the keys that an import has seen since it last wrote key rows. For each key it tracks the
+// newest change and the versions that were superseded. The keys are read back in sorted order.
 
 import { mergeSorted } from "../../../base/collections/merge-sorted.ts";
 import type { KeyMeta } from "../tables/row-codec.ts";
 import { type Version, versionAt } from "../tables/versions-table.ts";
 
-/** A key's newest change, and what came before it since the last write. */
+/** A key's newest change, and its earlier versions that have not been written yet. */
 export class ImportedKey implements KeyMeta, Version {
   readonly text: string;
-  /** What the database holds of the key as live. */
+  /** The key's live version in the database, if it has one. */
   readonly flushed: KeyMeta | undefined;
   main = 0;
   sub = 0;
@@ -18,7 +18,10 @@ export class ImportedKey implements KeyMeta, Version {
   version = 0;
   lease = 0n;
   isTombstone = false;
-  /** Versions that were replaced or deleted, oldest first. Most keys have none, so most have no list. */
+  /**
+   * Versions that were replaced or deleted, oldest first. The array is allocated lazily, because
+   * most keys have none.
+   */
   #earlier: Version[] | undefined;
 
   constructor(text: string, flushed: KeyMeta | undefined) {
@@ -27,13 +30,19 @@ export class ImportedKey implements KeyMeta, Version {
     if (flushed) this.#earlier = [versionAt(flushed, false)];
   }
 
-  /** Notes that the newest change is about to be followed by another. */
+  /**
+   * Records the newest change as an earlier version, just before another change overwrites its
+   * fields.
+   */
   replace(): void {
     this.#earlier ??= [];
     this.#earlier.push(versionAt(this, this.isTombstone));
   }
 
-  /** What is an earlier version once this key is written: also its tombstone, for that is never a live one. */
+  /**
+   * Returns the entries for the `versions` table. They include the newest change if it is a
+   * tombstone, which is never a live version.
+   */
   takeEarlier(): readonly Version[] {
     if (this.isTombstone) this.replace();
     return this.#earlier ?? none;
@@ -42,12 +51,12 @@ export class ImportedKey implements KeyMeta, Version {
 
 const none: readonly Version[] = [];
 
-/** As many keys as are sorted in one go: a millisecond or two. */
+/** Number of keys sorted at a time, which takes a millisecond or two. */
 const runKeys = 2048;
 
 export class ImportedKeys {
   readonly #byText = new Map<string, ImportedKey>();
-  /** Each sorted, but for the last. */
+  /** The keys, in runs. Every run except the last is sorted. */
   #runs: ImportedKey[][] = [[]];
 
   get size(): number {
@@ -67,7 +76,7 @@ export class ImportedKeys {
     this.#runs.push([]);
   }
 
-  /** Lists all keys in order; nothing may be added meanwhile. */
+  /** Iterates over all keys in order. Nothing may be added during the iteration. */
   sorted(): Iterable<ImportedKey> {
     (this.#runs[this.#runs.length - 1] as ImportedKey[]).sort(byText);
     return mergeSorted(this.#runs, byText);

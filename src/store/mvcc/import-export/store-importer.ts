@@ -1,8 +1,12 @@
-// Builds a database from the rows of etcd's bucket `key`, given in revision order: the same tables, row for row in
-// the same formats, as if every change had been applied and flushed. Memory is bounded by the keys of one group of
-// rows; each group's keys are written in key order, in small commits.
-// Refuses rows that etcd would not have written: out of order, or not fitting their revision.
-// Invariant: what is half built is of no use; whoever builds gives it its name only after `finish`.
+// Builds a database from the rows of etcd's `key` bucket, given in revision order. The result has
+// the same tables and row formats as if every change had been applied and flushed. Rows that etcd
+// could not have written are rejected: those out of order, and those whose KeyValue contradicts
+// their revision.
+//
+// Rows are processed in groups, and memory is bounded by the keys of one group. Each group's keys
+// are written in key order, in small commits.
+//
+// A partly built database is not valid. The caller must rename it into place only after `finish`.
 
 import { readUint32, readUint64 } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -18,11 +22,14 @@ import { ChunkWriter } from "./chunk-writer.ts";
 import { exportedKeyBytes, type StoreMarks, tombstoneMark, underscore } from "./history-export.ts";
 import { ImportedKey, ImportedKeys } from "./imported-keys.ts";
 
-/** Rows whose keys are written together. */
+/** Default number of rows in a group, whose keys are sorted and written together. */
 const groupRowsDefault = 65_536;
 /** A group keeps its keys on the heap, so a long key counts as one more row for every this many bytes. */
 const keyBytesPerRow = 256;
-/** What goes with one commit: some milliseconds for handing it over, which is why there are not fewer, larger ones. */
+/**
+ * Limits on one commit. Handing a batch of this size to the backend already takes a few
+ * milliseconds, so commits are not made larger.
+ */
 const maxCommitOperations = 4000;
 const maxCommitBytes = 2 * 1024 * 1024;
 const keysPerStep = 256;
@@ -32,17 +39,17 @@ const countedKeysPerStep = 1024;
 
 export interface ImporterOptions {
   readonly groupRows?: number;
-  /** Says how table `leaseKeys` names keys on leases. */
+  /** Encodes the rows of the `leaseKeys` table. */
   readonly leaseKeys: LeaseKeyNames;
-  /** Lets others have a turn. */
+  /** Yields to other work on the event loop. */
   readonly pause: () => Promise<void>;
 }
 
 export interface LeaseKeyNames {
   has(lease: bigint): boolean;
-  /** The row for a key (latin1) that comes to a lease that exists. */
+  /** Returns the row that attaches a key (latin1) to an existing lease. */
   add(lease: bigint, key: string): { readonly name: Buffer; readonly value: Buffer };
-  /** The name of the row of a key that leaves it. */
+  /** Returns the name of the row to delete when a key is detached from a lease. */
   remove(lease: bigint, key: string): Buffer;
 }
 
@@ -62,7 +69,7 @@ export class StoreImporter {
   #arena = new RowArena();
   readonly #underWay: Promise<void>[] = [];
 
-  /** `backend` is empty. */
+  /** `backend` must be empty. */
   constructor(backend: Backend, options: ImporterOptions) {
     this.#backend = backend;
     this.#options = options;
@@ -72,8 +79,9 @@ export class StoreImporter {
   }
 
   /**
-   * Takes the next row: its revision key and its KeyValue at source[start, end), which are copied. True when `write`
-   * must be called, and waited for, before the next row comes. Throws a StatusError on a row that can not be.
+   * Adds a copy of the next row: its revision key and its KeyValue at source[start, end). Returns
+   * true if the caller must await `write` before adding another. Throws a StatusError if the row is
+   * invalid.
    */
   add(key: Uint8Array, source: Buffer, start: number, end: number): boolean {
     this.#readRevision(key);
@@ -82,7 +90,8 @@ export class StoreImporter {
     const text = source.latin1Slice(view.keyStart, view.keyEnd);
     const chunks = this.#chunks;
     if (text.length === 0) {
-      // How etcdutl marks a revision that restored data is raised to: history, but nobody's key.
+      // etcdutl writes a row with an empty key to bump the revision of restored data. It belongs in
+      // history, but to no key.
       chunks.add(source, start, end, this.#main, this.#sub, isTombstone, undefined);
     } else {
       let imported = this.#keys.get(text);
@@ -100,7 +109,7 @@ export class StoreImporter {
     return chunks.sizeBytes >= chunkBytesPerWrite || this.#rowsInGroup >= this.#groupRows;
   }
 
-  /** Hands on what has gathered. Waits only as long as too much is on its way to the disk. */
+  /** Writes the buffered rows. It waits for the disk only while too many commits are in flight. */
   async write(): Promise<void> {
     for (const { key, value } of this.#chunks.take()) this.#batch.put("history", key, value);
     if (this.#isFull) await this.#commit();
@@ -108,13 +117,16 @@ export class StoreImporter {
     if (this.#rowsInGroup >= this.#groupRows) await this.#writeKeys();
   }
 
-  /** A row of another table, as it is to be stored. */
+  /** Writes an already encoded row of another table. */
   async put(table: TableName, key: Uint8Array, value: Uint8Array): Promise<void> {
     this.#batch.put(table, key, value);
     await this.#commitWhenFull();
   }
 
-  /** Writes all that is left and the marks; resolves when everything is in the database. */
+  /**
+   * Writes the remaining rows, the key counts and the metadata. Resolves when everything is
+   * committed.
+   */
   async finish(marks: StoreMarks): Promise<void> {
     this.#chunks.close();
     await this.write();
@@ -133,7 +145,8 @@ export class StoreImporter {
   #readRevision(key: Uint8Array): void {
     const isMarked = key.length === exportedKeyBytes + 1 && key[exportedKeyBytes] === tombstoneMark;
     const isWhole = key.length === exportedKeyBytes || isMarked;
-    // Beyond these bounds no number is exact, or fits our rows.
+    // A main revision must be below 2^53 to be exact, and a sub-revision must fit in the 32 bits
+    // that a chunk's key has for it.
     if (!isWhole || key[8] !== underscore || readUint32(key, 0) >= 0x20_0000) throw badKey(key);
     const main = readUint64(key, 0);
     if (main === 0 || readUint32(key, 9) !== 0) throw badKey(key);
@@ -164,7 +177,10 @@ export class StoreImporter {
     return view;
   }
 
-  /** The live version that the database holds of a key: none can be there for a key at its first version. */
+  /**
+   * Returns the key's live version in the database. A put at version 1 skips the lookup, because
+   * the key was not live before it.
+   */
   #flushed(text: string, view: KeyValueView, isTombstone: boolean): KeyMeta | undefined {
     return isTombstone || view.version > 1 ? this.#current.get(text) : undefined;
   }
@@ -180,10 +196,10 @@ export class StoreImporter {
     imported.lease = view.lease;
   }
 
-  /** Writes the rows of the group's keys, in key order, and forgets them. */
+  /** Writes the rows for the current group's keys in key order, and clears the group. */
   async #writeKeys(): Promise<void> {
     this.#rowsInGroup = 0;
-    // Keys that share a row are neighbours; they are written once all of them are there.
+    // Keys that share a folded row are adjacent, so collect them and write the row once.
     let folded: ImportedKey[] = [];
     let foldedName = "";
     let keys = 0;
@@ -214,7 +230,7 @@ export class StoreImporter {
     if (folded.length > 0) this.#writeFolded(foldedName, folded);
     this.#keys.clear();
     await this.#commit();
-    // The next group looks up what this one wrote.
+    // Wait for the commits, because the next group looks up the rows that this one wrote.
     await this.#settle();
   }
 
@@ -281,7 +297,7 @@ export class StoreImporter {
   async #commit(): Promise<void> {
     if (this.#batch.rows > 0) {
       const committed = this.#backend.commit(this.#batch);
-      committed.catch(() => {}); // whoever waits for it is told
+      committed.catch(() => {}); // the error surfaces when the promise is awaited
       this.#underWay.push(committed);
       this.#batch = new WriteBatch();
       this.#arena = new RowArena();
@@ -299,7 +315,10 @@ function liveOf(key: ImportedKey): ImportedKey | undefined {
   return key.isTombstone ? undefined : key;
 }
 
-/** A compaction may have taken the last revision's rows; a revision is never given twice all the same. */
+/**
+ * Returns the store's revision after the import. Compaction may have removed the rows of the last
+ * revision, but that revision must still never be reused.
+ */
 function revisionOf(marks: StoreMarks, lastMain: number): number {
   return Math.max(1, marks.revision, lastMain, marks.scheduledCompaction, marks.finishedCompaction);
 }

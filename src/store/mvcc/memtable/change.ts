@@ -1,5 +1,6 @@
-// One change that is still in memory: a put or a delete at a revision, its encoded KeyValue lying in its
-// generation's log. It is also the event that watchers get, so that publishing allocates nothing more.
+// A change (a put or a delete at one revision) that is still in a memtable. Its encoded KeyValue is
+// in the memtable's slab. The same object serves as the watch event, so publishing it allocates
+// nothing.
 
 import { varintSize } from "../../../base/encoding/varint.ts";
 import { encodeKeyValueHead } from "../../../wire/key-value.ts";
@@ -7,23 +8,30 @@ import type { KeyMeta, Location } from "../tables/row-codec.ts";
 
 export const EventType = { put: 0, delete: 1 } as const;
 
-/** Reads the encoded KeyValue at a location, in memory or in the backend; undefined when it is compacted. */
+/**
+ * Loads the encoded KeyValue at a location, from a memtable or the backend. Returns undefined if it
+ * has been compacted.
+ */
 export interface ValueSource {
   load(location: Location): Uint8Array | undefined;
 }
 
-/** What a change needs of its generation. */
+/** The part of Memtable that a Change uses. */
 interface ChangeKeeper {
   readonly values: ValueSource;
   replacedBy(change: Change): Location | undefined;
 }
 
 /**
- * The chunk of history that changes are laid into; they share what they have in common. A class and no literal: V8 soon
- * makes those in the old heap, and from there each would keep its whole generation from dying young.
+ * The history chunk that a memtable is appending to. It holds the fields that all of the chunk's
+ * changes share.
+ *
+ * This is a class instead of an object literal because V8 soon starts to allocate such literals in
+ * the old generation. From there, each one would keep its whole memtable alive through
+ * young-generation collections.
  */
 export class OpenChunk {
-  /** The revision of its first change. */
+  /** Main revision of the chunk's first change. */
   readonly main: number;
   readonly sub: number;
   readonly slab: Buffer;
@@ -42,18 +50,21 @@ export class OpenChunk {
 /** A change as watchers see it. */
 export interface Event {
   readonly type: 0 | 1;
-  /** The key with one char per byte. */
+  /** The key as a latin1 string, with one character per byte. */
   readonly keyText: string;
   readonly key: Buffer;
   /** Main revision. */
   readonly main: number;
-  /** Position within the revision. */
+  /** Sub-revision: the position of the change within its main revision. */
   readonly sub: number;
-  /** Encoded KeyValue; of a delete it holds the key and mod_revision alone. */
+  /** The encoded KeyValue. For a delete, it holds only the key and mod_revision. */
   readonly kv: Uint8Array;
-  /** Whether the key was live before. */
+  /** Whether the key was live before this change. */
   readonly replaces: boolean;
-  /** The encoded KeyValue that was replaced or deleted; undefined when there was none or it is compacted. Read on access. */
+  /**
+   * The encoded KeyValue that was replaced or deleted, loaded on access. It is undefined if there
+   * was none or it has been compacted.
+   */
   readonly prevKv: Uint8Array | undefined;
 }
 
@@ -67,16 +78,18 @@ export class Change implements KeyMeta, Event {
   readonly keyText: string;
   readonly main: number;
   readonly sub: number;
-  /** 0 for a delete. */
+  /** The key's create revision, or 0 for a delete. */
   readonly create: number;
   readonly version: number;
   readonly lease: bigint;
   readonly chunk: OpenChunk;
-  /** The encoded KeyValue as history holds it lies at slab[start, end), its head from headStart. */
+  /**
+   * The change's header starts at slab[headStart], and its encoded KeyValue is slab[start, end).
+   */
   readonly headStart: number;
   readonly start: number;
   readonly end: number;
-  /** The change of the same key before this one, when it is of the same generation. */
+  /** The previous change to the same key, if it is in the same memtable. */
   readonly older: Change | undefined;
   #bytes: Buffer | undefined;
 
@@ -131,13 +144,13 @@ export class Change implements KeyMeta, Event {
   }
 
   get key(): Buffer {
-    // The key is the first field of the KeyValue; an empty one is left out.
+    // The key is the first field of the KeyValue. An empty key is omitted from the encoding.
     const length = this.keyText.length;
     const from = length === 0 ? this.start : this.start + 1 + varintSize(length);
     return this.slab.subarray(from, from + length);
   }
 
-  /** The encoded KeyValue as history holds it: of a tombstone the key alone. */
+  /** The encoded KeyValue as stored in history. A tombstone holds only the key. */
   get bytes(): Buffer {
     this.#bytes ??= this.slab.subarray(this.start, this.end);
     return this.#bytes;
@@ -156,12 +169,15 @@ export class Change implements KeyMeta, Event {
     return replaced && this.generation.values.load(replaced);
   }
 
-  /** Where the version lies that this change replaced. */
+  /** Returns the location of the version that this change replaced. */
   replaced() {
     return this.generation.replacedBy(this);
   }
 
-  /** The change that stood when revision `main` was the current one, among those of this generation. */
+  /**
+   * Returns the newest change to this key at or before revision `main`, searching only this
+   * memtable.
+   */
   at(main: number): Change | undefined {
     let change: Change | undefined = this;
     while (change && change.main > main) change = change.older;
@@ -169,7 +185,7 @@ export class Change implements KeyMeta, Event {
   }
 }
 
-/** The KeyValue of a delete event. */
+/** Encodes the KeyValue of a delete event. */
 export function encodeDeleted(keyText: string, main: number): Buffer {
   const numbers = { createRevision: 0, modRevision: main, version: 0, lease: 0n };
   return encodeKeyValueHead(keyText, numbers);

@@ -1,10 +1,31 @@
-// Turns a closed generation into one batch for the backend: the chunks of history, a row for every
-// key that is now live or gone, a row of earlier versions for every key that was replaced, the counts and the
-// marks. All of it commits together, so replaying the log from the flushed index gives the same state.
-// Invariant: the backend's visible state is that before the generation when this runs.
+// Turns an immutable memtable into one backend batch. The batch holds the history chunks, a
+// `current` row for every key that was put or deleted, a `versions` row for every key that was
+// replaced, the changed key counts, the staged rows of other tables, and the revision and
+// consistent index.
 //
-// A generation with packed deletes can have more rows than fit in memory. Its rows are produced in parts while the backend
-// writes them (`WriteBatch.append`), one table after another and in key order. They still commit atomically.
+// The flush protocol:
+//
+// 1. Between two log entries, `Store.flush` rotates the active memtable and records the index of
+//    the last applied entry. The immutable memtable stays readable, and new changes go to a new
+//    one.
+// 2. `flushBatch` builds the batch in steps.
+// 3. The backend commits it atomically (storage/lsm/version-set.ts describes how).
+// 4. In the same synchronous step that makes the batch visible, the store drops the memtable and
+//    invalidates its keys in the read cache. Reads therefore find each change in exactly one place.
+//    With a gap, a history walk would miss changes or report them twice.
+//
+// Invariant: the backend always holds exactly the effects of the log up to its consistent index.
+// This holds because the index commits in the same batch as the data, and a memtable never holds
+// part of an entry. Replaying the log from that index then reproduces the state. Splitting a flush
+// into several commits would break it, because replay would apply some changes twice.
+//
+// Memtables are flushed one at a time, oldest first. Each batch is computed against the backend's
+// state just before its memtable, since a folded row is read and rewritten whole. If a commit
+// fails, the memtable stays in memory and the next flush rebuilds its batch.
+//
+// A memtable with packed deletes can have more rows than fit in memory. Its rows are produced in
+// parts while the backend writes them (`WriteBatch.append`), one table after another and in key
+// order. They still commit atomically.
 
 import { StepCounter, type Steps } from "../../../base/async/steps.ts";
 import { latin1Bytes, writeUint64 } from "../../../base/bytes.ts";
@@ -35,7 +56,7 @@ const bytesPerPart = 256 * 1024;
 
 type AnyChange = Change | PackedDelete;
 
-/** What a generation did to one key. */
+/** The net effect of a memtable on one key. */
 interface KeyUpdate extends VersionSection {
   readonly newest: AnyChange;
   /** Whether the backend holds a live version of the key. */
@@ -69,7 +90,7 @@ export function uint64(value: number): Buffer {
   return bytes;
 }
 
-/** Returns the work done, in rows. */
+/** Adds a chunk to the `history` table. Returns the work done, in rows. */
 function addChunk(batch: WriteBatch, { main, sub, slab, start, end, changes }: Chunk): number {
   const plain = slab.subarray(start, end);
   const packs = isWorthPacking(plain.length, changes);
@@ -77,7 +98,7 @@ function addChunk(batch: WriteBatch, { main, sub, slab, start, end, changes }: C
   return packs ? changes : 1;
 }
 
-/** Adds the rows of `current` and `versions` for a generation without packed deletes. */
+/** Adds the rows of `current` and `versions` for a memtable without packed deletes. */
 function* addKeys(reader: Reader, batch: WriteBatch, generation: Generation): Steps {
   const arena = new RowArena();
   const work = new StepCounter(rowsPerStep);
@@ -102,7 +123,10 @@ function* addKeys(reader: Reader, batch: WriteBatch, generation: Generation): St
   }
 }
 
-/** The history of the packed deletes, then the rows of `current` and of `versions` for all keys of the generation. */
+/**
+ * Yields the history of the packed deletes, then the rows of `current` and of `versions` for all
+ * keys of the memtable.
+ */
 function* partsOf(
   reader: Reader,
   generation: Generation,
@@ -122,7 +146,10 @@ function* partsOf(
   });
 }
 
-/** A part ends after `itemsPerPart` items even if it is empty, so that the backend can yield to other work. */
+/**
+ * Splits the rows for `items` into batches. A batch ends after `itemsPerPart` items even if it is
+ * empty, so that the backend can yield to other work.
+ */
 function* inParts<Item>(
   items: Iterable<Item>,
   itemsPerPart: number,
@@ -139,7 +166,10 @@ function* inParts<Item>(
   yield part;
 }
 
-/** The updates of all keys in key order, grouped by row name. A group has several updates only if its keys are folded. */
+/**
+ * Yields the updates of all keys in key order, grouped by row name. A group has several updates
+ * only if its keys are folded.
+ */
 function* updatesByRow(generation: Generation, packed: PackedDeletes): Iterable<KeyUpdate[]> {
   const sources = [changesInKeyOrder(generation), ...packed.layers];
   const order = (a: AnyChange, b: AnyChange) =>
@@ -165,7 +195,7 @@ function* changesInKeyOrder({ keys, newest }: Generation): Iterable<Change> {
   for (const key of keys.slice("", undefined, keys.size)) yield* chainOf(newest.get(key) as Change);
 }
 
-/** The Change objects of one key in a generation, oldest first. */
+/** Returns the Change objects of one key in a memtable, oldest first. */
 function chainOf(newest: Change): Change[] {
   const changes = [newest];
   for (let older = newest.older; older; older = older.older) changes.push(older);
@@ -173,12 +203,12 @@ function chainOf(newest: Change): Change[] {
 }
 
 /**
- * `changes` are all changes of one key in a generation, oldest first. The versions of the result are those that are no
- * longer current once the generation is in the backend, oldest first.
+ * Summarizes all changes to one key in a memtable, given oldest first. The result's `versions` are
+ * those that are not live after the flush, also oldest first.
  */
 function updateOf(changes: readonly AnyChange[]): KeyUpdate {
   const newest = changes[changes.length - 1] as AnyChange;
-  // The first change of the generation replaced the version that the backend holds as current.
+  // The memtable's first change replaced the version that the backend holds as current.
   const flushed = (changes[0] as AnyChange).replaced();
   const versions: Version[] = flushed ? [versionAt(flushed, false)] : [];
   for (const change of changes) if (change !== newest || change.isTombstone) versions.push(change);
@@ -197,7 +227,7 @@ function addCurrent(
   } else if (wasFlushed) batch.delete("current", key);
 }
 
-/** Rewrites a row of folded keys with what changed in it. */
+/** Reads a folded row, applies the updates to it and writes it back. */
 function addFoldedCurrent(
   reader: Reader,
   batch: WriteBatch,

@@ -1,7 +1,9 @@
-// What one flush will write: all changes since the generation was opened, laid into the chunks of
-// the history table, and the newest change of every key. Also rows of other tables that
-// must reach the disk together with them.
-// Invariant: changes are in revision order; a Change's Location is final when it is made.
+// A memtable: the changes that one flush will write. It holds them already encoded as chunks of the
+// `history` table, with an index of the newest change to each key. It also holds the staged rows of
+// other tables, which must reach the disk in the same commit.
+//
+// Invariant: changes are in revision order, and a Change's Location is final from the moment it is
+// created. A flush therefore never invalidates a Location.
 
 import { copyRange } from "../../../base/bytes.ts";
 import { SortedKeys } from "../../../base/collections/sorted-keys.ts";
@@ -21,33 +23,33 @@ import { type PackedDelete, PackedDeletes } from "./packed-deletes.ts";
 export interface StagedRow {
   readonly table: TableName;
   readonly key: Buffer;
-  /** undefined deletes the row. */
+  /** The new value, or undefined to delete the row. */
   readonly value: Uint8Array | undefined;
 }
 
 const noSlab = Buffer.alloc(0);
 const slabBytes = 256 * 1024;
-/** What a change and its map entries take beside its encoded bytes, about. */
+/** Estimated heap size of a Change and its map entries, excluding its encoded bytes. */
 const changeOverheadBytes = 256;
-/** The bookkeeping of one row in a WriteBatch. */
+/** Estimated overhead of one row in a WriteBatch. */
 const leaseRowOverheadBytes = 48;
 
 export class Generation {
   readonly values: ValueSource;
-  /** The newest of `changes` for every key. */
+  /** The newest entry of `changes` for each key. */
   readonly newest = new Map<string, Change>();
-  /** The keys of `newest`, in order. */
+  /** The keys of `newest`, sorted. */
   readonly keys = new SortedKeys();
   /** All changes except those in `packed`. */
   readonly changes: Change[] = [];
-  /** The deletes of large transactions. Most generations have none. */
+  /** The deletes of large transactions. Most memtables have none. */
   packed: PackedDeletes | undefined;
   readonly staged = new Map<string, StagedRow>();
   /** One entry can stage millions of lease rows, and they are never looked up, so they are kept outside the heap. */
   readonly leaseRows = new WriteBatch();
-  /** Memory held, about. */
+  /** Estimated memory held, in bytes. */
   bytes = 0;
-  /** The most of it that one command with pauses has added. */
+  /** The largest share of `bytes` that a single paused transaction has added. */
   longCommandBytes = 0;
   readonly #closed: Chunk[] = [];
   readonly #head = new ChunkReader();
@@ -65,7 +67,7 @@ export class Generation {
     return this.changes.length + this.staged.size + this.leaseRows.rows === 0 && !this.packed;
   }
 
-  /** Appends a put; value bytes are copied from source[valueStart, valueEnd). */
+  /** Appends a put, copying the value from source[valueStart, valueEnd). */
   put(
     keyText: string,
     source: Uint8Array,
@@ -118,7 +120,7 @@ export class Generation {
     this.bytes += this.packed.add(keys, main, sub, replaced);
   }
 
-  /** The newest change of `key` at or before revision `main`. */
+  /** Returns the newest change to `key` at or before revision `main`. */
   changeAt(key: string, main: number): Change | PackedDelete | undefined {
     const change = this.newest.get(key)?.at(main);
     const deleted = this.packed?.at(key, main);
@@ -142,19 +144,19 @@ export class Generation {
     return this.staged.get(`${table}/${key.latin1Slice(0, key.length)}`);
   }
 
-  /** The chunks of `changes`, in revision order. Nothing may be added afterwards. */
+  /** Returns the chunks that hold `changes`, in revision order. Nothing may be added afterwards. */
   chunks(): readonly Chunk[] {
     this.#closeChunk();
     return this.#closed;
   }
 
-  /** The change of exactly this revision. */
+  /** Returns the change with exactly this revision, if it is in `changes`. */
   find(main: number, sub: number): Change | undefined {
     const change = this.changes[this.indexOf(main, sub)];
     return change && change.main === main && change.sub === sub ? change : undefined;
   }
 
-  /** Position of the first change at or after this revision. */
+  /** Returns the position in `changes` of the first change at or after this revision. */
   indexOf(main: number, sub: number): number {
     let low = 0;
     let high = this.changes.length;
@@ -167,7 +169,10 @@ export class Generation {
     return low;
   }
 
-  /** Where the version lies that `change`, one of ours, replaced. */
+  /**
+   * Returns the location of the version that `change` replaced. The change must belong to this
+   * memtable.
+   */
   replacedBy(change: Change): Location | undefined {
     const { slab, headStart, end, chunkMain, chunkSub } = change;
     const head = this.#head.reset(slab, headStart, end, chunkMain, chunkSub);
@@ -206,7 +211,7 @@ export class Generation {
     return change;
   }
 
-  /** Makes room for a change, in the open chunk when it fits there, else in a new one. */
+  /** Reserves space for a change in the open chunk, or starts a new chunk if it does not fit. */
   #reserve(keyValueBytes: number, main: number, sub: number): void {
     const maxBytes = keyValueBytes + maxChangeHeadBytes;
     const chunkStart = this.#chunk.start;

@@ -46,7 +46,7 @@ export class PackedDelete implements Version {
     return this.main;
   }
 
-  /** The location of the version that was deleted. */
+  /** Returns the location of the version that was deleted. */
   replaced(): Location {
     return this.#replaced;
   }
@@ -113,7 +113,7 @@ export class DeleteBlock {
     return deletes;
   }
 
-  /** The tombstones as chunks of history, in revision order. */
+  /** Returns the tombstones as history chunks, in revision order. */
   chunks(): Chunk[] {
     const { main } = this;
     const deletes = this.decode();
@@ -158,7 +158,7 @@ export class DeleteLayer {
     return deletes[at]?.keyText === key ? deletes[at] : undefined;
   }
 
-  /** As `SortedKeys.slice`. */
+  /** Returns the first `limit` keys in [start, end), like `SortedKeys.slice`. */
   slice(start: string, end: string | undefined, limit: number): string[] {
     const keys: string[] = [];
     for (let at = this.#firstReaching(start); keys.length < limit; at++) {
@@ -171,7 +171,10 @@ export class DeleteLayer {
     return keys;
   }
 
-  /** As `SortedKeys.sliceDescending`. */
+  /**
+   * Returns the last `limit` keys in [start, end) in descending order, like
+   * `SortedKeys.sliceDescending`.
+   */
   sliceDescending(start: string, end: string | undefined, limit: number): string[] {
     const keys: string[] = [];
     const below = partitionPoint(this.#blocks, (block) => isBelow(block.firstKey, end));
@@ -194,14 +197,14 @@ export class DeleteLayer {
     return this.#cached.deletes;
   }
 
-  /** The position of the first block whose last key is at or above `key`. */
+  /** Returns the position of the first block whose last key is at or above `key`. */
   #firstReaching(key: string): number {
     return partitionPoint(this.#blocks, (block) => block.lastKey < key);
   }
 }
 
 export class PackedDeletes {
-  /** In revision order. */
+  /** All blocks, in revision order. */
   readonly blocks: DeleteBlock[] = [];
   readonly layers: DeleteLayer[] = [];
   count = 0;
@@ -221,7 +224,7 @@ export class PackedDeletes {
     return bytes.length + blockOverheadBytes;
   }
 
-  /** The newest tombstone of `key` at or before revision `main`. */
+  /** Returns the newest tombstone of `key` at or before revision `main`. */
   at(key: string, main: number): PackedDelete | undefined {
     let newest: PackedDelete | undefined;
     for (const layer of this.layers) {
@@ -232,7 +235,10 @@ export class PackedDeletes {
     return newest;
   }
 
-  /** The position in `blocks` of the first block that has a tombstone at or after this revision. */
+  /**
+   * Returns the position in `blocks` of the first block that has a tombstone at or after this
+   * revision.
+   */
   indexOf(main: number, sub: number): number {
     return partitionPoint(
       this.blocks,

@@ -1,5 +1,8 @@
-// Counts the keys of a range in steps. Whole buckets are known, so only the two edges are read. An edge may
-// hold any number of deleted keys, as the front of a queue does: then what lies outside of the range is quicker to count.
+// Counts the keys of a range in steps. KeyCounts knows the counts of whole buckets, so only the
+// partial buckets at the two edges are read.
+//
+// An edge can contain any number of deleted keys, as the head of a queue does. It is then faster to
+// count the part of each edge bucket that is outside the range and subtract it.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
@@ -8,12 +11,21 @@ import { isBelow, type KeySpan } from "../key-span.ts";
 import type { Page } from "../reader.ts";
 import type { StoreState } from "../store-state.ts";
 
-/** Beyond this, walking the range is likely cheaper. */
+/**
+ * Maximum number of recent changes examined to adjust the counts to a past revision. Beyond this,
+ * scanning the range is probably cheaper.
+ */
 const maxChangesLookedAt = 2000;
-/** Enough for two usual edges. */
+/**
+ * Steps that the direct count runs alone before the count from outside joins the race. They are
+ * enough for two typical edges.
+ */
 const headStartSteps = 4;
 
-/** Takes what is known at once, since that changes with every write; the steps may be run later. */
+/**
+ * Returns the steps that count the keys in `span` at `revision`. It reads the bucket counts
+ * immediately, because every write changes them. The steps may be run later.
+ */
 export function countKeys(state: StoreState, span: KeySpan, revision: number): Steps<number> {
   const within = countWithin(state, span, revision);
   const around = revision === state.visibleRevision && state.counts.countAround(span);
@@ -49,8 +61,9 @@ function countWithin(state: StoreState, span: KeySpan, revision: number): Steps<
 }
 
 /**
- * How many more keys were live in `span` at `revision` than are now; undefined when much has changed. Pages of a
- * listing at a fixed revision ask again and again.
+ * Returns how many more keys were live in `span` at `revision` than are live now, or undefined if
+ * too much has changed. This keeps a paginated listing at a fixed revision cheap, since each of its
+ * pages needs the count.
  */
 function goneSince(state: StoreState, span: KeySpan, revision: number): number | undefined {
   if (revision === state.visibleRevision) return 0;
@@ -65,7 +78,7 @@ function goneSince(state: StoreState, span: KeySpan, revision: number): number |
   return gone;
 }
 
-/** The keys changed after `revision`; undefined when they are many. */
+/** Returns the keys changed after `revision`, or undefined if there are too many changes. */
 function changedSince(state: StoreState, revision: number): ReadonlySet<string> | undefined {
   if (state.currentRevision - revision > maxChangesLookedAt) return undefined;
   const keys = new Set<string>();

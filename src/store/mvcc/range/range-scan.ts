@@ -1,6 +1,6 @@
-// One range, read in steps at one revision, whatever is written between them. The rules are etcd's: what is counted, in
-// what order, what a limit cuts off. In the order of the keys, up or down, it reads no further than the limit and holds
-// one page.
+// Reads one range in steps at a fixed revision, regardless of writes between the steps. It follows
+// etcd's rules for the count, the order and the limit. When ordered by key, in either direction, it
+// stops at the limit and holds only one page in memory.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { encodeKeyValueHead } from "../../../wire/key-value.ts";
@@ -18,23 +18,29 @@ import {
 import { countKeys } from "./range-count.ts";
 import { RangeSort } from "./range-sort.ts";
 
-/** Of KeyValues that one step hands over. */
+/** Size of the KeyValues that one step passes to the visitor. */
 export const stepBytes = 64 * 1024;
 const minFirstPageKeys = 8;
 
 export class RangeScan {
-  /** The one that is read. */
+  /** The revision being read. */
   readonly revision: number;
-  /** At the end: the keys in the range, before filters and limit; and whether the limit cut something off. */
+  /**
+   * Number of keys in the range, before filters and the limit. Like `more`, which says whether the
+   * limit truncated the result, it is final only after `read` ends.
+   */
   count = 0;
   more = false;
   readonly #state: StoreState;
   readonly #options: RangeOptions;
   #page: Page | undefined;
-  /** Which has found the page. */
+  /**
+   * The reader that produced `#page`. The store replaces its reader when it adopts another
+   * database.
+   */
   #reader: Reader;
   #at = 0;
-  /** What the limit still allows. */
+  /** Number of keys that the limit still allows. */
   #left: number;
   #sort: RangeSort | undefined;
 
@@ -50,12 +56,15 @@ export class RangeScan {
     return !this.#options.rangeEnd?.length;
   }
 
-  /** Memory that sorting takes, about. */
+  /** Estimated memory held for sorting, in bytes. */
   get heldBytes(): number {
     return this.#sort?.heldBytes ?? 0;
   }
 
-  /** Hands over the KeyValues. Once only. Fails when a compaction overtakes it: see `Store.hold`. */
+  /**
+   * Passes each KeyValue to `visit`. It may be called only once. It fails if a compaction starts to
+   * remove the revision, which `Store.hold` prevents.
+   */
   *read(visit: BytesVisitor): Steps<RangeFailure | undefined> {
     const steps = this.#page ? this.#handOver(visit) : this.#run(visit);
     while (this.revision >= this.#state.intactRevision) {
@@ -65,7 +74,10 @@ export class RangeScan {
     return { error: "compacted" };
   }
 
-  /** For a visitor: a scan that hands over the KeyValue at hand and all after it once more. Its count means nothing. */
+  /**
+   * Called from a visitor, returns a scan that starts at the current KeyValue and repeats the rest
+   * of this one. The new scan's `count` is meaningless.
+   */
   fork(): RangeScan {
     const other = new RangeScan(this.#state, this.#options, this.revision);
     other.#page = this.#page;
@@ -126,7 +138,7 @@ export class RangeScan {
     }
   }
 
-  /** True when the page has more. */
+  /** Emits one step's worth of keys. Returns true if the page has more to emit. */
   #handOverSome({ keys, found }: Page, visit: BytesVisitor): boolean {
     const state = this.#state;
     const end = Math.min(keys.length, this.#at + state.stepKeys);
@@ -150,7 +162,7 @@ export class RangeScan {
     return mayPass(this.#options, numbers, numbers);
   }
 
-  /** Returns the bytes handed over. */
+  /** Passes one KeyValue to `visit` and returns its size. */
   #emit(key: string, found: Found, visit: BytesVisitor): number {
     const { reader } = this.#state;
     const { keysOnly, sortTarget } = this.#options;
@@ -160,7 +172,7 @@ export class RangeScan {
       createRevision: create,
       modRevision: found.main,
       version,
-      // etcd answers keys_only from its index, which knows no leases, unless it sorted by value.
+      // etcd serves keys_only from its index, which has no leases, unless it has to sort by value.
       lease: sortTarget === SortTarget.value ? lease : 0n,
     });
     visit(head, 0, head.length);

@@ -1,5 +1,6 @@
-// Chooses and orders the keys of a range that is sorted by anything but the key, in steps. With a limit it keeps only the
-// best so far, and reads only the zones that could hold a better one. Equal rows keep the order of their keys.
+// Selects and orders, in steps, the keys of a range that is sorted by something other than the key.
+// With a limit, it keeps only the best rows so far and reads only the zones that could contain a
+// better one. Ties are ordered by key.
 
 import { type Steps, sortInSteps } from "../../../base/async/steps.ts";
 import { ascending } from "../../../base/collections/sorted-keys.ts";
@@ -11,7 +12,7 @@ import type { KeyMeta } from "../tables/row-codec.ts";
 import { hasFilters, mayPass, type RangeOptions, SortOrder, SortTarget } from "./range.ts";
 import { type KeyNumbers, unknownZone, type Zone } from "./zone-map.ts";
 
-/** A place in the order. */
+/** A position in the sort order: the value of the sort target, with the key to break ties. */
 interface Rank {
   readonly key: string;
   readonly by: number | string;
@@ -21,24 +22,27 @@ interface Row extends Rank {
   readonly found: Found;
 }
 
-/** What a row takes beside its key and value, about. */
+/** Estimated heap size of a row, excluding its key and value. */
 const rowBytes = 128;
 const valueBytesPerStep = 256 * 1024;
 const rowsCopiedPerStep = 16_384;
 
 export class RangeSort {
-  /** Memory that the rows take, about. */
+  /** Estimated memory held by the rows, in bytes. */
   heldBytes = 0;
   readonly #state: StoreState;
   readonly #options: RangeOptions;
   readonly #revision: number;
   readonly #isDescending: boolean;
-  /** One more than the limit, which tells whether there are more. */
+  /**
+   * Number of rows to keep. It is one more than the limit, to detect whether the result is
+   * truncated.
+   */
   readonly #wanted: number;
-  /** Keys that may still be looked at. */
+  /** Number of keys that may still be read. */
   #unread: number;
   #rows: Row[] = [];
-  /** Once there are enough rows: nothing behind this one is wanted. */
+  /** The last row kept, set once there are enough rows. Rows that sort after it are discarded. */
   #last: Row | undefined;
 
   constructor(state: StoreState, options: RangeOptions, revision: number) {
@@ -47,12 +51,16 @@ export class RangeSort {
     this.#revision = revision;
     this.#isDescending = options.sortOrder === SortOrder.descend;
     this.#wanted = options.limit ? options.limit + 1 : Number.POSITIVE_INFINITY;
-    // With a target but no order etcd sorts ascending, after the limit was applied to the reading.
+    // Given a sort target but no sort order, etcd applies the limit while reading and then sorts
+    // ascending.
     const readsAll = options.sortOrder || hasFilters(options);
     this.#unread = readsAll ? Number.POSITIVE_INFINITY : this.#wanted;
   }
 
-  /** Goes on from the range's first page; the result is the range as one page. */
+  /**
+   * Reads the rest of the range after its first page, and returns the sorted result as a single
+   * page.
+   */
   *run(first: Page): Steps<Page> {
     const zones = first.rest ? this.#zonesOf(first.rest) : [];
     yield* this.#take(first);
@@ -76,7 +84,10 @@ export class RangeSort {
     return !isByValue && Number.isFinite(this.#wanted) && !Number.isFinite(this.#unread);
   }
 
-  /** Zones tell of the newest state, a paused transaction's changes included. */
+  /**
+   * Zones are neither used nor learned while a transaction is paused, because they must include its
+   * changes and reads cannot see those.
+   */
   get #seesZones(): boolean {
     return this.#usesZones && !Number.isFinite(this.#state.reader.horizon);
   }
@@ -98,7 +109,11 @@ export class RangeSort {
     }
   }
 
-  /** Under steady writes a long read is always of the past: it reads its page again, or nothing would ever be learnt. */
+  /**
+   * Updates the zone map, which must describe the current revision. Under steady writes, a long
+   * read is always at a past revision, so it rereads the page at the current one. Otherwise it
+   * would never learn anything.
+   */
   #learn({ start, end }: KeySpan, page: Page): void {
     const { reader, zones, visibleRevision, stepKeys } = this.#state;
     const read = { start, end: page.rest?.start ?? end };
@@ -130,7 +145,7 @@ export class RangeSort {
     if (this.#rows.length >= 2 * this.#wanted) yield* this.#sort();
   }
 
-  /** Also drops the rows that are too many. */
+  /** Sorts the rows and discards those beyond `#wanted`. */
   *#sort(): Steps {
     this.#rows = yield* sortInSteps(this.#rows, this.#compare);
     if (this.#rows.length < this.#wanted) return;

@@ -1,24 +1,30 @@
-// What a range asks for and what it gets, in etcd's terms.
+// The options and results of a range request, in etcd's terms.
 
 import type { KeyNumbers } from "./zone-map.ts";
 
-/** The numbers of RangeRequest's enums. */
+/** The values of RangeRequest's enums. */
 export const SortOrder = { none: 0, ascend: 1, descend: 2 } as const;
 export const SortTarget = { key: 0, version: 1, create: 2, mod: 3, value: 4 } as const;
 
 export interface RangeOptions {
   readonly key: Buffer;
-  /** Exclusive. Absent: the one key; one zero byte: all keys from `key` on. */
+  /**
+   * Exclusive upper bound. If absent, the range is the single key. One zero byte means no upper
+   * bound.
+   */
   readonly rangeEnd?: Buffer;
-  /** 0 or absent: the current revision. */
+  /** Revision to read at. If 0 or absent, the current revision. */
   readonly revision?: number;
-  /** 0 or absent: no limit. */
+  /** Maximum number of keys to return. If 0 or absent, there is no limit. */
   readonly limit?: number;
   readonly countOnly?: boolean;
   readonly keysOnly?: boolean;
   readonly sortOrder?: number;
   readonly sortTarget?: number;
-  /** Bounds, both inclusive; 0 or absent: none. They filter what is returned, not what is counted. */
+  /**
+   * This and the next three bounds are inclusive, and are ignored if 0 or absent. They filter the
+   * returned keys but do not affect the count.
+   */
   readonly minModRevision?: number;
   readonly maxModRevision?: number;
   readonly minCreateRevision?: number;
@@ -26,11 +32,11 @@ export interface RangeOptions {
 }
 
 export interface RangeSummary {
-  /** Keys in the range, before filters and limit. */
+  /** Number of keys in the range, before filters and the limit. */
   readonly count: number;
-  /** Whether the limit cut something off. */
+  /** Whether the limit truncated the result. */
   readonly more: boolean;
-  /** The current revision, whatever revision was read. */
+  /** The store's current revision, regardless of the revision that was read. */
   readonly revision: number;
 }
 
@@ -38,7 +44,10 @@ export type RangeFailure = { readonly error: "compacted" | "future" };
 
 export type RangeResult = (RangeSummary & { readonly kvs: Uint8Array[] }) | RangeFailure;
 
-/** Where the store stood when a request began: all its ranges are answered as of then. */
+/**
+ * The store's revisions when a request began. All ranges of the request are answered as of this
+ * point.
+ */
 export interface ReadPoint {
   readonly revision: number;
   readonly compactRevision: number;
@@ -49,7 +58,7 @@ export function hasFilters(options: RangeOptions): boolean {
   return Boolean(minModRevision || maxModRevision || minCreateRevision || maxCreateRevision);
 }
 
-/** Whether the filters let through any key whose numbers lie between these two. */
+/** Returns whether the filters could accept a key whose numbers are between `min` and `max`. */
 export function mayPass(options: RangeOptions, least: KeyNumbers, most: KeyNumbers): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = options;
   if (minModRevision && most.main < minModRevision) return false;

@@ -1,15 +1,20 @@
-// Between which revisions and versions the keys of each stretch lie, so that the newest or oldest keys of a long range
-// are found by reading a few stretches. Learnt from the pages that such reads pass, and only in memory: a store that is
-// never asked so has no zones, and pays nothing.
-// Invariant: zones are in order and do not overlap; their bounds may be too wide, never too narrow.
+// A zone map: the minimum and maximum mod revision, create revision and version of the keys in each
+// zone (a range of keys). A sorted range request with a limit uses it to find the newest or oldest
+// keys by reading only a few zones.
+//
+// Zones are learned from the pages that such requests read, and exist only in memory. A store that
+// never receives such a request has no zones and pays nothing.
+//
+// Invariant: zones are sorted and do not overlap. A zone's minimum and maximum may be looser than
+// its keys, but never tighter.
 
 import { isBelow, type KeySpan, lesserEnd } from "../key-span.ts";
 import type { KeyMeta } from "../tables/row-codec.ts";
 
-/** What keys are sorted and filtered by. */
+/** The fields by which a range request can sort or filter keys. */
 export type KeyNumbers = Pick<KeyMeta, "main" | "create" | "version">;
 
-/** Without keys, `least` lies above `most`. */
+/** A range of keys with bounds on their numbers. In an empty zone, `min` is above `max`. */
 export interface Zone extends KeySpan {
   readonly least: KeyNumbers;
   readonly most: KeyNumbers;
@@ -18,20 +23,26 @@ export interface Zone extends KeySpan {
 const low: KeyNumbers = { main: 0, create: 0, version: 0 };
 const top = Number.MAX_SAFE_INTEGER;
 const high: KeyNumbers = { main: top, create: top, version: top };
-/** Enough for 30 million keys. Beyond it all is forgotten, and learnt again. */
+/** Enough zones for 30 million keys. At the limit, all zones are discarded and learned again. */
 const maxZones = 65_536;
 
 export class KeyZones {
-  /** A zone is replaced and never changed: reads under way hold those of their revision. */
+  /**
+   * Zone objects are replaced instead of modified, so a read in progress keeps the zones of its own
+   * revision.
+   */
   readonly #zones: Zone[] = [];
   readonly #minKeys: number;
 
-  /** Fewer than `minKeys` keys join the zone before them. */
+  /** A span with fewer than `minKeys` keys is merged into the preceding zone. */
   constructor(minKeys: number) {
     this.#minKeys = minKeys;
   }
 
-  /** To be told of every put. A delete leaves the bounds too wide, until they are learnt again. */
+  /**
+   * Widens the key's zone. It must be called for every put. Deletes are not tracked, which leaves
+   * the bounds loose until the zone is learned again.
+   */
   notePut(key: string, numbers: KeyNumbers): void {
     if (this.#zones.length === 0) return;
     const at = this.#firstReaching(key);
@@ -39,7 +50,7 @@ export class KeyZones {
     if (zone && zone.start <= key) this.#zones[at] = widened(zone, [numbers]);
   }
 
-  /** `keys` are all that are live in `span` now. */
+  /** Records the bounds of `span`. `keys` must be all keys that are currently live in it. */
   learn({ start, end }: KeySpan, keys: readonly KeyNumbers[]): void {
     const zones = this.#zones;
     if (zones.length >= maxZones) zones.length = 0;
@@ -53,7 +64,7 @@ export class KeyZones {
     }
   }
 
-  /** Zones that cover exactly `span`, in order. */
+  /** Returns zones that exactly cover `span`, in order. Gaps are filled with unbounded zones. */
   within(span: KeySpan): Zone[] {
     const found: Zone[] = [];
     let at = this.#firstReaching(span.start);
@@ -68,7 +79,7 @@ export class KeyZones {
     return found;
   }
 
-  /** Splits the zone that reaches over `key`. Returns how many lie below it. */
+  /** Splits the zone that contains `key` at that key. Returns the number of zones below it. */
   #cutAt(key: string): number {
     const at = this.#firstReaching(key);
     const zone = this.#zones[at];
@@ -77,7 +88,7 @@ export class KeyZones {
     return at + 1;
   }
 
-  /** The first zone that ends above `key`. */
+  /** Returns the index of the first zone that ends above `key`. */
   #firstReaching(key: string): number {
     let from = 0;
     let to = this.#zones.length;
@@ -90,7 +101,7 @@ export class KeyZones {
   }
 }
 
-/** A zone of whose keys nothing is known. */
+/** Returns an unbounded zone, for a span whose keys are unknown. */
 export function unknownZone({ start, end }: KeySpan): Zone {
   return { start, end, least: low, most: high };
 }

@@ -1,9 +1,12 @@
-// The table of live keys, as of the last flush: key -> revisions, version, lease and where the value lies.
-// The values are not in it: rows of some ten bytes make inserts in random order cheap and let counts and
-// keys-only reads pass over many keys quickly.
+// The `current` table, which maps each key that was live at the last flush to its revisions,
+// version, lease and the location of its value. It holds no values. Rows of about ten bytes make
+// random inserts cheap, and let counts and keys-only reads scan many keys quickly.
 //
-// A row: flags, main, main - chunk's main, main - create, version, sub and chunk's sub, lease; the flags say which are left out.
-// A folded row: suffix length, suffix, length of the row as above, that row; repeated, by suffix.
+// A row holds: flags, main revision, main - chunk's main, main - create revision, version,
+// sub-revision, chunk's sub-revision, lease. The flags say which fields are omitted.
+//
+// A folded row (see folded-keys.ts) holds one entry per key, sorted by suffix: the suffix's length,
+// the suffix, the length of the key's row as above, and that row.
 
 import { emptyBytes, latin1Bytes, writeLatin1 } from "../../../base/bytes.ts";
 import { writeVarint, writeVarintBig } from "../../../base/encoding/varint.ts";
@@ -22,14 +25,17 @@ import { type KeyMeta, type RowArena, RowReader } from "./row-codec.ts";
 const maxMetaBytes = 80;
 const hasSubs = 1;
 const hasLease = 2;
-/** Its chunk begins in its own main revision. */
+/** Flag: the change's chunk starts in the same main revision as the change. */
 const isChunkNear = 4;
 const isJustCreated = 8;
-/** A small version stands in the flags' upper bits. */
+/** A version up to `maxSmallVersion` is stored in the upper bits of the flags. */
 const versionShift = 4;
 const maxSmallVersion = 7;
 
-/** Keys in order with what is known of each; `next` is where the following page starts, if there is one. */
+/**
+ * Keys in ascending order, with their metadata. `next` is the start of the following page, or
+ * undefined if there is none.
+ */
 export interface KeyPage {
   readonly keys: string[];
   readonly metas: KeyMeta[];
@@ -42,7 +48,7 @@ export class CurrentTable {
   readonly #maxFoldedBytes: number;
   readonly #backend: Backend;
   readonly #reader = new RowReader(Buffer.alloc(0));
-  /** One for each length, below that of folded keys. */
+  /** Reusable key buffers, indexed by length. Only keys too short to be folded use them. */
   readonly #keyBuffers: Buffer[] = [];
 
   constructor(backend: Backend, maxFoldedBytes = Number.POSITIVE_INFINITY) {
@@ -57,7 +63,7 @@ export class CurrentTable {
     return row && this.#read(row, 0);
   }
 
-  /** Up to about `limit` keys from `start` to below `end`. */
+  /** Returns the first keys in [start, end), reading at most `limit` rows. */
   page(start: string, end: string | undefined, limit: number): KeyPage {
     const keys: string[] = [];
     const metas: KeyMeta[] = [];
@@ -86,7 +92,10 @@ export class CurrentTable {
     return { keys, metas, next: isComplete ? undefined : afterRow(lastName) };
   }
 
-  /** Where the last `limit` rows of `span` begin; undefined when there are fewer. */
+  /**
+   * Returns the name of the first of the last `limit` rows in `span`, or undefined if the whole
+   * span fits in one page.
+   */
   startOfLast(span: KeySpan, limit: number): string | undefined {
     let rows = 0;
     let start: string | undefined;
@@ -104,7 +113,7 @@ export class CurrentTable {
     return start;
   }
 
-  /** The key's bytes, in a buffer that is used again for the next key of this length. */
+  /** Returns the key's bytes in a buffer that is reused for the next key of the same length. */
   #keyBytes(key: string): Buffer {
     const { length } = key;
     let bytes = this.#keyBuffers[length];
@@ -116,7 +125,7 @@ export class CurrentTable {
     return bytes;
   }
 
-  /** All keys of a folded row. */
+  /** Returns all keys in a folded row, with their metadata. */
   folded(rowName: string): Map<string, KeyMeta> {
     const row = this.#backend.get("current", latin1Bytes(rowName));
     return this.#readFolded(rowName, row ?? emptyBytes);
@@ -171,7 +180,7 @@ export function encodeMeta(arena: RowArena, meta: KeyMeta): Buffer {
   return arena.take(writeMeta(block, arena.offset, meta));
 }
 
-/** A folded row; `keys` must be sorted and share the row's name as prefix. */
+/** Encodes a folded row. `keys` must be sorted, and each must start with the row's name. */
 export function encodeFolded(
   arena: RowArena,
   keys: readonly (readonly [string, KeyMeta])[],

@@ -1,18 +1,27 @@
-// The format of one chunk of history: consecutive changes, each with its revision, where the version it
-// replaced lies, and its encoded KeyValue. A chunk is named by the revision of its first change and keeps that name
-// when compaction takes changes out of it, so that a Location stays valid as long as its change exists.
-// Chunks and not a row for each revision: a put then costs a fraction of a row, and its value is stored once.
+// The format of a history chunk, one row of the `history` table. A chunk holds consecutive changes,
+// each with its revision, the location of the version that it replaced and its encoded KeyValue.
+// Storing chunks instead of one row per revision makes a put cost a fraction of a row.
 //
-// A change: length of the KeyValue x 4 + tombstone x 2 + replaces, main - chunk's main, sub; when it replaces a version:
-// main - its main, its sub, its main - its chunk's main, its chunk's sub; all varints; then the KeyValue.
-// In the database, a chunk of small changes takes the form of packed-chunk.ts.
+// A chunk's key is the revision of its first change. It keeps that key when compaction removes
+// changes from it, so a Location stays valid for as long as its change exists.
+//
+// Each change is a header of varints followed by the KeyValue:
+//
+//     KeyValue length * 4 + tombstone * 2 + replaces
+//     main - chunk's main, sub
+//     if it replaces a version r: main - r.main, r.sub, r.main - r.chunkMain, r.chunkSub
+//
+// In the database, a chunk of small changes is stored in the denser format of packed-chunk.ts.
 
 import { writeVarint } from "../../../base/encoding/varint.ts";
 import { type Location, RowReader } from "./row-codec.ts";
 
-/** A chunk that fits one block of the database: one small read per value read. */
+/**
+ * Maximum size of a chunk with more than one change. It fits in one SSTable block, so reading a
+ * value takes one small read.
+ */
 export const maxChunkBytes = 4080;
-/** More than any change's head takes. */
+/** Upper bound on the size of a change's header. */
 export const maxChangeHeadBytes = 64;
 
 /** A complete chunk in memory, at slab[start, end). */
@@ -49,7 +58,7 @@ export function writeChangeHead(
   return writeVarint(target, at, replaced.chunkSub);
 }
 
-/** Walks the changes of one chunk, forward. May be used again and again. */
+/** A reusable forward cursor over the changes of one chunk. */
 export class ChunkReader {
   readonly #reader = new RowReader(Buffer.alloc(0));
   #start = 0;
@@ -58,7 +67,10 @@ export class ChunkReader {
   main = 0;
   sub = 0;
   isTombstone = false;
-  /** Whether the change replaced or deleted a version; then the replaced... fields say where that lies. */
+  /**
+   * Whether the change replaced or deleted a version. If so, the four `replaced` fields hold that
+   * version's location.
+   */
   replaces = false;
   replacedMain = 0;
   replacedSub = 0;
@@ -109,13 +121,16 @@ export class ChunkReader {
     return true;
   }
 
-  /** Goes forward to the change of this revision. False, at the end, when it is not there. */
+  /**
+   * Advances to the change with this revision. If there is none, stops at the end and returns
+   * false.
+   */
   find(main: number, sub: number): boolean {
     while (this.next()) if (this.main === main && this.sub === sub) return true;
     return false;
   }
 
-  /** Where the version lies that the change at hand replaced. */
+  /** Returns the location of the version that the current change replaced. */
   replaced(): Location | undefined {
     if (!this.replaces) return undefined;
     return {

@@ -1,8 +1,9 @@
-// How many live keys there are in any range without visiting them: counts of buckets of a few thousand keys, whose
-// lower boundaries are in memory. Counts include what is not flushed yet; each flush writes the buckets that
-// changed. Only the two buckets at the edges of a range have to be scanned.
+// Counts the live keys in a range without visiting most of them. The key space is divided into
+// buckets of a few thousand keys, whose lower bounds and counts are kept in memory. Only the two
+// buckets at the edges of a range have to be scanned.
 //
-// A row: 1 + lower boundary -> count (4 bytes).
+// The counts include unflushed changes, and each flush writes the buckets that changed. A row of
+// the `counts` table maps the byte 1 followed by the lower bound to the count (4 bytes).
 
 import { latin1Bytes, readUint32, writeUint32 } from "../../../base/bytes.ts";
 import { lowerBound } from "../../../base/collections/sorted-keys.ts";
@@ -11,7 +12,7 @@ import type { KeySpan } from "../key-span.ts";
 import type { StagedRow } from "../memtable/memtable.ts";
 import { foldedKeyBytes } from "./folded-keys.ts";
 
-/** Lists the live keys of a range in order; the visitor ends it by returning false. */
+/** Visits the live keys of a range in order, until the visitor returns false. */
 export type KeyLister = (
   start: string,
   end: string | undefined,
@@ -19,25 +20,31 @@ export type KeyLister = (
 ) => void;
 
 export const maxBucketKeys = 2048;
-/** In a large store buckets grow up to this: else keys in no order would cost a row here for nearly each of theirs. */
+/**
+ * In a large store, buckets may grow to this size. With small buckets, a flush of random keys would
+ * write a `counts` row for nearly every key.
+ */
 const maxLargeBucketKeys = 16_384;
 const bucketsWanted = 1024;
 const splitKeysPerFlush = 16_384;
-/** Leaves a bucket room to grow before it is split. */
+/** Size of the buckets that an import creates, which lets them grow before their first split. */
 const builtBucketKeys = 1536;
 
 export class KeyCounts {
-  /** Ascending; the first is "". Bucket i holds the keys from bounds[i] to below bounds[i + 1]. */
+  /**
+   * Lower bounds in ascending order, starting with "". Bucket i holds the keys in [bounds[i],
+   * bounds[i + 1]).
+   */
   readonly #bounds: string[] = [];
   readonly #counts: number[] = [];
-  /** Since `takeChanged`. */
+  /** For each bucket, whether it has changed since the last `takeChanged`. */
   readonly #isChanged: boolean[];
   readonly #removed = new Set<string>();
   #total = 0;
-  /** The bucket used last; keys often come in runs. */
+  /** The bucket used last. It is tried first, because consecutive keys are often close together. */
   #last = 0;
 
-  /** Reads those of a database, or copies others. */
+  /** Loads the counts from a database, or copies another instance. */
   constructor(source: Tables | KeyCounts) {
     if (source instanceof KeyCounts) {
       this.#bounds = [...source.#bounds];
@@ -64,7 +71,7 @@ export class KeyCounts {
     return this.#total;
   }
 
-  /** Notes that `key` came to life (1) or died (-1). */
+  /** Records that `key` was created (1) or deleted (-1). */
   add(key: string, change: 1 | -1): void {
     const bucket = this.#bucketOf(key);
     this.#counts[bucket] = (this.#counts[bucket] as number) + change;
@@ -72,10 +79,14 @@ export class KeyCounts {
     this.#isChanged[bucket] = true;
   }
 
-  /** The whole buckets within `span`, and their keys; undefined when there is none. */
+  /**
+   * Returns the span and key count of the buckets that are entirely inside `span`, or undefined if
+   * there are none.
+   */
   countWhole({ start, end }: KeySpan): (KeySpan & { readonly count: number }) | undefined {
     const bounds = this.#bounds;
-    // No key is empty, so this start is that of the first bucket.
+    // Keys are never empty, so a span that starts at "\0" covers the first bucket from its
+    // beginning.
     const from = start === "\0" ? 0 : lowerBound(bounds, start);
     const to = end === undefined ? bounds.length : this.#bucketOf(end);
     if (from >= to) return undefined;
@@ -84,7 +95,7 @@ export class KeyCounts {
     return { start: bounds[from] as string, end: bounds[to], count };
   }
 
-  /** The whole buckets that `span` reaches into, and their keys. */
+  /** Returns the span and key count of all buckets that overlap `span`. */
   countAround({ start, end }: KeySpan): (KeySpan & { readonly count: number }) | undefined {
     return this.countWhole({
       start: this.#bounds[this.#bucketOf(start)] as string,
@@ -92,18 +103,23 @@ export class KeyCounts {
     });
   }
 
-  /** Splits what grew too large and joins what became small. Costs a scan of the buckets that are split. */
+  /**
+   * Splits the changed buckets that are too large and joins those that are small. Each split scans
+   * the bucket's keys.
+   */
   balance(list: KeyLister): void {
     const maxKeys = Math.min(
       maxLargeBucketKeys,
       Math.max(maxBucketKeys, this.#total / bucketsWanted),
     );
     let splitKeys = 0;
-    // Downwards, so that what is split or joined moves no bucket that is still to come.
+    // Iterate backward, so that a split or join does not shift the buckets that are still to be
+    // visited.
     for (let bucket = this.#bounds.length - 1; bucket >= 0; bucket--) {
       if (!this.#isChanged[bucket]) continue;
       const count = this.#counts[bucket] as number;
-      // Keys in no order fill all buckets at about the same time: most can wait for a later flush.
+      // Random keys fill all buckets at about the same time. Spread the splits over several
+      // flushes, unless a bucket has reached twice the limit.
       if (count > (splitKeys < splitKeysPerFlush ? maxKeys : 2 * maxKeys)) {
         this.#split(bucket, maxKeys, list);
         splitKeys += count;
@@ -111,7 +127,7 @@ export class KeyCounts {
     }
   }
 
-  /** The rows of all buckets that changed since the last call, as they are now. */
+  /** Returns the rows of all buckets that have changed since the last call. */
   takeChanged(): StagedRow[] {
     const rows: StagedRow[] = [];
     for (const bound of this.#removed) {
@@ -132,11 +148,12 @@ export class KeyCounts {
     let left = this.#counts[bucket] as number;
     let count = 0;
     let previous = "";
-    // The last part's count follows from the others', so its keys need not be visited.
+    // The last part's count is whatever remains, so its keys need not be visited.
     list(bounds[0] as string, this.#bounds[bucket + 1], (key) => {
       if (count >= maxKeys / 2) {
         const separator = separatorOf(previous, key);
-        // Keys that only differ far behind can not be told apart by a boundary.
+        // A bound must be shorter than a folded key, so keys with a very long common prefix cannot
+        // be separated.
         if (separator.length < foldedKeyBytes) {
           bounds.push(separator);
           counts.push(count);
@@ -156,7 +173,7 @@ export class KeyCounts {
     for (const bound of bounds) this.#removed.delete(bound);
   }
 
-  /** Joins a bucket with the one before it when both are small. */
+  /** Joins a bucket with the previous one if both are small. */
   #join(bucket: number): void {
     const sum = (this.#counts[bucket] as number) + (this.#counts[bucket - 1] as number);
     if (sum > maxBucketKeys / 4) return;
@@ -168,7 +185,7 @@ export class KeyCounts {
     this.#removed.add(bound);
   }
 
-  /** The bucket that `key` belongs to: the last whose boundary is not above it. */
+  /** Returns the bucket of `key`, which is the last one whose lower bound is at or below it. */
   #bucketOf(key: string): number {
     const bounds = this.#bounds;
     const guess = this.#last;
@@ -182,7 +199,7 @@ export class KeyCounts {
   }
 }
 
-/** Makes the rows of a database whose live keys are listed once, in order. */
+/** Builds the rows of the `counts` table from all live keys, added in ascending order. */
 export class CountsBuilder {
   readonly #rows: StagedRow[] = [];
   #bound = "";
@@ -218,7 +235,7 @@ function countRow(bound: string, count: number): StagedRow {
   return { table: "counts", key: rowKey(bound), value };
 }
 
-/** The shortest text that is above `below` and not above `above`. */
+/** Returns the shortest string that is greater than `below` and at most `above`. */
 function separatorOf(below: string, above: string): string {
   let length = 0;
   while (length < below.length && below.charCodeAt(length) === above.charCodeAt(length)) length++;

@@ -1,9 +1,16 @@
-// How a chunk of small changes lies in the database. In memory a change has a head and a whole KeyValue, ready to be sent:
-// some 20 bytes of numbers, most of which follow from the change before. Packed, it has only those that do not.
+// The packed format, in which the database stores a history chunk of small changes. In memory, each
+// change has a header and a complete KeyValue that is ready to send. That takes about 20 bytes of
+// numbers, most of which are predictable from the previous change. The packed format stores only
+// the differences.
 //
-// A packed chunk: the byte 1, with which no change begins, then its changes. Each: a varint with a bit for every Field that
-// is not as in the change before (0 before the first); for each of those the difference, as a zigzag varint; what its key does not share with the
-// chunk's first; the value, and what follows it in the KeyValue.
+// A packed chunk starts with the byte 1, which cannot start a plain chunk. Each change then
+// consists of:
+//
+// 1. A varint with one bit for each Field that differs from the previous change. All fields are 0
+//    before the first change.
+// 2. The difference for each such field, as a zigzag varint.
+// 3. The part of the key that is not shared with the chunk's first key.
+// 4. The value and the rest of the KeyValue.
 
 import { copyRange, emptyBytes, sharedBytes } from "../../../base/bytes.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
@@ -11,34 +18,45 @@ import { KeyValueView, keyValueSize, writeKeyHead, writeNumbers } from "../../..
 import { ChunkReader, maxChunkBytes, writeChangeHead } from "./history-chunk.ts";
 import { type Location, RowReader } from "./row-codec.ts";
 
-/** Those that differ most often come first: seven bits make a byte. */
+/**
+ * The delta-encoded fields. Those that change most often come first, because the first seven bits
+ * of the mask fit in one byte.
+ */
 const Field = {
-  /** Main revision, less that of the change before, or of the chunk. */
+  /** Main revision minus that of the previous change, or minus the chunk's for the first change. */
   step: 0,
   valueBytes: 1,
-  /** Main revision less create revision. */
+  /** Main revision minus create revision. */
   age: 2,
-  /** 0: a tombstone. */
+  /** The key's version, or 0 for a tombstone. */
   version: 3,
-  /** Main revision less that of the version replaced, + 1; 0 when there is none. */
+  /**
+   * Main revision minus that of the replaced version, plus 1. It is 0 if the change replaced
+   * nothing.
+   */
   replacedAge: 4,
-  /** Its main revision less its chunk's. */
+  /** The replaced version's main revision minus that of its chunk. */
   replacedDepth: 5,
   sharedKeyBytes: 6,
   keyBytes: 7,
-  /** Sub-revision, less the next one of its revision. */
+  /**
+   * Number of sub-revisions skipped since the previous change, or since 0 in a new main revision.
+   */
   skipped: 8,
-  /** Of the version replaced, less the own. */
+  /** The replaced version's sub-revision minus this change's. */
   replacedSub: 9,
   replacedChunkSub: 10,
-  /** After the value: the lease. */
+  /** Length of the bytes after the value, which hold the lease. */
   tailBytes: 11,
 } as const;
 const fieldCount = 12;
 const packedMark = 1;
 /** Zigzag encoding doubles a difference of revisions, and the result must stay below 2^53 to be exact. */
 const maxPackedRevision = 2 ** 52 - 1;
-/** Changes that are longer on average gain too little for one more copy. */
+/**
+ * Maximum average size of the changes in a packed chunk. Larger changes save too little to justify
+ * the extra copy.
+ */
 const maxChangeBytes = 256;
 
 type Fields = number[] & Record<(typeof Field)[keyof typeof Field], number>;
@@ -59,7 +77,10 @@ export function isWorthPacking(chunkBytes: number, changes: number): boolean {
   return changes > 1 && chunkBytes <= Math.min(maxChunkBytes, changes * maxChangeBytes);
 }
 
-/** A new buffer, or `plain` when that is no longer. Its KeyValues must be encoded as Portal and etcd do it. */
+/**
+ * Returns the packed chunk in a new buffer, or `plain` itself if packing is impossible or saves
+ * nothing. The KeyValues must be encoded exactly as Portal and etcd encode them.
+ */
 export function packChunk(plain: Buffer, chunkMain: number): Buffer {
   before.fill(0);
   packed[0] = packedMark;
@@ -82,8 +103,9 @@ export function packChunk(plain: Buffer, chunkMain: number): Buffer {
 }
 
 /**
- * The chunk as ChunkReader reads it: `stored` itself, or the front of `target`, which has `maxChunkBytes` bytes. With `only`,
- * changes of other revisions may be missing.
+ * Returns a chunk in the plain format that ChunkReader reads. The result is `stored` itself or the
+ * front of `target`, which must have `maxChunkBytes` bytes. If `only` is given, changes with other
+ * revisions may be omitted.
  */
 export function unpackChunk(
   stored: Buffer,
@@ -111,13 +133,19 @@ export function unpackChunk(
   return target.subarray(0, at);
 }
 
-/** As `packChunk`, for KeyValues from elsewhere: hashes cover their bytes, so what would come back otherwise stays plain. */
+/**
+ * Like `packChunk`, but for imported KeyValues. Hashes cover their exact bytes, so a chunk that
+ * does not survive a round trip stays plain.
+ */
 export function packForeignChunk(plain: Buffer, chunkMain: number): Buffer {
   const stored = packChunk(plain, chunkMain);
   return unpackChunk(stored, chunkMain, unpacked).equals(plain) ? stored : plain;
 }
 
-/** False when the fields can not describe it. */
+/**
+ * Fills `fields` from the current change's KeyValue. Returns false if the packed format cannot
+ * represent it.
+ */
 function readKeyValue(plain: Buffer): boolean {
   const { main, isTombstone, keyValueStart, keyValueEnd } = chunk;
   const { createRevision, version } = keyValue.read(plain, keyValueStart, keyValueEnd);
@@ -168,7 +196,10 @@ function lowestBit(mask: number): number {
   return 31 - Math.clz32(mask & -mask);
 }
 
-/** The change that `fields` describes, at whose key `reader` stands. */
+/**
+ * Writes the change that `fields` describes in the plain format. `reader` must be positioned at its
+ * key.
+ */
 function writeChange(
   target: Buffer,
   at: number,

@@ -1,9 +1,11 @@
-// Small codecs that the tables' rows share: a forward reader of varints, revision keys, and blocks of memory for
-// rows that wait to be written.
+// Encoding helpers shared by the MVCC tables: revision keys, a varint reader, and an arena for rows
+// that are waiting to be written.
 
 import { readUint32, readUint64, writeUint32, writeUint64 } from "../../../base/bytes.ts";
 
-/** Where a change's KeyValue lies: its revision and the key of the chunk of history that holds it. */
+/**
+ * The location of a change in history: its revision, and the revision that identifies its chunk.
+ */
 export interface Location {
   readonly main: number;
   readonly sub: number;
@@ -11,15 +13,15 @@ export interface Location {
   readonly chunkSub: number;
 }
 
-/** What the store knows of a live key without reading its value. */
+/** The metadata of a live key, available without reading its value. */
 export interface KeyMeta extends Location {
-  /** Main revision at which the key was created last. */
+  /** Main revision at which the key was last created. */
   readonly create: number;
   readonly version: number;
   readonly lease: bigint;
 }
 
-/** Bytes of a chunk's key: main revision and sub-revision, big-endian. */
+/** Length of a chunk's key: an 8-byte main revision and a 4-byte sub-revision, both big-endian. */
 export const revisionKeyBytes = 12;
 
 export function writeRevisionKey(
@@ -45,12 +47,15 @@ export function subOfKey(key: Uint8Array, at = 0): number {
   return readUint32(key, at + 8);
 }
 
-/** Negative, 0 or positive as revision a lies before, at or after b. */
+/**
+ * Returns a negative number, 0 or a positive number if revision a is before, equal to or after
+ * revision b.
+ */
 export function compareRevisions(aMain: number, aSub: number, bMain: number, bSub: number): number {
   return aMain === bMain ? aSub - bSub : aMain - bMain;
 }
 
-/** Reads varints one after another out of our own rows; trusts them. */
+/** Reads consecutive varints from a row that Portal wrote. It does no validation. */
 export class RowReader {
   source: Uint8Array;
   at: number;
@@ -108,12 +113,12 @@ function asNodeBuffer(source: Uint8Array): Buffer {
 
 const blockBytes = 64 * 1024;
 
-/** Memory for many small rows: a few large blocks instead of a buffer each. */
+/** Allocates many small rows from a few large blocks, instead of one buffer per row. */
 export class RowArena {
   #block: Buffer = Buffer.alloc(0);
   #used = 0;
 
-  /** The block in which `bytes` bytes may be written from `offset` on. */
+  /** Returns a block that has `bytes` bytes free at `offset`. */
   reserve(bytes: number): Buffer {
     if (this.#block.length - this.#used < bytes) {
       this.#block = Buffer.allocUnsafeSlow(Math.max(blockBytes, bytes));
@@ -126,7 +131,7 @@ export class RowArena {
     return this.#used;
   }
 
-  /** Ends what was written up to `end` and returns it. */
+  /** Returns the row written from `offset` to `end`, and advances `offset` past it. */
   take(end: number): Buffer {
     const row = this.#block.subarray(this.#used, end);
     this.#used = end;

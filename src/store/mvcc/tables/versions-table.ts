@@ -1,11 +1,14 @@
-// Where the earlier versions of a key lie, for keys that were overwritten or deleted: what historic reads
-// look up. A flush adds one row per key (nothing for a key that is merely new) and never
-// changes rows; compaction drops entries from the front.
+// The `versions` table, which holds the locations of the earlier versions of keys that were
+// overwritten or deleted. Reads at past revisions use it. A flush adds one row per such key and
+// never modifies an existing row. MVCC compaction removes a key's oldest entries.
 //
-// A row's key: the row name with 0 escaped as 0 255, then 0 0, then the revision of its first entry (12 bytes), so
-// rows lie in the order of keys, then revisions. Its value: one section per key (a folded name has several):
-// suffix length, suffix, number of entries, entries in revision order, each: main, sub x 2 + tombstone,
-// main - chunk's main, chunk's sub.
+// A row's key is the row name with each byte 0 escaped as 0 255, then the bytes 0 0, then the
+// revision of the row's first entry (12 bytes). Rows therefore sort by user key and then by
+// revision.
+//
+// A row's value has one section per key, so only a folded row can have several. A section holds the
+// suffix's length, the suffix, the number of entries and the entries in revision order. An entry is
+// four varints: main, sub * 2 + tombstone, main - chunk's main, chunk's sub.
 
 import { copyRange, latin1Bytes, writeLatin1 } from "../../../base/bytes.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
@@ -26,7 +29,7 @@ export interface Version extends Location {
   readonly isTombstone: boolean;
 }
 
-/** Field by field: a spread is much slower. */
+/** Builds a KeyVersion field by field, because a spread is much slower. */
 export function versionAt(
   { main, sub, chunkMain, chunkSub }: Location,
   isTombstone: boolean,
@@ -34,13 +37,13 @@ export function versionAt(
   return { main, sub, chunkMain, chunkSub, isTombstone };
 }
 
-/** What one row says of one key. */
+/** The versions that one row lists for one key. */
 export interface VersionSection {
   readonly key: string;
   readonly versions: readonly Version[];
 }
 
-/** For each key in order the version that stood at the revision asked for. */
+/** Keys in ascending order, each with the version that was current at the requested revision. */
 export interface VersionPage {
   readonly keys: string[];
   readonly versions: ReadonlyMap<string, Version>;
@@ -50,7 +53,7 @@ export interface VersionPage {
 interface VersionRow {
   readonly key: Buffer;
   readonly name: string;
-  /** Of its value. */
+  /** Size of the row's value. */
   readonly bytes: number;
   readonly sections: readonly VersionSection[];
 }
@@ -60,7 +63,7 @@ export interface VersionRows {
   readonly next: Buffer | undefined;
 }
 
-/** In short rows that could be dealt with instead. */
+/** Cost of skipping a row, relative to decoding a short one. */
 const passedRowWork = 1 / 16;
 const bytesPerRowWork = 256;
 
@@ -71,13 +74,14 @@ export class VersionsTable {
     this.#backend = backend;
   }
 
-  /** The version of `key` that stood at revision `main`, among the earlier ones. */
+  /** Returns the newest version of `key` in this table at or before revision `main`. */
   at(key: string, main: number): Version | undefined {
     const name = rowNameOf(key);
     const start = versionsKey(name, 0, 0);
     const end = versionsKey(name, main + 1, 0);
     let found: Version | undefined;
-    // Rows of a plain name follow one another in time, so the last one holds the answer.
+    // The rows of an unfolded key cover successive revisions, so the last row in the range holds
+    // the answer.
     const newestFirst = { start, end, reverse: true, ...(!isFolded(name) && { limit: 1 }) };
     this.#backend.scan("versions", newestFirst, (_, row) => {
       for (const section of readSections(name, row)) {
@@ -87,7 +91,10 @@ export class VersionsTable {
     return found;
   }
 
-  /** The versions that stood at `main`, of the keys of up to about `limit` rows from `start` to below `end`. */
+  /**
+   * Returns the newest version at or before `main` for the first keys in [start, end), reading
+   * about `limit` rows.
+   */
   page(start: string, end: string | undefined, main: number, limit: number): VersionPage {
     const found = new Map<string, Version>();
     let rows = 0;
@@ -96,7 +103,7 @@ export class VersionsTable {
     let bytes = 0;
     this.#backend.scan("versions", rowsOf({ start, end }), (rowKey, row) => {
       const name = nameOfRow(rowKey);
-      // A page holds all rows of a name or none.
+      // A page includes either all rows with the same name or none of them.
       if ((rows++ >= limit || bytes >= maxPageBytes) && name !== lastName) {
         isComplete = false;
         return false;
@@ -112,7 +119,7 @@ export class VersionsTable {
       return undefined;
     });
     const keys = [...found.keys()];
-    // Sections of several rows of a folded name come in turns.
+    // Several rows with the same folded name can yield their keys out of order.
     for (let i = 1; i < keys.length; i++) {
       if ((keys[i - 1] as string) > (keys[i] as string)) {
         keys.sort((a, b) => (a < b ? -1 : 1));
@@ -122,7 +129,10 @@ export class VersionsTable {
     return { keys, versions: found, next: isComplete ? undefined : afterRow(lastName) };
   }
 
-  /** The name of the first of the last `limit` rows of `span`; undefined when there are fewer. */
+  /**
+   * Returns the name of the first of the last `limit` rows in `span`, or undefined if the whole
+   * span fits in one page.
+   */
   startOfLast(span: KeySpan, limit: number): string | undefined {
     let rows = 0;
     let bytes = 0;
@@ -135,12 +145,15 @@ export class VersionsTable {
     return start;
   }
 
-  /** Writes the row of one flush for a row name. */
+  /** Adds a row with the given sections to `batch`. */
   add(batch: WriteBatch, arena: RowArena, name: string, sections: readonly VersionSection[]): void {
     batch.put("versions", firstKey(name, sections), encodeSections(arena, name, sections));
   }
 
-  /** About `limit` rows from `start` on that have entries up to revision `main`; fewer when others take the time. */
+  /**
+   * Returns up to about `limit` rows from `start` onward that have entries at or before revision
+   * `main`. Skipped and long rows count against the limit too.
+   */
   rowsUpTo(main: number, start: Buffer, limit: number): VersionRows {
     const rows: VersionRow[] = [];
     let next: Buffer | undefined;
@@ -224,7 +237,8 @@ function nameOfRow(rowKey: Buffer): string {
 
 function readSections(name: string, row: Buffer, start = 0, end = row.length): VersionSection[] {
   const reader = new RowReader(row, start, end);
-  // Mostly one section of one entry, and an array that grows begins with room for many.
+  // Allocate the array with its first element. Most rows have one section, and pushing to an empty
+  // array reserves space for many.
   let sections: VersionSection[] | undefined;
   while (reader.at < reader.end) {
     const key = name + reader.text(reader.number());

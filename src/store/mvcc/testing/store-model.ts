@@ -1,16 +1,17 @@
-// The store as one would explain it: a list of changes, read from the start for every question. Slow and
-// obviously right; what the real store and a real etcd are compared with. It shares no code with either.
+// A reference model of the store: a list of changes that is replayed from the start for every
+// query. It is slow but easy to verify. Tests compare both the real store and a real etcd with it,
+// and it shares no code with either.
 
-/** One put (with numbers) or delete (without) of a key. */
+/** One put or delete of a key. */
 interface ModelChange {
   readonly key: string;
   readonly main: number;
   readonly sub: number;
-  /** undefined: a delete. */
+  /** The result of a put, or undefined for a delete. */
   readonly kv: ModelKeyValue | undefined;
 }
 
-/** Keys and values have one char per byte. */
+/** A KeyValue whose key and value are latin1 strings. */
 export interface ModelKeyValue {
   readonly key: string;
   readonly createRevision: number;
@@ -22,7 +23,7 @@ export interface ModelKeyValue {
 
 export interface ModelRange {
   readonly key: string;
-  /** Absent: one key; "\0": all keys from `key` on. */
+  /** Exclusive upper bound. If absent, the range is the single key. "\0" means no upper bound. */
   readonly rangeEnd?: string;
   readonly revision?: number;
   readonly limit?: number;
@@ -40,7 +41,7 @@ export type ModelRangeResult =
   | { kvs: ModelKeyValue[]; count: number; more: boolean; revision: number }
   | { error: "compacted" | "future" };
 
-/** One operation of a command; a command's operations share a revision. */
+/** One operation of a command. All operations of a command share a revision. */
 export type ModelOperation =
   | { readonly kind: "put"; readonly key: string; readonly value: string; readonly lease: bigint }
   | { readonly kind: "delete"; readonly key: string; readonly rangeEnd?: string };
@@ -60,7 +61,10 @@ export class StoreModel {
   currentRevision = 1;
   compactRevision = -1;
 
-  /** Executes the operations of one command in order; `revision` is that of its reply. */
+  /**
+   * Executes the operations of one command in order. The returned `revision` is the one in the
+   * command's response.
+   */
   execute(operations: readonly ModelOperation[]): { revision: number; outcomes: ModelOutcome[] } {
     const main = this.currentRevision + 1;
     const first = this.#changes.length;
@@ -103,7 +107,7 @@ export class StoreModel {
     const { limit = 0, sortOrder = 0, sortTarget = 0 } = range;
     const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = range;
     const hasFilters = minModRevision || maxModRevision || minCreateRevision || maxCreateRevision;
-    // A limit cuts the reading short unless all keys have to be looked at.
+    // Like etcd, read only one key past the limit unless sorting or filtering needs all keys.
     const inOrder = sortOrder === 0 || (sortTarget === 0 && sortOrder === 1);
     let kvs = limit > 0 && inOrder && !hasFilters ? inRange.slice(0, limit + 1) : inRange;
     kvs = kvs.filter(
@@ -136,7 +140,7 @@ export class StoreModel {
     return {};
   }
 
-  /** All events from `revision` on that compaction left: of older changes those that still matter. */
+  /** Returns the events from `revision` onward that compaction has retained. */
   eventsSince(revision: number): ModelEvent[] | { error: "compacted" } {
     if (revision < this.compactRevision) return { error: "compacted" };
     return this.#changes
@@ -151,7 +155,7 @@ export class StoreModel {
       });
   }
 
-  /** The changes that HashKV covers, in order. */
+  /** Returns the changes that HashKV covers, in order. */
   hashed(
     revision: number,
   ): { main: number; sub: number; key: string; kv: ModelKeyValue | undefined }[] {
@@ -164,7 +168,7 @@ export class StoreModel {
     });
   }
 
-  /** Live keys at a revision, ascending. */
+  /** Returns the keys that are live at a revision, in ascending order. */
   #live(main: number): ModelKeyValue[] {
     const latest = new Map<string, ModelKeyValue | undefined>();
     for (const change of this.#changes) if (change.main <= main) latest.set(change.key, change.kv);
@@ -173,14 +177,17 @@ export class StoreModel {
       .sort((a, b) => (a.key < b.key ? -1 : 1));
   }
 
-  /** Whether no later change of the key is at or before `main`, and this one is. */
+  /** Returns whether `change` is its key's newest change at or before revision `main`. */
   #isLatest(change: ModelChange, main: number): boolean {
     if (change.main > main) return false;
     const ofKey = this.#changes.filter((c) => c.key === change.key && c.main <= main);
     return ofKey[ofKey.length - 1] === change;
   }
 
-  /** Whether a compaction at `main` keeps a change: what is newer, what is live then, a delete made just then. */
+  /**
+   * Returns whether a compaction at `main` keeps a change. It keeps later changes, versions live at
+   * `main` and deletes made exactly at `main`.
+   */
   #isKept(change: ModelChange, main: number): boolean {
     if (change.main > main) return true;
     return this.#isLatest(change, main) && (change.kv !== undefined || change.main === main);

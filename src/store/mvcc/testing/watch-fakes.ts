@@ -1,5 +1,5 @@
-// Test doubles of the watch hub's neighbours: a history that is a plain array, a sink that writes down what
-// it gets as text, and the loop that an owner of the hub runs.
+// Fakes for testing the watch hub: a history backed by a plain array, a sink that records events as
+// text, and the loop that the hub's owner runs.
 
 import { Event, KeyValue } from "../../../wire/generated/kv.ts";
 import type { EventRun } from "../watch/event-run.ts";
@@ -12,7 +12,7 @@ import type {
 import type { WatchHub } from "../watch/watch-hub.ts";
 import type { WatchSink } from "../watch/watcher.ts";
 
-/** A change to apply; without a value it deletes. */
+/** A change to apply. Without a value, it is a delete. */
 export interface Change {
   readonly key: string;
   readonly value?: string;
@@ -34,7 +34,10 @@ export class ArrayHistory implements HoldableHistory {
     this.apply([{ key }]);
   }
 
-  /** One transaction; deletes of absent keys change nothing, and so may the whole. */
+  /**
+   * Applies one transaction. Deleting an absent key does nothing, and a transaction without effect
+   * creates no revision.
+   */
   apply(changes: readonly Change[]): void {
     const revision = this.currentRevision + 1;
     const events: WatchableEvent[] = [];
@@ -49,7 +52,7 @@ export class ArrayHistory implements HoldableHistory {
     this.onBatch?.(batch);
   }
 
-  /** The array never frees anything. */
+  /** Does nothing, because this history never removes events. */
   hold(): () => void {
     return () => {};
   }
@@ -120,7 +123,7 @@ function encode(
   return Buffer.from(KeyValue.encode(message).finish());
 }
 
-/** What a sink got, as lines like "7 put key=value was old". */
+/** Records the events that it receives as lines like "7 put key=value was old". */
 export class RecordingSink implements WatchSink {
   readonly events: string[] = [];
   /** The revisions of each delivery's events. */
@@ -130,7 +133,10 @@ export class RecordingSink implements WatchSink {
   caughtUpCalls = 0;
   onDeliver: (() => void) | undefined;
   measuredBytesMax = 0;
-  /** The parts of a large revision so far. They count as one delivery, once the last has come. */
+  /**
+   * The parts of a large revision received so far. They are recorded as one delivery when the last
+   * part arrives.
+   */
   readonly #parts: Buffer[] = [];
 
   get deliveries(): number {
@@ -185,7 +191,7 @@ function eventsOf(run: EventRun, from: number, to: number): Buffer[] {
   );
 }
 
-/** The line for one event as it stands in a run: tag, length, mvccpb.Event. */
+/** Formats one event of a run, which is encoded as a tag, a length and an mvccpb.Event. */
 function describeEvent(field: Buffer): string {
   let at = 1;
   while ((field[at] as number) >= 0x80) at++;

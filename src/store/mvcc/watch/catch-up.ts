@@ -13,22 +13,30 @@ import type { LargeRevision, PartLimits, RevisionPart } from "./large-revision.t
 import type { WatchIndex } from "./watch-index.ts";
 import type { Watcher } from "./watcher.ts";
 
-/** A step stops delivering beyond this; the rest of its cohort is served in later steps. */
+/**
+ * A step stops delivering after this many bytes. The rest of its cohort is served in later steps.
+ */
 const maxStepBytes = 4 * 1024 * 1024;
-/** The work of serving one watcher, counted as bytes. */
+/** The fixed cost of serving one watcher, expressed in bytes. */
 const watcherBytes = 2048;
 
 export interface CatchUpLimits extends GatheringLimits, PartLimits {
-  /** Watchers that share one read of history, unless that read has to pass through a long revision. */
+  /**
+   * Maximum number of watchers that share one read of history. It does not apply if the read ends
+   * inside a long revision.
+   */
   readonly cohortWatchersMax: number;
 }
 
-/** The hub. The watcher that is passed to its methods has left the queue, unless it is cancelled. */
+/**
+ * The hub, as CatchUp sees it. A watcher that is passed to its methods has already been removed
+ * from the queue.
+ */
 export interface CatchUpHost {
   readonly history: HeldHistory;
   readonly index: WatchIndex;
   readonly runs: RunPool;
-  /** The watcher has seen everything before its `nextRevision`. */
+  /** Called when the watcher has received everything before its `nextRevision`. */
   onAdvanced(watcher: Watcher): void;
   onBlocked(watcher: Watcher): void;
 }
@@ -41,7 +49,10 @@ export class CatchUp {
   readonly #limits: CatchUpLimits;
   readonly #host: CatchUpHost;
   #cohort: { readonly from: number; readonly steps: Steps } | undefined;
-  /** Watchers that go through a large revision together ask for the same part one after the other. */
+  /**
+   * The part read last. It is cached because watchers in the same large revision request the same
+   * part one after another.
+   */
   #lastPart: RevisionPart | undefined;
 
   constructor(limits: CatchUpLimits, host: CatchUpHost) {
@@ -49,12 +60,12 @@ export class CatchUp {
     this.#host = host;
   }
 
-  /** Drops the events that were read and not yet delivered. They are read again. */
+  /** Drops the events that were read but not yet delivered. A later step reads them again. */
   restart(): void {
     this.#cohort = undefined;
   }
 
-  /** Returns true while there is more to do. */
+  /** Does one bounded step. Returns true while there is more to do. */
   step(): boolean {
     if (this.#cohort && this.#cohort.from < this.#host.history.compactRevision) this.restart();
     const first = this.queue.values().next().value;
@@ -102,7 +113,10 @@ export class CatchUp {
     for (const run of gathering.runs.values()) runs.give(run);
   }
 
-  /** Watchers whose next revision is in [from, to), except those that are within a large revision. */
+  /**
+   * Returns the queued watchers whose next revision is in [from, to), except those that are inside
+   * a large revision.
+   */
   #select(from: number, to: number, maxWatchers: number): Watcher[] {
     const cohort: Watcher[] = [];
     for (const watcher of this.queue) {
@@ -112,7 +126,7 @@ export class CatchUp {
     return cohort;
   }
 
-  /** Gives one watcher its events of the revisions before `next`. Returns the bytes delivered. */
+  /** Delivers one watcher's events for the revisions before `next`. Returns the bytes delivered. */
   #serve(watcher: Watcher, gathering: Gathering, next: number): number {
     const run = gathering.runs.get(watcher.group);
     const from = run?.indexOf(watcher.nextRevision) ?? 0;
@@ -183,7 +197,10 @@ export class CatchUp {
     if (this.queue.delete(watcher)) this.#host.onBlocked(watcher);
   }
 
-  /** Ends a watcher that cannot get what it needs. A new watch can start at `minStartRevision` at the earliest. */
+  /**
+   * Cancels a watcher because history that it needs has been compacted. The revision reported to it
+   * is at least `minStartRevision`, the earliest at which a new watch can succeed.
+   */
   #endCompacted(watcher: Watcher, minStartRevision: number): void {
     if (watcher.state !== "ready") return;
     const compactRevision = Math.max(minStartRevision, this.#host.history.announcedCompactRevision);

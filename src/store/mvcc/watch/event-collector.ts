@@ -1,6 +1,9 @@
-// Sorts events into a run for each group of watchers that wants them, in steps: those of one large revision before it is
-// published, or a piece of history for watchers that are behind. Memory is bounded whatever a revision holds: a group whose
-// events of one revision find no room gets none of them in its run, and is listed in `large` instead.
+// Collects events, in steps, into one encoded run for each watch group that wants them. The events
+// are either a large revision that is about to be published, or a chunk of history for watchers
+// that are behind.
+//
+// Memory is bounded however large a revision is. If a group's events of one revision do not fit,
+// its run gets none of them, and the group is listed in `large` instead.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import type { EventRun, RunPool } from "./event-run.ts";
@@ -9,23 +12,32 @@ import type { EventChunk, EventHistory, WatchableEvent } from "./watch-event.ts"
 import type { WatchIndex } from "./watch-index.ts";
 import type { WatchGroup, WatchRange } from "./watcher.ts";
 
-/** Beyond this, of one run or of all, no further revision is begun: previous values may be far larger than the events. */
+/**
+ * Once one run exceeds `maxRunBytes` or all runs exceed `maxAllBytes`, no further revision is
+ * started. Limiting the input is not enough, because previous values can be far larger than the
+ * events.
+ */
 const maxRunBytes = 256 * 1024;
 const maxAllBytes = 4 * 1024 * 1024;
-/** The work of one step, in bytes; looking at an event, or at a group for it, counts as so many. */
+/**
+ * The work budget of one step, in bytes. Matching an event against the index or against one group
+ * counts as `matchCostBytes`.
+ */
 const stepBytes = 512 * 1024;
 const lookBytes = 256;
 
 export interface GatheringLimits {
-  /** A run beyond this size takes no more events, not even of the same revision. */
+  /** A run larger than this accepts no more events, even from the same revision. */
   readonly responseBytesMax: number;
-  /** The same for all runs together. */
+  /** The same limit for all runs combined. */
   readonly heldBytesMax: number;
 }
 
 export class Gathering {
   readonly runs = new Map<WatchGroup, EventRun>();
-  /** Groups that want a previous value which is compacted, and the revision of that event. */
+  /**
+   * Maps each group that needs a compacted previous value to the revision of the last such event.
+   */
   readonly lackingPrevious = new Map<WatchGroup, number>();
   /** Groups that must get the last revision in parts. Their runs hold earlier revisions only. */
   readonly large = new Map<WatchGroup, LargeRevision>();
@@ -51,7 +63,10 @@ export class Gathering {
     this.#isFor = isFor;
   }
 
-  /** Returns the first revision that found no room, if there is one. */
+  /**
+   * Adds events until the runs are full. Returns the first revision that was not added, or
+   * undefined if all were.
+   */
   *add(events: readonly WatchableEvent[]): Steps<number | undefined> {
     for (const event of events) {
       if (this.#isFull && event.main !== this.#revision) return event.main;
@@ -64,7 +79,10 @@ export class Gathering {
     return undefined;
   }
 
-  /** Adds `first` and the rest of its last revision, which must not be compacted meanwhile. Returns the next revision. */
+  /**
+   * Adds `first` and the rest of its last revision, which must not be compacted meanwhile. Returns
+   * the first revision that was not added.
+   */
   *addHistory(history: EventHistory, first: EventChunk, chunkBytes: number): Steps<number> {
     for (let chunk = first; ; ) {
       const cut = yield* this.add(chunk.events);

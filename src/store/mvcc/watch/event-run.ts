@@ -1,13 +1,17 @@
-// A run of events in the form in which a WatchResponse carries them: each one encoded once, one after
-// another in one buffer, to be copied whole into the response of every watcher that gets it.
-// Invariant: revisions never go down from one event to the next.
+// A run of consecutive events, encoded as a WatchResponse carries them. Each event is encoded once
+// into one buffer, which is then copied into the response of every watcher that receives it.
+//
+// Invariant: revisions never decrease from one event to the next.
 
 import { varintSize, writeVarint } from "../../../base/encoding/varint.ts";
 import type { WatchableEvent } from "./watch-event.ts";
 
-/** One delete may make a run for each of 100,000 groups. */
+/**
+ * Initial size of a run's buffer. It is small because one delete may create a run for each of
+ * 100,000 groups.
+ */
 const minBufferBytes = 64;
-/** A buffer that grew beyond this is given up on reset instead of being kept for the next run. */
+/** A buffer that has grown beyond this size is released on reset instead of being reused. */
 const bufferBytesKept = 64 * 1024;
 const maxIdleRuns = 64;
 
@@ -16,7 +20,7 @@ const kvTag = 0x12; // Event.kv = 2
 const prevKvTag = 0x1a; // Event.prev_kv = 3
 
 export class EventRun {
-  /** Events i lies at buffer[ends[i - 1] or 0, ends[i]), with tag and length. */
+  /** Event i, including its tag and length, is at buffer[startOf(i), ends[i]). */
   buffer: Buffer = Buffer.allocUnsafe(minBufferBytes);
   readonly ends: number[] = [];
   readonly revisions: number[] = [];
@@ -31,7 +35,10 @@ export class EventRun {
     return this.ends.length === 0 ? 0 : (this.ends[this.ends.length - 1] as number);
   }
 
-  /** Its buffer is never written again once it is delivered, so sinks may keep it instead of a copy. */
+  /**
+   * Whether the buffer is too large to be reused. It is then never written after delivery, so sinks
+   * may keep it instead of copying.
+   */
   get isLarge(): boolean {
     return this.buffer.length > bufferBytesKept;
   }
@@ -40,12 +47,12 @@ export class EventRun {
     return this.revisions.length === 0 ? 0 : (this.revisions[this.revisions.length - 1] as number);
   }
 
-  /** Where event `index` begins; `count` gives the end of the last. */
+  /** Returns the offset of event `index`. For `count`, returns the end of the last event. */
   startOf(index: number): number {
     return index === 0 ? 0 : (this.ends[index - 1] as number);
   }
 
-  /** The first event of `revision` or later; `count` when there is none. */
+  /** Returns the index of the first event at or after `revision`, or `count` if there is none. */
   indexOf(revision: number): number {
     let low = 0;
     let high = this.revisions.length;

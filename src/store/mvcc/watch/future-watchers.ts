@@ -1,4 +1,4 @@
-// Watchers that begin at a revision which has not come yet, by that revision.
+// Holds the watchers whose start revision is in the future, indexed by that revision.
 
 import type { Watcher } from "./watcher.ts";
 
@@ -21,7 +21,7 @@ export class FutureWatchers {
     if (others.length === 0) this.#byStart.delete(watcher.startRevision);
   }
 
-  /** Takes out those that begin after revision `previous` and not after `revision`. */
+  /** Removes and returns the watchers whose start revision is in (`previous`, `revision`]. */
   take(previous: number, revision: number): readonly Watcher[] {
     if (revision === previous + 1) return this.#takeAt(revision);
     const taken: Watcher[] = [];

@@ -22,7 +22,10 @@ export class HeldHistory implements EventHistory {
     return this.#history.currentRevision;
   }
 
-  /** This is lower than the store's compact revision while a compaction waits for the hold. */
+  /**
+   * The lowest revision that the hub can read. It is below the store's compact revision while a
+   * compaction waits for the hold.
+   */
   get compactRevision(): number {
     return Math.min(
       this.#history.compactRevision,
@@ -30,7 +33,7 @@ export class HeldHistory implements EventHistory {
     );
   }
 
-  /** The store's compact revision, which clients are told. */
+  /** The store's compact revision, which is the one reported to clients. */
   get announcedCompactRevision(): number {
     return this.#history.compactRevision;
   }
@@ -59,7 +62,10 @@ export class HeldHistory implements EventHistory {
     this.#watchers.add(watcher);
   }
 
-  /** The watcher has caught up or ended. */
+  /**
+   * Removes a watcher that has caught up or ended from the hold, and releases the hold if it was
+   * the last.
+   */
   forget(watcher: Watcher): void {
     if (this.#watchers.delete(watcher) && this.#watchers.size === 0) this.release();
   }

@@ -1,8 +1,8 @@
-// Half-open intervals of keys, searched by point: a balanced (AVL) tree by start, in which every node
-// knows the furthest end below it. Keys are latin1 strings, whose order is byte order.
-// Stabbing costs O(log n + hits).
+// An interval tree of half-open key ranges, for finding the ranges that contain a key. It is an AVL
+// tree ordered by start, in which each node stores the maximum end in its subtree. Keys are latin1
+// strings, which sort in byte order.
 
-/** No end: every key from the start on. */
+/** The end of an interval that has no upper bound. */
 export const openEnd = null;
 export type IntervalEnd = string | typeof openEnd;
 
@@ -34,20 +34,20 @@ export class IntervalTree<T> {
     return undefined;
   }
 
-  /** Adds an interval that is not there yet. */
+  /** Adds an interval, which must not be in the tree already. */
   insert(start: string, end: IntervalEnd, value: T): void {
     const node = { start, end, value, left: undefined, right: undefined, height: 1, maxEnd: end };
     this.#root = insertAt(this.#root, node);
     this.#size++;
   }
 
-  /** Removes an interval that is there. */
+  /** Removes an interval, which must be in the tree. */
   remove(start: string, end: IntervalEnd): void {
     this.#root = removeAt(this.#root, start, end);
     this.#size--;
   }
 
-  /** Appends to `out` the values of all intervals that hold `key`. */
+  /** Appends the values of all intervals that contain `key` to `out`. */
   stab(key: string, out: T[]): void {
     stabAt(this.#root, key, out);
   }

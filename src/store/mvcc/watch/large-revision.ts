@@ -5,15 +5,18 @@
 import { EventRun } from "./event-run.ts";
 import type { EventHistory, WatchableEvent } from "./watch-event.ts";
 
-/** About what the delete of a short key counts in `eventsSince`. Keeps the read short when few events are left. */
+/**
+ * Approximate cost that `eventsSince` charges for the delete of a short key. It is used to shorten
+ * the read when few events remain.
+ */
 const bytesPerEvent = 64;
 
 export interface RevisionPart {
   readonly source: LargeRevision;
   readonly sub: number;
-  /** May be empty. It is never reused, so a sink may keep its buffer. */
+  /** The part's events, possibly none. The run is never reused, so a sink may keep its buffer. */
   readonly run: EventRun;
-  /** Where the next part begins; undefined after the last one. */
+  /** Sub-revision at which the next part begins, or undefined for the last part. */
   readonly nextSub: number | undefined;
 }
 
@@ -25,7 +28,7 @@ interface EventFilter {
 }
 
 export interface PartLimits {
-  /** History read for one part. */
+  /** Amount of history read at a time, in bytes. */
   readonly chunkBytes: number;
   /** A part ends with the event that takes it beyond this size. */
   readonly partBytes: number;
@@ -36,7 +39,10 @@ export class LargeRevision {
   /** Sub-revisions of the group's first and last event. */
   readonly firstSub: number;
   lastSub: number;
-  /** Encoded size of the events before `unmeasuredSub`, or of all once that is undefined. */
+  /**
+   * Encoded size of the events before `unmeasuredSub`, or of all events once `unmeasuredSub` is
+   * undefined.
+   */
   measuredBytes = 0;
   unmeasuredSub: number | undefined;
   readonly #group: EventFilter;

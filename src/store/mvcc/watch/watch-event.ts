@@ -1,21 +1,24 @@
-// What the watch hub needs from the store: batches of events as they happen, and the history to read them
-// again. Structural types, so that the hub can be tested on a plain array.
+// The interfaces through which the watch hub receives events from the store and rereads them from
+// history. They are structural types, so that the hub can be tested against a plain array.
 
-/** One change of one key. */
+/** One change to one key. */
 export interface WatchableEvent {
-  /** 0: put, 1: delete (the numbers of mvccpb.Event). */
+  /** 0 for a put and 1 for a delete, as in mvccpb.Event. */
   readonly type: 0 | 1;
-  /** The key with one char per byte. */
+  /** The key as a latin1 string, with one character per byte. */
   readonly keyText: string;
   /** Main revision. */
   readonly main: number;
-  /** Position within the revision. */
+  /** Sub-revision: the position of the change within its main revision. */
   readonly sub: number;
-  /** Encoded mvccpb.KeyValue; of a delete it holds the key and mod_revision alone. */
+  /** The encoded mvccpb.KeyValue. For a delete, it holds only the key and mod_revision. */
   readonly kv: Uint8Array;
-  /** Whether the key was live before. */
+  /** Whether the key was live before this change. */
   readonly replaces?: boolean;
-  /** Encoded KeyValue before the change; undefined when there was none or it is compacted. May be computed on access. */
+  /**
+   * The encoded KeyValue before the change, which may be loaded on access. It is undefined if there
+   * was none or it has been compacted.
+   */
   readonly prevKv?: Uint8Array | undefined;
 }
 
@@ -25,22 +28,23 @@ export interface WatchableBatch {
   readonly events: readonly WatchableEvent[];
 }
 
-/** Events in order, up to but without `nextRevision`. */
+/** Consecutive events, up to but not including `nextRevision`. */
 export interface EventChunk {
   readonly events: readonly WatchableEvent[];
   readonly nextRevision: number;
-  /** Above 0: the events of `nextRevision` before this sub-revision are among them as well. */
+  /** If above 0, the chunk also includes the events of `nextRevision` before this sub-revision. */
   readonly nextSub?: number;
 }
 
-/** The past, as the store keeps it. */
+/** Read access to the store's past events. */
 export interface EventHistory {
   readonly currentRevision: number;
-  /** Events before this revision are gone; those of it are still there. */
+  /** The lowest revision whose events can still be read. */
   readonly compactRevision: number;
   /**
-   * About `limitBytes` of the events from `revision` on. Without `sub` they are whole revisions, at least one. With it
-   * they may end within a revision; to go on from there gives no more than the rest of that one.
+   * Returns about `limitBytes` of events, starting at `revision`. Without `sub`, it returns whole
+   * revisions, at least one. With `sub`, the result may end inside a revision. A call that resumes
+   * inside a revision returns at most the rest of that revision.
    */
   eventsSince(
     revision: number,
@@ -50,9 +54,15 @@ export interface EventHistory {
 }
 
 export interface HoldableHistory extends EventHistory {
-  /** Compactions beyond `revision` free nothing until the result is called. */
+  /**
+   * Prevents compactions beyond `revision` from removing anything until the returned function is
+   * called.
+   */
   hold(revision: number): () => void;
-  /** `isHeld`: the caller has a hold at or before `revision`, and may read events that are compacted but not freed. */
+  /**
+   * With `isHeld`, the caller has a hold at or before `revision`, and may read events that are
+   * compacted but not yet removed.
+   */
   eventsSince(
     revision: number,
     limitBytes: number,

@@ -1,9 +1,13 @@
-// The watch hub: takes every committed batch of events and hands each watcher those of its range, in order,
-// complete and once, from its start revision on. Pure and synchronous; whoever owns it calls `flush` after a
-// round of `publish` calls and `catchUp` while there is something to catch up (`onWork` tells).
-// No watcher has a queue: one whose sink is full falls behind and reads again from history, so that
-// publishing costs the same however slow the consumers are. So does a watcher whose events of one revision would take
-// too much memory: history gives them in parts.
+// The watch hub receives every committed batch of events and delivers to each watcher the events in
+// its range. From its start revision onward, a watcher gets every event exactly once and in order.
+//
+// The hub is synchronous and does no I/O. Its owner calls `flush` after a round of `publish` calls,
+// and `catchUp` while watchers are behind. `onWork` signals when either is needed.
+//
+// Watchers have no queues. A watcher whose sink is full falls behind and later rereads from
+// history, so the cost of publishing does not depend on slow consumers. A watcher also falls behind
+// if its events of one revision would take too much memory, and then receives them from history in
+// parts.
 
 import { assert } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
@@ -24,14 +28,20 @@ import {
   type WatchSpec,
 } from "./watcher.ts";
 
-/** All runs together; beyond it everything is delivered at once. */
+/**
+ * When the undelivered runs together exceed this size, `publish` starts delivering without waiting
+ * for `flush`.
+ */
 const maxPendingBytes = 4 * 1024 * 1024;
-/** A few milliseconds of delivering. */
+/** Number of responses in one bounded flush, which takes a few milliseconds. */
 export const responsesPerFlush = 2048;
 
-/** Sizes of the hub's steps; what they are changes nothing but speed. */
+/**
+ * The sizes of the hub's steps and buffers. They affect performance, but not the events that a
+ * watcher receives.
+ */
 export interface WatchHubLimits extends CatchUpLimits {
-  /** Events of one range beyond this size are delivered before the next revision is added. */
+  /** A group's run that exceeds this size is delivered before the next revision is added to it. */
   readonly runBytesMax: number;
 }
 
@@ -45,9 +55,15 @@ const defaultLimits: WatchHubLimits = {
 };
 
 export class WatchHub {
-  /** Called when `flush` or `catchUp` has something to do, once until it has been done. */
+  /**
+   * Called when `flush` or `catchUp` has work to do. It is not called again until after the next
+   * `flush`.
+   */
   onWork: (() => void) | undefined;
-  /** Responses handed to sinks by `flush` since the start: what consumers pay for. */
+  /**
+   * Total number of responses that `flush` has delivered to sinks, a measure of the load on
+   * consumers.
+   */
   liveResponses = 0;
   readonly history: HeldHistory;
 
@@ -64,10 +80,16 @@ export class WatchHub {
   #watchers = 0;
   #blocked = 0;
   #workSignalled = false;
-  /** Set while members of a group are being called: those that leave it are taken out afterwards. */
+  /**
+   * The group whose sinks are being called. Watchers that leave it meanwhile are removed after the
+   * loop.
+   */
   #delivering: WatchGroup | undefined;
   #sweepNeeded = false;
-  /** For the next revision. Groups that came `late` for it get it from history. */
+  /**
+   * The runs that `prepare` built for the next revision. Groups in `late` were created after it
+   * started, and get that revision from history.
+   */
   #prepared: { readonly gathering: Gathering; readonly late: Set<WatchGroup> } | undefined;
 
   constructor(history: HoldableHistory, limits: Partial<WatchHubLimits> = {}) {
@@ -83,12 +105,12 @@ export class WatchHub {
     });
   }
 
-  /** Events handed to sinks since the start. */
+  /** Total number of events delivered to sinks. */
   get deliveredEvents(): number {
     return this.#liveEvents + this.#catchUp.deliveredEvents;
   }
 
-  /** Bytes of events that sinks have taken from `catchUp` since the start. */
+  /** Total size of the events that `catchUp` has delivered to sinks. */
   get caughtUpBytes(): number {
     return this.#catchUp.deliveredBytes;
   }
@@ -98,7 +120,7 @@ export class WatchHub {
     return this.#revision;
   }
 
-  /** The revision of the store. */
+  /** The store's current revision. */
   get currentRevision(): number {
     return this.history.currentRevision;
   }
@@ -107,7 +129,7 @@ export class WatchHub {
     return this.#watchers;
   }
 
-  /** Watchers that are behind, whether they are being caught up or their sink is full. */
+  /** Number of watchers that are behind, whether they are catching up or blocked on a full sink. */
   get slowWatcherCount(): number {
     return this.#catchUp.queue.size + this.#blocked;
   }
@@ -122,13 +144,16 @@ export class WatchHub {
     return this.#catchUp.queue.size > 0;
   }
 
-  /** True when [key, rangeEnd) holds nothing and can not be watched. */
+  /** Returns whether [key, rangeEnd) is empty and therefore cannot be watched. */
   isEmptyRange(key: Uint8Array, rangeEnd: Uint8Array | undefined): boolean {
     if (rangeEnd === undefined || rangeEnd.length === 0) return false;
     return Buffer.compare(key, rangeEnd) >= 0;
   }
 
-  /** Begins a watch; the range must not be empty (`isEmptyRange`). Never calls `sink` before it returns. */
+  /**
+   * Starts a watch. The range must not be empty (see `isEmptyRange`). `sink` is never called before
+   * this returns.
+   */
   watch(spec: WatchSpec, sink: WatchSink): Watcher {
     assert(!this.isEmptyRange(spec.key, spec.rangeEnd), "a watch on an empty range");
     this.#revision = Math.max(this.#revision, this.history.currentRevision);
@@ -149,9 +174,13 @@ export class WatchHub {
     return watcher;
   }
 
-  /** Does the work of the next `publish`, which must be of this batch, ahead and in steps. Nobody sees anything yet. */
+  /**
+   * Encodes a batch's events in advance, in steps, without delivering anything. The next `publish`
+   * must be for the same batch.
+   */
   *prepare({ events }: WatchableBatch, stepKeys: number): Steps {
-    // A few small deletes may have previous values of a megabyte each.
+    // Prepare even a short batch if any group wants previous values, because each of those may be a
+    // megabyte.
     const isLong = events.length > stepKeys || this.#index.groupsWithPrevKv > 0;
     if (this.#watchers === 0 || !isLong) return;
     const late = new Set<WatchGroup>();
@@ -165,7 +194,10 @@ export class WatchHub {
     yield* gathering.add(events);
   }
 
-  /** Takes the events of the next revision. Delivers nothing by itself until `flush`, save when much has piled up. */
+  /**
+   * Accepts the events of the next revision. They are delivered by `flush`, or earlier if too many
+   * bytes are pending.
+   */
   publish(batch: WatchableBatch): void {
     assert(batch.revision > this.#revision || this.#watchers === 0, "revisions must rise");
     const previous = this.#revision;
@@ -187,17 +219,20 @@ export class WatchHub {
   }
 
   /**
-   * The history has gone on by itself, to its current revision, without a `publish` of what came between: whoever
-   * was level is behind now and gets it from history, like all others who are behind.
+   * Resynchronizes after the store has switched to another database, whose new revisions were never
+   * published. Watchers that were synced fall behind and catch up from history.
    */
   adopt(): void {
     this.#catchUp.restart();
     this.publishFromHistory();
-    // The new database has been compacted without regard to holds.
+    // The new database was compacted without regard to this member's holds.
     this.history.release();
   }
 
-  /** As `publish`, for revisions whose events are not at hand: every watcher reads them from history. */
+  /**
+   * Like `publish`, for revisions whose events are not in memory. Every watcher reads them from
+   * history.
+   */
   publishFromHistory(): void {
     this.flush();
     const previous = this.#revision;
@@ -209,7 +244,10 @@ export class WatchHub {
     for (const watcher of this.#future.take(previous, revision)) this.#defer(watcher);
   }
 
-  /** Delivers what was published to all watchers that are synced; to no further group after `maxResponses`. */
+  /**
+   * Delivers the published events to the synced watchers. It starts no further group once
+   * `maxResponses` is reached.
+   */
   flush(maxResponses = Number.POSITIVE_INFINITY): void {
     this.#workSignalled = false;
     const dirty = this.#dirty;
@@ -224,14 +262,18 @@ export class WatchHub {
   }
 
   /**
-   * One bounded step for watchers that are behind: reads a piece of history from where one of them stands and
-   * serves all that stand within it. Returns true while there is more to do.
+   * Does one bounded step for watchers that are behind. It reads a chunk of history from one
+   * watcher's position, and serves every watcher positioned within that chunk. Returns true while
+   * there is more to do.
    */
   catchUp(): boolean {
     return this.#catchUp.step();
   }
 
-  /** The revision up to which all of `watchers` have seen everything, or undefined when one is behind or not begun. */
+  /**
+   * Returns the revision up to which all `watchers` have received everything, or undefined if any
+   * is behind or has not started.
+   */
   progressRevision(watchers: Iterable<Watcher>): number | undefined {
     this.flush();
     for (const watcher of watchers) {
@@ -298,7 +340,10 @@ export class WatchHub {
     this.#pendingBytes += run.sizeBytes - before;
   }
 
-  /** The group's events of `revision`, which is being published, find no room. Earlier ones are delivered now. */
+  /**
+   * Handles a group whose events of the revision being published do not fit in memory. Delivers its
+   * earlier events now, and leaves that revision to catch-up.
+   */
   #leaveToHistory(group: WatchGroup, revision: number): void {
     const { run } = group;
     if (run) {
@@ -318,7 +363,10 @@ export class WatchHub {
     return run;
   }
 
-  /** Those that were level get everything from `revision` on from history. */
+  /**
+   * Makes a group's synced watchers fall behind, so that they read from history starting at
+   * `revision`.
+   */
   #leaveBehind({ synced }: WatchGroup, revision: number): void {
     for (const watcher of synced.splice(0)) {
       watcher.slot = -1;
@@ -343,13 +391,14 @@ export class WatchHub {
     this.#sweepNeeded = false;
     for (let i = 0; i < synced.length; i++) {
       const watcher = synced[i] as Watcher;
-      if (watcher.state !== "synced") continue; // cancelled by a sink in this round
+      if (watcher.state !== "synced") continue; // a sink cancelled it earlier in this loop
       if (watcher.sink.deliver(run, 0, count, true)) {
         this.liveResponses++;
         this.#liveEvents += count;
       } else if (watcher.state === "synced") {
         this.#block(watcher, run.revisions[0] as number);
-        // Its stream may be busy with another watcher's large revision, which is no fault of the client.
+        // The watcher's stream may be busy with another watcher's large revision. That is not the
+        // client's fault, so the watcher joins the hold.
         if (this.history.isHeld) this.history.holdFor(watcher);
         this.#sweepNeeded = true;
       }
@@ -359,7 +408,7 @@ export class WatchHub {
     this.#runs.give(run);
   }
 
-  /** Takes out of `group.synced` all that are no longer synced. */
+  /** Removes the watchers that are no longer synced from `group.synced`. */
   #sweep(group: WatchGroup): void {
     const synced = group.synced;
     for (let i = synced.length - 1; i >= 0; i--) {
@@ -380,10 +429,10 @@ export class WatchHub {
     }
   }
 
-  /** Puts a watcher that has seen everything published among the synced of its group. */
+  /** Adds a watcher that has received everything published to its group's synced watchers. */
   #join(watcher: Watcher): void {
     const group = watcher.group;
-    this.#flushGroup(group); // what is pending is not for the newcomer
+    this.#flushGroup(group); // the pending events predate the joining watcher
     watcher.state = "synced";
     watcher.slot = group.synced.length;
     group.synced.push(watcher);

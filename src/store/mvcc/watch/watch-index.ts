@@ -1,22 +1,28 @@
-// Which watchers want which key. Watchers with the same range and the same options form one group, so that
-// an event is matched and encoded once for all of them. Single keys are found in a Map, ranges in an
-// interval tree; both by latin1 string.
+// An index from keys to the watchers that want them. Watchers with the same range and options form
+// a group, so that an event is matched and encoded once for all of them. Single keys are in a Map
+// and ranges are in an interval tree, both keyed by latin1 strings.
 
 import { assert } from "../../../base/assert.ts";
 import { type IntervalEnd, IntervalTree } from "./interval-tree.ts";
 import { WatchGroup, type WatchOptions, type WatchRange } from "./watcher.ts";
 
-/** A group is served at once, so more that want the same form another. */
+/**
+ * Maximum size of a group, because a group is served in one step. Further identical watchers form
+ * another group.
+ */
 const maxGroupWatchers = 2048;
 
 export class WatchIndex {
-  /** All there are. */
+  /** All groups in the index. */
   readonly groups = new Set<WatchGroup>();
   groupsWithPrevKv = 0;
   readonly #keys = new Map<string, WatchRange>();
   readonly #ranges = new IntervalTree<WatchRange>();
 
-  /** The group for this range and these options, made when it is missing; counts one watcher in. */
+  /**
+   * Returns a group for this range and these options, creating one if necessary, and increments its
+   * watcher count.
+   */
   acquire(start: string, end: IntervalEnd | undefined, options: WatchOptions): WatchGroup {
     let range = end === undefined ? this.#keys.get(start) : this.#ranges.get(start, end);
     if (range === undefined) {
@@ -37,7 +43,7 @@ export class WatchIndex {
     return group;
   }
 
-  /** Counts one watcher out; the last one takes the group along. */
+  /** Decrements a group's watcher count, and removes the group when the count reaches zero. */
   release(group: WatchGroup): void {
     assert(group.watcherCount > 0, "a watch group is released more often than acquired");
     group.watcherCount--;
@@ -51,7 +57,7 @@ export class WatchIndex {
     else this.#ranges.remove(range.start, range.end);
   }
 
-  /** Appends to `out` every range that holds `key`. */
+  /** Appends every range that contains `key` to `out`. */
   find(key: string, out: WatchRange[]): void {
     const single = this.#keys.get(key);
     if (single !== undefined) out.push(single);

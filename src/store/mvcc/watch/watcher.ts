@@ -1,42 +1,60 @@
-// One watcher, where its events go, and the group of all that want the same. Their state belongs to the hub.
+// A watcher, the sink that receives its events, and the group of watchers with the same range and
+// options. Only the hub modifies their state.
 
 import type { EventRun } from "./event-run.ts";
 import { type IntervalEnd, openEnd } from "./interval-tree.ts";
 import type { LargeRevision } from "./large-revision.ts";
 import type { WatchableEvent } from "./watch-event.ts";
 
-/** What a watcher asks for. */
+/** The parameters of a watch. */
 export interface WatchSpec {
   readonly key: Uint8Array;
-  /** Exclusive. undefined: the one key; empty: every key from `key` on. */
+  /**
+   * Exclusive upper bound. If undefined, only `key` is watched. If empty, there is no upper bound.
+   */
   readonly rangeEnd: Uint8Array | undefined;
-  /** First revision wanted; 0 or less: from now on. */
+  /** First revision to deliver. If 0 or less, the watch starts after the current revision. */
   readonly startRevision: number;
   readonly prevKv?: boolean;
   readonly noPut?: boolean;
   readonly noDelete?: boolean;
 }
 
-/** Where a watcher's events go. Called from `flush` and `catchUp` only; must not call the hub back except `cancel`. */
+/**
+ * Receives a watcher's events. Its methods must not call back into the hub, except to cancel a
+ * watcher.
+ */
 export interface WatchSink {
   /**
-   * Events [from, to) of `run`, whole revisions, at least one event. Returns false when it is full: then nothing
-   * was taken, and the watcher gets nothing more until `resume`. The run's buffer is valid during the call,
-   * a large one for good.
-   * A sink may refuse what is live sooner than what was caught up, which comes in larger pieces.
+   * Receives events [from, to) of `run`, which are one or more whole revisions. Returns false if
+   * the sink is full. It has then accepted nothing, and the watcher gets no more events until
+   * `resume`.
+   *
+   * The run's buffer is valid only during the call, unless `run.isLarge`. `isLive` is false during
+   * catch-up. A sink may apply a lower limit to live events than to catch-up, which arrives in
+   * larger batches.
    */
   deliver(run: EventRun, from: number, to: number, isLive: boolean): boolean;
   /**
-   * The next events of a revision that is too large to hold in memory, at least one. Until the last part the watcher
-   * gets nothing else, except `compacted`. `totalBytes` is the size of all parts together; it may be Infinity if that
-   * exceeds `measuredBytesMax`. The result is as for `deliver`, and the sink may keep the run's buffer.
+   * Receives the next events, at least one, of a revision that is too large to hold in memory.
+   * Until the last part, the watcher gets nothing else except `compacted`. `totalBytes` is the size
+   * of all parts together, and may be Infinity if that exceeds `maxMeasuredBytes`. The return value
+   * is the same as for `deliver`, and the sink may keep the run's buffer.
    */
   deliverPart(run: EventRun, totalBytes: number, isLast: boolean): boolean;
-  /** How far the hub measures a large revision before the first part. Measuring reads it once more; 0 skips that. */
+  /**
+   * Size up to which the hub measures a large revision before delivering its first part. Measuring
+   * reads the revision an extra time, and 0 disables it.
+   */
   readonly measuredBytesMax: number;
-  /** History before `compactRevision` is gone and with it what comes next: the watcher has ended. False: full, as above. */
+  /**
+   * Reports that the watcher's next events have been compacted, which ends the watcher. Returns
+   * false if the sink is full, and is then called again after `resume`.
+   */
   compacted(compactRevision: number): boolean;
-  /** The watcher was behind and has now seen everything up to the current revision. */
+  /**
+   * Reports that the watcher was behind and has now received everything up to the current revision.
+   */
   caughtUp(): void;
 }
 
@@ -47,19 +65,27 @@ interface WatcherHost {
 
 type WatcherState = "synced" | "future" | "ready" | "blocked" | "ended";
 
-/** One watch. `state`: synced; future (starts later); ready to be caught up; blocked (behind, sink full); ended. */
+/**
+ * One watch. Its `state` is one of:
+ *
+ * - synced: it receives events as they are published.
+ * - future: its start revision has not been reached.
+ * - ready: it is behind and queued for catch-up.
+ * - blocked: it is behind and its sink is full.
+ * - ended: it has been cancelled.
+ */
 export class Watcher {
   readonly sink: WatchSink;
   readonly startRevision: number;
-  /** For the hub. */
+  /** This and the following fields are for the hub's use only. */
   readonly group: WatchGroup;
   state: WatcherState = "ready";
-  /** The first revision not yet delivered; kept only while behind. */
+  /** The first revision not yet delivered. It is maintained only while the watcher is behind. */
   nextRevision: number;
   /** Set while `nextRevision` is delivered in parts. The next part begins at `nextSub`. */
   large: LargeRevision | undefined;
   nextSub = 0;
-  /** Where it stands in `group.synced`. */
+  /** The watcher's index in `group.synced`, or -1 if it is not there. */
   slot = -1;
   readonly #hub: WatcherHost;
 
@@ -71,28 +97,28 @@ export class Watcher {
     this.sink = sink;
   }
 
-  /** Ends the watcher; its sink is not called again. */
+  /** Ends the watcher. Its sink is not called again. */
   cancel(): void {
     this.#hub.cancel(this);
   }
 
-  /** The sink has room again. */
+  /** Resumes a blocked watcher once its sink can accept events again. */
   resume(): void {
     this.#hub.resume(this);
   }
 }
 
-/** Watchers of one range with the same options. Fields belong to the hub. */
+/** The watchers of one range that have the same options. Only the hub modifies the fields. */
 export class WatchGroup {
   readonly range: WatchRange;
   readonly prevKv: boolean;
   readonly noPut: boolean;
   readonly noDelete: boolean;
-  /** All watchers that refer to this group, whatever their state. */
+  /** Number of watchers that refer to this group, in any state. */
   watcherCount = 0;
-  /** Those that have seen everything published so far, `run` excepted. */
+  /** The watchers that have received everything published so far, except for `run`. */
   readonly synced: Watcher[] = [];
-  /** Published and not yet delivered to `synced`. */
+  /** Events that have been published but not yet delivered to `synced`. */
   run: EventRun | undefined;
 
   constructor(range: WatchRange, options: WatchOptions) {
@@ -112,7 +138,10 @@ export class WatchGroup {
   }
 }
 
-/** One key (`end` undefined), or [start, end); a null end is open. */
+/**
+ * A single key if `end` is undefined, and otherwise [start, end). A null `end` means no upper
+ * bound.
+ */
 export interface WatchRange {
   readonly start: string;
   readonly end: IntervalEnd | undefined;
