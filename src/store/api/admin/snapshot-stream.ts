@@ -28,7 +28,8 @@ export async function* snapshotPieces(
       // Each chunk needs its own buffer because the transport does not copy it.
       const blob = Buffer.allocUnsafe(Math.min(pieceBytes, sizeBytes - at));
       const count = await reader.read(blob, at);
-      if (count !== blob.length) throw new Error("the snapshot's file was cut short");
+      if (count !== blob.length)
+        throw new Error("the snapshot file is shorter than its reported size");
       hash.update(blob);
       const first = at === 0 ? { ...header, revision } : undefined;
       at += count;

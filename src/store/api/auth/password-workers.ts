@@ -89,7 +89,10 @@ export class PasswordWorkers {
     else this.#all.delete(worker);
     if (answer.result === undefined) {
       if (this.#closed) throw toStatusError(EtcdErrors.stopped);
-      throw new StatusError(Status.INTERNAL, "the password could not be looked at");
+      throw new StatusError(
+        Status.INTERNAL,
+        "password check failed: the bcrypt worker returned no result",
+      );
     }
     return answer.result;
   }

@@ -125,7 +125,7 @@ export class CallerClient implements QueueStore {
       }
       if (end !== "missed") throw end;
     } finally {
-      call.cancel("the watch is not needed any more");
+      call.cancel("the watch is no longer needed");
     }
   }
 
@@ -160,7 +160,7 @@ export class CallerClient implements QueueStore {
     const signal = this.#signal;
     if (signal === undefined || call.ended) return;
     const onAbort = () => {
-      call.cancel("the caller has gone");
+      call.cancel("the outer call was cancelled");
       reject(cancelled());
     };
     if (signal.aborted) return onAbort();

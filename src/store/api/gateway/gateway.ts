@@ -72,7 +72,7 @@ export class Gateway {
       const call = this.#begin(route, metadata, request, answer);
       reply.onGone = () => {
         answer.abandon();
-        call.cancel("the client has gone");
+        call.cancel("the client disconnected");
       };
       // A method that takes one request ignores anything after the first JSON value.
       if (!route.streamsIn) return call.write(first ?? withoutFields, true);

@@ -174,7 +174,7 @@ class Reader {
       case "string":
       case "bytes":
       case "message":
-        throw new JsonError(`proto: ${kind} is no number`);
+        throw new JsonError(`proto: ${kind} is not a numeric type`);
       default:
         return unreachable(kind);
     }

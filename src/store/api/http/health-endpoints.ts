@@ -90,14 +90,21 @@ export class HealthPages {
       "The total number of failed health checks",
       () => this.#failed.value,
     );
-    registry.labelled("gauge", "etcd_server_healthcheck", "Last result of each check.", () =>
-      this.#samples((labels, result) => [[labels, result.last]]),
+    registry.labelled(
+      "gauge",
+      "etcd_server_healthcheck",
+      "Result of the most recent run of each health check (1 for success).",
+      () => this.#samples((labels, result) => [[labels, result.last]]),
     );
-    registry.labelled("counter", "etcd_server_healthchecks_total", "Checks made, by result.", () =>
-      this.#samples((labels, result) => [
-        [{ ...labels, status: "success" }, result.success],
-        [{ ...labels, status: "error" }, result.error],
-      ]),
+    registry.labelled(
+      "counter",
+      "etcd_server_healthchecks_total",
+      "Total number of health checks, by result.",
+      () =>
+        this.#samples((labels, result) => [
+          [{ ...labels, status: "success" }, result.success],
+          [{ ...labels, status: "error" }, result.error],
+        ]),
     );
   }
 

@@ -145,7 +145,11 @@ function countedPage(registry: MetricRegistry): Page {
     [{ code: "500" }, 0],
     [{ code: "503" }, 0],
   ]);
-  registry.gauge("promhttp_metric_handler_requests_in_flight", "Scrapes under way.", () => 1);
+  registry.gauge(
+    "promhttp_metric_handler_requests_in_flight",
+    "Number of scrapes in flight.",
+    () => 1,
+  );
   return () => {
     const text = registry.expose();
     served++;
@@ -161,7 +165,7 @@ const misleadingNameText =
   "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
 const foreignOriginText =
-  "This request was made by a page of another site. Allow that with --cors and the page's origin.\n";
+  "Cross-origin request refused. To allow it, add the page's origin to --cors.\n";
 
 function allows(list: readonly string[], value: string): boolean {
   return list.length === 0 || list.includes("*") || list.includes(value);
@@ -169,7 +173,7 @@ function allows(list: readonly string[], value: string): boolean {
 
 function unknownHostText(host: string): string {
   return [
-    `Portal got the request, but does not answer to the host name ${JSON.stringify(host)}.`,
+    `Portal received the request, but the host name ${JSON.stringify(host)} is not allowed.`,
     "",
     "Either use TLS, or allow the name:",
     `  --host-whitelist ${host}`,

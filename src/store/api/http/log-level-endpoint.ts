@@ -12,7 +12,7 @@ export const logLevelPath = "/config/local/log";
 export function logLevelPage(log: Logger, callers: Pick<CallerSource, "admin">): Page {
   return adminPage(callers, ({ method, query }) => {
     const { threshold } = log;
-    if (threshold === undefined) return textReply(404, "this log has no level");
+    if (threshold === undefined) return textReply(404, "this logger has no adjustable level");
     if (method !== "GET" && method !== "PUT") {
       return textReply(405, "Method Not Allowed", { allow: "GET, PUT" });
     }
@@ -22,7 +22,7 @@ export function logLevelPage(log: Logger, callers: Pick<CallerSource, "admin">):
         return textReply(400, `?level= must be one of ${logLevels.join(", ")}`);
       }
       threshold.level = level;
-      log.named("api/log-level").warn("the level of the log has changed", { to: level });
+      log.named("api/log-level").warn("changed the log level", { to: level });
     }
     return reply(200, `${JSON.stringify({ level: threshold.level })}\n`, "application/json");
   });

@@ -20,7 +20,7 @@ export function profilePages(take: ProfileTakers): ReadonlyMap<string, Page> {
   const taken = { busy: false };
   const alone = (page: Page): Page =>
     getOnly(async (request) => {
-      if (taken.busy) return textReply(429, "a profile is being taken");
+      if (taken.busy) return textReply(429, "another profile is in progress");
       taken.busy = true;
       try {
         return await page(request);
@@ -44,10 +44,10 @@ export function profilePages(take: ProfileTakers): ReadonlyMap<string, Page> {
 const index = reply(
   200,
   [
-    "/debug/pprof/profile?seconds=30   processor profile, for Chrome's or VS Code's tools (.cpuprofile)",
-    "/debug/pprof/heap                 heap snapshot (.heapsnapshot); stops the member meanwhile",
-    "/debug/pprof/goroutine            what the event loop waits for",
-    "/debug/pprof/cmdline              options of Node.js",
+    "/debug/pprof/profile?seconds=30   CPU profile for Chrome DevTools or VS Code (.cpuprofile)",
+    "/debug/pprof/heap                 heap snapshot (.heapsnapshot); pauses the member while it is taken",
+    "/debug/pprof/goroutine            active resources that keep the event loop alive",
+    "/debug/pprof/cmdline              Node.js command-line options",
     "",
   ].join("\n"),
 );
