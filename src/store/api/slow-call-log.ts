@@ -1,5 +1,5 @@
-// The line for a unary call that took long: who asked what, how long it took. What was asked is not in it: keys and
-// values are the clients' own.
+// Logs a warning for each slow unary call, with its client, method and duration. The request is
+// omitted because keys and values may be confidential.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { formatDuration } from "../../base/text/durations.ts";

@@ -1,5 +1,6 @@
-// The KV service on bytes: checks a request and proposes it; the replica answers the call.
-// Reads are served here, straight from the store.
+// The KV service, which works on encoded requests. A write is validated and proposed, and the
+// replica answers the call when the entry is applied. A read is served here, directly from the
+// store.
 
 import { runSteps, type Steps } from "../../../base/async/steps.ts";
 import { StatusError } from "../../../base/status.ts";
@@ -49,7 +50,7 @@ import { TxnReads } from "./txn-reads.ts";
 export interface KvOptions {
   readonly maxTxnOps: number;
   readonly maxRequestBytes: number;
-  /** What long ranges share; of its own when left out. */
+  /** The resources shared by long ranges. By default the service creates its own. */
   readonly longRanges?: LongRanges;
 }
 
@@ -203,14 +204,14 @@ export class KvService {
     else this.#replica.readIndex(new WaitingRead(this.#serveLater, call, message, start, end));
   }
 
-  /** Answers the request that `#range` has just read. */
+  /** Serves the request that `#range` has just parsed. */
   #serve(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
     const range = this.#range;
     if (range.isPlainGet) this.#serveGet(call, message, range.keyStart, range.keyEnd);
     else this.#serveRange(call, decodeRequest(RangeRequest, message, start, end));
   }
 
-  /** Whether who asks may read the key; else the call has its answer. */
+  /** Returns whether the caller may read the key. If not, fails the call. */
   #mayGet(call: RawUnaryCall, source: Buffer, keyStart: number, keyEnd: number): boolean {
     const { auth } = this.#replica;
     const asker = this.#callers.of(call);
@@ -220,7 +221,10 @@ export class KvService {
     return refusal === undefined;
   }
 
-  /** Most reads: one key, now. The stored KeyValue is copied into the reply as it is. */
+  /**
+   * Serves the most common read, one key at the current revision, by copying the stored KeyValue
+   * into the response.
+   */
   #serveGet(call: RawUnaryCall, source: Buffer, keyStart: number, keyEnd: number): void {
     const { store, auth } = this.#replica;
     if (auth.enabled && !this.#mayGet(call, source, keyStart, keyEnd)) return;
@@ -242,7 +246,7 @@ export class KvService {
       refuse(call, refusal);
       return;
     }
-    /** Users or roles were changed while the range was read. */
+    /** Fails the call and returns true if users or roles changed while the range was being read. */
     const isRefused = () => {
       const stale = refuseStale(auth, asker);
       if (stale) refuse(call, stale);
@@ -279,7 +283,10 @@ export class KvService {
     );
   }
 
-  /** Answers only when the compacted revisions are gone from the disk. */
+  /**
+   * Proposes a compaction and resolves only after the compacted revisions have been removed from
+   * disk.
+   */
   async #compactPhysically(message: Uint8Array, asker: AuthInfo | undefined): Promise<Uint8Array> {
     const reply = await this.#replica.proposeAsync(CommandField.compaction, message, asker);
     await this.#replica.whenCompacted();

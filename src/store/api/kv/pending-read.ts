@@ -1,11 +1,12 @@
-// A read that waits for a leader's word: the call and where its request lies, which is read again when the word has
-// come. No promise, closure or decoded request per read.
+// A linearizable read that waits for its read index. It holds only the call and the position of the
+// encoded request, which is parsed again later. This avoids a promise, a closure and a decoded
+// request for each read.
 
 import type { StatusCode } from "../../../base/status.ts";
 import type { RawUnaryCall } from "../../../rpc/grpc/types.ts";
 import type { Reader } from "../../member/loop/read-rounds.ts";
 
-/** Serves the request message[start, end) now. Must not throw. */
+/** Serves the request in message[start, end). It must not throw. */
 export type ServeRead<Call> = (call: Call, message: Buffer, start: number, end: number) => void;
 
 export class WaitingRead<Call extends Pick<RawUnaryCall, "cancelled" | "fail">> implements Reader {

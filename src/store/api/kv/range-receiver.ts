@@ -1,5 +1,5 @@
-// A unary call as the receiver of a range. Users or roles may have changed while the range was read: this is asked when the
-// reply begins.
+// Adapts a unary call to `RangeReceiver`. Just before the response starts, it checks that users and
+// roles have not changed during the read.
 
 import type { RawUnaryCall } from "../../../rpc/grpc/types.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
@@ -8,7 +8,7 @@ import type { RangeReceiver } from "./range-reply.ts";
 
 export class CallRangeReceiver implements RangeReceiver {
   readonly #call: RawUnaryCall;
-  /** True when the call has got its refusal. */
+  /** Repeats the authorization check. If the check fails, it fails the call and returns true. */
   readonly #isRefused: () => boolean;
 
   constructor(call: RawUnaryCall, isRefused: () => boolean) {

@@ -1,7 +1,12 @@
-// Encodes a RangeResponse while the range is read: KeyValues go from the store into large chunks, once. A long range is
-// read in pieces with a turn of the event loop between them, all at the revision that stood when it began, so that one
-// big scan does not hold up everyone else. gRPC wants a message's length in front: as long as there is memory for it,
-// the reply is kept until it is whole; from there on it is only measured, and read again while the client takes it.
+// Encodes a RangeResponse while the range is being read, copying each KeyValue once from the store
+// into large chunks.
+//
+// A long range is read in slices, with a turn of the event loop between them, so that one large
+// scan does not delay other requests. All slices read the revision that was current at the start.
+//
+// gRPC needs a message's length before its bytes, so the response is buffered until it is complete.
+// If the memory budget runs out, the rest of the range is only measured. It is then read a second
+// time, as fast as the client receives it.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { StatusError } from "../../../base/status.ts";
@@ -19,40 +24,55 @@ import type { Store } from "../../mvcc/store.ts";
 import { type LongRanges, stepsPerPiece } from "../limits/long-ranges.ts";
 
 const chunkBytes = 1024 * 1024;
-/** What one reply may hold. */
+/** Maximum number of bytes that one response may buffer. */
 const maxKeptBytes = 64 * 1024 * 1024;
-/** A reply of this size goes out at once; a longer one as the client takes it. */
+/** A response up to this size is sent at once. A larger one is paced by the client. */
 const promptBytes = 1024 * 1024;
-/** Within these and `promptBytes` a range is never refused for the number of long ones. */
+/**
+ * A range within these limits and `promptBytes` is short. It is served even when the limit on long
+ * ranges has been reached.
+ */
 const maxShortKeys = 1000;
 const maxShortSteps = 64;
-/** more (2 bytes) and count (at most 11). */
+/** Maximum size of the trailing fields `more` (2 bytes) and `count` (11 bytes). */
 const maxTailBytes = 13;
 
-/** Where the encoded response goes: in one piece, in several that follow one another, or paced by the client. */
+/**
+ * The destination of an encoded response, which arrives as one buffer, as a list of buffers, or in
+ * parts paced by the client.
+ */
 export interface RangeReceiver {
   readonly cancelled: boolean;
-  /** Of whom ranges are counted together. */
+  /** The client to which the range is charged in the per-client limit. */
   readonly client: string;
   reply(source: Uint8Array, start: number, end: number): void;
   replyParts(parts: readonly Uint8Array[]): void;
   refuse(error: EtcdError): void;
-  /** A reply of `length` bytes is to come: false when it was refused. */
+  /** Starts a paced response of `length` bytes. Returns false if the call was refused instead. */
   beginReply(length: number): boolean;
-  /** False: the client has enough; go on at `onDrain`. */
+  /** Sends the next part. Returns false if the sender must wait for `onDrain`. */
   replyPart(source: Uint8Array, start: number, end: number): boolean;
   endReply(): void;
-  /** The rest of a reply that was begun can not come. */
+  /** Fails a paced response that has been started but cannot be completed. */
   abortReply(error: EtcdError): void;
-  /** False: what is sent is kept in this process until the reply is whole. */
+  /**
+   * Whether parts leave the process as they are sent. If false, the receiver buffers the whole
+   * response.
+   */
   readonly isPaced: boolean;
-  /** Its connection has much to send as it is: come back later. */
+  /**
+   * Whether the connection already has a large backlog, in which case the sender should retry
+   * later.
+   */
   readonly isCongested: boolean;
   onDrain: (() => void) | undefined;
   onCancel: (() => void) | undefined;
 }
 
-/** Answers `receiver` with the range, now or in later turns; `writer` is shared with other replies. */
+/**
+ * Sends the range to `receiver`, either synchronously or over later turns of the event loop.
+ * `writer` is shared with other responses.
+ */
 export function sendRange(
   store: Store,
   header: HeaderEncoder,
@@ -82,19 +102,22 @@ class RangeReply {
   #steps: Steps<RangeFailure | undefined>;
   #writer: ReplyWriter;
   #state: "reading" | "sending" | "over" = "reading";
-  /** Counted among the long ones. */
+  /** Whether the range holds one of the slots for long ranges. */
   #isLong = false;
   #releaseHistory: (() => void) | undefined;
   #parts: Uint8Array[] = [];
-  /** Of the shared memory: for the parts, and for the rows of a sorted range. */
+  /**
+   * Bytes reserved from the shared budget for the buffered parts. `#sortedBytes` is the same for
+   * the rows of a sorted range.
+   */
   #keptBytes = 0;
   #sortedBytes = 0;
   #readKeys = 0;
   #readBytes = 0;
-  /** Begins with the first KeyValue that found no memory. */
+  /** A second scan that starts at the first KeyValue that did not fit in memory. */
   #measured: RangeScan | undefined;
   #measuredBytes = 0;
-  /** Still to be sent of what was promised. */
+  /** Bytes of the announced length that have not been sent yet. */
   #owedBytes = 0;
 
   constructor(
@@ -112,7 +135,7 @@ class RangeReply {
     this.#steps = scan.read((source, start, end) => this.#keep(source, start, end));
   }
 
-  /** Reads a piece, and asks for a turn for the next. */
+  /** Reads one slice and schedules the next. */
   read(): void {
     const isFirst = !this.#isLong;
     let steps = 1;
@@ -124,7 +147,10 @@ class RangeReply {
     else if (this.#holdSorted()) this.#long.turns.add(() => this.read());
   }
 
-  /** False at the end, also a bad one: later pieces have no caller to throw to. */
+  /**
+   * Runs one step of the scan and returns whether more remain. A failure ends the call here,
+   * because later slices have no caller to throw to.
+   */
   #step(): boolean {
     if (this.#state === "over") return false;
     try {
@@ -138,7 +164,10 @@ class RangeReply {
     }
   }
 
-  /** Only who has a place among the long ranges pauses. A short one that finds none is read at once. */
+  /**
+   * Returns whether to yield now. Only a range that holds a slot may yield. Without a slot, a short
+   * range is read to its end and a long one is refused.
+   */
   #mayPause(steps: number): boolean {
     if (steps < stepsPerPiece) return false;
     const refusal = this.#enter();
@@ -148,7 +177,7 @@ class RangeReply {
     return false;
   }
 
-  /** Counts among the long ranges from now on, unless there are too many. */
+  /** Takes a slot for a long range, or returns an error if there are too many. */
   #enter(): EtcdError | undefined {
     if (this.#isLong) return undefined;
     const refusal = this.#long.enter(this.#receiver.client);
@@ -160,7 +189,10 @@ class RangeReply {
     return undefined;
   }
 
-  /** False when the range was refused. A chunk's worth is granted to any. */
+  /**
+   * Reserves memory for the rows being sorted, of which up to one chunk is always allowed. Returns
+   * false if the range was refused.
+   */
   #holdSorted(): boolean {
     const bytes = this.#scan.heldBytes - this.#sortedBytes;
     if (bytes < chunkBytes) return true;
@@ -207,7 +239,7 @@ class RangeReply {
     return this.#writer.end + size + maxTailBytes <= this.#writer.buffer.length;
   }
 
-  /** False when there is no memory for another one. */
+  /** Starts a new chunk. Returns false if the memory budget does not allow it. */
   #takeChunk(size: number): boolean {
     const bytes = Math.max(chunkBytes, size + maxTailBytes);
     if (!this.#scan.isOfOneKey) {
@@ -218,7 +250,7 @@ class RangeReply {
     return true;
   }
 
-  /** All is read, or measured. */
+  /** Starts sending once the whole range has been buffered or measured. */
   #finish(): void {
     const writer = this.#writer;
     const parts = this.#parts;
@@ -239,7 +271,7 @@ class RangeReply {
     if (refusal) return this.#refuse(refusal);
     if (!this.#receiver.beginReply(this.#owedBytes)) return this.#leave();
     this.#state = "sending";
-    // From here on the client sets the pace, and compaction does not wait for clients.
+    // From here on the client sets the pace, and a slow client must not block compaction.
     this.#releaseHistory?.();
     if (this.#measured) {
       this.#writer = new ReplyWriter();
@@ -248,7 +280,7 @@ class RangeReply {
     this.#send();
   }
 
-  /** Takes memory for what was only measured as well. */
+  /** Reserves memory for the whole response, including the part that was only measured. */
   #holdAll(): EtcdError | undefined {
     const missing = Math.max(0, this.#owedBytes - this.#keptBytes);
     if (!this.#long.hold(missing)) {
@@ -258,7 +290,10 @@ class RangeReply {
     return undefined;
   }
 
-  /** What is kept goes out part by part; then what was measured is read again. */
+  /**
+   * Sends the next part: first the buffered parts, then the measured remainder, which is read
+   * again.
+   */
   #send(): void {
     const receiver = this.#receiver;
     const { turns } = this.#long;
@@ -290,7 +325,10 @@ class RangeReply {
     return this.#parts.shift() as Uint8Array;
   }
 
-  /** One step's bytes: no more than that waits for a client that does not read. */
+  /**
+   * Reads the next step of the remainder. At most one step is buffered for a client that has
+   * stopped reading.
+   */
   #readAgain(): Uint8Array[] {
     const writer = this.#writer;
     writer.begin(maxTailBytes);
@@ -316,7 +354,10 @@ class RangeReply {
   }
 }
 
-/** A snapshot of another member took the store's place in between. */
+/**
+ * The error for a second read that differs from the measurement, which happens when a snapshot
+ * replaces the store in between.
+ */
 const changed: EtcdError = {
   code: EtcdErrors.compacted.code,
   message: "etcdserver: the range changed while it was sent",

@@ -1,5 +1,6 @@
-// RangeStream: a range in pieces. The first piece is small, later ones aim at the size of a request;
-// all are read at the revision that stood when the call began, and the last one carries the header.
+// The RangeStream RPC, which sends a range as a series of chunks. The first chunk is small, and
+// later ones approach the maximum request size. All chunks read the revision that was current at
+// the start, and the last one carries the header.
 
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -27,7 +28,7 @@ export interface RangeStreamDependencies {
   readonly replica: Replica;
   readonly header: HeaderEncoder;
   readonly callers: CallerSource;
-  /** The size that pieces come near. */
+  /** Target size of a chunk. */
   readonly pieceBytes: number;
   readonly turns: Turns;
 }
@@ -40,7 +41,7 @@ export class RangeStream implements RawStreamHandler {
   readonly #pieceBytes: number;
   readonly #writer = new ReplyWriter();
   readonly #turns: Turns;
-  /** The piece that is being gathered, and how many keys it is to have. */
+  /** The KeyValues of the chunk being collected. */
   #kvs: Uint8Array[] = [];
   #bytes = 0;
   #pieceKeys = firstPieceKeys;
@@ -116,7 +117,10 @@ export class RangeStream implements RawStreamHandler {
     }
   }
 
-  /** A full piece goes out when it is known not to be the last. */
+  /**
+   * Adds a KeyValue. A full chunk is sent only when the next key arrives, because the last chunk
+   * must carry the header.
+   */
   #add(source: Buffer, start: number, end: number): void {
     if (this.#kvs.length === this.#pieceKeys || this.#bytes > 4 * this.#pieceBytes) {
       const body = { kvs: this.#kvs, more: false, count: 0 };
@@ -138,7 +142,7 @@ export class RangeStream implements RawStreamHandler {
     });
   }
 
-  /** One RangeStreamResponse: a RangeResponse as field 1. */
+  /** Sends one RangeStreamResponse, whose field 1 is a RangeResponse. */
   #send(sizeBytes: number, write: () => void): void {
     const writer = this.#writer;
     writer.begin(bytesFieldSize(sizeBytes));
@@ -148,7 +152,9 @@ export class RangeStream implements RawStreamHandler {
     this.#isFull = !this.#call.write(writer.buffer, writer.start, writer.end);
   }
 
-  /** Doubles or halves the keys of a piece until it comes near the size wanted. */
+  /**
+   * Returns the key count for the next chunk, doubling or halving it to approach the target size.
+   */
   #nextPieceKeys(): number {
     const keys = this.#kvs.length;
     if (this.#bytes < this.#pieceBytes / 2) return keys * 2;

@@ -1,6 +1,9 @@
-// What a transaction must satisfy before it is proposed: a bounded number of operations, keys given,
-// and no key that is put twice or put and deleted. The rules, their order and their errors are etcd's. It overlooks
-// a delete without an end, and a nested one behind a nested put; those are refused here, since they can end an etcd.
+// Validates a transaction before it is proposed. The number of operations is limited, keys must not
+// be empty, and no key may be put twice or both put and deleted.
+//
+// The rules, their order and their errors match etcd's, with one addition. etcd misses conflicts
+// with an open-ended delete, and with a nested delete that follows a nested put. Portal rejects
+// those too, because they can crash an etcd member.
 
 import { runSteps, StepCounter, type Steps } from "../../../base/async/steps.ts";
 import { asBuffer, latin1Key } from "../../../base/bytes.ts";
@@ -15,9 +18,9 @@ import type {
   TxnRequest,
 } from "../../../wire/generated/rpc.ts";
 
-/** The first rule that `request` breaks, or undefined. */
+/** Returns the error for the first rule that `request` breaks, or undefined if it is valid. */
 export function checkTxn(request: TxnRequest, maxOperations: number): EtcdError | undefined {
-  // Most have one operation in each branch, which can clash with nothing.
+  // Most transactions have one operation in each branch, so they cannot contain conflicting writes.
   if (isSingle(request.success) && isSingle(request.failure))
     return checkOperations(request, maxOperations);
   return runSteps(checkTxnInSteps(request, maxOperations));
@@ -43,7 +46,10 @@ const keysPerStep = 2048;
 const nestedTxnField = 4;
 const maxCountedDepth = 128;
 
-/** Of an encoded TxnRequest, before it is decoded: a million empty operations fit into one request. */
+/**
+ * Counts the operations of an encoded TxnRequest without decoding it. One request can hold a
+ * million empty operations, which would be expensive to decode.
+ */
 export function hasFarTooManyOperations(
   source: Uint8Array,
   start: number,
@@ -54,7 +60,7 @@ export function hasFarTooManyOperations(
   const txn = new FieldReader(source, start, end);
   const op = new FieldReader(source);
   for (let fields = 1; depth < maxCountedDepth && txn.next(); fields++) {
-    // Compares, and two branches.
+    // The limit applies separately to the comparisons and to each of the two branches.
     if (fields > 3 * maxOperations) return true;
     if (txn.wireType !== WireType.bytes || (txn.field !== 2 && txn.field !== 3)) continue;
     for (op.reset(source, txn.valueStart, txn.valueEnd); op.next(); ) {
@@ -66,12 +72,12 @@ export function hasFarTooManyOperations(
   return false;
 }
 
-/** True when no branch changes anything; such a transaction is served as a read. */
+/** Returns true if both branches contain only ranges. Such a transaction is served as a read. */
 export function isReadOnlyTxn(request: TxnRequest): boolean {
   return everyOperation(request, (op) => op.request?.$case === "requestRange");
 }
 
-/** True when every operation is a serializable range. */
+/** Returns true if every operation is a serializable range. */
 export function isSerializableTxn(request: TxnRequest): boolean {
   return everyOperation(
     request,
@@ -164,7 +170,10 @@ interface Writes {
   readonly error: EtcdError | undefined;
 }
 
-/** What one branch puts and deletes, nested transactions included; `error` when a key is written twice. */
+/**
+ * Collects the keys that a branch puts and deletes, including those of nested transactions. Sets
+ * `error` if a key is written twice.
+ */
 function* collectWrites(operations: readonly RequestOp[], work: StepCounter): Steps<Writes> {
   const deletes = new IntervalSet();
   const puts = new Set<string>();
@@ -191,7 +200,7 @@ function* collectWrites(operations: readonly RequestOp[], work: StepCounter): St
       if (work.endsStep()) yield;
     }
     for (const key of onFailure.puts) {
-      // The same key may be put in both branches: only one of them runs.
+      // The same key may be put in both branches, because only one of them runs.
       if (puts.has(key) && !onSuccess.puts.has(key)) return duplicate;
       if (deletes.has(key)) return duplicate;
       puts.add(key);

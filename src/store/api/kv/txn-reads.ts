@@ -1,5 +1,8 @@
-// Serves transactions that only read. Most are answered at once; a long one takes turns with the long ranges, and sees
-// the state at its start. Its reply is kept whole: when the shared memory is used up, one at a time goes on without.
+// Serves read-only transactions. Most finish synchronously. A long one is time-sliced together with
+// long ranges and reads the state as of its start.
+//
+// The response must be buffered whole. When the shared memory budget is exhausted, one transaction
+// at a time may exceed it, so that the waiting transactions cannot deadlock.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -25,7 +28,7 @@ export class TxnReads {
   readonly #header: HeaderEncoder;
   readonly #long: LongRanges;
   readonly #writer = new ReplyWriter();
-  /** The one that goes on although it has found no memory. */
+  /** The one transaction that is currently allowed to exceed the memory budget. */
   #overdrawn: TxnRun | undefined;
 
   constructor(replica: ReadReplica, header: HeaderEncoder, long: LongRanges) {
@@ -43,7 +46,8 @@ export class TxnReads {
     const client = clientOf(call.peer.address);
     const refusal = this.#long.enter(client);
     if (refusal) return call.fail(refusal.code, refusal.message);
-    // Its ranges may name any revision that can be read now.
+    // The transaction's ranges may ask for any revision that is readable now, so block all further
+    // compaction.
     const releaseHistory = store.hold(store.compactRevision);
     this.#goOn(call, run, steps, () => {
       releaseHistory();
@@ -82,7 +86,7 @@ export class TxnReads {
   }
 }
 
-/** False when the call has its answer. */
+/** Runs one time slice. Returns false if the call has been answered. */
 function runPiece(call: RawUnaryCall, steps: Steps): boolean {
   try {
     for (let step = 0; step < stepsPerPiece; step++) if (steps.next().done) return false;

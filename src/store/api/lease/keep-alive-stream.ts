@@ -1,5 +1,6 @@
-// One LeaseKeepAlive stream. A renewal that this member can decide at once costs no promise and no object;
-// others are under way together, up to a bound at which the stream pauses. Answers keep the order of the requests.
+// One LeaseKeepAlive stream. A renewal that this member can decide synchronously allocates no
+// promise and no object. Other renewals run concurrently, and the stream pauses when too many are
+// in flight. Responses keep the order of the requests.
 
 import { runSteps } from "../../../base/async/steps.ts";
 import { type FieldReader, varintSizeBig } from "../../../base/encoding/varint.ts";
@@ -19,13 +20,13 @@ import type { Replica } from "../../member/replica-types.ts";
 import type { CallerSource, StreamCaller } from "../auth/callers.ts";
 import type { TurnQuota } from "../limits/turn-quota.ts";
 
-/** What renewals need of the member. */
+/** The parts of the replica that renewals use. */
 export type RenewingReplica = Pick<
   Replica,
   "clusterId" | "memberId" | "store" | "lessor" | "auth" | "raftTerm" | "canReadNow" | "leaseCalls"
 >;
 
-/** What all streams of a service share: none of it is kept from one message to the next. */
+/** Objects shared by all keep-alive streams. They hold no state of a stream between messages. */
 export interface KeepAliveShared {
   readonly callers: CallerSource;
   readonly header: HeaderEncoder;
@@ -34,7 +35,10 @@ export interface KeepAliveShared {
   readonly quota: TurnQuota;
 }
 
-/** At the leader they share entries of the log; elsewhere each takes a connection to the leader. */
+/**
+ * Maximum renewals in flight per stream. On the leader they share log entries, but on a follower
+ * each one occupies a connection to the leader.
+ */
 const maxWaitingAtLeader = 1024;
 const maxWaitingElsewhere = 8;
 
@@ -42,7 +46,9 @@ interface Renewal {
   readonly id: bigint;
   readonly revision: number;
   readonly term: number;
-  /** Once it is known: seconds, 0 when there is no such lease. */
+  /**
+   * The TTL in seconds, 0 if the lease does not exist, or undefined while the renewal is in flight.
+   */
   ttl: number | undefined;
 }
 
@@ -84,11 +90,11 @@ export class KeepAliveStream implements RawStreamHandler {
   onMessage(message: Buffer, start: number, end: number): void {
     const id = this.#readId(message, start, end);
     if (this.#replica.auth.enabled) this.#checkPermitted(id);
-    // The header is of the time before the renewal: a client must not see a revision at which the lease
-    // may be gone already.
+    // Read the header before renewing. The client must not see a revision at which the lease may
+    // already have been revoked.
     const revision = this.#replica.store.currentRevision;
     const term = this.#replica.raftTerm;
-    // Only a member that is alone knows by itself that it still leads.
+    // Only the member of a single-member cluster knows without asking that it is still the leader.
     const ttl =
       this.#waiting.length === 0 && this.#replica.canReadNow()
         ? this.#replica.lessor.renew(id, this.#clock.now())
@@ -114,7 +120,7 @@ export class KeepAliveStream implements RawStreamHandler {
     this.#resume();
   }
 
-  /** Ends the stream because the member stops. */
+  /** Ends the stream because the member is stopping. */
   endStopped(): void {
     this.#end(EtcdErrors.stopped.code, EtcdErrors.stopped.message);
   }
@@ -126,7 +132,10 @@ export class KeepAliveStream implements RawStreamHandler {
     this.#call.end(code, message);
   }
 
-  /** Throws unless who asks may write all keys of the lease: else it could keep alive what others own. */
+  /**
+   * Throws unless the user may write every key of the lease. Otherwise a user could keep other
+   * users' keys alive.
+   */
   #checkPermitted(id: bigint): void {
     const { auth, lessor } = this.#replica;
     this.#caller ??= this.#callers.stream(this.#call);

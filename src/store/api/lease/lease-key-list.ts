@@ -1,5 +1,5 @@
-// Encodes the keys of a LeaseTimeToLiveResponse. A lease can have millions of keys, so they are encoded in pieces outside
-// the V8 heap, and other calls are served between the pieces.
+// Encodes the keys of a LeaseTimeToLiveResponse. A lease can have millions of keys, so they are
+// encoded in chunks outside the V8 heap, and other calls are served between the chunks.
 
 import { writeLatin1 } from "../../../base/bytes.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
@@ -12,8 +12,8 @@ const keysPerPiece = 512;
 const bytesPerPiece = 256 * 1024;
 
 /**
- * Returns the repeated field `keys` in pieces, to be appended to the rest of the response. Rejects with
- * RESOURCE_EXHAUSTED if the response would be too long for gRPC.
+ * Returns the repeated field `keys` in chunks, to be appended to the rest of the response. Rejects
+ * with RESOURCE_EXHAUSTED if the response would be too long for gRPC.
  */
 export async function encodeLeaseKeys(keys: Iterable<string>): Promise<Buffer[]> {
   const pieces: Buffer[] = [];

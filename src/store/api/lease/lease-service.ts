@@ -1,5 +1,6 @@
-// The Lease service: grants and revokes go through the log, the other calls are answered from the lessor.
-// An id that the client leaves open is chosen here, before proposing, so that every member applies the same.
+// The Lease service. Grants and revocations go through the Raft log, and the lessor answers the
+// other calls. If the client leaves the lease id at 0, the id is chosen before the proposal, so
+// that every member applies the same one.
 
 import { FieldReader, varintSizeBig, writeVarintBig } from "../../../base/encoding/varint.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -31,7 +32,7 @@ const grantIdField = 2;
 const renewalsPerTurn = 256;
 const itemsPerStep = 512;
 
-/** What the service needs of the member. */
+/** The parts of the replica that the service uses. */
 export type LeaseReplica = Pick<
   Replica,
   | "clusterId"
@@ -92,7 +93,7 @@ export class LeaseService {
     return stream;
   }
 
-  /** Ends the keepalive streams, which clients would hold open for ever. */
+  /** Ends the keep-alive streams, which clients would otherwise hold open indefinitely. */
   close(): void {
     for (const stream of [...this.#streams]) stream.endStopped();
   }
@@ -129,7 +130,10 @@ export class LeaseService {
     );
   }
 
-  /** What keys hang on a lease is for those who may read them. */
+  /**
+   * Serves LeaseTimeToLive while authentication is enabled. Listing the keys requires permission to
+   * read all of them.
+   */
   async #timeToLivePermitted(call: RawUnaryCall, request: LeaseTimeToLiveRequest): Promise<void> {
     const { auth, lessor, leaseCalls } = this.#replica;
     const asker = this.#callers.known(call);
@@ -186,7 +190,10 @@ export class LeaseService {
     );
   }
 
-  /** A reply that ends in a list, encoded some items at a time: messages one after another are one message. */
+  /**
+   * Sends a response that ends in a repeated field, encoding one batch of items per turn of the
+   * event loop. This works because concatenated protobuf messages merge into one.
+   */
   #replyList<Item>(
     call: RawUnaryCall,
     head: Uint8Array,
@@ -205,7 +212,7 @@ export class LeaseService {
   }
 }
 
-/** The request with the id behind it: the last value of a field counts. */
+/** Returns the request with the id field appended. In protobuf, the last value of a field wins. */
 function withId(message: Buffer, start: number, end: number, id: bigint): Buffer {
   const length = end - start;
   const named = Buffer.allocUnsafe(length + 1 + varintSizeBig(id));

@@ -1,6 +1,9 @@
-// Who counts as one client where limits are per client: everybody behind one address, however many connections.
+// Defines a client for per-client limits. All connections from one host count as one client.
 
-/** The host of "host:port" or "[host]:port"; sockets of the machine itself are one client. */
+/**
+ * Returns the host part of "host:port" or "[host]:port". All Unix socket connections count as one
+ * client.
+ */
 export function clientOf(address: string): string {
   const colon = address.lastIndexOf(":");
   return colon < 0 ? address : address.slice(0, colon);

@@ -1,5 +1,6 @@
-// Limits on what is under way: calls and the bytes of their requests, and watchers, of each client and of all. Counting is
-// a few additions per call; a limit of 0 is none. A client is everybody behind one address (see client-of.ts).
+// Limits the calls in flight, the bytes of their requests and the number of watchers, both per
+// client and in total. Accounting costs a few additions per call. A limit of 0 means no limit.
+// client-of.ts defines what counts as one client.
 
 import type { CallAccount, CallAdmission } from "../../../rpc/grpc/types.ts";
 import type { Http2Session } from "../../../rpc/http2/types.ts";
@@ -15,7 +16,10 @@ export interface InFlightLimits {
   readonly clientWatchers: number;
 }
 
-/** Accounts kept for clients that have nothing under way, so that coming and going costs nothing. */
+/**
+ * Number of accounts at which idle ones are dropped. Keeping them until then avoids allocating an
+ * account for every call.
+ */
 const maxIdleAccounts = 10_000;
 
 export class InFlight implements CallAdmission {
@@ -23,7 +27,7 @@ export class InFlight implements CallAdmission {
   calls = 0;
   bytes = 0;
   watchers = 0;
-  /** How often a limit refused something. */
+  /** Number of times that a limit has refused a call or a watcher. */
   refusals = 0;
   readonly #accounts = new Map<string, ClientAccount>();
   #maxAccounts = maxIdleAccounts;
@@ -59,7 +63,7 @@ export class InFlight implements CallAdmission {
   }
 }
 
-/** What one client has under way. */
+/** The calls, request bytes and watchers that one client has in flight. */
 export class ClientAccount implements CallAccount {
   readonly #all: InFlight;
   #calls = 0;

@@ -24,7 +24,7 @@ import { RateLimits } from "./rate-limits.ts";
 export interface LimitsGuardDependencies {
   readonly callers: CallerSource;
   readonly store: () => Pick<Store, "range" | "getCurrent">;
-  /** Milliseconds. */
+  /** Returns the monotonic time in milliseconds. */
   readonly now: () => number;
 }
 
@@ -135,7 +135,7 @@ export class LimitsGuard implements ServerInterceptor {
   }
 }
 
-/** All keys that begin with a prefix of latin1 text. */
+/** Returns the key range that covers a prefix, given as a latin1 string. */
 function rangeOf(prefix: string): { key: Buffer; rangeEnd: Buffer } {
   if (prefix === "") return { key: Buffer.alloc(1), rangeEnd: Buffer.alloc(1) };
   const key = Buffer.from(prefix, "latin1");

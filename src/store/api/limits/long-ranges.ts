@@ -1,14 +1,18 @@
-// What long ranges share: memory for replies that wait for their clients, turns of the event loop, and how many of them
-// there may be. A reply that finds no memory is not refused: it is measured first and read again as it is sent.
+// The resources that long ranges share: a memory budget for buffered responses, time slices of the
+// event loop, and a limited number of slots. A response that exceeds the memory budget is normally
+// not refused. It is measured first and then read again while it is sent.
 
 import { type EtcdError, tooMuch } from "../../../wire/errors.ts";
 import { Turns } from "./turns.ts";
 
 export interface LongRangeLimits {
-  /** Long ranges at a time: of one client, and of all. 0: no limit. */
+  /**
+   * Maximum number of concurrent long ranges for one client, or 0 for no limit. `maxTotal` is the
+   * same for all clients together.
+   */
   readonly perClientMax: number;
   readonly totalMax: number;
-  /** What their replies may hold together. */
+  /** Maximum number of bytes that all responses may buffer together. */
   readonly heldBytesMax: number;
 }
 
@@ -18,13 +22,16 @@ export const defaultLongRangeLimits: LongRangeLimits = {
   heldBytesMax: 256 << 20,
 };
 
-/** A few milliseconds of reading. */
+/** The read budget for one turn of the event loop, which is a few milliseconds of work. */
 const readBytesPerTurn = 4 << 20;
-/** What a step of the store and a key cost, as bytes that could be copied instead. */
+/**
+ * The cost of a scan step and of a key, expressed as the number of bytes that could be copied in
+ * the same time.
+ */
 const stepCostBytes = 128 * 1024;
 const keyCostBytes = 512;
 
-/** Steps of the store that a read takes before others get a turn: a millisecond or two. */
+/** Number of scan steps in one time slice, which takes one or two milliseconds. */
 export const stepsPerPiece = 4;
 
 export class LongRanges {
@@ -40,12 +47,15 @@ export class LongRanges {
     this.turns = turns;
   }
 
-  /** So much was read in this turn of the event loop that whoever comes now has to wait for another one. */
+  /**
+   * Whether this turn of the event loop has used its read budget, so that new ranges must wait for
+   * a later turn.
+   */
   get isBusy(): boolean {
     return this.#readBytes > readBytesPerTurn;
   }
 
-  /** So much was read at once, outside of the turns. */
+  /** Charges a synchronous read to the budget of the current turn of the event loop. */
   noteRead(steps: number, keys: number, bytes: number): void {
     if (this.#readBytes === 0) setImmediate(() => this.#endTurn());
     this.#readBytes += (steps - 1) * stepCostBytes + (keys + 1) * keyCostBytes + bytes;
@@ -63,7 +73,10 @@ export class LongRanges {
     return this.#heldBytes;
   }
 
-  /** Counts one more of this client, until `leave`; an error refuses it. */
+  /**
+   * Takes a slot for this client until `leave` is called, or returns an error if a limit has been
+   * reached.
+   */
   enter(client: string): EtcdError | undefined {
     const { perClientMax, totalMax } = this.#limits;
     const own = this.#byClient.get(client) ?? 0;
@@ -85,7 +98,7 @@ export class LongRanges {
     this.#count--;
   }
 
-  /** False, and nothing is taken, when there is not enough left. */
+  /** Reserves memory from the budget. Returns false and reserves nothing if too little is left. */
   hold(bytes: number): boolean {
     if (this.#heldBytes + bytes > this.#limits.heldBytesMax) return false;
     this.#heldBytes += bytes;

@@ -1,12 +1,13 @@
-// The rates of the limits file, kept in token buckets: one per rule, and where a rule is about each user or client, one for
-// each of them. A call takes from all rules that it fits, or, when one of them has not enough, from none.
+// Enforces the rates of the limits file with token buckets. A rule has one bucket for reads and one
+// for writes, or one pair for each user or client if it uses "*". A call is charged to every rule
+// that matches it, or to none if any of them lacks tokens.
 
 import type { RateRule } from "../../../base/limits/limit-rules.ts";
 import { TokenBucket } from "../../../base/limits/token-bucket.ts";
 import { type EtcdError, tooMuch } from "../../../wire/errors.ts";
 import { type KeyUses, touches, worstCaseCount } from "./key-uses.ts";
 
-/** Buckets of one rule before full ones are forgotten. */
+/** Number of buckets in one rule at which full buckets are dropped. */
 const maxBuckets = 10_000;
 
 export class RateLimits {
@@ -16,7 +17,7 @@ export class RateLimits {
     this.#rules = rules.map((rule) => new RuleBuckets(rule));
   }
 
-  /** Takes what the call needs; an error refuses it, and then nothing is taken. */
+  /** Takes the tokens that the call needs. If it returns an error, it has taken none. */
   take(uses: KeyUses, user: string, client: string, nowMs: number): EtcdError | undefined {
     const due: [TokenBucket, number][] = [];
     for (const rule of this.#rules) {

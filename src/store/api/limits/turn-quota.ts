@@ -1,5 +1,6 @@
-// So much of one kind of work in a turn of the event loop, whoever asks for it. What is beyond waits for later turns, in
-// order: a flood of small things holds others up no longer than a few of them do.
+// Limits how much of one kind of work runs in a turn of the event loop, across all callers. The
+// excess waits for later turns in FIFO order, so a flood of small requests cannot starve other
+// work.
 
 export class TurnQuota {
   readonly #perTurn: number;
@@ -11,7 +12,10 @@ export class TurnQuota {
     this.#perTurn = perTurn;
   }
 
-  /** False, and nothing is counted, when this turn has had enough. */
+  /**
+   * Charges `amount` to the current turn. Returns false and charges nothing if the quota is already
+   * used up.
+   */
   take(amount: number): boolean {
     if (this.#used >= this.#perTurn) return false;
     this.#used += amount;
@@ -20,7 +24,7 @@ export class TurnQuota {
     return true;
   }
 
-  /** After `take` has said no: calls back once, when it would say yes. */
+  /** Calls back once when quota is available again. Use it after `take` has returned false. */
   later(goOn: () => void): void {
     this.#waiting.add(goOn);
   }

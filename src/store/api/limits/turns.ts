@@ -1,5 +1,5 @@
-// Long work in small pieces: everyone who waits gets one piece after the other, and everything else a member does gets
-// its turn of the event loop after a few milliseconds of them, however many wait.
+// A round-robin queue for long work that has been split into small tasks. However many tasks are
+// queued, it yields to the event loop after a few milliseconds.
 
 import type { Steps } from "../../../base/async/steps.ts";
 
@@ -13,18 +13,18 @@ export class Turns {
   readonly #later: (() => void)[] = [];
   #timer: NodeJS.Timeout | undefined = undefined;
 
-  /** `now` in milliseconds, with a fraction. */
+  /** `now` returns the time in fractional milliseconds. */
   constructor(now: () => number = () => performance.now()) {
     this.#now = now;
   }
 
-  /** Runs `piece` soon, never now. It may ask for the next one itself. */
+  /** Queues a task, which never runs synchronously. The task may queue its own continuation. */
   add(piece: () => void): void {
     this.#waiting.push(piece);
     this.#schedule();
   }
 
-  /** What `piece` gives or throws in its turn. */
+  /** Queues a task and settles with its result or its exception. */
   call<Result>(piece: () => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
       this.add(() => {
@@ -37,7 +37,7 @@ export class Turns {
     });
   }
 
-  /** Each step is a piece. */
+  /** Runs a generator to completion, with one task for each step. */
   async run<Result>(steps: Steps<Result>): Promise<Result> {
     for (;;) {
       const step = await this.call(() => steps.next());
@@ -45,7 +45,7 @@ export class Turns {
     }
   }
 
-  /** Runs `piece` after some milliseconds: for those who wait for something that nobody tells them of. */
+  /** Queues a task after a short delay. Use it to poll a condition that has no notification. */
   addLater(piece: () => void): void {
     this.#later.push(piece);
     this.#timer ??= setTimeout(() => {
@@ -70,7 +70,7 @@ export class Turns {
       (pieces[done++] as () => void)();
       if (this.#now() >= endMs) break;
     }
-    // Whoever asked again meanwhile comes after those who have not had their turn.
+    // Tasks that were queued during this run go behind those that have not run yet.
     if (done < pieces.length) this.#waiting = pieces.slice(done).concat(this.#waiting);
     if (this.#waiting.length > 0) this.#schedule();
   }

@@ -1,5 +1,6 @@
-// How long unary calls take, for etcd's metrics: by kind of request, and by method as every gRPC server shows it.
-// Times are taken once per turn of the event loop; what is answered within the turn counts as no time at all.
+// Latency histograms of unary calls, both under etcd's request types and by gRPC method. The clock
+// is read once per turn of the event loop, so a call that finishes within its turn is recorded as
+// zero.
 
 import { exponentialBounds, Histogram } from "../../../base/metrics/instruments.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
@@ -22,7 +23,7 @@ interface Times {
 interface MethodTimes {
   readonly handling: Histogram;
   readonly request: Times | undefined;
-  /** Of the family that this method has to itself. */
+  /** The histograms dedicated to this method, if etcd has any. */
   readonly own: Times | undefined;
 }
 
@@ -35,7 +36,7 @@ export class CallTimes {
     hashKv: timesWith(hashBounds),
   };
 
-  /** `isExtensive`: rare methods are shown before their first call, too. */
+  /** If `isExtensive` is true, every unary method has a series even before its first call. */
   constructor(isExtensive: boolean) {
     this.#isExtensive = isExtensive;
   }
@@ -48,7 +49,7 @@ export class CallTimes {
     (code === Status.OK ? own?.succeeded : own?.failed)?.observe(seconds);
   };
 
-  /** When the server has all its methods. */
+  /** Registers the histograms. Call it after all methods have been added to the server. */
   register(registry: MetricRegistry, server: Pick<GrpcServer, "methodStats">): void {
     for (const { method } of server.methodStats()) {
       const isShown = this.#isExtensive
@@ -96,7 +97,7 @@ export class CallTimes {
   }
 }
 
-/** What the server itself counts of its clients. */
+/** Registers the gRPC server's counters of client calls and bytes. */
 export function registerClientMetrics(
   registry: MetricRegistry,
   server: Pick<GrpcServer, "clientCalls" | "methodStats">,

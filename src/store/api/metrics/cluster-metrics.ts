@@ -1,5 +1,5 @@
-// Gives what a member counts about its part in the cluster etcd's names: leaders, rounds for reads, changes of
-// members, applied commands, snapshots.
+// Publishes a member's cluster metrics under etcd's names: leadership, read index rounds,
+// membership changes, applied commands and snapshots.
 
 import type { AppliedKind } from "../../member/apply/apply-times.ts";
 import type { MemberMetrics } from "../../member/member-metrics.ts";
@@ -60,7 +60,7 @@ function registerApplying(registry: MetricRegistry, { applyTimes }: MemberMetric
   );
 }
 
-/** As etcd calls the commands. */
+/** etcd's names for the commands, by field number. */
 const commandNames = new Map<number, string>(
   Object.entries(CommandField).map(([name, field]) => [
     field,

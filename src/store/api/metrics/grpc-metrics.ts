@@ -1,4 +1,5 @@
-// Publishes the gRPC server's own counters by method and outcome, under the names of go-grpc-prometheus.
+// Publishes the gRPC server's counters by method and status, under the names that
+// go-grpc-prometheus uses.
 
 import type { MethodStats } from "../../../rpc/grpc/server/method-table.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
@@ -22,12 +23,17 @@ export function registerGrpcMetrics(registry: MetricRegistry, server: MethodSour
   );
 }
 
-/** Methods that nobody called yet are shown too, with zeros, so that alerts find them. */
+/**
+ * Yields a sample for every method, including those never called, so that alerts find the series.
+ */
 function* samples(server: MethodSource, read: (stats: MethodStats) => number): Iterable<Sample> {
   for (const { method, stats } of server.methodStats()) yield [labelsOf(method), read(stats)];
 }
 
-/** Every code: a counter that is born with the first failure hides it from rate(). */
+/**
+ * Yields a sample for every status code. If a series first appeared with a failure, `rate()` would
+ * miss that failure.
+ */
 function* handledSamples(server: MethodSource): Iterable<Sample> {
   for (const { method, stats } of server.methodStats()) {
     for (const [code, name] of codeNames.entries()) {
@@ -44,7 +50,7 @@ export function labelsOf(method: MethodInfo): Labels {
   };
 }
 
-/** As grpc-go prints the codes, by number. */
+/** grpc-go's names for the status codes, indexed by code. */
 const codeNames = [
   "OK",
   "Canceled",

@@ -1,4 +1,4 @@
-// Gives the numbers of a running member the names that etcd's dashboards and alerts look for.
+// Publishes a member's metrics under the names that etcd's dashboards and alerts use.
 
 import type { MemberMetrics } from "../../member/member-metrics.ts";
 import type { Replica } from "../../member/replica-types.ts";

@@ -1,5 +1,5 @@
-// Metrics in Prometheus' text form. The registry only knows names and how to read values: nothing is
-// stored here and nothing happens until someone asks for the page.
+// Exposes metrics in the Prometheus text format. The registry stores only names and callbacks, and
+// reads the values at scrape time.
 
 import type { Histogram } from "../../../base/metrics/instruments.ts";
 
@@ -11,9 +11,9 @@ export type Sample = readonly [labels: Labels, value: number];
 
 export type HistogramSample = readonly [labels: Labels, histogram: Histogram];
 
-/** Values below which a share of all that was measured lies. */
+/** The value of a Prometheus summary. */
 export interface Summary {
-  /** By the share, from 0 to 1. */
+  /** Pairs of a quantile (from 0 to 1) and its value. */
   readonly quantiles: readonly (readonly [share: number, value: number])[];
   readonly sum: number;
   readonly count: number;
@@ -38,7 +38,9 @@ export class MetricRegistry {
     this.#add({ name, help, type: "gauge", read: () => [[noLabels, read()]] });
   }
 
-  /** A family with labels; a family without samples is left out of the page. */
+  /**
+   * Adds a metric family with labels. The family is omitted from a scrape while it has no samples.
+   */
   labelled(
     type: "counter" | "gauge",
     name: string,
@@ -60,13 +62,13 @@ export class MetricRegistry {
     this.#add({ name, help, type: "histogram", read });
   }
 
-  /** The whole page, or `only` these families; by name. */
+  /** Returns the text of all metric families, or of those in `only`, sorted by name. */
   expose(only?: readonly string[]): string {
     const names = [...this.#families.keys()].filter((name) => only?.includes(name) ?? true).sort();
     return names.map((name) => exposeFamily(this.#families.get(name)!)).join("");
   }
 
-  /** The later of two families with one name counts. */
+  /** Adds a family, replacing any earlier one with the same name. */
   #add(family: Family): void {
     this.#families.set(family.name, family);
   }

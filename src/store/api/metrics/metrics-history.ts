@@ -1,5 +1,5 @@
-// A day of a member's main figures, one sample a minute, so that plots are full for whoever comes to look after the
-// trouble. Kept in memory: a restart begins it anew.
+// Keeps a day of a member's main metrics at one sample per minute, so that the dashboard can plot
+// what happened before it was opened. The history is held in memory and is lost on restart.
 
 import {
   type HistorySample,
@@ -27,7 +27,7 @@ export class MetricsHistory {
     this.#timer = this.#schedule();
   }
 
-  /** Oldest first. */
+  /** The samples, oldest first. */
   get samples(): readonly HistorySample[] {
     return this.#samples;
   }
@@ -40,7 +40,10 @@ export class MetricsHistory {
     this.#timer.cancel();
   }
 
-  /** On the full minute, so that the samples of all members can be added up. A timer may come a little early. */
+  /**
+   * Schedules the next sample on the full minute, so that the samples of all members line up. It
+   * skips a boundary that is less than a second away, because a timer may fire slightly early.
+   */
   #schedule(): Timer {
     const leftMs = historyStepMs - (this.#clock.wallNow() % historyStepMs);
     const delayMs = leftMs < 1_000 ? leftMs + historyStepMs : leftMs;
@@ -53,7 +56,8 @@ export class MetricsHistory {
     try {
       this.#reading = readMetrics(this.#registry.expose(sampledFamilies), this.#clock.now());
     } catch {
-      // The process's own figures need a descriptor. Without one this minute is a gap, and no reason to end.
+      // Reading process metrics needs a file descriptor and can fail. That leaves a gap in the
+      // history but must not stop the member.
       return;
     }
     const at = Math.round(this.#clock.wallNow() / historyStepMs) * historyStepMs;

@@ -1,5 +1,5 @@
-// Gives what the traffic between members counts the names of etcd: etcd_network_*, with the ids of both
-// ends as labels.
+// Publishes the metrics of peer traffic under etcd's `etcd_network_*` names, labelled with member
+// ids.
 
 import type { Counter, Histogram } from "../../../base/metrics/instruments.ts";
 import type { PeerCounters, PeerMetrics } from "../../peer/peer-metrics.ts";
@@ -8,7 +8,7 @@ import type { Labels, MetricRegistry, Sample } from "./metric-registry.ts";
 export interface NetworkMetricSources {
   readonly memberId: bigint;
   readonly metrics: PeerMetrics;
-  /** The other members, reachable or not. */
+  /** Returns the other members, whether or not they are reachable. */
   readonly peers: () => Iterable<{ readonly id: bigint }>;
 }
 
@@ -138,7 +138,10 @@ function counterFamilies(registry: MetricRegistry, sources: NetworkMetricSources
     );
 }
 
-/** Every peer has its zeros from the start: a series that is born with the first failure hides it from rate(). */
+/**
+ * Returns a sample for every peer, starting at zero. If a series first appeared with a failure,
+ * `rate()` would miss that failure.
+ */
 function samplesOf<Value>(
   { metrics, peers }: NetworkMetricSources,
   labels: (id: bigint) => Labels,

@@ -1,5 +1,6 @@
-// Names that etcd's dashboards and alerts ask for, of machinery that Portal does not have: they stay at zero, and
-// say why. A panel then shows nothing instead of "no data", and an alert on absence stays quiet.
+// Placeholders for etcd metrics that describe components that Portal does not have. They stay at
+// zero, and their help texts say why. This keeps dashboard panels from showing "no data" and alerts
+// on absent series from firing.
 
 import { exponentialBounds, Histogram } from "../../../base/metrics/instruments.ts";
 import type { MetricRegistry } from "./metric-registry.ts";

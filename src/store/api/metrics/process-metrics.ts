@@ -1,9 +1,12 @@
-// The metrics of the process itself, under the names that every Prometheus client uses.
+// Process metrics, under the names that the Prometheus client libraries use.
 
 import type { ProcessStats } from "../../../io/runtime/process-stats.ts";
 import type { MetricRegistry, Sample } from "./metric-registry.ts";
 
-/** `startedSeconds`: since 1970. What the facts leave open is left out of the page. */
+/**
+ * `startedSeconds` is the start of the process in Unix time. A statistic that the platform does not
+ * provide is omitted.
+ */
 export function registerProcessMetrics(
   registry: MetricRegistry,
   startedSeconds: number,

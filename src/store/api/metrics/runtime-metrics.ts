@@ -1,12 +1,12 @@
-// What stands under the names go_*, which etcd's dashboards show: the nearest that Node.js knows of itself. What has
-// no counterpart here is zero, and its help says so.
+// Publishes the closest Node.js equivalents of the `go_*` metrics that etcd's dashboards show. A
+// metric with no equivalent is always zero, and its help text says so.
 
 import { getHeapStatistics } from "node:v8";
 import type { MetricRegistry } from "./metric-registry.ts";
 
 const none = "Always zero: Node.js has no such thing.";
 
-/** Gauges whose names end so have no counterpart. */
+/** Gauges that have no equivalent in Node.js. */
 const withoutCounterpart = [
   "go_memstats_buck_hash_sys_bytes",
   "go_memstats_gc_sys_bytes",

@@ -1,5 +1,5 @@
-// A streaming call for tests: writes down the messages that a handler sends, and lets the test play the
-// network that drains or does not.
+// A fake streaming call that records the messages that a handler sends. A test can stall it to
+// simulate a client that does not read.
 
 import { Status } from "../../../base/status.ts";
 import { Metadata } from "../../../rpc/grpc/metadata.ts";
@@ -18,7 +18,7 @@ export class FakeStreamCall implements RawStreamCall {
   /** Every message sent so far. */
   readonly messages: Buffer[] = [];
   writes = 0;
-  /** While true nothing leaves: writes pile up in `bufferedBytes`. */
+  /** While this is true, writes accumulate in `bufferedBytes`. */
   stalled = false;
   #unfinished = Buffer.alloc(0);
   #begun = 0;
@@ -76,7 +76,7 @@ export class FakeStreamCall implements RawStreamCall {
   }
 }
 
-/** Lets everything that was queued for the end of this turn and the next ones run. */
+/** Waits for a few turns of the event loop, so that queued work can run. */
 export async function settle(turns = 3): Promise<void> {
   for (let i = 0; i < turns; i++) await new Promise((resolve) => setImmediate(resolve));
 }

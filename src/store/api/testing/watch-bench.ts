@@ -1,4 +1,5 @@
-// The Watch service over an in-memory history, and a client that decodes what a stream is sent.
+// A test fixture with a Watch service over an in-memory history, and a client that decodes a
+// stream's responses.
 
 import { expect } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
@@ -80,7 +81,7 @@ export class Client {
     this.#send(WatchRequest.fromPartial({ requestUnion: { $case: "progressRequest", value: {} } }));
   }
 
-  /** Takes everything that waits, as the network does when the client reads. */
+  /** Empties the send buffer, as if the client had read everything. */
   drain(): void {
     this.call.bufferedBytes = 0;
     this.stream.onDrain();

@@ -1,21 +1,21 @@
-// Brings finished spans to the collector: in batches, from a bounded queue. A collector that is away or slow costs
-// spans, never memory and never a client's time.
+// Sends finished spans to the collector in batches, from a bounded queue. If the collector is slow
+// or unreachable, spans are dropped. Memory use stays bounded, and no call is delayed.
 
 import { errorText } from "../../../base/error-text.ts";
 import type { Logger } from "../../../base/log/logger.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { ExportTraceServiceRequest, KeyValue, Span } from "../../../wire/generated/otlp.ts";
 
-/** As OpenTelemetry's own batches are. */
+/** These three values are the defaults of OpenTelemetry's batch span processor. */
 const maxQueueSpans = 2048;
 const maxBatchSpans = 512;
 const delayMs = 5000;
-/** One line in the log for so long a time of failures. */
+/** Minimum interval between log lines about failed exports. */
 const complaintMs = 60_000;
 
 export interface SpanExporterOptions {
   readonly serviceName: string;
-  /** "" for none. */
+  /** The `service.instance.id` attribute, or "" to omit it. */
   readonly instanceId: string;
   readonly version: string;
 }
@@ -23,7 +23,7 @@ export interface SpanExporterOptions {
 export interface SpanExporterDependencies {
   readonly clock: Pick<Clock, "now" | "setTimer">;
   readonly log: Logger;
-  /** Rejects when the collector did not take it. */
+  /** Sends a batch, and rejects if the collector does not accept it. */
   readonly send: (request: ExportTraceServiceRequest) => Promise<unknown>;
 }
 
@@ -35,7 +35,7 @@ export class SpanExporter {
   #sending: Promise<void> | undefined;
   #closed = false;
   #complainedMs = Number.NEGATIVE_INFINITY;
-  /** Spans that found no room, or that the collector did not take. */
+  /** Number of spans lost to a full queue or a failed export. */
   dropped = 0;
   exported = 0;
 
@@ -55,7 +55,7 @@ export class SpanExporter {
     else this.#timer ??= this.#parts.clock.setTimer(delayMs, () => this.#start(), { unref: true });
   }
 
-  /** Sends what waits; at most one batch after the one under way. */
+  /** Waits for the batch in flight and then sends at most one more. */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#sending;

@@ -1,21 +1,21 @@
-// Where a call stands in its trace: read from the metadata that W3C Trace Context names, or begun here.
+// Reads a call's W3C Trace Context from its metadata.
 
 import { parseTraceParent } from "../../../base/text/trace-parent.ts";
 import type { HeaderList } from "../../../rpc/http2/types.ts";
 
 export interface TraceContext {
-  /** 16 bytes. */
+  /** The 16-byte trace id. */
   readonly traceId: Buffer;
-  /** 8 bytes: who called. */
+  /** The 8-byte id of the caller's span. */
   readonly parentSpanId: Buffer;
   readonly sampled: boolean;
   readonly traceState: string;
 }
 
-/** Longer ones are dropped, as the standard allows. */
+/** A longer `tracestate` is dropped, as the standard allows. */
 const maxTraceState = 512;
 
-/** Undefined without a `traceparent` that can be read. */
+/** Returns the trace context, or undefined if there is no valid `traceparent` header. */
 export function traceContextOf(headers: HeaderList): TraceContext | undefined {
   let parent: string | undefined;
   let traceState = "";

@@ -1,5 +1,6 @@
-// One span for each call that is traced: those whose caller traces them, and a share of the others. It comes before
-// all other interceptors, so that refused calls show as well. Without --enable-distributed-tracing there is none.
+// The interceptor behind `--enable-distributed-tracing`. It records a span for each call that the
+// caller has sampled, and for a fraction of the calls without a trace context. It runs before all
+// other interceptors, so refused calls are traced too.
 
 import { randomFillSync } from "node:crypto";
 import { Status, type StatusCode } from "../../../base/status.ts";
@@ -12,7 +13,7 @@ import { type TraceContext, traceContextOf } from "./trace-context.ts";
 const serverKind = 2;
 const errorCode = 2;
 
-/** Statuses that are a failure of this server, by OpenTelemetry's rules for gRPC. */
+/** The status codes that OpenTelemetry's conventions for gRPC count as server errors. */
 const serverFailures: ReadonlySet<StatusCode> = new Set([
   Status.UNKNOWN,
   Status.DEADLINE_EXCEEDED,
@@ -23,10 +24,10 @@ const serverFailures: ReadonlySet<StatusCode> = new Set([
 ]);
 
 export interface TracerDependencies {
-  /** Of a million calls that nobody traces yet, so many are. */
+  /** Samples per million calls that arrive without a trace context. */
   readonly perMillion: number;
   readonly add: (span: Span) => void;
-  /** Nanoseconds since 1970. */
+  /** Returns the Unix time in nanoseconds. */
   readonly nowNanos: () => bigint;
 }
 
@@ -49,12 +50,12 @@ export class Tracer implements ServerInterceptor {
     };
   };
 
-  /** Undefined for most calls. */
+  /** Starts a new trace if this call is sampled. Returns undefined otherwise. */
   #newContext(): TraceContext | undefined {
     const { perMillion } = this.#parts;
     if (perMillion === 0) return undefined;
     const traceId = this.#randomBytes(16);
-    // The share is taken of the id, so that others who sample by it decide alike.
+    // Sample by trace id, so that other systems that do the same reach the same decision.
     if (traceId.readUIntBE(10, 6) / 2 ** 48 >= perMillion / 1e6) return undefined;
     return { traceId, parentSpanId: noBytes, sampled: true, traceState: "" };
   }

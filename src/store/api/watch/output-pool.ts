@@ -1,27 +1,27 @@
-// Gathers the framed messages of one stream until they are sent in one write. The bytes handed out are never
-// written again: a large gathering gives its buffer away, a small one is copied into a chunk that all
-// streams share, so that an idle stream holds no memory.
+// Provides the buffers in which watch streams gather framed messages for a single write. Bytes that
+// have been handed out are never overwritten. A large batch gives up its buffer, and a small one is
+// copied into a chunk that all streams share, so an idle stream holds no memory.
 
 const minGatherBytes = 4 * 1024;
 const maxShareBytes = 8 * 1024;
 const sharedChunkBytes = 64 * 1024;
 const maxIdleBuffers = 16;
 
-/** What a gathering ends in: source[start, end). */
+/** A finished batch, in source[start, end). */
 export interface GatheredBytes {
   source: Buffer;
   start: number;
   end: number;
 }
 
-/** Buffers of all streams of one service. */
+/** The buffer pool that all streams of one service share. */
 export class OutputPool {
   readonly #idle: Buffer[] = [];
   #shared: Buffer = Buffer.allocUnsafeSlow(sharedChunkBytes);
   #sharedEnd = 0;
   readonly #result: GatheredBytes = { source: this.#shared, start: 0, end: 0 };
 
-  /** A buffer of at least `sizeBytes`. */
+  /** Returns a buffer of at least `sizeBytes` bytes. */
   take(sizeBytes: number): Buffer {
     if (sizeBytes <= minGatherBytes) {
       return this.#idle.pop() ?? Buffer.allocUnsafeSlow(minGatherBytes);
@@ -29,7 +29,10 @@ export class OutputPool {
     return Buffer.allocUnsafeSlow(sizeBytes);
   }
 
-  /** Takes buffer[0, end) back in a form that may be sent. The result is valid until the next call. */
+  /**
+   * Takes the buffer back and returns buffer[0, end) in a form that is safe to send. The returned
+   * object is reused by the next call.
+   */
   finish(buffer: Buffer, end: number): GatheredBytes {
     const result = this.#result;
     if (end > maxShareBytes) {
@@ -51,7 +54,7 @@ export class OutputPool {
     return result;
   }
 
-  /** A buffer whose bytes are not needed any more. */
+  /** Returns a buffer whose contents are no longer needed to the pool. */
   giveBack(buffer: Buffer): void {
     if (buffer.length === minGatherBytes && this.#idle.length < maxIdleBuffers) {
       this.#idle.push(buffer);

@@ -1,4 +1,5 @@
-// One watcher of a Watch stream: turns what the hub delivers into responses, whole or in fragments.
+// One watcher of a Watch stream. It turns the events from the hub into responses, either whole or
+// in fragments.
 
 import {
   varintSize,
@@ -11,7 +12,7 @@ import type { EventRun } from "../../mvcc/watch/event-run.ts";
 import type { Watcher, WatchSink } from "../../mvcc/watch/watcher.ts";
 import type { WatchId } from "./watch-request.ts";
 
-/** Room for the header and the watch id in a response. */
+/** Bytes reserved for the header and the watch id in a response. */
 const responseHeadBytes = 64;
 const lostWhileSending = "a revision was compacted while its watch response was being sent";
 
@@ -39,7 +40,7 @@ export interface SubscriptionStream {
 
 export interface ResponseLimit {
   readonly bytesMax: number;
-  /** A watcher that did not ask for fragments gets this instead of a larger response. */
+  /** What happens to a larger response if the watcher did not ask for fragments. */
   readonly beyond: "cancellation" | "fragments";
 }
 
@@ -48,7 +49,10 @@ export class Subscription implements WatchSink {
   /** The encoded watch_id field; empty for id 0. */
   readonly idField: Buffer;
   readonly progressNotify: boolean;
-  /** No event was sent since the last periodic progress notification was due. As in etcd, a new watcher is quiet. */
+  /**
+   * Whether no event has been sent since the last progress tick. As in etcd, a new watcher starts
+   * out quiet.
+   */
   isQuiet = true;
   watcher: Watcher | undefined;
   readonly #stream: SubscriptionStream;

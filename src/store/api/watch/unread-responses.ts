@@ -1,18 +1,22 @@
-// Bounds the memory of large responses that wait for their readers. Streams that get the same events share one buffer,
-// which counts once. At the bound further ones are left to history, and streams that read nothing are cut off.
+// Limits the memory of large watch responses that clients have not read yet. Streams that receive
+// the same events share a buffer, which is counted once. At the limit, watchers fall behind and
+// later catch up from history, and streams that read nothing are aborted.
 
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 
 export const unreadBytesMaxDefault = 256 * 1024 * 1024;
-/** Who takes no byte for so long while others wait for memory is cut off. */
+/**
+ * A stream is aborted if its client reads nothing for this long while other streams wait for
+ * memory.
+ */
 export const stallMs = 2000;
 
 export interface UnreadStream {
-  /** undefined while the client is not to blame. */
+  /** Bytes that the client has not read, or undefined while the delay is on the server's side. */
   readonly unreadBytes: number | undefined;
-  /** There is memory again. */
+  /** Called when memory is available again. */
   resumeWatchers(): void;
-  /** Drops what it has not sent, and ends. */
+  /** Discards the unsent output and aborts the stream. */
   cutOff(): void;
 }
 
@@ -30,7 +34,7 @@ export class UnreadResponses {
     this.#clock = clock;
   }
 
-  /** Whether `stream` may send from `buffer` now; else it is resumed later. */
+  /** Returns whether `stream` may send from `buffer` now. If not, the stream is resumed later. */
   admits(stream: UnreadStream, buffer: Buffer): boolean {
     if (this.bytes < this.#maxBytes || this.#holders.has(buffer)) return true;
     this.#waiting.add(stream);
@@ -47,7 +51,7 @@ export class UnreadResponses {
     if (holders === 0) this.bytes += buffer.length;
   }
 
-  /** The stream has drained or ended. */
+  /** Releases the buffers of a stream that has drained or ended. */
   release(stream: UnreadStream): void {
     this.#waiting.delete(stream);
     for (const buffer of this.#buffersOf.get(stream) ?? []) {
@@ -59,7 +63,8 @@ export class UnreadResponses {
       }
     }
     this.#buffersOf.delete(stream);
-    // Not for the first free byte: all who wait would read their history again, and one would get to send it.
+    // Wait until half of the budget is free. Otherwise every waiting stream would read its history
+    // again, and only one could send it.
     if (this.bytes <= this.#maxBytes / 2) this.#resumeAll();
   }
 

@@ -1,4 +1,5 @@
-// One WatchRequest, read from its bytes. The view is reused; key and range end are copies that may be kept.
+// A reusable view of an encoded WatchRequest. The key and the range end are copies, so callers may
+// keep them.
 
 import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
 
@@ -6,11 +7,11 @@ const none = Buffer.alloc(0);
 const noPut = 0;
 const noDelete = 1;
 
-/** A watch id of int64 range: a number while that is exact. */
+/** An int64 watch id. It is a number if it is a safe integer, and a bigint otherwise. */
 export type WatchId = number | bigint;
 
 export class WatchRequestView {
-  /** What is asked; undefined when the message holds none of the known requests. */
+  /** The type of the request, or undefined if the message holds none of the known types. */
   kind: "create" | "cancel" | "progress" | undefined;
   watchId: WatchId = 0;
   key: Buffer = none;
@@ -24,7 +25,7 @@ export class WatchRequestView {
   readonly #outer = new FieldReader(none);
   readonly #inner = new FieldReader(none);
 
-  /** Throws a StatusError when the bytes are no message. */
+  /** Parses source[start, end). Throws a `StatusError` if the bytes are malformed. */
   read(source: Uint8Array, start: number, end: number): this {
     this.kind = undefined;
     const outer = this.#outer.reset(source, start, end);
@@ -58,7 +59,7 @@ export class WatchRequestView {
     } else if (inner.field === 2) {
       this.rangeEnd = inner.copyBytes();
     } else if (inner.field === 5) {
-      // Packed; the numbers of the known filters take one byte each.
+      // The filters are packed, and each known value takes one byte.
       for (let i = inner.valueStart; i < inner.valueEnd; i++) {
         this.#filter(inner.source[i] as number);
       }

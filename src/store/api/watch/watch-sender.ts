@@ -1,10 +1,11 @@
-// The way of one Watch stream's bytes to its call, in order, and whether the client keeps up. Large responses are handed
-// over a few in a turn of the event loop: each is copied on its way to the socket, and thousands may want the same one.
+// Writes one Watch stream's bytes to its call in order, and tracks whether the client keeps up.
+// Only a few large responses are written per turn of the event loop, because each is copied on its
+// way to the socket and thousands of streams may want the same one.
 
 import type { RawStreamCall } from "../../../rpc/grpc/types.ts";
 import type { TurnQuota } from "../limits/turn-quota.ts";
 
-/** What all streams share. */
+/** Limits shared by all streams. */
 export interface SenderLimits {
   readonly streamBytesMax: number;
   readonly largeQuota: TurnQuota;
@@ -14,11 +15,14 @@ type Write = Parameters<RawStreamCall["writeFramed"]>;
 
 export class WatchSender {
   /**
-   * The client does not keep up. Live events are left to history then: they come later in fewer and larger
-   * responses, which cost the client less than many small ones.
+   * Whether the client is falling behind. Its watchers then skip live events and catch up from
+   * history, in fewer and larger responses that cost the client less.
    */
   isCongested = false;
-  /** The output is over its bound, or waits for its turn. The call is paused. */
+  /**
+   * Whether the output exceeds its limit or is waiting for the large-write quota. The call is
+   * paused meanwhile.
+   */
   isFull = false;
   readonly #call: RawStreamCall;
   readonly #limits: SenderLimits;
@@ -31,7 +35,10 @@ export class WatchSender {
     this.#onRoom = onRoom;
   }
 
-  /** What the client has not taken; undefined while it is not the client that the output waits for. */
+  /**
+   * Bytes that the client has not read, or undefined while the output is waiting for the quota
+   * rather than for the client.
+   */
   get unreadBytes(): number | undefined {
     return this.#waiting ? undefined : this.#call.bufferedBytes;
   }
@@ -44,7 +51,10 @@ export class WatchSender {
     }
   }
 
-  /** The rest of the last message. */
+  /**
+   * Writes the large remainder of the last message, subject to the quota for this turn of the event
+   * loop.
+   */
   writeLarge(source: Uint8Array, start: number, end: number): void {
     const quota = this.#limits.largeQuota;
     if (!this.#waiting && !quota.take(end - start)) {
@@ -58,7 +68,7 @@ export class WatchSender {
     this.write(source, start, end, 0);
   }
 
-  /** Hands over what waits for its turn. True when the call has room for more. */
+  /** Writes the output that was waiting for the quota. Returns true if the call can take more. */
   flush(): boolean {
     let hasRoom = true;
     const waiting = this.#waiting ?? [];

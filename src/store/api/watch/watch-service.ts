@@ -1,6 +1,6 @@
-// The Watch service: streams of bytes around the member's watch hub. What a stream has to say is gathered until
-// the work at hand is done, so that everything delivered in one round leaves in one write per stream.
-// Behaviour is etcd's, to the fields of each answer.
+// The Watch service, which connects gRPC streams to the member's watch hub. Each stream gathers its
+// responses until the current task ends, so everything delivered in one round is sent in one write.
+// The responses match etcd's field by field.
 
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
@@ -18,7 +18,10 @@ import type { ResponseLimit } from "./subscription.ts";
 import { UnreadResponses, unreadBytesMaxDefault } from "./unread-responses.ts";
 import { WatchStream } from "./watch-stream.ts";
 
-/** Metadata for callers that must hold a response whole: revisions above so many bytes are always sent in fragments. */
+/**
+ * A metadata key for callers that must buffer each response whole. Revisions larger than its value,
+ * in bytes, are always sent in fragments.
+ */
 export const fragmentAboveName = "portal-fragment-above-bytes";
 
 /** The length prefix of a gRPC message has 32 bits, and gRPC libraries read it as a signed number. */
@@ -27,18 +30,24 @@ const minProgressIntervalMs = 100;
 const minStreamBytes = 64 * 1024;
 const streamBytesMax = 1024 * 1024;
 const maxAllStreamsBytes = 256 * 1024 * 1024;
-/** A few milliseconds each, for all streams together. */
+/** Quotas for all streams together. Each is a few milliseconds of work. */
 const requestsPerTurn = 256;
 const largeBytesPerTurn = 2 * 1024 * 1024;
 
 export interface WatchServiceOptions {
-  /** How often quiet watchers that asked for it are told the revision. Default 10 minutes; at least 100 ms. */
+  /**
+   * Interval of progress notifications to idle watchers that asked for them. The default is 10
+   * minutes, and the minimum is 100 ms.
+   */
   readonly progressIntervalMs?: number;
-  /** Responses of this size and more are split for watchers that allow it. Default 2 MiB. */
+  /**
+   * Responses of at least this size are split for watchers that allow fragments. The default is 2
+   * MiB.
+   */
   readonly fragmentBytes?: number;
   /** Largest response to a watcher that does not allow fragments. Default and maximum 2 GiB - 1. */
   readonly responseBytesMax?: number;
-  /** What large responses may hold together while they wait for their readers. */
+  /** Maximum total size of the large responses that clients have not read yet. */
   readonly unreadBytesMax?: number;
 }
 
@@ -105,7 +114,7 @@ export class WatchService {
     return this.#streams.size;
   }
 
-  /** Whether users have to show that they may watch. */
+  /** Whether authentication is enabled, so that watches need a permission check. */
   get isGuarded(): boolean {
     return this.#parts.replica.auth.enabled;
   }
@@ -121,7 +130,10 @@ export class WatchService {
     return this.#parts.callers.stream(call);
   }
 
-  /** Why who asks may not watch these keys; undefined when it may. */
+  /**
+   * Returns the error that forbids the caller to watch these keys, or undefined if the watch is
+   * allowed.
+   */
   refusal(caller: StreamCaller, key: Buffer, rangeEnd: Buffer): EtcdError | undefined {
     try {
       return this.#parts.replica.auth.checkRange(caller.known(), key, rangeEnd);
@@ -131,20 +143,20 @@ export class WatchService {
     }
   }
 
-  /** Output of one stream, in bytes, beyond which it takes no more; the more streams, the less each. */
+  /** Maximum buffered output of one stream, in bytes. It shrinks as the number of streams grows. */
   get streamBytesMax(): number {
     const share = Math.floor(maxAllStreamsBytes / Math.max(1, this.#streams.size));
     return Math.min(streamBytesMax, Math.max(minStreamBytes, share));
   }
 
-  /** Ends every stream; the service is of no use afterwards. */
+  /** Ends every stream. The service cannot be used afterwards. */
   close(): void {
     for (const stream of [...this.#streams.keys()]) {
       stream.end(EtcdErrors.stopped.code, EtcdErrors.stopped.message);
     }
   }
 
-  /** Field 1 of a response that is made now, with this revision. */
+  /** Returns the encoded header field of a response with this revision and the current term. */
   headerField(revision: number): Buffer {
     const header = this.#header;
     if (
@@ -165,7 +177,7 @@ export class WatchService {
     return made;
   }
 
-  /** The stream has something to send. */
+  /** Schedules a send for a stream that has gathered output. */
   onOutput(stream: WatchStream): void {
     this.#withOutput.push(stream);
     this.#queueSend();
@@ -178,7 +190,7 @@ export class WatchService {
     this.#wantProgress.delete(stream);
   }
 
-  /** Looks again, soon, whether a progress request of this stream can be answered. */
+  /** Schedules another attempt to answer this stream's progress request. */
   retryProgress(stream: WatchStream): void {
     this.#wantProgress.add(stream);
     this.#queueSend();
@@ -204,7 +216,10 @@ export class WatchService {
     wait();
   }
 
-  /** Sends what all streams have gathered. Happens by itself at the end of the turn. */
+  /**
+   * Sends the output of all streams. It runs automatically on the next tick after output is
+   * gathered.
+   */
   send(): void {
     this.#term = this.#parts.replica.header().raftTerm;
     this.#answerProgress();
