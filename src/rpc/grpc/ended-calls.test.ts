@@ -41,7 +41,7 @@ const turn = () => new Promise((resolve) => setImmediate(resolve));
 
 it("rejects writes to an ended stream without causing an unhandled rejection", async () => {
   const { client } = await serve({
-    // biome-ignore lint/correctness/useYield: it has nothing to say
+    // biome-ignore lint/correctness/useYield: this handler sends no responses
     async *both(names) {
       for await (const name of names) {
         if (name === "fail") throw new StatusError(Status.NOT_FOUND, "nobody");
@@ -134,7 +134,7 @@ it("lets an interceptor ignore the promise that next() returns", async () => {
         await turn();
         throw new StatusError(Status.NOT_FOUND, "nobody");
       },
-      // biome-ignore lint/correctness/useYield: it fails before it has anything to say
+      // biome-ignore lint/correctness/useYield: this handler fails before its first response
       async *down() {
         await turn();
         throw new StatusError(Status.NOT_FOUND, "nobody");

@@ -96,9 +96,9 @@ it("accepts plain objects as metadata and credentials, and reports invalid value
 it("rejects a promise that is passed as a message or as metadata", async () => {
   const client = open(await serve());
   const forgotten = Promise.resolve("x") as never;
-  await expect(async () => client.one(forgotten)).rejects.toThrow("wait for it first");
-  await expect(async () => client.both().write(forgotten)).rejects.toThrow("wait for it first");
-  await expectOwnFailure(client, { metadata: forgotten }, "can not be a Promise");
+  await expect(async () => client.one(forgotten)).rejects.toThrow("await it first");
+  await expect(async () => client.both().write(forgotten)).rejects.toThrow("await it first");
+  await expectOwnFailure(client, { metadata: forgotten }, "cannot be a Promise");
 });
 
 it("accepts plain objects as a handler's headers and trailers, and reports invalid values", async () => {
@@ -203,10 +203,10 @@ describe("a custom balancer", () => {
     new SpreadBalancer({ update() {}, pick: () => undefined, ...picker });
   const faults: Readonly<Record<string, BalancerFactory>> = {
     "pick() throws": spread({ pick: fail }),
-    "pick() gives rubbish": spread({ pick: () => ({}) as never }),
+    "pick() returns an invalid value": spread({ pick: () => ({}) as never }),
     "update() throws": spread({ update: fail }),
     "connect() throws": () => Object.assign(spread({})(), { connect: fail }),
-    "its state is rubbish": () => Object.defineProperty(spread({})(), "state", { value: "fine" }),
+    "its state is invalid": () => Object.defineProperty(spread({})(), "state", { value: "fine" }),
   };
 
   it.each(Object.keys(faults))("fails calls immediately when %s", async (name) => {
@@ -220,7 +220,7 @@ describe("a custom balancer", () => {
   it("is rejected by the constructor if its factory returns no balancer", () => {
     const balancers = { own: () => undefined as never as Balancer };
     const make = () => new Channel("127.0.0.1:1", { balancer: "own", balancers });
-    expect(make).toThrow("returned no balancer");
+    expect(make).toThrow("did not return a balancer");
   });
 });
 

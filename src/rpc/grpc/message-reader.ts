@@ -204,7 +204,7 @@ export class MessageReader {
     if (!this.#budget.tryAcquire(capacity - before)) {
       return this.#fail(
         Status.RESOURCE_EXHAUSTED,
-        `grpc: partly received messages hold more than max (${this.#budget.limitBytes})`,
+        `grpc: partially received messages exceed the memory limit (${this.#budget.limitBytes} bytes)`,
       );
     }
     const grown = Buffer.allocUnsafeSlow(capacity);

@@ -168,28 +168,28 @@ export class Metadata {
 function entriesOf(init: MetadataLike): Iterable<readonly [string, unknown]> {
   // Plain JavaScript callers can pass a value of any type.
   if (typeof init !== "object" || init === null || init instanceof Promise) {
-    throw refused(`metadata can not be ${nameOf(init)}: give a plain object or a Metadata`);
+    throw refused(`metadata cannot be ${nameOf(init)}: pass a plain object or a Metadata`);
   }
   if (!(Symbol.iterator in init)) return Object.entries(init);
   const pairs = [...(init as Iterable<readonly [string, unknown]>)];
   const isPair = (pair: unknown) =>
     Array.isArray(pair) && pair.length === 2 && typeof pair[0] === "string";
   if (pairs.every(isPair)) return pairs;
-  throw refused("metadata that is a list must be one of pairs, each a name and a value");
+  throw refused("a metadata list must contain only [name, value] pairs");
 }
 
 function checkEntry(name: string, value: MetadataValue): void {
   if (!nameForm.test(name)) {
-    const form = 'letters, digits, "_", "." and "-" make a name';
+    const form = 'names may contain only letters, digits, "_", "." and "-"';
     throw refused(`metadata name ${JSON.stringify(name)} is not allowed: ${form}`);
   }
   if (transportNames.has(name)) {
-    throw refused(`metadata name ${JSON.stringify(name)} is not allowed: gRPC sets it itself`);
+    throw refused(`metadata name ${JSON.stringify(name)} is not allowed: it is reserved by gRPC`);
   }
   const isBinary = name.endsWith("-bin");
   if (isBinary ? !ArrayBuffer.isView(value) : typeof value !== "string") {
     const form = isBinary ? "bytes (a Uint8Array)" : "a string";
-    const text = `metadata ${JSON.stringify(name)} takes ${form} or several in an array`;
+    const text = `metadata ${JSON.stringify(name)} takes ${form} or an array of them`;
     throw refused(`${text}, not ${nameOf(value)}`);
   }
   if (typeof value === "string" && !valueForm.test(value)) {

@@ -15,7 +15,7 @@ export function grpcOptionRules<Options extends object>(
 }
 
 export const headerTextKind: OptionKind = {
-  wanted: "a string on one line",
+  wanted: "a single-line string",
   accepts: (value) => typeof value === "string" && !/[\0\r\n]/.test(value),
 };
 
@@ -27,8 +27,8 @@ export const byteLimitKind: OptionKind = {
 export const grpcJsAdvice = {
   "grpc.max_receive_message_length": insteadOf("maxReceiveMessageBytes"),
   "grpc.max_send_message_length": insteadOf("maxSendMessageBytes"),
-  "grpc.keepalive_time_ms": insteadOf("keepalive", "give keepalive: { timeMs }"),
-  "grpc.keepalive_timeout_ms": insteadOf("keepalive", "give keepalive: { timeoutMs }"),
+  "grpc.keepalive_time_ms": insteadOf("keepalive", "use keepalive: { timeMs }"),
+  "grpc.keepalive_timeout_ms": insteadOf("keepalive", "use keepalive: { timeoutMs }"),
 };
 
 /**
@@ -38,7 +38,7 @@ export const grpcJsAdvice = {
 export const tlsAdvice = Object.fromEntries(
   ["ssl", "secure", "ca", "cert", "key", "pfx"].map((name) => [
     name,
-    insteadOf("tls", "give tls, with the options of node:tls"),
+    insteadOf("tls", "use tls, which takes the options of node:tls"),
   ]),
 );
 
@@ -65,7 +65,7 @@ export function graceMsOf(given: unknown): number {
 
 export const serviceKind: OptionKind = {
   wanted:
-    "a definition with fullName and methods, as ts-proto, serviceOf() and loadProto's service() give",
+    "a service definition with fullName and methods, from ts-proto, serviceOf() or loadProto()",
   accepts(value) {
     const { fullName, methods } = value as Record<string, unknown>;
     return Kind.text.accepts(fullName) && Kind.object.accepts(methods);

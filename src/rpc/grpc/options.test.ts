@@ -22,8 +22,8 @@ it("rejects invalid options and arguments, naming the problem", async () => {
   const refusals: [(given: never) => unknown, unknown, string][] = [
     [call, { timeout: 5 }, "did you mean timeoutMs"],
     [call, { timeoutMs: "1000" }, "option timeoutMs"],
-    [call, { timeoutMs: Date.now() + 500 }, "is a deadline"],
-    [call, { deadline: 500 }, "is timeoutMs"],
+    [call, { timeoutMs: Date.now() + 500 }, "use deadline"],
+    [call, { deadline: 500 }, "use timeoutMs"],
     [call, { deadline: new Date("soon") }, "option deadline"],
     [call, { signal: new AbortController() }, "option signal"],
     [call, { encoding: "br" }, "option encoding"],
@@ -37,9 +37,9 @@ it("rejects invalid options and arguments, naming the problem", async () => {
     [makeChannel, { keepalive: { time: 5 } }, "timeMs"],
     [(given) => new Channel(given), undefined, "host:port"],
     [(given) => createClient(TextDefinition, given), address, "a Channel"],
-    [(given) => makeServer(given).listen({ port: 0 }), { tls: {} }, "give it to listen()"],
+    [(given) => makeServer(given).listen({ port: 0 }), { tls: {} }, "pass it to listen()"],
     [makeServer, { interceptor: {} }, "did you mean interceptors"],
-    [makeChannel, { ssl: true }, "give tls"],
+    [makeChannel, { ssl: true }, "use tls"],
     [makeChannel, { allowPlainCredentials: "false" }, "true or false"],
     [call, { headers: { a: "b" } }, "give metadata"],
     [(given) => channel.waitForReady(given), 500, "must be an object"],
@@ -138,7 +138,7 @@ it("fails the call of a handler that returns the wrong kind of result, and repor
   await expect(channel.rawUnary("/raw.Raw/Late", Buffer.alloc(0))).rejects.toThrow(
     "internal error",
   );
-  expect(told.join()).toMatch(/yield them.*one message.*a bug/);
+  expect(told.join()).toMatch(/yield the responses.*a single message.*a bug/);
   const both = client.both();
   both.end();
   await expect(both.write("lost")).rejects.toThrow("after end()");

@@ -41,7 +41,7 @@ it("delivers a long status message whole, or truncates it to the client's header
   const code = Status.NOT_FOUND;
   await expect(openText(address).client.one("")).rejects.toMatchObject({ code, message });
   const { client } = openText(address, { http2Options: { headerListBytesMax: 8_192 } });
-  const cut = expect.stringMatching(/^( zu groß ){500}.*\(cut short\)$/);
+  const cut = expect.stringMatching(/^( zu groß ){500}.*\(truncated\)$/);
   await expect(client.one("")).rejects.toMatchObject({ code, message: cut });
   for (let limit = 200; limit < 220; limit++) {
     const text = statusHeaders([], code, "€".repeat(99), [], limit).at(-1) as string;
@@ -60,7 +60,7 @@ it("reports metadata that exceeds the client's limit, and keeps an error's code"
     },
   });
   const { client } = openText(address, { http2Options: { headerListBytesMax: 8_192 } });
-  const message = expect.stringContaining("larger than the client takes");
+  const message = expect.stringContaining("larger than the client's limit");
   for (const text of ["error", "headers", "trailers"]) {
     const code = text === "error" ? Status.NOT_FOUND : Status.RESOURCE_EXHAUSTED;
     await expect(client.one(text)).rejects.toMatchObject({ code, message });
@@ -97,13 +97,15 @@ it("says what the call was waiting for when its deadline passes or its signal ab
     expect(openText(target, options).client.one("", { timeoutMs: 20 })).rejects;
   const silent = await listenOnLoopback(net.createServer());
   await late(silent).toThrow(`still connecting to ${silent}`);
-  await late(silent, { credentials: never }).toThrow("credentials have not come");
+  await late(silent, { credentials: never }).toThrow("waiting for the call's credentials");
   const resolvers = { own: () => ({ resolveNow() {}, close() {} }) };
   await late("own:///name", { resolvers }).toThrow("not been resolved");
   const full = openText((await serveText({}, { maxConcurrentStreams: 1 })).address);
   full.client.both();
   await full.channel.waitForReady();
-  await expect(full.client.one("", { timeoutMs: 20 })).rejects.toThrow("takes 1 calls at once");
+  await expect(full.client.one("", { timeoutMs: 20 })).rejects.toThrow(
+    "limit of 1 concurrent calls",
+  );
 });
 
 it("reports the last attempt's failure when the deadline passes between retries", async () => {

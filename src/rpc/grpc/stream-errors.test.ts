@@ -31,7 +31,7 @@ it("calls onCancel on a stream handler that threw", async () => {
   let cancels = 0;
   server.addRawStream("/test.Throws/Both", () => ({
     onMessage: () => {
-      throw new StatusError(Status.INTERNAL, "can not be read");
+      throw new StatusError(Status.INTERNAL, "cannot be read");
     },
     onHalfClose: () => {},
     onCancel: () => cancels++,
@@ -45,7 +45,7 @@ it("calls onCancel on a stream handler that threw", async () => {
     const read = (async () => {
       for await (const _ of call) expect.fail("nothing is answered");
     })();
-    await expect(read).rejects.toMatchObject({ code: Status.INTERNAL, message: "can not be read" });
+    await expect(read).rejects.toMatchObject({ code: Status.INTERNAL, message: "cannot be read" });
     expect(cancels).toBe(1);
   } finally {
     channel.close();

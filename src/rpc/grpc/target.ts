@@ -45,7 +45,7 @@ export function parseTargets(
 ): Endpoint[] {
   const list = typeof targets === "string" ? [targets] : targets;
   const endpoints = list.flatMap((target) => parseTarget(target, defaultPort));
-  if (endpoints.length === 0) throw invalidTarget("", "there is none");
+  if (endpoints.length === 0) throw invalidTarget("", "no address was specified");
   return endpoints;
 }
 
@@ -108,7 +108,10 @@ function parseTarget(target: string, defaultPort: number | undefined): Endpoint[
       return [unixEndpoint(`\0${rest}`)];
     case "dns":
       if (scheme?.[2] !== undefined && !rest.startsWith("/")) {
-        throw invalidTarget(target, "another DNS server can not be chosen; write dns:///host:port");
+        throw invalidTarget(
+          target,
+          "a custom DNS server is not supported, so write dns:///host:port",
+        );
       }
       return [parseHostPort(rest.replace(/^\//, ""), target, undefined, defaultPort)];
     case "ipv4":
@@ -116,7 +119,7 @@ function parseTarget(target: string, defaultPort: number | undefined): Endpoint[
       return rest.split(",").map((one) => parseHostPort(one, target, undefined, defaultPort));
     default:
       // This also rejects targets such as "localhost:http", whose port is not a number.
-      throw invalidTarget(target, "the scheme is not known");
+      throw invalidTarget(target, "the scheme is unknown");
   }
 }
 

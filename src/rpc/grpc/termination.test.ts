@@ -95,7 +95,7 @@ it("does not report a handler that aborts because its call was cancelled", async
 
 it("resolves headers as empty when a stream succeeds without a message", async () => {
   const { client } = await open({
-    // biome-ignore lint/correctness/useYield: there is nothing to say
+    // biome-ignore lint/correctness/useYield: this handler sends no responses
     async *down(_request, context) {
       context.setTrailers(new Metadata({ a: "b" }));
     },

@@ -39,10 +39,11 @@ export class MessageEncoder {
    * empty message.
    */
   encode(partial: unknown): Uint8Array {
-    if (isPromise(partial))
-      throw new TypeError("A message can not be a promise: wait for it first");
+    if (isPromise(partial)) throw new TypeError("A message cannot be a promise: await it first");
     if (typeof partial === "object" && partial !== null && Symbol.asyncIterator in partial) {
-      throw new TypeError("A message can not be a stream: this side of the method is one message");
+      throw new TypeError(
+        "A message cannot be a stream: the method takes a single message in this direction",
+      );
     }
     return this.#writer.bytesOf(this.#type, this.#type.fromPartial(partial ?? {}));
   }

@@ -418,7 +418,7 @@ export type ClientMethod<Method extends MethodDefinition> = boolean extends Meth
   ? AnyClientMethod
   : KnownClientMethod<Method>;
 
-// biome-ignore lint/suspicious/noExplicitAny: nobody knows the messages before the file is read
+// biome-ignore lint/suspicious/noExplicitAny: the message types are unknown until the file is loaded
 export type AnyClientMethod = (...args: any[]) => any;
 
 export type KnownClientMethod<Method extends MethodDefinition> =

@@ -19,7 +19,7 @@ test("retries a call that may have been executed only if it is idempotent", () =
 });
 
 test.each([
-  ["the attempts are used up", {}, [100, 300]],
+  ["no attempts remain", {}, [100, 300]],
   ["the deadline would come first", { deadlineMs: 250 }, [100]],
   ["the signal aborts", { signal: AbortSignal.abort() }, []],
 ])("stops retrying when %s", async (_why, limits, expected) => {

@@ -176,6 +176,6 @@ describe("a custom balancer", () => {
     const channel = await open(["a:1", "b:1"], options);
     expect(await count(channel, 10)).toEqual({ "b:1": 10 });
     expect(seen).toEqual([{ loud: true }]);
-    expect(() => world.open(["a:1"], { balancer: "lost" })).toThrow("it is none of pick_first");
+    expect(() => world.open(["a:1"], { balancer: "lost" })).toThrow("known balancers: pick_first");
   });
 });

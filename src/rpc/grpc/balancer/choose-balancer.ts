@@ -32,14 +32,17 @@ const builtIn: Readonly<Record<BuiltInBalancer, BalancerFactory>> = {
   least_request(config, { random }) {
     const { choiceCount = 2 } = config;
     if (!Number.isSafeInteger(choiceCount) || (choiceCount as number) < 2) {
-      throw unusable("least_request", "choiceCount must be a whole number from 2");
+      throw unusable("least_request", "choiceCount must be an integer of at least 2");
     }
     return new SpreadBalancer(new LeastRequest(Math.min(10, choiceCount as number), random));
   },
   ring_hash(config, { random }) {
     const { requestHashHeader = "" } = config;
     if (typeof requestHashHeader !== "string" || requestHashHeader.endsWith("-bin")) {
-      throw unusable("ring_hash", "requestHashHeader must name a header with text in it");
+      throw unusable(
+        "ring_hash",
+        "requestHashHeader must be the name of a text header, which does not end in -bin",
+      );
     }
     return new SpreadBalancer(new RingHash(requestHashHeader, random));
   },
@@ -65,12 +68,12 @@ export function chooseBalancer(
     names.push(name);
   }
   const known = [...Object.keys(builtIn), ...Object.keys(balancers)].join(", ");
-  throw unusable(names.join(", "), `it is none of ${known}`);
+  throw unusable(names.join(", "), `no such balancer is registered (known balancers: ${known})`);
 }
 
 function guarded(name: string, balancer: Balancer): Balancer {
   if (typeof balancer?.pick === "function") return new GuardedBalancer(balancer);
-  throw unusable(name, "its function returned no balancer");
+  throw unusable(name, "its factory did not return a balancer");
 }
 
 function find(balancers: Balancers, name: string): BalancerFactory | undefined {

@@ -34,7 +34,8 @@ export class GuardedBalancer implements Balancer {
     let state: Balancer["state"] = "TRANSIENT_FAILURE";
     this.#guard(() => {
       state = this.#balancer.state;
-      if (!states.includes(state)) throw new TypeError(`its state is ${state}`);
+      if (!states.includes(state))
+        throw new TypeError(`the balancer reported the invalid state ${state}`);
     });
     return this.#failure === undefined ? state : "TRANSIENT_FAILURE";
   }
@@ -77,7 +78,7 @@ export class GuardedBalancer implements Balancer {
     try {
       step();
     } catch (error) {
-      this.#failure = error ?? new Error("it failed without a reason");
+      this.#failure = error ?? new Error("the balancer threw null or undefined");
     }
   }
 }

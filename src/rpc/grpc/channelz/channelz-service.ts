@@ -179,5 +179,5 @@ function pageOf<One>(
 }
 
 function unknown(what: string, id: number): never {
-  throw new StatusError(Status.NOT_FOUND, `There is no ${what} ${id}`);
+  throw new StatusError(Status.NOT_FOUND, `No ${what} has the id ${id}`);
 }

@@ -23,7 +23,7 @@ const wallTimeFromMs = 1e12;
 const yearMs = 365 * 24 * 3_600_000;
 
 export const timeoutKind: OptionKind = {
-  wanted: "a number of milliseconds from now (a point in time is a deadline)",
+  wanted: "a duration in milliseconds (use deadline for a point in time)",
   // Reject a value within a year of the current Unix time. Other huge values are a common way to
   // say "never".
   accepts: (value) =>
@@ -31,7 +31,7 @@ export const timeoutKind: OptionKind = {
 };
 
 export const deadlineKind: OptionKind = {
-  wanted: "a Date or milliseconds since 1970 (a time from now is timeoutMs)",
+  wanted: "a Date or milliseconds since the Unix epoch (use timeoutMs for a duration)",
   isExact: true,
   accepts: (value) =>
     typeof value === "number"
@@ -67,10 +67,10 @@ const rules = new LenientRules<CallOptions>(
   kinds,
   {
     headers: insteadOf("metadata"),
-    host: hint("give authority"),
-    compression: hint("give encoding"),
+    host: hint("use authority"),
+    compression: hint("use encoding"),
     abortSignal: insteadOf("signal"),
-    interceptors: { text: "give them to the channel", isFatal: () => true },
+    interceptors: { text: "pass them to the channel", isFatal: () => true },
   },
   policy,
 );

@@ -66,7 +66,7 @@ export class CallerListener implements ClientCallListener {
 
   #fail(error: unknown): string {
     emitAsWarning(error);
-    this.#failure ??= `a listener of the call failed: ${textOf(error)}`;
+    this.#failure ??= `the call's listener threw an error: ${textOf(error)}`;
     this.call?.cancel(this.#failure);
     return this.#failure;
   }

@@ -26,7 +26,7 @@ describe("call credentials", () => {
   it("are rejected without TLS by default", async () => {
     const channel = open({});
     const call = channel.rawUnary("/t.T/Ask", Buffer.alloc(0), { credentials: token("x") });
-    await expect(call).rejects.toThrow("the connection no TLS");
+    await expect(call).rejects.toThrow("a connection without TLS");
     expect(await ask(channel)).toBe("none");
   });
 

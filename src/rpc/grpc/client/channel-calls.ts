@@ -164,7 +164,7 @@ export class ChannelCalls implements CallOwner {
 
   obstacleOf(call: ClientCall): string {
     return this.#unauthorized.has(call)
-      ? "the call's credentials have not come"
+      ? "still waiting for the call's credentials"
       : this.#connections.obstacle;
   }
 
@@ -323,7 +323,10 @@ export class ChannelCalls implements CallOwner {
 
   async #authorize(call: ClientCall, credentials: CallCredentials): Promise<void> {
     if (this.#unauthorized.size >= (this.#options.pendingCallsMax ?? 10_000)) {
-      call.finishLater(Status.RESOURCE_EXHAUSTED, "too many calls wait for their credentials");
+      call.finishLater(
+        Status.RESOURCE_EXHAUSTED,
+        "too many calls are waiting for their credentials",
+      );
       return;
     }
     this.#unauthorized.add(call);

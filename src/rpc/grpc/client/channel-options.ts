@@ -165,8 +165,8 @@ export const channelRules = grpcOptionRules<ChannelOptions>(
   {
     ...grpcJsAdvice,
     ...tlsAdvice,
-    timeoutMs: hint("give it with each call, or `timeout` in serviceConfig"),
-    metadata: hint("give it with each call, or add it in `credentials` or an interceptor"),
+    timeoutMs: hint("pass it with each call, or set `timeout` in serviceConfig"),
+    metadata: hint("pass it with each call, or add it in `credentials` or an interceptor"),
     "grpc.service_config": insteadOf("serviceConfig"),
     "grpc.default_authority": insteadOf("authority"),
     "grpc.ssl_target_name_override": insteadOf("authority"),

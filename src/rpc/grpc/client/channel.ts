@@ -178,7 +178,11 @@ export class Channel {
     const isTrying = known === "CONNECTING" || known === "TRANSIENT_FAILURE";
     while (this.state === known) {
       const why = isTrying ? `: ${this.#connections.obstacle}` : "";
-      if (signal?.aborted) throw new RpcError(Status.CANCELLED, `waiting was given up${why}`);
+      if (signal?.aborted)
+        throw new RpcError(
+          Status.CANCELLED,
+          `the wait for a channel state change was cancelled${why}`,
+        );
       if (this.#clock.now() >= deadlineMs) {
         throw new RpcError(Status.DEADLINE_EXCEEDED, `the channel is still ${known}${why}`);
       }
@@ -310,6 +314,6 @@ export class Channel {
  * without a limit.
  */
 function waitOptionsOf(given: WaitOptions): WaitOptions {
-  checkArgument("The options of waiting for a channel", Kind.object, given || {});
+  checkArgument("The options for waiting on a channel", Kind.object, given || {});
   return withoutNullish(waitRules.read(given));
 }

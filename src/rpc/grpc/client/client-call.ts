@@ -158,7 +158,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     if (this.#isReleased) return "";
     if (this.#stream === undefined) return this.#owner.obstacleOf(this);
     if (this.#stream.id !== 0) return "";
-    return `the server takes ${this.#session?.streamsMax} calls at once, and this one was still waiting`;
+    return `still queued behind the server's limit of ${this.#session?.streamsMax} concurrent calls`;
   }
 
   get ended(): boolean {
@@ -177,7 +177,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     this.#headerBytes = Array.isArray(headers) ? headerListBytes(headers) : 0;
     if (this.#headerBytes > session.peerHeaderListBytesMax) {
       const sizes = `${this.#headerBytes} vs. ${session.peerHeaderListBytesMax}`;
-      const text = `trying to send metadata larger than the server takes (${sizes})`;
+      const text = `trying to send metadata larger than the server's limit (${sizes})`;
       this.finishLater(Status.RESOURCE_EXHAUSTED, text);
       return;
     }
@@ -274,7 +274,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     if (farewell?.errorCode && isUnanswered && this.#headerBytes > largeHeaderBytes) {
       // The metadata probably caused the GOAWAY, so a retry would take down the next connection
       // too.
-      const text = `${reason} after ${this.#headerBytes} bytes of metadata: send less`;
+      const text = `${reason} after sending ${this.#headerBytes} bytes of metadata, which probably exceeds the server's limit`;
       return this.#onOutcome(ownOutcome(Status.RESOURCE_EXHAUSTED, text));
     }
     if (errorCode === ErrorCode.REFUSED_STREAM && this.#repeat()) return;

@@ -34,7 +34,7 @@ export function createClient<Service extends ServiceDefinition>(
 }
 
 const channelKind = {
-  wanted: 'a Channel, as new Channel("host:port") gives',
+  wanted: 'a Channel, such as new Channel("host:port")',
   accepts: (value: unknown) => typeof (value as Channel).start === "function",
 };
 

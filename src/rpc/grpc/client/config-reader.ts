@@ -47,7 +47,7 @@ export class ConfigReader {
   text(name: string): string | undefined {
     const value = this.#get(name);
     if (value === undefined || typeof value === "string") return value;
-    return this.#refuse(name, "a text");
+    return this.#refuse(name, "a string");
   }
 
   boolean(name: string): boolean | undefined {
@@ -59,14 +59,14 @@ export class ConfigReader {
   number(name: string, min: number, max = Number.MAX_VALUE): number {
     const value = this.#get(name);
     if (typeof value === "number" && value >= min && value <= max) return value;
-    const range = max === Number.MAX_VALUE ? `from ${min}` : `from ${min} to ${max}`;
+    const range = max === Number.MAX_VALUE ? `of at least ${min}` : `between ${min} and ${max}`;
     return this.#refuse(name, `a number ${range}`);
   }
 
   count(name: string, min: number): number {
     const value = this.#get(name);
     if (Number.isSafeInteger(value) && (value as number) >= min) return value as number;
-    return this.#refuse(name, `a whole number from ${min}`);
+    return this.#refuse(name, `an integer of at least ${min}`);
   }
 
   /**
@@ -86,12 +86,14 @@ export class ConfigReader {
     if (value === undefined) return undefined;
     const match = typeof value === "string" && /^(\d{0,12}(?:\.\d{0,9})?)s$/.exec(value);
     const seconds = match && match[1] !== "" && match[1] !== "." ? Number(match[1]) : Number.NaN;
-    return Number.isNaN(seconds) ? this.#refuse(name, 'seconds like "1.5s"') : seconds * 1_000;
+    return Number.isNaN(seconds)
+      ? this.#refuse(name, 'a duration such as "1.5s"')
+      : seconds * 1_000;
   }
 
   /** Reads a required duration that must be greater than zero. */
   delayMs(name: string): number {
-    return this.durationMs(name) || this.#refuse(name, 'seconds like "1.5s", more than none');
+    return this.durationMs(name) || this.#refuse(name, 'a positive duration such as "1.5s"');
   }
 
   #get(name: string): unknown {
@@ -106,6 +108,6 @@ export class ConfigReader {
   #refuse(name: string, wanted: string): never {
     const value = this.#get(name);
     const found = value === undefined ? "is missing" : `is ${JSON.stringify(value)}`;
-    return this.fail(name, `${found}, and must be ${wanted}`);
+    return this.fail(name, `${found}, but must be ${wanted}`);
   }
 }

@@ -47,7 +47,7 @@ export interface ConnectionsDependencies {
   readonly startResolver: StartResolver;
 }
 
-export const tooManyText = "too many calls wait for a connection";
+export const tooManyText = "too many calls are waiting for a connection";
 
 export class Connections {
   /** The resolver's service config, or else the channel's default. */
@@ -126,7 +126,7 @@ export class Connections {
     if (known !== "") return known;
     if (!this.isResolved) return "the name has not been resolved yet";
     const tried = [...this.#subchannels].find((one) => one.state === "CONNECTING");
-    if (tried === undefined) return "the balancer has picked no connection";
+    if (tried === undefined) return "the balancer has not picked a connection";
     return `still connecting to ${endpointText(tried.endpoint)}`;
   }
 
@@ -221,7 +221,7 @@ export class Connections {
     try {
       subchannel = this.#balancer.pick(call) ?? undefined;
       if (subchannel !== undefined && !("session" in subchannel)) {
-        throw new TypeError("it picked what is no subchannel");
+        throw new TypeError("pick() returned a value that is not a subchannel");
       }
     } catch (error) {
       call.finishLater(Status.INTERNAL, `the channel's balancer failed: ${textOf(error)}`);
@@ -288,10 +288,10 @@ export class Connections {
   #onResolved(resolution: Resolution): void {
     const { endpoints, serviceConfig } = resolution ?? {};
     if (!Array.isArray(endpoints)) {
-      this.#onResolveFailed("the resolver gave no list of endpoints");
+      this.#onResolveFailed("the resolver did not report an array of endpoints");
       return;
     }
-    this.#failure = endpoints.length === 0 ? "name resolution found no endpoint" : "";
+    this.#failure = endpoints.length === 0 ? "name resolution found no endpoints" : "";
     const isActive = this.#isWanted || this.#balancer.state !== "IDLE";
     try {
       this.#useConfig(serviceConfig);
@@ -405,7 +405,7 @@ export class Connections {
 }
 
 const plainCredentialsText =
-  "the call has credentials and the connection no TLS: use TLS, or set allowPlainCredentials where the network is safe";
+  "cannot send call credentials over a connection without TLS: use TLS, or set allowPlainCredentials on a trusted network";
 
 const deafResolver: Resolver = { resolveNow() {}, close() {} };
 

@@ -51,7 +51,7 @@ export function createConnector(
     const wrapped: ClientHandler = {
       onReady: (session) => onReady(session),
       onClose(session, error) {
-        onLost(error ?? new Error("connection closed before the server's settings came"));
+        onLost(error ?? new Error("connection closed before the server's SETTINGS frame arrived"));
         handler.onClose?.(session, error);
       },
       onGoAway: (session, code, debug) => handler.onGoAway?.(session, code, debug),

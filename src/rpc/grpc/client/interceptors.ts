@@ -69,7 +69,7 @@ export function intercepted(
       if (call instanceof Promise) markHandled(call);
       throw new RpcError(
         Status.INTERNAL,
-        "an interceptor returned no call: return what next() gave",
+        "an interceptor returned no call: it must return the result of next()",
       );
     } catch (error) {
       // The caller has no handle to the call, so it would stay open forever. Defer the

@@ -62,7 +62,7 @@ it("lets the proxy resolve the name, and reports a refusal without the password"
     `proxy ${address} (from https_proxy): it answered 407`,
   );
   expect(await call(server.address, "ann:wrong")).toBe("x");
-  expect(() => openText(server.address, { proxy: "socks5://a" })).toThrow("option proxy");
+  expect(() => openText(server.address, { proxy: "socks5://a" })).toThrow("proxy option");
 });
 
 it("runs TLS through the tunnel and verifies the certificate against the target", async () => {

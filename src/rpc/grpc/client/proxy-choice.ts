@@ -51,7 +51,7 @@ export class ProxyChoice {
       const exceptions = environment[firstSet(exceptionVariables)];
       this.#exceptions = exceptions?.toLowerCase().match(/[^\s,]+/g) ?? [];
     }
-    const source = option === undefined ? variable : "the option proxy";
+    const source = option === undefined ? variable : "the proxy option";
     this.#proxy = parseProxy(text.trim(), source);
     // A general variable may name a kind of proxy that only other programs support, such as SOCKS.
     // Ignore it.

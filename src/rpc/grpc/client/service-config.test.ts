@@ -43,22 +43,25 @@ describe("service config", () => {
     };
     const one = (config: object) => ({ methodConfig: [{ name: [{}], ...config }] });
     const wrong: [unknown, string][] = [
-      ["{", "it is no JSON"],
+      ["{", "it is not valid JSON"],
       [[], "it must be an object"],
-      [{ methodConfig: {} }, "methodConfig is {}, and must be a list"],
-      [one({ timeout: 5 }), 'methodConfig[0].timeout is 5, and must be seconds like "1.5s"'],
+      [{ methodConfig: {} }, "methodConfig is {}, but must be a list"],
+      [one({ timeout: 5 }), 'methodConfig[0].timeout is 5, but must be a duration such as "1.5s"'],
       [one({ timeout: "s" }), "methodConfig[0].timeout is"],
       [one({ waitForReady: "yes" }), "must be true or false"],
-      [one({ retryPolicy: { ...retryPolicy, maxAttempts: 1 } }), "a whole number from 2"],
-      [one({ retryPolicy: { ...retryPolicy, initialBackoff: "0s" } }), "more than none"],
+      [one({ retryPolicy: { ...retryPolicy, maxAttempts: 1 } }), "an integer of at least 2"],
+      [one({ retryPolicy: { ...retryPolicy, initialBackoff: "0s" } }), "a positive duration"],
       [one({ retryPolicy: { ...retryPolicy, maxBackoff: undefined } }), "maxBackoff is missing"],
       [one({ retryPolicy: { ...retryPolicy, retryableStatusCodes: [] } }), "at least one status"],
-      [one({ retryPolicy: { ...retryPolicy, retryableStatusCodes: ["NO"] } }), '"NO", which is no'],
-      [one({ retryPolicy, hedgingPolicy: { maxAttempts: 2 } }), "can not stand beside"],
-      [{ methodConfig: [{ name: [{ method: "a" }] }] }, "name[0].method needs a service"],
-      [{ methodConfig: [{ name: [{}, {}] }] }, "another entry has already named"],
+      [
+        one({ retryPolicy: { ...retryPolicy, retryableStatusCodes: ["NO"] } }),
+        '"NO", which is not a status code',
+      ],
+      [one({ retryPolicy, hedgingPolicy: { maxAttempts: 2 } }), "cannot be combined with"],
+      [{ methodConfig: [{ name: [{ method: "a" }] }] }, "name[0].method requires a service"],
+      [{ methodConfig: [{ name: [{}, {}] }] }, "duplicates the name in another entry"],
       [{ retryThrottling: { maxTokens: 0, tokenRatio: 1 } }, "retryThrottling.maxTokens is 0"],
-      [{ loadBalancingConfig: [{}] }, "loadBalancingConfig[0] must have one name"],
+      [{ loadBalancingConfig: [{}] }, "loadBalancingConfig[0] must have exactly one property"],
     ];
     for (const [config, text] of wrong) {
       expect(() => new CheckedServiceConfig(config as ServiceConfig)).toThrow(text);

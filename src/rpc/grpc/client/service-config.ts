@@ -108,9 +108,10 @@ export class CheckedServiceConfig {
     for (const name of config.list("name")) {
       const service = name.text("service") ?? "";
       const method = name.text("method") ?? "";
-      if (service === "" && method !== "") name.fail("method", "needs a service beside it");
+      if (service === "" && method !== "")
+        name.fail("method", "requires a service in the same entry");
       const key = method === "" ? service : `/${service}/${method}`;
-      if (this.#rules.has(key)) name.fail("", "names what another entry has already named");
+      if (this.#rules.has(key)) name.fail("", "duplicates the name in another entry");
       this.#rules.set(key, rules);
     }
   }
@@ -122,7 +123,7 @@ const attemptsMax = 5;
 function readRules(config: ConfigReader): MethodRules {
   const retry = config.object("retryPolicy");
   const hedging = config.object("hedgingPolicy");
-  if (retry && hedging) config.fail("hedgingPolicy", "can not stand beside a retryPolicy");
+  if (retry && hedging) config.fail("hedgingPolicy", "cannot be combined with retryPolicy");
   return {
     timeoutMs: config.durationMs("timeout"),
     waitForReady: config.boolean("waitForReady"),
@@ -134,7 +135,7 @@ function readRules(config: ConfigReader): MethodRules {
 
 function readRetry(policy: ConfigReader): RepeatPolicy {
   const codes = readCodes(policy, "retryableStatusCodes");
-  if (codes.size === 0) policy.fail("retryableStatusCodes", "must name at least one status");
+  if (codes.size === 0) policy.fail("retryableStatusCodes", "must list at least one status code");
   return {
     attemptsMax: Math.min(attemptsMax, policy.count("maxAttempts", 2)),
     codes,
@@ -162,7 +163,7 @@ function readCodes(policy: ConfigReader, name: string): ReadonlySet<StatusCode> 
   for (const value of policy.values(name)) {
     const code = typeof value === "string" ? Status[value.toUpperCase() as StatusName] : value;
     const isCode = Object.values<unknown>(Status).includes(code);
-    if (!isCode) policy.fail(name, `has ${JSON.stringify(value)}, which is no status`);
+    if (!isCode) policy.fail(name, `contains ${JSON.stringify(value)}, which is not a status code`);
     codes.add(code as StatusCode);
   }
   return codes;
@@ -170,7 +171,8 @@ function readCodes(policy: ConfigReader, name: string): ReadonlySet<StatusCode> 
 
 function readBalancer(entry: ConfigReader): LoadBalancingConfig {
   const [name, ...others] = entry.names();
-  if (name === undefined || others.length > 0) entry.fail("", "must have one name, the balancer's");
+  if (name === undefined || others.length > 0)
+    entry.fail("", "must have exactly one property, the balancer's name");
   entry.object(name as string);
   return entry.value as LoadBalancingConfig;
 }
@@ -182,7 +184,7 @@ function parseJson(text: string): unknown {
     const why = errorText(error);
     throw new StatusError(
       Status.INVALID_ARGUMENT,
-      `Cannot use the service config: it is no JSON: ${why}`,
+      `Cannot use the service config: it is not valid JSON: ${why}`,
     );
   }
 }

@@ -24,7 +24,7 @@ export interface ReflectionOptions {
   readonly descriptors?: Uint8Array | readonly Uint8Array[];
 }
 
-const descriptorSet = { wanted: "the bytes of a file", accepts: ArrayBuffer.isView };
+const descriptorSet = { wanted: "the bytes of a FileDescriptorSet", accepts: ArrayBuffer.isView };
 const optionRules = grpcOptionRules<ReflectionOptions>("ReflectionService", {
   descriptors: Kind.either(descriptorSet, Kind.listOf(descriptorSet)),
 });
@@ -126,7 +126,10 @@ export class ReflectionService {
         return { $case: "allExtensionNumbersResponse", value };
       }
       default:
-        return failure(Status.INVALID_ARGUMENT, "the request asks for nothing that is known here");
+        return failure(
+          Status.INVALID_ARGUMENT,
+          "the reflection request is empty or of an unsupported kind",
+        );
     }
   }
 

@@ -44,7 +44,7 @@ export function chooseResolver(
 ): StartResolver {
   if (typeof target !== "string") {
     if (!Array.isArray(target) || target.some((one) => typeof one !== "string")) {
-      throw invalidTarget(String(target), 'give a string such as "host:port", or an array of them');
+      throw invalidTarget(String(target), 'pass a string such as "host:port", or an array of them');
     }
     parseTargets(target);
     return fixed(target);
@@ -76,7 +76,10 @@ function parseTargetsOr(target: string, resolvers: Resolvers | undefined) {
   } catch (error) {
     const scheme = /^(etcd|portal):\/\//i.exec(target)?.[1];
     if (scheme === undefined || resolvers?.[scheme] !== undefined) throw error;
-    throw invalidTarget(target, "give the channel `resolvers: channelResolvers(client)` for it");
+    throw invalidTarget(
+      target,
+      "this scheme needs the channel option `resolvers: channelResolvers(client)`",
+    );
   }
 }
 

@@ -85,7 +85,7 @@ export class DnsResolver implements Resolver {
     this.#isAsking = true;
     this.#askedMs = clock.now();
     let addresses: readonly string[] = [];
-    let reason = "it has no address";
+    let reason = "the lookup returned no addresses";
     const configRead = this.#config?.refresh();
     try {
       addresses = await hostNames.addressesOf(host);

@@ -142,7 +142,7 @@ describe("service config from DNS", () => {
     const options = { dns: { serviceConfig: true }, serviceConfig: retrying };
     const { answer, channel } = await callShop("grpc_config={", options);
     expect(answer).toBe("yes");
-    expect(channel.statistics().resolutionError).toContain("TXT record: it is no JSON list");
+    expect(channel.statistics().resolutionError).toContain("TXT record: it is not a JSON array");
   });
 });
 
@@ -167,6 +167,6 @@ describe("service config choices", () => {
     expect(() => choose([{ serviceConfig: {}, percentage: 101 }])).toThrow("percentage is 101");
     expect(() => choose([{ percentage: 1 }])).toThrow("choice 1.serviceConfig is missing");
     expect(() => choose([{ serviceConfig: {}, clientLanguage: "go" }])).toThrow("must be a list");
-    expect(() => choose({})).toThrow("no JSON list");
+    expect(() => choose({})).toThrow("not a JSON array");
   });
 });

@@ -114,6 +114,6 @@ function parseList(text: string): readonly unknown[] {
   if (Array.isArray(value)) return value;
   throw new StatusError(
     Status.INVALID_ARGUMENT,
-    "Cannot use the service config of the name's TXT record: it is no JSON list of choices",
+    "Cannot use the service config in the DNS TXT record: it is not a JSON array of choices",
   );
 }

@@ -116,7 +116,7 @@ describe("targets", () => {
   });
 
   it("rejects an unknown scheme or a custom DNS server in the constructor", () => {
-    expect(() => world.open("consul://shop")).toThrow("the scheme is not known");
+    expect(() => world.open("consul://shop")).toThrow("the scheme is unknown");
     expect(() => world.open("etcd:///shop")).toThrow("resolvers: channelResolvers(client)");
     expect(() => world.open("dns://8.8.8.8/shop:80")).toThrow("write dns:///host:port");
   });
@@ -191,7 +191,7 @@ describe("a custom resolver", () => {
     expect(await ask(channel)).toBe("a:1");
     tell();
     await expect(channel.rawUnary("/t.T/Ask", Buffer.alloc(0))).rejects.toThrow(
-      "found no endpoint",
+      "found no endpoints",
     );
     tell("a:1");
     expect(await ask(channel)).toBe("a:1");

@@ -9,7 +9,7 @@ export class Misfit extends Error {
 }
 
 export function misfit(type: string, value: unknown, advice?: string): Misfit {
-  return new Misfit(`is ${type} and can not be ${shown(value)}${advice ? `: ${advice}` : ""}`);
+  return new Misfit(`is ${type} and cannot be ${shown(value)}${advice ? `: ${advice}` : ""}`);
 }
 
 /**
@@ -26,7 +26,9 @@ export const maxDepth = 100;
 
 export function checkDepth(depth: number): void {
   if (depth > maxDepth)
-    throw new Misfit(`lies deeper than ${maxDepth} messages: does something contain itself?`);
+    throw new Misfit(
+      `is nested more than ${maxDepth} messages deep: check for a circular reference`,
+    );
 }
 
 function shown(value: unknown): string {

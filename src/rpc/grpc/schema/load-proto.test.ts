@@ -92,7 +92,7 @@ describe("loadProto", () => {
     };
     for (const [name, values] of Object.entries(wrong)) {
       for (const value of values) {
-        expect(() => type.fromPartial({ [name]: value })).toThrow("can not be");
+        expect(() => type.fromPartial({ [name]: value })).toThrow("cannot be");
       }
     }
     const meant = { orderId: 5, serial: "7", rank: "3", state: 1, note: [1, 2], lines: null };
@@ -141,7 +141,7 @@ describe("loadProto", () => {
   it("names a missing or malformed file and suggests a fix", async () => {
     const failing = async (file: string) => loadProto(file, {}, { disk });
     await expect(failing("protos/nowhere.proto")).rejects.toThrow(
-      "Cannot load protos/nowhere.proto: it is not in protos. Give its folder as one of includeFolders",
+      "Cannot load protos/nowhere.proto: it is not in protos. Add its directory to includeFolders",
     );
     await expect(failing("protos/shop/orders.proto")).rejects.toThrow(
       "Cannot load common/money.proto (imported by protos/shop/orders.proto)",

@@ -66,7 +66,7 @@ const optionRules = grpcOptionRules<LoadProtoOptions>(
     wellKnown: Kind.oneOf("message", "plain"),
     unknownFields: Kind.oneOf("warn", "refuse", "ignore"),
     sources: {
-      wanted: "an object of texts",
+      wanted: "an object whose values are strings",
       accepts: (value) =>
         Kind.object.accepts(value) && Object.values(value as object).every(Kind.text.accepts),
     },
@@ -78,7 +78,7 @@ const optionRules = grpcOptionRules<LoadProtoOptions>(
       ]),
     ),
   },
-  { includeDirs: hint("give includeFolders") },
+  { includeDirs: hint("use includeFolders") },
 );
 
 export interface LoadedMethod extends MethodDefinition {
@@ -137,7 +137,7 @@ export async function loadProto(
 function pathOf(file: string | URL): string {
   if (String(file).startsWith("file:")) return fileURLToPath(file);
   if (typeof file === "string") return file;
-  throw cannotLoad(String(file), "give the path of a .proto file, or its file: URL");
+  throw cannotLoad(String(file), "pass the path or the file: URL of a .proto file");
 }
 
 class ParsedServices implements LoadedProto {
@@ -172,13 +172,16 @@ class ParsedServices implements LoadedProto {
     const ending = [...this.services.values()].filter((one) => one.fullName.endsWith(`.${name}`));
     if (ending.length === 1) return ending[0] as LoadedService;
     const known = [...this.services.keys()].join(", ") || "none";
-    throw new StatusError(Status.NOT_FOUND, `There is no service ${name}. Services: ${known}`);
+    throw new StatusError(
+      Status.NOT_FOUND,
+      `The loaded files define no service ${name}. Services: ${known}`,
+    );
   }
 
   message(name: string): MessageType<LoadedMessage> {
     const type = this.#parsed.root.lookup(name, this.#protobuf.Type);
     if (type !== null) return this.#codecOf(type as protobuf.Type);
-    throw new StatusError(Status.NOT_FOUND, `There is no message ${name}`);
+    throw new StatusError(Status.NOT_FOUND, `The loaded files define no message ${name}`);
   }
 
   #collect(namespace: protobuf.NamespaceBase, services: Map<string, LoadedService>): void {

@@ -121,7 +121,7 @@ circle.all = [circle];
 it.each<[unknown, string]>([
   [
     { all: [{}, { all: [{ small: "abc" }] }] },
-    't.All.all[1].all[0].small is int32 and can not be "abc"',
+    't.All.all[1].all[0].small is int32 and cannot be "abc"',
   ],
   [{ small: 2 ** 31 }, ".small is int32"],
   [{ count: -1 }, ".count is uint32"],
@@ -131,20 +131,20 @@ it.each<[unknown, string]>([
   [{ data: "no base64!" }, ".data is bytes"],
   [{ data: [256] }, ".data is bytes"],
   [{ names: "Ann" }, ".names is repeated"],
-  [{ names: ["a", null] }, ".names[1] is string and can not be null"],
+  [{ names: ["a", null] }, ".names[1] is string and cannot be null"],
   [{ byNumber: { one: "a" } }, '.byNumber["one"] is a key of int32'],
-  [{ street: "a", box: 0 }, ".target is a oneof and can not be both street and box"],
-  [{ all: [new Date()] }, ".all[0] is All and can not be a Date"],
+  [{ street: "a", box: 0 }, ".target is a oneof, so street and box cannot both be set"],
+  [{ all: [new Date()] }, ".all[0] is All and cannot be a Date"],
   [{ at: 1_700_000_000 }, ".at is a Timestamp"],
   [{ at: new Date(Number.NaN) }, ".at is a Timestamp"],
-  [{ span: { minutes: 5 } }, ".span.minutes is no field"],
-  [{ struct: { a: [() => 1] } }, ".struct.a[0] is a value of JSON and can not be a function"],
-  [{ struct: { id: 2n ** 60n } }, ".struct.id is a value of JSON"],
+  [{ span: { minutes: 5 } }, ".span.minutes is not a field"],
+  [{ struct: { a: [() => 1] } }, ".struct.a[0] is a JSON value and cannot be a function"],
+  [{ struct: { id: 2n ** 60n } }, ".struct.id is a JSON value"],
   [{ any: { "@type": "t.Gone" } }, '.any has the @type "t.Gone"'],
-  [{ any: { tagName: "a" } }, 'by "@type"'],
-  [circle, "contain itself"],
-  [{ struct: circle }, "contain itself"],
-  [[{ small: 1 }], "t.All is All and can not be an Array"],
+  [{ any: { tagName: "a" } }, 'Use "@type"'],
+  [circle, "circular reference"],
+  [{ struct: circle }, "circular reference"],
+  [[{ small: 1 }], "t.All is All and cannot be an Array"],
 ])("rejects %o", (given, text) => {
   expect(() => echo(given)).toThrow(text);
 });
@@ -162,9 +162,9 @@ it("warns once about an unknown field, or rejects it if configured to", async ()
   const send = await echoOf("t.Tag");
   for (const one of [send, send, await echoOf("t.Tag", { unknownFields: "ignore" })])
     one({ tagNmae: "a" });
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('"tagNmae" is no field of t.Tag')]]);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('"tagNmae" is not a field of t.Tag')]]);
   const strict = await echoOf("t.All", { unknownFields: "refuse" });
-  expect(() => strict({ all: [{ smal: 1 }] })).toThrow("t.All.all[0].smal is no field");
+  expect(() => strict({ all: [{ smal: 1 }] })).toThrow("t.All.all[0].smal is not a field");
 });
 
 it("serializes 64-bit integers as JSON strings at any depth", () => {
@@ -190,7 +190,7 @@ it("exposes proto2 defaults, but sends them only once they are set", async () =>
   expect(Object.keys(send(came))).toEqual([]);
   came.page = 0;
   expect(send(came)).toEqual({ page: 0 });
-  expect(() => send({ mood: 7 })).toThrow("t.Old.mood is Mood and can not be 7");
+  expect(() => send({ mood: 7 })).toThrow("t.Old.mood is Mood and cannot be 7");
   const holder = await echoOf("t.Holder");
   expect(() => holder({})).toThrow("t.Holder.old is required");
 });

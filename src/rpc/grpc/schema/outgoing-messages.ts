@@ -129,9 +129,7 @@ export class GivenMessages {
     const name = String(url).replace(/^.*\//, "");
     const type = any.lookup(name, this.#protobuf.Type) as protobuf.Type | null;
     if (type === null)
-      throw new Misfit(
-        `has the @type ${JSON.stringify(name)}, which is in none of the loaded files`,
-      );
+      throw new Misfit(`has the @type ${JSON.stringify(name)}, which no loaded file defines`);
     const isWrapped =
       "value" in fields && (type === any || plainFormOf(type.fullName) !== undefined);
     return {
@@ -206,12 +204,12 @@ function onUnknown(plan: Plan, name: string, value: unknown): void {
     return;
   const { fullName, fieldsArray } = plan.type;
   const known = fieldsArray.map((field) => field.name).join(", ") || "none";
-  const advice = plan.isAny ? '. Name the type of what it holds by "@type"' : "";
-  const text = `is no field of ${fullName.slice(1)}, which has ${known}${advice}`;
+  const advice = plan.isAny ? '. Use "@type" to name the type of the packed message' : "";
+  const text = `is not a field of ${fullName.slice(1)} (fields: ${known})${advice}`;
   if (plan.unknownFields === "refuse") throw new Misfit(text);
   plan.unknownFields = "ignore";
   process.emitWarning(
-    `${JSON.stringify(name)} ${text}. It is not sent; see unknownFields of loadProto`,
+    `${JSON.stringify(name)} ${text}. It is not sent. See the unknownFields option of loadProto`,
   );
 }
 
@@ -226,7 +224,7 @@ function checkWhole(plan: Plan, message: LoadedMessage, given: LoadedMessage): v
       if (earlier !== undefined)
         throw within(
           `.${name}`,
-          new Misfit(`is a oneof and can not be both ${earlier} and ${member}`),
+          new Misfit(`is a oneof, so ${earlier} and ${member} cannot both be set`),
         );
       // The last member wins. An earlier one may be dropped if it is empty, or if it is the member
       // that a received message had before the caller modified it.
@@ -236,7 +234,7 @@ function checkWhole(plan: Plan, message: LoadedMessage, given: LoadedMessage): v
 }
 
 function checked(type: string, read: (value: unknown) => unknown): Reader {
-  const advice = type === "bytes" ? "give a Uint8Array, or text in base64" : undefined;
+  const advice = type === "bytes" ? "pass a Uint8Array or a base64 string" : undefined;
   return (value) => {
     const result = value === undefined || value === null ? undefined : read(value);
     if (result === undefined) throw misfit(type, value, advice);
@@ -250,7 +248,7 @@ function listReader(read: Reader): Reader {
     // Treat false as an empty list, so that `condition && items` works.
     if (value === false) return list;
     if (typeof value !== "object" || !(Symbol.iterator in (value as object)))
-      throw misfit("repeated", value, "give an array");
+      throw misfit("repeated", value, "pass an array");
     try {
       for (const item of value as Iterable<unknown>) list.push(read(item, depth));
     } catch (error) {
@@ -272,7 +270,7 @@ function mapReader(keyType: string, read: Reader): Reader {
     const map: LoadedMessage = Object.create(noProperties);
     if (value === false) return map;
     const asMap = !isRecord(value) && types.isMap(value) ? value : undefined;
-    if (!asMap && !isRecord(value)) throw misfit("a map", value, "give an object or a Map");
+    if (!asMap && !isRecord(value)) throw misfit("a map", value, "pass an object or a Map");
     for (const key of asMap ? [...asMap.keys()] : Object.keys(value as object)) {
       const item = asMap ? asMap.get(key) : (value as LoadedMessage)[key as string];
       try {

@@ -57,11 +57,11 @@ export class ProtoFinder {
       if (similar)
         return cannotLoad(
           what,
-          `there is only ${join(dirname(path), similar)}, in other letter case`,
+          `found only ${join(dirname(path), similar)}, which differs in letter case`,
         );
     }
-    const folders = this.#folders.join(", ") || "no include folder";
-    return cannotLoad(what, `it is not in ${folders}. Give its folder as one of includeFolders`);
+    const folders = this.#folders.join(", ") || "any include folder";
+    return cannotLoad(what, `it is not in ${folders}. Add its directory to includeFolders`);
   }
 
   async read(path: string): Promise<Buffer> {
@@ -70,12 +70,14 @@ export class ProtoFinder {
     return withFile(this.#disk, path, "read", async (file) => {
       const size = await file.size();
       if (size > maxFileBytes)
-        throw new Error(`it has ${size} bytes, and the limit is ${maxFileBytes}`);
+        throw new Error(`its size of ${size} bytes exceeds the limit of ${maxFileBytes}`);
       return readAt(file, 0, size);
     }).catch((error: NodeJS.ErrnoException) => {
       throw cannotLoad(
         path,
-        error.code === "EISDIR" ? "it is a folder. Name the files in it" : error.message,
+        error.code === "EISDIR"
+          ? "it is a directory. List the .proto files in it instead"
+          : error.message,
       );
     });
   }

@@ -85,12 +85,12 @@ it("reads files with different encodings and line endings", async () => {
 it("reports why a file cannot be loaded", async () => {
   const at = lay({ "main.proto": "/* one\ntwo */\nmessage {}", "sub/city.proto": city });
   await expect(loadProto(at("main.proto"))).rejects.toThrow("line 3");
-  await expect(loadProto(at("sub"))).rejects.toThrow("it is a folder");
+  await expect(loadProto(at("sub"))).rejects.toThrow("it is a directory");
   await expect(loadProto(at("main.proto"), { includeFolder: "sub" } as object)).rejects.toThrow(
     "did you mean includeFolders",
   );
   if (process.platform === "linux")
-    await expect(loadProto(at("sub/City.proto"))).rejects.toThrow("other letter case");
+    await expect(loadProto(at("sub/City.proto"))).rejects.toThrow("differs in letter case");
 });
 
 it("provides the standard protobuf files", async () => {

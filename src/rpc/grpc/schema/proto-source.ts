@@ -81,7 +81,8 @@ export class ProtoSource {
   }
 
   async #read({ path, name: wished }: FoundFile): Promise<ParsedFile> {
-    if (this.#byName.size >= maxFiles) throw cannotLoad(path, `there are more than ${maxFiles}`);
+    if (this.#byName.size >= maxFiles)
+      throw cannotLoad(path, `the limit of ${maxFiles} files has been reached`);
     const text = parseTextFile(await this.#finder.read(path), path, withoutComments);
     const twin = this.#byText.get(text) ?? this.#versionOf(wished, text);
     if (twin !== undefined) return twin;

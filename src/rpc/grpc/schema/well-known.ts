@@ -5,7 +5,7 @@ import { types } from "node:util";
 import { checkDepth, misfit, within } from "./field-mismatch.ts";
 
 /** A message loaded at run time, as a plain object of its fields. */
-// biome-ignore lint/suspicious/noExplicitAny: nobody knows the type of a field before the file is read
+// biome-ignore lint/suspicious/noExplicitAny: field types are unknown until the file is loaded
 export type LoadedMessage = { [field: string]: any };
 
 export interface PlainForm {
@@ -130,7 +130,7 @@ function timestampOf(value: unknown): unknown {
   throw misfit(
     "a Timestamp",
     value,
-    'give a valid Date, "2030-01-31T12:00:00Z" or { seconds, nanos }',
+    'pass a valid Date, "2030-01-31T12:00:00Z" or { seconds, nanos }',
   );
 }
 
@@ -138,7 +138,7 @@ function durationOf(value: unknown): unknown {
   if (isRecord(value)) return value;
   const [, sign, seconds, fraction = ""] =
     (typeof value === "string" && /^(-?)(\d+)(?:\.(\d{1,9}))?s$/.exec(value)) || [];
-  if (seconds === undefined) throw misfit("a Duration", value, 'give "1.5s" or { seconds, nanos }');
+  if (seconds === undefined) throw misfit("a Duration", value, 'pass "1.5s" or { seconds, nanos }');
   return { seconds: sign + seconds, nanos: (sign ? -1 : 1) * nanosOf(fraction) };
 }
 
@@ -148,7 +148,7 @@ function nanosOf(fraction: string): number {
 
 function structOf(given: unknown, depth: number): MadeFields {
   const value = jsonOf(given);
-  if (!types.isMap(value) && !isRecord(value)) throw misfit("a Struct", given, "give an object");
+  if (!types.isMap(value) && !isRecord(value)) throw misfit("a Struct", given, "pass an object");
   const fields = new Map<unknown, MadeFields>();
   for (const [name, inner] of types.isMap(value) ? value : Object.entries(value)) {
     try {
@@ -183,7 +183,7 @@ function jsonValueOf(given: unknown, depth: number): MadeFields {
     return new MadeFields({ listValue: listOf(value, depth + 1) });
   if (isRecord(value) || types.isMap(value))
     return new MadeFields({ structValue: structOf(value, depth + 1) });
-  throw misfit("a value of JSON", given);
+  throw misfit("a JSON value", given);
 }
 
 /**

@@ -22,7 +22,7 @@ export class HandlerErrors {
   readonly tell = (
     error: unknown,
     method: Pick<MethodInfo, "path">,
-    told = "internal error",
+    statusMessage = "internal error",
   ): void => {
     if (error instanceof AssertionError) {
       process.nextTick(() => {
@@ -31,9 +31,9 @@ export class HandlerErrors {
       return;
     }
     this.#limited.log((suppressed) => {
-      const others = suppressed === 0 ? "" : ` (and ${suppressed} before)`;
+      const others = suppressed === 0 ? "" : ` (${suppressed} earlier warnings suppressed)`;
       const detail = error instanceof Error ? (error.stack ?? error.message) : String(error);
-      const text = `the handler of ${method.path} failed${others}; the client was told "${told}"`;
+      const text = `the handler of ${method.path} failed${others}; the client received "${statusMessage}"`;
       process.emitWarning(text, { type: "HandlerWarning", detail });
     });
   };

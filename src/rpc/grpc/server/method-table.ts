@@ -83,8 +83,9 @@ export class MethodTable {
     // A hand-written grpc-js definition may have a path without a service name.
     const parts = splitPath(path.lastIndexOf("/") === 0 ? `/${path}` : path);
     if (parts === undefined)
-      throw new Error(`Cannot register "${path}": a path is /service/method`);
-    if (this.#methods.has(path)) throw new Error(`Cannot register ${path}: it is taken`);
+      throw new Error(`Cannot register "${path}": the path must have the form /service/method`);
+    if (this.#methods.has(path))
+      throw new Error(`Cannot register ${path}: the method is already registered`);
     const stats = {
       started: 0,
       handled: new Array(17).fill(0),

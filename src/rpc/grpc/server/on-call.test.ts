@@ -99,7 +99,7 @@ describe("onCall", () => {
         one() {
           throw new StatusError(Status.NOT_FOUND, "gone");
         },
-        // biome-ignore lint/correctness/useYield: it fails before
+        // biome-ignore lint/correctness/useYield: this handler fails before its first response
         async *down() {
           throw new StatusError(Status.NOT_FOUND, "gone too");
         },

@@ -38,7 +38,7 @@ export type CallInterceptor = (context: CallContext, next: NextHandler) => Promi
  * call.
  */
 export function onCall(intercept: CallInterceptor): ServerInterceptor {
-  checkArgument("What onCall() is given", Kind.function, intercept);
+  checkArgument("The argument of onCall()", Kind.function, intercept);
   return {
     wrap(method, handler) {
       const streamsRequests = method.kind === "client-stream" || method.kind === "bidi";
@@ -78,7 +78,7 @@ async function interceptReply(
   const given = await intercept(context, (hooks) => markHandled(next(hooks)));
   const answer = given ?? reply;
   if (answer !== undefined) return answer;
-  const text = `an interceptor of ${method.name} gave no reply: call next() or return a message`;
+  const text = `an interceptor of ${method.name} produced no response: call next() or return a message`;
   throw new StatusError(Status.INTERNAL, text);
 }
 

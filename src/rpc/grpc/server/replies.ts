@@ -13,7 +13,7 @@ async function* unwrapped(result: unknown): AsyncGenerator<unknown> {
   const isObject = typeof replies === "object" && replies !== null;
   if (!isObject || !(Symbol.asyncIterator in replies || Symbol.iterator in replies)) {
     throw new TypeError(
-      "The method has a stream of replies: write its handler as `async *name()`, and yield them",
+      "The method returns a stream: write its handler as `async *name()` and yield the responses",
     );
   }
   yield* replies as AsyncIterable<unknown>;

@@ -411,7 +411,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     const { budget } = this.core;
     const bytes = Math.min(length, budget.limitBytes);
     if (!budget.tryAcquire(bytes)) {
-      const text = `grpc: unfinished requests hold more than max (${budget.limitBytes})`;
+      const text = `grpc: unfinished requests exceed the memory limit (${budget.limitBytes} bytes)`;
       return this.failCall(Status.RESOURCE_EXHAUSTED, text);
     }
     this.#waitingBytes = bytes;

@@ -220,10 +220,10 @@ it("statistics: counts calls by method and status, messages and connections", as
 it("registration: rejects a duplicate service and a handler that matches no method", () => {
   const server = new GrpcServer();
   server.addService(TextDefinition, {});
-  expect(() => server.addService(TextDefinition, {})).toThrow("it is registered");
+  expect(() => server.addService(TextDefinition, {})).toThrow("it is already registered");
   const misspelt = { oen: () => "" } as ServiceHandlers<typeof TextDefinition>;
   expect(() => new GrpcServer().addService(TextDefinition, misspelt)).toThrow(
-    "Cannot register service test.Text: it has no method oen, only one, down, up, both",
+    "Cannot register service test.Text: it has no method oen (methods: one, down, up, both)",
   );
 });
 
@@ -248,8 +248,8 @@ it("hides a handler's exception from the client and emits a rate-limited warning
     await expect(client.one("a")).rejects.toMatchObject(failure);
     const texts = warn.mock.calls.map(([text]) => text);
     expect(texts).toEqual([
-      'the handler of /test.Text/One failed; the client was told "internal error"',
-      'the handler of /test.Text/One failed (and 4 before); the client was told "internal error"',
+      'the handler of /test.Text/One failed; the client received "internal error"',
+      'the handler of /test.Text/One failed (4 earlier warnings suppressed); the client received "internal error"',
     ]);
     expect(warn.mock.calls[0]?.[1]).toMatchObject({
       detail: expect.stringContaining("TypeError: secret"),

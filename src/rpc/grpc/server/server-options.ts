@@ -66,7 +66,7 @@ export type GrpcListenOptions = Omit<ListenOptions, "onGrpcStream" | "sessionEve
  * call through even if it was meant to authenticate them.
  */
 const interceptorKind = {
-  wanted: "what onCall(fn) gives, or an object with begin, wrap, wrapUnary or wrapStream",
+  wanted: "the result of onCall(fn), or an object with begin, wrap, wrapUnary or wrapStream",
   accepts(value: unknown) {
     // Accept false, so that `condition && interceptor` works.
     if (value === false) return true;
@@ -108,7 +108,7 @@ export const serverRules = grpcOptionRules<GrpcServerOptions>(
   {
     ...grpcJsAdvice,
     ...Object.fromEntries(
-      ["port", "host", "tls", "http2Options"].map((name) => [name, hint("give it to listen()")]),
+      ["port", "host", "tls", "http2Options"].map((name) => [name, hint("pass it to listen()")]),
     ),
   },
 );
@@ -139,7 +139,7 @@ export const listenRules = grpcOptionRules<GrpcListenOptions & NetworkListenOpti
   {
     ...tlsAdvice,
     credentials: insteadOf("tls"),
-    address: insteadOf("port", "give host and port"),
-    keepalive: hint("give it to the server"),
+    address: insteadOf("port", "use host and port"),
+    keepalive: hint("pass it to the server's constructor"),
   },
 );

@@ -42,7 +42,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
       const handler = (method.stream as RawStreamOpener)(this);
       if (this.isOpen && (typeof handler !== "object" || handler instanceof Promise)) {
         this.guard(handler);
-        throw new TypeError("The opener of a stream must return its handler, and no promise");
+        throw new TypeError("A stream opener must return its handler synchronously, not a promise");
       }
       this.#handler = handler;
       this.#isQuiet = handler?.isQuiet === true;

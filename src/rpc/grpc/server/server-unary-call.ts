@@ -220,4 +220,4 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
 const noBytes = Buffer.alloc(0);
 /** A quarter of the buffered output at which a connection is over its limit. */
 const congestedBytes = 16 * 1024 * 1024;
-const tooMuchUnread = "too many bytes of earlier replies have not been read";
+const tooMuchUnread = "the client has too many unread response bytes on this connection";

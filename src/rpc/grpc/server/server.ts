@@ -129,7 +129,7 @@ export class GrpcServer {
     checkArgument("The service to register", serviceKind, service);
     checkArgument(`The handlers of ${service.fullName}`, handlersKind, handlers);
     if (this.#services.has(service.fullName)) {
-      throw new Error(`Cannot register service ${service.fullName}: it is registered`);
+      throw new Error(`Cannot register service ${service.fullName}: it is already registered`);
     }
     const byName = handlers as Record<string, AnyHandler | undefined>;
     refuseStrayHandlers(service, byName);
@@ -257,7 +257,7 @@ export class GrpcServer {
     if (this.#expectsTls && given?.tls === undefined) {
       throw new StatusError(
         Status.INVALID_ARGUMENT,
-        "Cannot listen: tls is not an option of a server; give it to listen()",
+        "Cannot listen: tls is not a server option, so pass it to listen()",
       );
     }
     const admits = guarded(options.onSession, false);
@@ -382,7 +382,7 @@ function checkedObserver(observer: CallObserver): CallObserver {
   if (typeof observer?.onEnd === "function") return observer;
   if (observer instanceof Promise) markHandled(observer);
   throw new TypeError(
-    "begin() of an interceptor must return an observer or nothing, and no promise",
+    "An interceptor's begin() must return an observer or undefined, not a promise",
   );
 }
 
@@ -402,7 +402,7 @@ function refuseStrayHandlers(
   if (stray === undefined) return;
   const known = Object.keys(service.methods).join(", ");
   const name = service.fullName;
-  throw new Error(`Cannot register service ${name}: it has no method ${stray}, only ${known}`);
+  throw new Error(`Cannot register service ${name}: it has no method ${stray} (methods: ${known})`);
 }
 
 /**

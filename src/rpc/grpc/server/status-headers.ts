@@ -36,7 +36,7 @@ export function statusHeaders(
     const note = tooMuchMetadataText(usedBytes + trailerBytes, limitBytes);
     return code === Status.OK
       ? statusHeaders(before, Status.RESOURCE_EXHAUSTED, note, [], limitBytes)
-      : statusHeaders(before, code, `${message} (without trailers: ${note})`, [], limitBytes);
+      : statusHeaders(before, code, `${message} (trailers dropped: ${note})`, [], limitBytes);
   }
   if (text === "") return [...head, ...trailers];
   const maxBytes = Number.isFinite(limitBytes) ? roomBytes : maxUnnamedTextBytes;
@@ -59,7 +59,7 @@ export function limitOfClient(
 }
 
 export function tooMuchMetadataText(bytes: number, limitBytes: number): string {
-  return `trying to send metadata larger than the client takes (${bytes} vs. ${limitBytes})`;
+  return `trying to send metadata larger than the client's limit (${bytes} vs. ${limitBytes})`;
 }
 
 /**
@@ -68,7 +68,7 @@ export function tooMuchMetadataText(bytes: number, limitBytes: number): string {
  */
 function shortened(text: string, maxBytes: number): string {
   if (text.length <= maxBytes) return text;
-  const mark = "... (cut short)";
+  const mark = "... (truncated)";
   let end = Math.max(0, maxBytes - mark.length);
   while (
     text[end - 1] === "%" ||

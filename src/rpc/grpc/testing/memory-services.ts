@@ -74,7 +74,7 @@ export class MemoryServices implements Network {
   }
 
   listen(): Promise<never> {
-    return Promise.reject(new Error("use serve()"));
+    return Promise.reject(new Error("MemoryServices cannot listen: use serve()"));
   }
 
   async connect({ host, port, path }: NetworkConnectOptions): Promise<Connection> {
