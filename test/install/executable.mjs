@@ -35,7 +35,7 @@ export async function checkExecutable(builder) {
     // So much is merged by the thread, whose failure this would tell.
     writeFileSync(join(folder, "value"), "v".repeat(1_200_000));
     await shell.run("portal put large < value && portal snapshot save flushed.db && portal defrag");
-    assert.doesNotMatch(etcd.output(), /could not be merged/);
+    assert.doesNotMatch(etcd.output(), /LSM compaction failed/);
     await shell.run("portal user add root:secret && portal auth enable");
     assert.equal(await shell.run("portal --user root:secret get greeting"), "greeting\nhello\n");
   } finally {

@@ -109,7 +109,7 @@ describe("restore", () => {
     [["restore", "a", "--name=m2", "--initial-cluster=m1=http://a:1"], 1, "find local name"],
     [["restore", "/nowhere/a", "--data-dir=/nowhere/b"], 1, "no such file"],
     [["status"], 128, "requires exactly one argument"],
-    [["status", "/nowhere/a"], 1, "can not open the database file"],
+    [["status", "/nowhere/a"], 1, "cannot open the database file"],
     [["save"], 128, "expects one argument"],
   ])("%j ends with %d", async (argv, exitCode, message) => {
     const result = await run(...argv);

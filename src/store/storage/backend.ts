@@ -240,7 +240,7 @@ export class WriteBatch {
   #add(table: TableName, key: Uint8Array, value: Uint8Array | undefined, replacedBytes: number) {
     assert(
       key.length > 0 && key.length <= maxBackendKeyBytes,
-      "a key of this length cannot be stored",
+      "key length is out of range for the backend",
     );
     const rows = this.tables.get(table) ?? new BatchRows();
     if (rows.count === 0) this.tables.set(table, rows);

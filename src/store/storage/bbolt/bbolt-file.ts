@@ -168,10 +168,10 @@ export class BboltFile {
     for (let depth = 0; depth <= maxDepth; depth++) {
       const { header, entries } = await this.#source.read(pageId);
       if (header.isLeaf) {
-        if (entries.bucketCount > 0) throw damaged(pageId, "a bucket inside a bucket");
+        if (entries.bucketCount > 0) throw damaged(pageId, "unexpected nested bucket");
         return entries;
       }
-      if (entries.count === 0) throw damaged(pageId, "a branch without children");
+      if (entries.count === 0) throw damaged(pageId, "a branch page has no children");
       pageId = entries.children[choose(entries)] as number;
       this.#source.checkId(pageId, header.pageId);
     }
@@ -181,11 +181,11 @@ export class BboltFile {
   #inlineLeaf(bytes: Buffer): Entries {
     const entries = new Entries(bytes);
     const pageId = this.#meta.rootPage;
-    if (bytes.length < pageHeaderBytes) throw damaged(pageId, "a bucket's entry is too short");
+    if (bytes.length < pageHeaderBytes) throw damaged(pageId, "a bucket entry is too short");
     const header = parseHeader(bytes, 0, 0);
-    if (!header.isLeaf) throw damaged(pageId, "a bucket's entry holds a branch");
+    if (!header.isLeaf) throw damaged(pageId, "an inline bucket holds a branch page");
     entries.append(0, bytes.length, { ...header, pageId });
-    if (entries.bucketCount > 0) throw damaged(pageId, "a bucket inside a bucket");
+    if (entries.bucketCount > 0) throw damaged(pageId, "unexpected nested bucket");
     return entries;
   }
 }
@@ -215,7 +215,7 @@ class BucketTree {
     // Rejecting empty pages bounds the walk: a corrupt tree could otherwise point to the same empty
     // page any number of times.
     const isMissing = entries.count === 0 && (depth > 0 || !header.isLeaf);
-    if (isMissing) throw damaged(pageId, "a page without entries");
+    if (isMissing) throw damaged(pageId, "the page has no entries");
     for (const child of entries.children) {
       this.#source.checkId(child, pageId);
       await this.#readPage(child, depth + 1);
@@ -224,16 +224,17 @@ class BucketTree {
   }
 
   #addBuckets(pageId: number, entries: Entries): void {
-    if (entries.bucketCount < entries.count) throw damaged(pageId, "a record outside of buckets");
+    if (entries.bucketCount < entries.count)
+      throw damaged(pageId, "a record is outside of any bucket");
     for (let index = 0; index < entries.count; index++) {
       const name = Buffer.from(entries.key(index));
       const value = entries.value(index);
-      if (value.length < bucketHeaderBytes) throw damaged(pageId, "a bucket's entry is too short");
+      if (value.length < bucketHeaderBytes) throw damaged(pageId, "a bucket entry is too short");
       const rootPage = readUint64Le(value, 0);
       if (rootPage > 0) this.#source.checkId(rootPage, pageId);
       const root = rootPage > 0 ? rootPage : Buffer.from(value.subarray(bucketHeaderBytes));
       if (this.#lastName !== undefined && compareBytes(this.#lastName, name) >= 0) {
-        throw damaged(pageId, "its keys are not above those before");
+        throw damaged(pageId, "its keys do not follow the preceding keys in order");
       }
       this.#lastName = name;
       this.#buckets.set(name.toString("latin1"), { name, root });
@@ -249,7 +250,7 @@ async function openForReading(disk: Disk, path: string): Promise<DiskFile> {
     const isMissing = (error as NodeJS.ErrnoException).code === "ENOENT";
     const code = isMissing ? Status.NOT_FOUND : Status.UNKNOWN;
     const reason = errorText(error);
-    throw new StatusError(code, `can not open the database file: ${reason}`, { cause: error });
+    throw new StatusError(code, `cannot open the database file: ${reason}`, { cause: error });
   }
 }
 
@@ -271,7 +272,7 @@ async function readMeta(file: DiskFile): Promise<Meta> {
   if (best === undefined) throw damagedFile(`page 0: ${first}`);
   const pages = Math.floor(fileBytes / best.pageSizeBytes);
   if (best.pageEnd > pages) {
-    throw damagedFile(`it has ${pages} whole pages of the ${best.pageEnd} that it should have`);
+    throw damagedFile(`the file is truncated: it has ${pages} of ${best.pageEnd} pages`);
   }
   return best;
 }
@@ -281,7 +282,7 @@ async function readMetaAt(
   position: number,
   fileBytes: number,
 ): Promise<Meta | string> {
-  if (position + metaReadBytes > fileBytes) return "the file ends before it";
+  if (position + metaReadBytes > fileBytes) return "the file is too short to contain the page";
   const bytes = Buffer.alloc(metaReadBytes);
   await readExactly(file, bytes, position, position === 0 ? 0 : 1);
   return decodeMetaPage(bytes);

@@ -73,7 +73,10 @@ export class BboltWriter {
   /** Creates the file. Rejects with the operating system's error. */
   static async create(options: BboltWriterOptions): Promise<BboltWriter> {
     const chunkBytes = options.chunkBytes ?? chunkBytesDefault;
-    assert(chunkBytes > 0 && chunkBytes % pageSizeBytes === 0, "chunks are whole pages");
+    assert(
+      chunkBytes > 0 && chunkBytes % pageSizeBytes === 0,
+      "chunkBytes must be a multiple of the page size",
+    );
     const file = await options.disk.open(options.path, "create-exclusive");
     const output = new ChunkOutput(file, firstDataPage * pageSizeBytes, chunkBytes);
     // An empty freelist saves bbolt from scanning the file for free pages when it opens it.
@@ -93,12 +96,15 @@ export class BboltWriter {
    * name only once.
    */
   bucket(name: string | Uint8Array): BboltBucket {
-    assert(!this.#isEnded, "the file is finished");
+    assert(!this.#isEnded, "the file is already finished");
     this.#endBucket();
     const bytes = Buffer.from(name);
-    assert(bytes.length > 0 && bytes.length <= maxKeyBytes, "a bucket's name has 1 to 32768 bytes");
+    assert(
+      bytes.length > 0 && bytes.length <= maxKeyBytes,
+      "a bucket name must have 1 to 32768 bytes",
+    );
     const isNew = this.#buckets.every((bucket) => !bucket.name.equals(bytes));
-    assert(isNew, "a bucket is written twice");
+    assert(isNew, "a bucket must not be written twice");
     const bucket = new OpenBucket(this.#tree, this.#output);
     this.#open = { name: bytes, bucket };
     return bucket;
@@ -117,7 +123,7 @@ export class BboltWriter {
    * partial file.
    */
   async finish(): Promise<{ readonly sizeBytes: number }> {
-    assert(!this.#isEnded, "the file is finished");
+    assert(!this.#isEnded, "the file is already finished");
     this.#endBucket();
     this.#isEnded = true;
     this.#buckets.sort((a, b) => compareBytes(a.name, b.name));
@@ -200,10 +206,10 @@ class OpenBucket implements BboltBucket {
     valueStart: number,
     valueEnd: number,
   ): boolean {
-    assert(!this.#isEnded, "another bucket has begun");
+    assert(!this.#isEnded, "cannot add to a bucket after another bucket has begun");
     const keySize = keyEnd - keyStart;
-    assert(keySize > 0 && keySize <= maxKeyBytes, "a key has 1 to 32768 bytes");
-    assert(valueEnd - valueStart <= maxValueBytes, "a value has at most 2^31 - 2 bytes");
+    assert(keySize > 0 && keySize <= maxKeyBytes, "a key must have 1 to 32768 bytes");
+    assert(valueEnd - valueStart <= maxValueBytes, "a value must have at most 2^31 - 2 bytes");
     this.#tree.add(0, key, keyStart, keyEnd, value, valueStart, valueEnd);
     return !this.#output.isBehind;
   }

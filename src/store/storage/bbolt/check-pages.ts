@@ -29,7 +29,7 @@ export class PageSet {
    * the pages exist.
    */
   add(pageId: number, count: number): void {
-    assert(pageId + count <= this.#end, "a page outside the file");
+    assert(pageId + count <= this.#end, "page id is outside the file");
     for (let id = pageId; id < pageId + count; id++) {
       const bit = 1 << (id & 7);
       const bits = this.#bits[id >>> 3] as number;
@@ -63,7 +63,7 @@ export async function checkFreePages(
   if (freelistPage === undefined) return used.missing().count;
   const freePages = await readFreelist(source, freelistPage, used);
   const missing = used.missing();
-  if (missing.count > 0) throw damaged(missing.first, "nothing leads to it and it is not free");
+  if (missing.count > 0) throw damaged(missing.first, "it is unreachable and not in the freelist");
   return freePages;
 }
 
@@ -71,7 +71,7 @@ async function readFreelist(source: PageSource, pageId: number, used: PageSet): 
   source.checkId(pageId, 0);
   const head = await source.readBytes(pageId, pageHeaderBytes + idBytes);
   const isList = readUint64Le(head, 0) === pageId && head.readUInt16LE(8) === PageKind.freelist;
-  if (!isList) throw damaged(pageId, "it is not the list of free pages");
+  if (!isList) throw damaged(pageId, "it is not a freelist page");
   const overflow = head.readUInt32LE(12);
   const roomBytes = source.checkOverflow({ pageId, isLeaf: false, count: 0, overflow });
   used.add(pageId, overflow + 1);
@@ -79,7 +79,8 @@ async function readFreelist(source: PageSource, pageId: number, used: PageSet): 
   const isLong = shortCount === countInList;
   const count = isLong ? readUint64Le(head, pageHeaderBytes) : shortCount;
   const start = pageHeaderBytes + (isLong ? idBytes : 0);
-  if (start + count * idBytes > roomBytes) throw damaged(pageId, `it has no room for ${count} ids`);
+  if (start + count * idBytes > roomBytes)
+    throw damaged(pageId, `it is too small for ${count} page ids`);
   const end = start + count * idBytes;
   for (let at = 0; at < end; at += maxReadBytes) {
     const firstPage = pageId + at / source.pageSizeBytes;

@@ -101,7 +101,7 @@ export class ChunkOutput {
   #turn(): void {
     const position = this.#chunkPosition;
     if (this.#failure === undefined) {
-      assert(this.#queue.length < maxQueued, "the writer did not wait for its output");
+      assert(this.#queue.length < maxQueued, "the writer ignored backpressure from its output");
       this.#queue.push({ chunk: this.#chunk, end: this.#filled, position });
       this.#chunk = this.#spare.pop() ?? Buffer.allocUnsafe(this.#chunkBytes);
       if (!this.#isWriting) void this.#writeQueue();

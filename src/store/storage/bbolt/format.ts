@@ -92,7 +92,7 @@ export function encodeMetaPage(meta: Meta): Buffer {
  */
 export function decodeMetaPage(page: Buffer): Meta | string {
   const at = pageHeaderBytes;
-  if (page.length < at + metaBytes) return "the file ends within it";
+  if (page.length < at + metaBytes) return "the file ends inside the page";
   if (page.readUInt32LE(at) !== magic) return "the magic number is wrong";
   const version = page.readUInt32LE(at + 4);
   if (version !== formatVersion) return `format version ${version} is unknown`;

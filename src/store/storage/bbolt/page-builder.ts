@@ -54,7 +54,7 @@ export class PageBuilder {
   }
 
   get firstKeyEnd(): number {
-    assert(this.#count > 0, "a page without entries has no first key");
+    assert(this.#count > 0, "an empty page has no first key");
     const sizeAt = pageHeaderBytes + (this.#isLeaf ? 8 : 4);
     return this.#view.getUint32(sizeAt, true);
   }
@@ -167,7 +167,10 @@ export class PageBuilder {
   }
 
   #takeLast(): { key: Buffer; pageId: number } {
-    assert(!this.#isLeaf && this.#count > 1, "nothing to keep back");
+    assert(
+      !this.#isLeaf && this.#count > 1,
+      "only a branch with several children can hold one back",
+    );
     const { keyStart, keyEnd, at } = this.#last();
     const key = Buffer.from(this.#bytes.subarray(keyStart, keyEnd));
     const pageId =

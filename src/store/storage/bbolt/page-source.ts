@@ -42,7 +42,7 @@ export class PageSource {
     if (tableBytes(header) > bytes.length) bytes = await this.#readMore(header, roomBytes);
     const claimed = claimedBytes(bytes, 0, header);
     if (claimed > bytes.length) {
-      if (claimed > roomBytes) throw damaged(pageId, "an entry leaves the page");
+      if (claimed > roomBytes) throw damaged(pageId, "an entry extends beyond the page");
       bytes = await this.readBytes(pageId, claimed);
     }
     const entries = new Entries(bytes);
@@ -53,7 +53,7 @@ export class PageSource {
   /** Throws if `pageId` does not exist. The error names `parent`, the page that refers to it. */
   checkId(pageId: number, parent: number): void {
     if (pageId < firstDataPage || pageId >= this.pageEnd) {
-      throw damaged(parent, `it leads to page ${pageId} of ${this.pageEnd}`);
+      throw damaged(parent, `it points to page ${pageId}, but the file has ${this.pageEnd} pages`);
     }
   }
 
@@ -64,7 +64,7 @@ export class PageSource {
   checkOverflow(header: PageHeader): number {
     const { pageId, overflow } = header;
     if (pageId + overflow >= this.pageEnd) {
-      throw damaged(pageId, `it claims ${overflow} pages more than there are`);
+      throw damaged(pageId, `its ${overflow} overflow pages extend beyond the end of the file`);
     }
     return (overflow + 1) * this.pageSizeBytes;
   }
@@ -74,7 +74,7 @@ export class PageSource {
    * that they exist.
    */
   async readBytes(pageId: number, count: number): Promise<Buffer> {
-    if (count > maxPageBytes) throw damaged(pageId, `it claims ${count} bytes`);
+    if (count > maxPageBytes) throw damaged(pageId, `its size of ${count} bytes exceeds the limit`);
     const bytes = Buffer.allocUnsafeSlow(count);
     await this.readInto(bytes, pageId);
     return bytes;
@@ -86,7 +86,8 @@ export class PageSource {
 
   async #readMore(header: PageHeader, roomBytes: number): Promise<Buffer> {
     const needed = tableBytes(header);
-    if (needed > roomBytes) throw damaged(header.pageId, "its table leaves the page");
+    if (needed > roomBytes)
+      throw damaged(header.pageId, "its element table extends beyond the page");
     return this.readBytes(header.pageId, needed);
   }
 }
@@ -103,9 +104,9 @@ export async function readExactly(
     count = await file.read(target, position);
   } catch (error) {
     const cause = errorText(error);
-    throw new StatusError(Status.DATA_LOSS, `can not read page ${pageId}: ${cause}`, {
+    throw new StatusError(Status.DATA_LOSS, `cannot read page ${pageId}: ${cause}`, {
       cause: error,
     });
   }
-  if (count < target.length) throw damaged(pageId, "the file ends within it");
+  if (count < target.length) throw damaged(pageId, "the file ends inside the page");
 }

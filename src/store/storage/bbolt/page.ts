@@ -26,10 +26,10 @@ export interface PageHeader {
  */
 export function parseHeader(bytes: Buffer, at: number, pageId: number): PageHeader {
   const written = readUint64Le(bytes, at);
-  if (written !== pageId) throw damaged(pageId, `it says that it is page ${written}`);
+  if (written !== pageId) throw damaged(pageId, `its header has the page id ${written}`);
   const kind = bytes.readUInt16LE(at + 8);
   if (kind !== PageKind.leaf && kind !== PageKind.branch) {
-    throw damaged(pageId, `kind 0x${kind.toString(16)} where a leaf or branch should be`);
+    throw damaged(pageId, `expected a leaf or branch page, found kind 0x${kind.toString(16)}`);
   }
   const isLeaf = kind === PageKind.leaf;
   const count = bytes.readUInt16LE(at + 10);
@@ -81,7 +81,7 @@ export class Entries {
   append(start: number, end: number, header: PageHeader): void {
     const { pageId, isLeaf, count } = header;
     const tableEnd = start + tableBytes(header);
-    if (tableEnd > end) throw damaged(pageId, `it has no room for ${count} entries`);
+    if (tableEnd > end) throw damaged(pageId, `it is too small for ${count} entries`);
     this.#reserve(count);
     for (let at = start + pageHeaderBytes; at < tableEnd; at += elementBytes) {
       if (isLeaf) this.#appendRecord(at, tableEnd, end, pageId);
@@ -137,10 +137,12 @@ export class Entries {
     const keyStart = at + view.getUint32(at + 4, true);
     const keyEnd = keyStart + view.getUint32(at + 8, true);
     const valueEnd = keyEnd + view.getUint32(at + 12, true);
-    if (keyStart < tableEnd || valueEnd > end) throw damaged(pageId, "an entry leaves the page");
+    if (keyStart < tableEnd || valueEnd > end)
+      throw damaged(pageId, "an entry extends beyond the page");
     if (keyEnd === keyStart) throw damaged(pageId, "an entry has no key");
     if (flags === bucketFlag) this.bucketCount++;
-    else if (flags !== 0) throw damaged(pageId, `an entry has the flags 0x${flags.toString(16)}`);
+    else if (flags !== 0)
+      throw damaged(pageId, `an entry has the unknown flags 0x${flags.toString(16)}`);
     this.#push(keyStart, keyEnd, valueEnd);
   }
 
@@ -148,7 +150,8 @@ export class Entries {
     const view = this.#view;
     const keyStart = at + view.getUint32(at, true);
     const keyEnd = keyStart + view.getUint32(at + 4, true);
-    if (keyStart < tableEnd || keyEnd > end) throw damaged(pageId, "an entry leaves the page");
+    if (keyStart < tableEnd || keyEnd > end)
+      throw damaged(pageId, "an entry extends beyond the page");
     if (keyEnd === keyStart) throw damaged(pageId, "an entry has no key");
     this.children.push(readUint64Le(this.bytes, at + 8));
     this.#push(keyStart, keyEnd, keyEnd);
@@ -174,7 +177,7 @@ export class Entries {
       const start = bounds[slot] as number;
       const end = bounds[slot + 1] as number;
       if (compareRanges(bytes, beforeStart, beforeEnd, bytes, start, end) >= 0) {
-        throw damaged(pageId, "its keys do not ascend");
+        throw damaged(pageId, "its keys are not in ascending order");
       }
     }
   }

@@ -34,7 +34,7 @@ export class TreeBuilder {
     valueEnd: number,
   ): void {
     const leaf = this.#leaf;
-    assert(leaf.isAscending(key, keyStart, keyEnd), "keys must ascend");
+    assert(leaf.isAscending(key, keyStart, keyEnd), "keys must be added in ascending order");
     const size = elementBytes + keyEnd - keyStart + valueEnd - valueStart;
     if (leaf.count > 0 && leaf.sizeBytes + size > pageSizeBytes) this.#emit(0, false);
     leaf.addRecord(flags, key, keyStart, keyEnd, value, valueStart, valueEnd);

@@ -151,7 +151,7 @@ export class TreeScan {
    */
   #push(page: LoadedPage, parent: Step | undefined, limit: Buffer | undefined): void {
     const { header, entries } = page;
-    if (entries.count === 0) throw damaged(header.pageId, "a branch without children");
+    if (entries.count === 0) throw damaged(header.pageId, "a branch page has no children");
     if (this.#stack.length >= maxDepth) throw damaged(header.pageId, "the tree is too deep");
     checkBounds(entries, 0, header.pageId, parent, limit);
     let index = 0;
@@ -170,12 +170,11 @@ export class TreeScan {
     parent: Step | undefined,
     limit: Buffer | undefined,
   ): void {
-    if (entries.count === first) throw damaged(pageId, "a leaf without entries");
-    if (entries.bucketCount > 0)
-      throw damaged(pageId, "a bucket inside a bucket, which etcd has not");
+    if (entries.count === first) throw damaged(pageId, "a leaf page has no entries");
+    if (entries.bucketCount > 0) throw damaged(pageId, "unexpected nested bucket");
     checkBounds(entries, first, pageId, parent, limit);
     if (this.#lastKey !== undefined && entries.compareKey(first, this.#lastKey) <= 0) {
-      throw damaged(pageId, "its keys are not above those before");
+      throw damaged(pageId, "its keys do not follow the preceding keys in order");
     }
     this.#lastKey = Buffer.from(entries.key(entries.count - 1));
   }
@@ -212,10 +211,10 @@ function checkBounds(
   if (parent !== undefined) {
     const lower = parent.page.entries.key(parent.index);
     if (entries.compareKey(first, lower) < 0) {
-      throw damaged(pageId, "its keys are below what its parent says");
+      throw damaged(pageId, "its keys are below the range that its parent assigns to it");
     }
   }
   if (limit !== undefined && entries.compareKey(entries.count - 1, limit) >= 0) {
-    throw damaged(pageId, "its keys are above what its parent says");
+    throw damaged(pageId, "its keys are above the range that its parent assigns to it");
   }
 }

@@ -71,11 +71,11 @@ test("without room for the copy it is refused, and stays as it was", async () =>
 
 test("a file that is no database any more is refused and named", async () => {
   for (const [bytes, reason] of [
-    [Buffer.from(released).fill(0xa5, 0, 8192), "does not begin as a database"],
-    [Buffer.from(released).fill(0, 4096, 8192), "first pages"],
-    [Buffer.from(released).fill(0, 8192), "not the one that belongs there"],
-    [released.subarray(0, 100), "cut short"],
-    [released.subarray(0, 8192), "cut short"],
+    [Buffer.from(released).fill(0xa5, 0, 8192), "does not start with a Portal database header"],
+    [Buffer.from(released).fill(0, 4096, 8192), "a meta page is invalid"],
+    [Buffer.from(released).fill(0, 8192), "wrong number or kind"],
+    [released.subarray(0, 100), "truncated"],
+    [released.subarray(0, 8192), "truncated"],
   ] as const) {
     const disk = await diskWith(bytes);
     await expect(open(disk)).rejects.toThrow(new RegExp(`/m/db is damaged at byte .*${reason}`));

@@ -17,7 +17,7 @@ export function copyLmdb(disk: Disk, path: string, backend: Backend): Promise<vo
     for (const [name, rows] of new LmdbFile(path, await file.size(), file).tables()) {
       const table = tableNames.find((one) => one === name);
       if (table === undefined)
-        throw new DatabaseDamagedError(path, 0, "it has a table that no Portal made");
+        throw new DatabaseDamagedError(path, 0, "it contains an unknown table");
       for (const [key, value] of rows) {
         batch.put(table, key, value);
         if (batch.bytes < batchBytes && batch.rows < batchRows) continue;

@@ -49,7 +49,11 @@ export class LmdbFile {
     this.#file = file;
     const first = this.#meta(0);
     this.#pageBytes = first.readUInt32LE(metaAt.pageBytes);
-    this.#require(this.#pageBytes >= 512 && this.#pageBytes <= 65_536, 0, "its pages have no size");
+    this.#require(
+      this.#pageBytes >= 512 && this.#pageBytes <= 65_536,
+      0,
+      "the page size is invalid",
+    );
     const second = this.#meta(this.#pageBytes);
     const isFirst = numberAt(first, metaAt.transaction) >= numberAt(second, metaAt.transaction);
     this.#mainTree = (isFirst ? first : second).subarray(
@@ -66,7 +70,7 @@ export class LmdbFile {
   }
 
   *#rowsOf(tree: Buffer): Generator<LmdbRow> {
-    this.#require(tree.length === treeAt.end, 0, "a table has no tree");
+    this.#require(tree.length === treeAt.end, 0, "a table's tree record is invalid");
     const depth = tree.readUInt16LE(treeAt.depth);
     const root = depth === 0 ? 0 : numberAt(tree, treeAt.root) * this.#pageBytes;
     this.#require(depth <= maxDepth, root, "a tree is too deep");
@@ -84,7 +88,7 @@ export class LmdbFile {
     this.#require(
       rows === numberAt(tree, treeAt.rows),
       root,
-      "a tree has not as many rows as it should",
+      "a tree's row count does not match its record",
     );
   }
 
@@ -105,7 +109,7 @@ export class LmdbFile {
     this.#require(
       count > 0 && pageAt.end + 2 * count <= page.length,
       offset,
-      "a page's list does not fit",
+      "a page's node count is invalid",
     );
     return Array.from({ length: count }, (_, at) => {
       const node = page.subarray(pageAt.end + page.readUInt16LE(pageAt.end + 2 * at));
@@ -138,7 +142,7 @@ export class LmdbFile {
     const page = this.#read(offset, pageAt.end + contentBytes);
     const isInPlace = numberAt(page, pageAt.number) * this.#pageBytes === offset;
     const isOfKind = (page.readUInt16LE(pageAt.flags) & kindMask) === kind;
-    this.#require(isInPlace && isOfKind, offset, "the page is not the one that belongs there");
+    this.#require(isInPlace && isOfKind, offset, "a page has the wrong number or kind");
     return page;
   }
 
@@ -147,14 +151,18 @@ export class LmdbFile {
     const isMeta =
       meta.readUInt32LE(metaAt.magic) === magic &&
       meta.readUInt16LE(metaAt.version) === dataVersion;
-    this.#require(isMeta, offset, "its first pages are not a database's");
+    this.#require(isMeta, offset, "a meta page is invalid");
     return meta;
   }
 
   #read(offset: number, length: number): Buffer {
-    this.#require(offset + length <= this.#fileBytes, this.#fileBytes, "it was cut short");
+    this.#require(offset + length <= this.#fileBytes, this.#fileBytes, "the file is truncated");
     const bytes = Buffer.allocUnsafe(length);
-    this.#require(this.#file.readNow(bytes, length, offset) === length, offset, "it was cut short");
+    this.#require(
+      this.#file.readNow(bytes, length, offset) === length,
+      offset,
+      "the file is truncated",
+    );
     return bytes;
   }
 

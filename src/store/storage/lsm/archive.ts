@@ -138,7 +138,7 @@ async function contentsOf(handle: DiskFile, path: string) {
     spans.push({ name, bytes, path, handle, start });
     start += bytes;
   }
-  if (start > size) throw new DatabaseDamagedError(path, size, "it was cut short");
+  if (start > size) throw new DatabaseDamagedError(path, size, "the file is truncated");
   return { version, spans };
 }
 

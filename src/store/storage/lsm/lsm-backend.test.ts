@@ -324,7 +324,7 @@ test("a merge gives up before the disk is full", async () => {
   await write(backend, 1000, 1001, 2048);
   let freeBytes = 3_000_000;
   vi.spyOn(databases, "freeBytes").mockImplementation(async () => (freeBytes -= 900_000));
-  await expect(backend.defragment()).rejects.toThrow("merging would fill the disk");
+  await expect(backend.defragment()).rejects.toThrow("LSM compaction would fill the disk");
   expect(countRows(backend)).toBe(2000);
 });
 

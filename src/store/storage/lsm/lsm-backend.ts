@@ -129,7 +129,7 @@ export class SortedBackend implements Backend {
     const { versions, disk } = this.#dependencies;
     assert(
       !versions.isWritten && allRuns(versions.current).length === 0,
-      "an archive needs a new database",
+      "an archive can only be read into an empty database",
     );
     return this.#writing(
       versions.change(async () => {

@@ -167,9 +167,12 @@ export class SortedDatabases implements DatabaseFiles {
   }
 
   async #convert(path: string): Promise<Manifest> {
-    this.#logger.warn("reading a database of format 1 into sorted files; this is done once", {
-      path,
-    });
+    this.#logger.warn(
+      "converting a format 1 (LMDB) database to the current format; this happens only once",
+      {
+        path,
+      },
+    );
     const draft = `${path}.converted`;
     await this.remove(draft);
     const backend = await this.open(draft, { isDurable: false });
@@ -198,7 +201,7 @@ export class SortedDatabases implements DatabaseFiles {
       const isEmpty = (await this.#disk.list(tablesFolderOf(path))).length === 0;
       if (isEmpty && this.#open.size === 0) await this.#disk.remove(tablesFolderOf(path));
     } catch (error) {
-      this.#logger.warn("files of a database that is gone could not be removed", { error });
+      this.#logger.warn("failed to remove the files of an obsolete database", { error });
     }
   }
 }

@@ -84,7 +84,7 @@ export class MergeWorker {
       const resourceLimits = { maxYoungGenerationSizeMb: 4 };
       const entry = installation.threadEntry("store/storage/lsm/compaction/compaction-thread");
       const thread = new Worker(entry, { ...options, resourceLimits });
-      let reason = "it ended";
+      let reason = "it exited";
       thread.on("message", ({ number, outcome }) => this.#waiting.get(number)?.(outcome));
       thread.on("error", (error) => {
         reason = error.message;
@@ -99,7 +99,7 @@ export class MergeWorker {
   #fail(reason: string): void {
     this.#thread = undefined;
     this.#failedMs = performance.now();
-    const message = `there is no thread for merges, the member's own does them: ${reason}`;
+    const message = `the LSM compaction thread is unavailable, so compactions will run on the main thread: ${reason}`;
     for (const settle of this.#waiting.values()) settle({ failure: { message } });
   }
 

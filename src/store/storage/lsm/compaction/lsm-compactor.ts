@@ -151,7 +151,7 @@ export class Merger {
 
   /** Aborts the compactions in progress and waits for them to stop. */
   async close(): Promise<void> {
-    this.#stop.abort(new Error("it is being closed"));
+    this.#stop.abort(new Error("the database is closing"));
     this.#pause?.cancel();
     await Promise.allSettled(this.#underWay);
     await this.#dependencies.worker?.close();
@@ -260,7 +260,7 @@ export class Merger {
     const { clock, logger, onDamage } = this.#dependencies;
     if (error instanceof DatabaseDamagedError) return onDamage(error);
     if (this.#pause !== undefined) return;
-    logger.warn("files of the database could not be merged; it is tried again", { error });
+    logger.warn("LSM compaction failed and will be retried", { error });
     const again = () => {
       this.#pause = undefined;
       this.look();

@@ -162,7 +162,7 @@ export class Merge {
     const freeBytes = await this.#freeBytes(this.#job.folder);
     this.#spareBytes ??= Math.min(maxSpareBytes, freeBytes / 4);
     if (freeBytes >= this.#spareBytes) return;
-    throw Object.assign(new Error("merging would fill the disk"), { code: "ENOSPC" });
+    throw Object.assign(new Error("LSM compaction would fill the disk"), { code: "ENOSPC" });
   }
 
   /**

@@ -63,7 +63,11 @@ export class ManifestEncoder {
 export function decodeManifest(bytes: Buffer, path: string): Manifest {
   const [line, format] = /^Portal database (\d+)\n/.exec(bytes.toString("latin1", 0, 32)) ?? [];
   if (line === undefined)
-    throw new DatabaseDamagedError(path, 0, "it does not begin as a database does");
+    throw new DatabaseDamagedError(
+      path,
+      0,
+      "the file does not start with a Portal database header",
+    );
   if (!isSoundBlock(bytes, line.length, bytes.length, seedOf(line), 0)) {
     throw new DatabaseDamagedError(path, line.length, "the checksum is wrong");
   }
@@ -100,7 +104,7 @@ function readRun({
 
 function readSegment(stored: Stored): Segment {
   const { file, fileBytes, bytes, rows, tombstones, height, rootOffset, rootBytes } = stored;
-  if (!/^\d{1,15}-\d{1,15}$/.test(file)) throw new Error("a file has a name that none can have");
+  if (!/^\d{1,15}-\d{1,15}$/.test(file)) throw new Error("the manifest lists an invalid file name");
   requireCounts([fileBytes, bytes, rows - 1, tombstones, height, rootOffset, rootBytes]);
   const key = (text: string) => Buffer.from(String(text), "base64");
   return segmentOf(
@@ -111,5 +115,5 @@ function readSegment(stored: Stored): Segment {
 
 function requireCounts(numbers: readonly number[]): void {
   if (numbers.some((one) => !Number.isSafeInteger(one) || one < 0))
-    throw new Error("a number is out of range");
+    throw new Error("a number in the manifest is out of range");
 }

@@ -61,7 +61,7 @@ export class SegmentWriter {
     const { key, keyLength } = this.#writeBlock(this.#height);
     const rootBytes = file.offset - rootOffset;
     this.#writeFilter();
-    assert(file.offset < 2 ** 32, "a file is too large for its offsets");
+    assert(file.offset < 2 ** 32, "file is too large for 32-bit offsets");
     const { rows } = this;
     this.rows = 0;
     return {

@@ -60,7 +60,7 @@ export class OpenFiles {
 
   get(name: string): SortedFile {
     const file = this.#files.get(name);
-    assert(file !== undefined, "a file was read that is not open");
+    assert(file !== undefined, "cannot read a database file that is not open");
     return file;
   }
 

@@ -37,7 +37,7 @@ export class SortedFile {
       throw new DatabaseDamagedError(
         path,
         Math.min(found, bytes),
-        `it has ${found} bytes, not ${bytes}`,
+        `the file has ${found} bytes, expected ${bytes}`,
       );
     } catch (error) {
       await handle.close();
@@ -50,15 +50,16 @@ export class SortedFile {
    * `target` is too small. Throws a DatabaseDamagedError on any failure.
    */
   readBlock(offset: number, length: number, target: Buffer): Buffer {
-    if (offset + length > this.#bytes) throw this.#damaged(offset, "a block lies beyond its end");
+    if (offset + length > this.#bytes)
+      throw this.#damaged(offset, "a block extends beyond the end of the file");
     const bytes = length <= target.length ? target : Buffer.allocUnsafeSlow(length);
     let count: number;
     try {
       count = this.handle.readNow(bytes, length, this.#start + offset);
     } catch (error) {
-      throw this.#damaged(offset, `the disk does not give it back (${(error as Error).message})`);
+      throw this.#damaged(offset, `the read failed (${(error as Error).message})`);
     }
-    if (count < length) throw this.#damaged(offset, "it was cut short");
+    if (count < length) throw this.#damaged(offset, "the file is truncated");
     if (!isSoundBlock(bytes, 0, length, this.#seed, offset))
       throw this.#damaged(offset, "a block's checksum is wrong");
     return bytes;
