@@ -186,7 +186,7 @@ export class Reader implements ValueSource {
       visit(found.slab, found.start, found.end);
       return found.end - found.start;
     }
-    assert(this.#seek(found), "a live version is not in history");
+    assert(this.#seek(found), "a live version is missing from history");
     const { source, keyValueStart, keyValueEnd } = this.#chunk;
     visit(source as Buffer, keyValueStart, keyValueEnd);
     return keyValueEnd - keyValueStart;

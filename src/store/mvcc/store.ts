@@ -138,10 +138,13 @@ export class Store {
    * the old database, and the caller must close it.
    */
   adopt(backend: Backend): void {
-    assert(!this.#txn.isOpen, "a database was changed within a write transaction");
-    assert(!this.isFlushing, "a database was changed during a flush");
+    assert(!this.#txn.isOpen, "cannot adopt a database during a write transaction");
+    assert(!this.isFlushing, "cannot adopt a database during a flush");
     const marks = readMarks(backend);
-    assert(marks.consistentIndex >= this.#consistentIndex, "a database went back in the log");
+    assert(
+      marks.consistentIndex >= this.#consistentIndex,
+      "cannot adopt a database with an older index",
+    );
     backend.onDamage = this.#state.backend.onDamage;
     this.#state.adopt(backend, marks.revision, marks.scheduledCompaction);
     this.#consistentIndex = marks.consistentIndex;
@@ -384,7 +387,7 @@ export class Store {
     const previous = state.compactRevision;
     if (revision <= previous) return { error: "compacted" };
     if (revision > state.currentRevision) return { error: "future" };
-    assert(!this.#txn.isOpen, "a compaction came within a write transaction");
+    assert(!this.#txn.isOpen, "cannot compact during a write transaction");
     failpoints.compactBeforeCommitScheduledCompact?.reachSync();
     state.compactRevision = revision;
     state.active.stage("meta", metaKeys.scheduledCompaction, uint64(revision));
@@ -504,10 +507,10 @@ export class Store {
    * flush retries.
    */
   flush(index: number): Promise<number> {
-    assert(!this.#txn.isOpen, "a flush came within a write transaction");
+    assert(!this.#txn.isOpen, "cannot flush during a write transaction");
     const { closed, active } = this.#state;
     const covered = closed[closed.length - 1]?.index ?? this.#consistentIndex;
-    assert(index >= covered, "a flush went back in the log");
+    assert(index >= covered, "the index of a flush must not decrease");
     if (!active.isEmpty || index > covered) this.#state.turn(index);
     this.#flushesUnderWay++;
     return this.#flushes.run(() => this.#drain().finally(() => this.#flushesUnderWay--));

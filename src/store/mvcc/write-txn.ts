@@ -81,7 +81,7 @@ export class WriteTxn {
 
   /** Begins the next command. Only the store calls this. */
   open(): this {
-    assert(!this.#isOpen, "a write transaction is open");
+    assert(!this.#isOpen, "a write transaction is already open");
     this.#isOpen = true;
     this.#main = this.#state.currentRevision + 1;
     this.#bytesBefore = this.#state.active.bytes;

@@ -151,7 +151,8 @@ export class StoreImporter {
     const main = readUint64(key, 0);
     if (main === 0 || readUint32(key, 9) !== 0) throw badKey(key);
     const sub = readUint32(key, 13);
-    if (compareRevisions(main, sub, this.#main, this.#sub) <= 0) throw badKey(key, "out of order");
+    if (compareRevisions(main, sub, this.#main, this.#sub) <= 0)
+      throw badKey(key, "it is out of order");
     this.#main = main;
     this.#sub = sub;
   }
@@ -161,7 +162,7 @@ export class StoreImporter {
     try {
       view = this.#view.read(source, start, end);
     } catch {
-      throw badRow(this.#main, this.#sub, "its value can not be read");
+      throw badRow(this.#main, this.#sub, "its value cannot be decoded");
     }
     if (view.keyEnd === view.keyStart && start === end) return view;
     const { modRevision, createRevision, version } = view;
@@ -173,7 +174,7 @@ export class StoreImporter {
           createRevision <= modRevision &&
           version > 0 &&
           Number.isSafeInteger(version)));
-    if (!fits) throw badRow(this.#main, this.#sub, "its value does not fit its revision");
+    if (!fits) throw badRow(this.#main, this.#sub, "its value does not match its revision");
     return view;
   }
 
@@ -323,14 +324,17 @@ function revisionOf(marks: StoreMarks, lastMain: number): number {
   return Math.max(1, marks.revision, lastMain, marks.scheduledCompaction, marks.finishedCompaction);
 }
 
-function badKey(key: Uint8Array, problem = "not a revision"): StatusError {
+function badKey(key: Uint8Array, problem = "it is not a revision"): StatusError {
   const text = Buffer.from(key.subarray(0, 32)).toString("hex");
-  return new StatusError(Status.DATA_LOSS, `The bucket "key" holds the row ${text}: ${problem}`);
+  return new StatusError(
+    Status.DATA_LOSS,
+    `The bucket "key" has an invalid row ${text}: ${problem}`,
+  );
 }
 
 function badRow(main: number, sub: number, problem: string): StatusError {
   return new StatusError(
     Status.DATA_LOSS,
-    `The bucket "key" holds a row of revision ${main}, ${sub}: ${problem}`,
+    `The bucket "key" has an invalid row at revision ${main}, ${sub}: ${problem}`,
   );
 }

@@ -150,7 +150,8 @@ export class RecordingSink implements WatchSink {
   deliver(run: EventRun, from: number, to: number): boolean {
     this.onDeliver?.();
     if (this.full) return false;
-    if (this.#parts.length > 0) throw new Error("a delivery came between the parts of a revision");
+    if (this.#parts.length > 0)
+      throw new Error("a delivery arrived between the parts of a revision");
     this.#record(eventsOf(run, from, to));
     return true;
   }
@@ -162,7 +163,7 @@ export class RecordingSink implements WatchSink {
     if (!isLast) return true;
     const bytes = Buffer.concat(this.#parts).length;
     if (totalBytes !== bytes && (Number.isFinite(totalBytes) || bytes <= this.measuredBytesMax)) {
-      throw new Error(`a revision of ${bytes} bytes was announced with ${totalBytes}`);
+      throw new Error(`a revision of ${bytes} bytes was announced as ${totalBytes} bytes`);
     }
     this.#record(this.#parts.splice(0));
     return true;

@@ -97,7 +97,7 @@ export class CatchUp {
     const groups = new Set(cohort.map(({ group }) => group));
     const gathering = new Gathering(this.#limits, index, runs, (group) => groups.has(group));
     const next = yield* gathering.addHistory(history, chunk, chunkBytes);
-    assert(next > from, "history must go forward");
+    assert(next > from, "a catch-up read must advance the revision");
     let bytes = 0;
     for (const watcher of cohort) {
       if (watcher.state !== "ready" || watcher.nextRevision >= next) continue;

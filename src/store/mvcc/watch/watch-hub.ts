@@ -155,7 +155,7 @@ export class WatchHub {
    * this returns.
    */
   watch(spec: WatchSpec, sink: WatchSink): Watcher {
-    assert(!this.isEmptyRange(spec.key, spec.rangeEnd), "a watch on an empty range");
+    assert(!this.isEmptyRange(spec.key, spec.rangeEnd), "cannot watch an empty range");
     this.#revision = Math.max(this.#revision, this.history.currentRevision);
     const group = this.#index.acquire(latin1(spec.key), latin1End(spec.rangeEnd), {
       prevKv: spec.prevKv === true,
@@ -199,7 +199,7 @@ export class WatchHub {
    * bytes are pending.
    */
   publish(batch: WatchableBatch): void {
-    assert(batch.revision > this.#revision || this.#watchers === 0, "revisions must rise");
+    assert(batch.revision > this.#revision || this.#watchers === 0, "revisions must increase");
     const previous = this.#revision;
     const prepared = this.#prepared;
     this.#revision = batch.revision;
@@ -237,7 +237,7 @@ export class WatchHub {
     this.flush();
     const previous = this.#revision;
     const revision = this.history.currentRevision;
-    assert(revision >= previous || this.#watchers === 0, "revisions must rise");
+    assert(revision >= previous || this.#watchers === 0, "revisions must increase");
     this.#revision = revision;
     if (revision === previous) return;
     for (const group of this.#index.groups) this.#leaveBehind(group, previous + 1);

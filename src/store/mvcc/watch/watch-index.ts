@@ -45,7 +45,7 @@ export class WatchIndex {
 
   /** Decrements a group's watcher count, and removes the group when the count reaches zero. */
   release(group: WatchGroup): void {
-    assert(group.watcherCount > 0, "a watch group is released more often than acquired");
+    assert(group.watcherCount > 0, "a watch group was released more often than it was acquired");
     group.watcherCount--;
     if (group.watcherCount > 0) return;
     this.groups.delete(group);
