@@ -1,4 +1,5 @@
-// The rules that settings must keep among each other, with etcd's words for breaking them.
+// Validates the constraints between settings. Where etcd has the same rule, the error uses etcd's
+// message.
 
 import { authWarnings } from "./auth-token.ts";
 import { ConfigError } from "./config-error.ts";
@@ -13,7 +14,10 @@ import {
   unknownCipherSuite,
 } from "./tls/cipher-suites.ts";
 
-/** Throws ConfigError at the first broken rule; returns what is only worth a warning. */
+/**
+ * Throws a ConfigError for the first violated constraint. Returns warnings about settings that are
+ * legal but questionable.
+ */
 export function validate(config: ServerConfig, settings: FlagSettings, texts: FlagTexts): string[] {
   checkListenUrls(config);
   checkTiming(config.member);
@@ -127,7 +131,10 @@ function checkTiming({ heartbeatMs, electionTimeoutMs }: ServerConfig["member"])
   }
 }
 
-/** Who else is a member is told by --initial-cluster, or by another cluster. */
+/**
+ * Checks that at most one supported source defines the initial members: --initial-cluster or v3
+ * discovery.
+ */
 function checkDiscovery(
   { token, endpoints, v2Url, srvDomain }: FlagSettings["discovery"],
   initialCluster: string,

@@ -1,4 +1,4 @@
-// Authentication of three members: a token of one holds on all, at once, and ends on all.
+// Tests that tokens are issued and revoked consistently across a three-member cluster.
 
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

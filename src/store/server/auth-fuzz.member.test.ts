@@ -1,5 +1,5 @@
-// The auth calls and tokens under bytes that no client sends: each gets one answer, nobody gets in, and the member
-// serves afterwards.
+// Fuzzes the Auth RPCs and tokens. Every request must get a response, no unauthorized request may
+// succeed, and the member must keep serving.
 
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -28,7 +28,7 @@ afterAll(() => world.close());
 const paths = Object.values(rpc.AuthDefinition.methods).map(
   ({ name }) => `/etcdserverpb.Auth/${name}`,
 );
-/** Wire format that holds together, mostly: fields of any number and kind. */
+/** Generates a well-formed length-delimited protobuf field with a random number and contents. */
 const field = fc
   .tuple(fc.integer({ min: 0, max: 7 }), fc.uint8Array({ maxLength: 40 }))
   .map(([number, content]) =>
@@ -111,6 +111,6 @@ test("a flood of wrong passwords delays neither reads nor the logins of others b
   const readMs = process.cpuUsage(before).user / 1_000 / 20;
   flooding = false;
   await Promise.all(flood);
-  // A comparison takes about a millisecond here, the queue holds fifty of them.
+  // A password check takes about a millisecond at this cost, and at most fifty are queued.
   expect(readMs).toBeLessThan(500);
 });

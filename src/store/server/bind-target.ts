@@ -1,5 +1,6 @@
-// From one of a member's URLs to the socket that listens there. Each URL identifies one member, so every listener is
-// exclusive: members in different workers of node:cluster would otherwise share a socket and answer for each other.
+// Binds the socket for one of a member's listen URLs. Every listener is exclusive, because members
+// in different node:cluster workers would otherwise share a socket and receive each other's
+// requests.
 
 import type { NetworkAddress } from "../../io/net/network.ts";
 import { bindHost } from "../config/bind-host.ts";

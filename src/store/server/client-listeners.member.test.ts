@@ -1,4 +1,4 @@
-// The pages of a whole member over real sockets: every kind of address, with and without TLS.
+// Tests a member's HTTP endpoints over real TCP and Unix sockets, with and without TLS.
 
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import http from "node:http";
@@ -26,7 +26,7 @@ async function startWith(flags: Partial<Record<FlagName, string>>) {
   return startServer(config, silentLogger, { memory: true });
 }
 
-/** Status and body of a GET over HTTP/1.1. */
+/** Sends a GET over HTTP/1.1 and returns the status and body. */
 function get(url: string, options: https.RequestOptions = {}): Promise<[number, string]> {
   const get = url.startsWith("https:") ? https.get : http.get;
   return new Promise((resolve, reject) => {

@@ -1,6 +1,6 @@
-// The addresses of one member: gRPC and pages for clients, pages alone on the HTTP and metrics
-// addresses, the native protocol on its own; TLS where the address says so, certificates loaded anew when their
-// files change.
+// A member's client-facing listeners. Client URLs serve gRPC and HTTP, the HTTP and metrics URLs
+// serve only HTTP, and the native protocol has its own addresses. A URL's scheme selects TLS, and
+// certificates are reloaded when their files change.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { RejectionLog } from "../../io/net/rejection-log.ts";
@@ -50,7 +50,10 @@ export class ClientListeners {
     };
   }
 
-  /** Listens on every address; resolves to the client URLs with their real ports. Rejects with the first failure. */
+  /**
+   * Opens the client, HTTP and metrics listeners. Resolves to the client URLs with their bound
+   * ports, or rejects with the first failure.
+   */
   async open(): Promise<readonly string[]> {
     const { listenClientUrls, listenClientHttpUrls, listenMetricsUrls } = this.#config;
     const { grpc, pages } = this.#services;
@@ -73,7 +76,10 @@ export class ClientListeners {
     return listenClientUrls.map((url) => realUrl(url, ports.get(url) ?? 0));
   }
 
-  /** The same for the native protocol. Where nobody asked for it, an address that is in use is left out. */
+  /**
+   * Opens the native protocol's listeners and resolves to their URLs. A default address that is in
+   * use is skipped with a warning.
+   */
   async openNative(): Promise<readonly string[]> {
     const { listenNativeUrls, requiresNativeListener } = this.#config;
     const open: string[] = [];
@@ -91,7 +97,10 @@ export class ClientListeners {
     return open;
   }
 
-  /** Accepts no more and lets what is under way finish; streams without an end are ended. */
+  /**
+   * Stops accepting connections, ends long-lived streams, and waits up to `graceMs` for the calls
+   * in flight.
+   */
   async close(graceMs: number): Promise<void> {
     this.#certificates?.close();
     this.#services.endStreams();
@@ -159,7 +168,10 @@ export class ClientListeners {
     (session.context as PingEnforcement).onPing(session, systemClock.now());
   }
 
-  /** New connections get the new certificates; files that can not be used leave the old ones in place. */
+  /**
+   * Applies changed certificates to new connections. If the new files are unusable, the old
+   * certificates stay in effect.
+   */
   #watchCertificates(): void {
     const tls = this.#tls;
     if (tls === undefined) return;
@@ -174,7 +186,10 @@ export class ClientListeners {
   }
 }
 
-/** A request and what it may be too long by, in base64, and some JSON around it. */
+/**
+ * Returns the limit for an HTTP body: the largest gRPC message in base64, plus the surrounding
+ * JSON, and at least 4 MiB.
+ */
 function httpBodyBytesMax(maxRequestBytes: number): number {
   return Math.max(4 << 20, Math.ceil(((maxRequestBytes + (512 << 10)) * 4) / 3) + (64 << 10));
 }

@@ -1,4 +1,5 @@
-// A member's client addresses with TLS, over real sockets: who gets in, by what, and what changes while it runs.
+// Tests client TLS over real sockets: which clients are admitted, and how changed files take
+// effect.
 
 import { writeFileSync } from "node:fs";
 import { copyFile, mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
@@ -46,7 +47,7 @@ const path = (name: string): string => join(folder, name);
 
 type Flags = Partial<Record<FlagName, string>>;
 
-/** A member on a free port, with the test's certificates; CA, CRL and names as the flags say. */
+/** Starts a member on a free port with the test certificate and any additional flags. */
 async function start(flags: Flags): Promise<RunningServer> {
   await writeFile(path("cert.pem"), serverPair.cert);
   await writeFile(path("key.pem"), serverPair.key);
@@ -75,7 +76,10 @@ const mutual: Flags = {
 
 type How = tls.ConnectionOptions & { readonly expectsHello?: boolean };
 
-/** "h2", "http/1.1" or "" as ALPN chose when the server goes on to talk, else why not. */
+/**
+ * Connects and sends a request. Returns the ALPN protocol ("h2", "http/1.1" or "none") if the
+ * server responds, or else the reason for the failure.
+ */
 function shake(url: string, pair: Partial<TestPair>, how: How = {}): Promise<string> {
   const { protocol, hostname, port } = new URL(url);
   const place =
@@ -94,7 +98,7 @@ function shake(url: string, pair: Partial<TestPair>, how: How = {}): Promise<str
       socket.destroy();
       resolve(text);
     };
-    // The preface of HTTP/2 or a request: only who is let in gets an answer.
+    // Send the HTTP/2 preface or a request. Only an admitted client gets a response.
     socket.on("secureConnect", () => {
       if (socket.alpnProtocol === "h2") {
         socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0");
@@ -201,9 +205,9 @@ test("new certificates, CAs and keys are used without a restart; half a file cha
   expect(await shake(url, guest)).not.toBe("h2");
   const held = await keepOpen(url);
 
-  // A bundle, written in two steps: cut in the middle of the second CA, then whole.
+  // Write the bundle in two steps: first truncated inside the second CA, then complete.
   const bundle = authority.cert + stranger.cert;
-  // In one go, or the member may also see it empty and say that too.
+  // Write synchronously, or the member might see an empty file and log a second warning.
   writeFileSync(path("ca.pem"), bundle.slice(0, -60));
   expect(await shake(url, guest)).not.toBe("h2");
   expect(await shake(url, client)).toBe("h2");
@@ -212,7 +216,7 @@ test("new certificates, CAs and keys are used without a restart; half a file cha
   await writeFile(path("ca.pem"), bundle);
   expect(await shake(url, guest)).toBe("h2");
 
-  // The certificate first: it does not belong to the old key.
+  // Replace the certificate first. It does not match the old key, so the old pair stays in use.
   await writeFile(path("cert.pem"), renewed.cert);
   expect(await servedBy(serverPair)).toBe(true);
   await writeFile(path("next.pem"), renewed.key);
@@ -220,14 +224,14 @@ test("new certificates, CAs and keys are used without a restart; half a file cha
   expect(await servedBy(renewed)).toBe(true);
   expect(await servedBy(serverPair)).toBe(false);
 
-  // A CA that is taken away.
+  // Remove a CA from the bundle.
   await writeFile(path("ca.pem"), authority.cert);
   expect(await shake(url, guest, { ca: stranger.cert })).not.toBe("h2");
   expect(await shake(url, client, { ca: stranger.cert })).toBe("h2");
   expect(await held()).toContain("200 OK");
 });
 
-/** A connection that stays; the function asks over it. */
+/** Opens a connection and returns a function that sends one more request over it. */
 async function keepOpen(url: string): Promise<() => Promise<string>> {
   const { hostname: host, port } = new URL(url);
   const { cert, key } = client;
@@ -346,7 +350,7 @@ test("a self-made certificate stays the same, and one of two files is not enough
   expect(await readFile(file, "utf8")).not.toBe(first);
 });
 
-/** Status and body of /livez. */
+/** Requests /livez and returns the status and body. */
 function get(options: https.RequestOptions): Promise<string> {
   const ask = options.ca === undefined ? http.get : https.get;
   const where = { host: "127.0.0.1", path: "/livez", agent: false, ...options } as const;

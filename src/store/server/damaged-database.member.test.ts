@@ -1,5 +1,5 @@
-// Whoever comes upon a damaged block: the member ends and names the place, nobody is told anything wrong, and no
-// exception reaches the program that embeds it.
+// Tests every kind of read that can hit a corrupt block. The member must fail with the block's
+// location, no client may receive wrong data, and no exception may reach the embedding program.
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,7 +15,7 @@ let damaged = "";
 beforeAll(async () => {
   const dataDir = join(folder, "data");
   const portal = await Portal.start({ dataDir });
-  // So much lies before it that a range comes upon it in a later page.
+  // These large values make a range reach the corrupt block on a later page.
   for (const key of "abc") await portal.client.put(key, key.repeat(700_000));
   await portal.client.put("z", "precious".repeat(1000));
   await portal.close();

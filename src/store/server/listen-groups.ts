@@ -1,5 +1,5 @@
-// Which of the client URLs are one address: "http://" and "https://" of the same host and port share a socket, as in
-// etcd, and the first byte of a connection tells which it is.
+// Groups listen URLs by address. As in etcd, "http://" and "https://" URLs with the same host and
+// port share a socket, and the first byte of a connection shows whether it uses TLS.
 
 import type { ListenUrl } from "../config/listen-url.ts";
 
@@ -10,12 +10,12 @@ export interface ListenGroup {
   readonly plain: boolean;
 }
 
-/** In the order in which the addresses first come. */
+/** Returns the groups in the order in which their addresses first appear. */
 export function groupByAddress(urls: readonly ListenUrl[]): readonly ListenGroup[] {
   const groups = new Map<string, ListenUrl[]>();
   for (const url of urls) {
     const { target } = url;
-    // Each 0 is another free port.
+    // Each URL with port 0 gets a free port of its own.
     const isOpen = target.kind === "tcp" && target.port === 0;
     const address = target.kind === "tcp" ? `${target.host}:${target.port}` : target.path;
     const key = isOpen ? url.url : address;

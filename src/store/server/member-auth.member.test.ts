@@ -1,4 +1,4 @@
-// Authentication of a whole member, as somebody tries to get around it.
+// Tests that a running member's authentication and authorization cannot be bypassed.
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Permission_Type } from "../../wire/generated/auth.ts";
@@ -7,7 +7,7 @@ import { AuthWorld, addRole, addUser, bytes, type Caller } from "./testing/auth-
 
 let world: AuthWorld;
 let root: Caller;
-/** Reads and writes [a, b), reads c, writes w. */
+/** A user that may read and write [a, b), read c and write w. */
 let alice: Caller;
 let token: string;
 
@@ -72,7 +72,7 @@ test("nobody may do anything but log in, ask for the status, and be refused", as
   ];
   const nothing = rpc.TxnRequest.fromPartial({});
   for (const [name, call] of calls) {
-    // An empty transaction has nothing that could be denied, in etcd as here.
+    // As in etcd, an empty transaction touches no keys, so it is allowed.
     const expected = name === "Txn" ? "ok" : empty;
     expect(await nobody.outcome(() => call()), name).toBe(expected);
   }
@@ -104,7 +104,7 @@ test("a user may do what the roles say, to the byte", async () => {
     ["a", "a\xff", "ok"],
     ["c", "c\0", "ok"],
     ["c", "d", denied],
-    // Empty ranges name keys all the same.
+    // An inverted range is checked even though it is empty.
     ["b", "a", denied],
   ];
   for (const [key, end, expected] of cases) {

@@ -1,4 +1,5 @@
-// Who a member's callers are: the kind of token that the settings name, passwords, and the guard before the services.
+// Assembles a member's authentication: the configured token type, the password workers, the Auth
+// service and its interceptor.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
@@ -25,7 +26,10 @@ export interface MemberAuth {
   close(): void;
 }
 
-/** The keys of JSON web tokens, where the settings ask for such. Throws a ConfigError; to be done before anything is opened. */
+/**
+ * Loads the JWT keys if JWTs are configured. Throws a ConfigError, so call it before opening
+ * anything else.
+ */
 export function readTokenKeys({ auth }: ServerConfig): JwtKeys | undefined {
   return auth.token.kind === "jwt" ? readJwtKeys(auth.token.options) : undefined;
 }

@@ -1,4 +1,4 @@
-// The JSON gateway, locks and elections of a whole member over real sockets.
+// Tests a running member's JSON gateway, locks and elections over real sockets.
 
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -91,7 +91,7 @@ test("an event larger than any buffer reaches a reader that takes its time", asy
   await reader.read();
   for (let i = 0; i < 12; i++) await ask("/v3/kv/put", { key: b64("slow"), value });
   let events = 0;
-  // A piece may end within the name.
+  // A chunk may end in the middle of the field name.
   for (let rest = ""; events < 12; ) {
     const { value: chunk } = await reader.read();
     const text = rest + Buffer.from(chunk as Uint8Array).toString("latin1");
@@ -155,7 +155,7 @@ test("no body and no header makes it fail, or answer with anything but JSON", as
           const lines = (await reply.text()).split("\n").filter(Boolean);
           for (const line of lines) JSON.parse(line);
         } catch (error) {
-          // A watch that was opened has no end.
+          // A valid watch request never finishes, so it times out.
           if ((error as Error).name !== "TimeoutError") throw error;
         }
       },

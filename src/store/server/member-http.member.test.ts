@@ -1,4 +1,4 @@
-// A member's HTTP side as proxies, scripts and Prometheus meet it.
+// Tests a member's HTTP behaviour as proxies, scripts and Prometheus see it.
 
 import { once } from "node:events";
 import http2 from "node:http2";
@@ -23,7 +23,7 @@ const url = server.clientUrls[0] as string;
 const open = () => connect(Number(new URL(url).port), "127.0.0.1");
 const post = (path: string, body: string) => fetch(url + path, { method: "POST", body });
 
-/** Sends everything before it reads anything, as simple clients do. */
+/** Sends a whole request before reading the response, as simple clients do. */
 async function exchange(head: string, body = ""): Promise<string> {
   const socket = open();
   const request = `${head}\r\nhost: 127.0.0.1\r\nconnection: close\r\n\r\n${body}`;

@@ -1,4 +1,5 @@
-// The pages of a member beside gRPC: health, metrics, versions, the JSON gateway, and what is for administrators.
+// Assembles a member's HTTP endpoints: health, metrics, version, the JSON gateway and the admin
+// endpoints.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { readProcessStats } from "../../io/runtime/process-stats.ts";

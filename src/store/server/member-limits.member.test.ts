@@ -1,4 +1,4 @@
-// The limits file on a whole member: rates, quotas, mistakes, and changes while it runs.
+// Tests the limits file on a running member: rates, quotas, invalid files and reloading.
 
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -120,7 +120,10 @@ function nestedOp(depth: number, operation: Operation): Operation {
   return depth === 0 ? operation : txnOp([nestedOp(depth - 1, operation)]);
 }
 
-/** Transactions without comparisons, so the success branches run and execute `operation`. */
+/**
+ * Returns transactions that each execute `operation` in a different way. They have no comparisons,
+ * so their success branches run.
+ */
 function disguises(operation: Operation) {
   const longer = [getOp("x"), putOp("y"), putOp("z")];
   return [

@@ -1,4 +1,4 @@
-// A member's limits against overload, as its settings and its limits file say.
+// Enforces the rates and quotas in a member's limits file.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { systemClock } from "../../io/time/clock.ts";
@@ -8,7 +8,10 @@ import { CertificateWatch } from "../config/file-reloader.ts";
 import type { LimitsFile } from "../config/limits-file.ts";
 import type { MemberReplica } from "../member/replica.ts";
 
-/** What a limits file asks for, also after it has changed; `close` looks at it no more. */
+/**
+ * Returns a guard that enforces the file's rules and reloads them when the file changes. `close`
+ * stops watching the file.
+ */
 export function fileLimits(
   file: LimitsFile,
   replica: MemberReplica,

@@ -1,4 +1,5 @@
-// The metrics of a member, all that /metrics shows but what its listeners and its network add.
+// Registers the metrics that a member serves on /metrics. The peer network's metrics are added
+// separately.
 
 import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";

@@ -1,4 +1,7 @@
-/** The cluster has removed this member: it has nothing left to do, and its data belong to nobody. */
+/**
+ * Signals that the cluster has removed this member. The member must stop, and its data can no
+ * longer be used to rejoin.
+ */
 export class MemberRemovedError extends Error {
   override readonly name = "MemberRemovedError";
 

@@ -1,4 +1,5 @@
-// Everything that one member answers: the gRPC services, and the pages beside them.
+// Assembles the services of one member: the gRPC services, the HTTP endpoints and the native
+// protocol.
 
 import type { Logger } from "../../base/log/logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -42,7 +43,10 @@ import { memberTracing } from "./member-tracing.ts";
 import { NativeKv } from "./native/native-kv.ts";
 import { MemberSession } from "./native/native-session.ts";
 
-/** etcd lets a message be this much larger than a request, before the request itself is measured. */
+/**
+ * As in etcd, a gRPC message may exceed --max-request-bytes by this much. The request's own size is
+ * checked later.
+ */
 const messageOverheadBytes = 512 * 1024;
 
 export interface MemberServices {
@@ -51,11 +55,11 @@ export interface MemberServices {
   readonly versions: () => Versions;
   readonly registry: MetricRegistry;
   readonly callers: Callers;
-  /** What its native port needs. */
+  /** Options for the native protocol's listeners. */
   readonly native: Pick<NativeListenOptions, "payloadBytesMax" | "open">;
-  /** Ends what would keep a drain from ending: streams without an end of their own. */
+  /** Ends long-lived streams, such as watches, that would otherwise block a drain. */
   endStreams(): void;
-  /** Sends the traces that wait. When no call is under way any more. */
+  /** Flushes the buffered spans. Call it after all calls have finished. */
   endTracing(): Promise<void>;
 }
 

@@ -1,4 +1,4 @@
-// Tokens of whole members: how long they hold, what ends them, JSON web tokens, and names in certificates.
+// Tests tokens on a running member: expiry, revocation, JWTs and authentication by certificate.
 
 import { generateKeyPairSync } from "node:crypto";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
@@ -28,7 +28,7 @@ afterEach(() => world.close());
 
 afterAll(() => rm(folder, { recursive: true }));
 
-/** A world in which alice (password "a") may do what she wants with the key a. */
+/** Starts a member on which alice, with password "a", may read and write the key a. */
 async function start(flags: Flags = {}) {
   world = await AuthWorld.start(flags);
   const root = await world.enable();
@@ -58,7 +58,7 @@ test("a token that is used lives on; one that is not ends, and what streams bega
   }
   expect(await unused.put("a")).toBe(invalid);
   expect(await unused.watchOnce("a")).toContain(invalid);
-  // The streams of the expired token: events, a new watch, renewals.
+  // The expired token's streams still deliver events, create watches and renew leases.
   expect((await answers.next()).value?.events).toHaveLength(1);
   await watch.write({ requestUnion: create });
   for (;;) {
@@ -69,7 +69,7 @@ test("a token that is used lives on; one that is not ends, and what streams bega
   }
   await alive.write({ ID });
   expect((await renewals.next()).value?.TTL).toBe(60);
-  // What a password change takes away, it takes away from them as well.
+  // A password change does revoke access for those streams.
   await root.auth.userChangePassword({ name: "alice", password: "b" }, root.options);
   await alive.write({ ID });
   await expect(renewals.next()).rejects.toThrow(invalid);
@@ -104,7 +104,7 @@ test("JSON web tokens hold on every member with the key, until users or roles ch
   await writeFile(pub, publicKey.export({ type: "spki", format: "pem" }));
   const authToken = `jwt,sign-method=ES256,priv-key=${priv},pub-key=${pub},ttl=5m`;
   const root = await start({ "auth-token": authToken });
-  // Made before alice was: etcd's words for it.
+  // Root's token predates the creation of alice, so it gets etcd's error for an old auth revision.
   expect(await root.put("a")).toBe("revision of auth store is old");
   expect(await root.outcome((o) => root.auth.userList({}, o))).toBe("ok");
   const token = await world.caller().logIn("alice", "a");
@@ -162,7 +162,7 @@ test("the common name of a certificate is a user, but for what comes through a g
   expect(await anyone.watchOnce("a")).toBe("ok");
   expect(await byCertificate({ "grpcgateway-accept": "*/*" }).put("a")).toBe("user name is empty");
   expect(await byCertificate({ token: "x" }).put("a")).toBe(invalid);
-  // Nor for what a service does within, on behalf of who calls.
+  // The same holds for the calls that a service makes internally on the client's behalf.
   const lock = (metadata: Record<string, string>) => {
     const caller = byCertificate(metadata);
     const { lock } = caller.client(LockDefinition);
@@ -172,7 +172,7 @@ test("the common name of a certificate is a user, but for what comes through a g
   expect(await lock({})).toBe("permission denied");
   const token = await anyone.logIn("root", "r");
   expect(await byCertificate({ token }).put("b")).toBe("ok");
-  // No certificate, no name.
+  // A plaintext connection has no certificate and therefore no user.
   const plain = await post(plainUrl, "/v3/kv/put", { key: "YQ==", value: "MQ==" });
   expect(plain).toContain("user name is empty");
   const withToken = await post(plainUrl, "/v3/kv/put", { key: "Yg==", value: "MQ==" }, token);

@@ -1,5 +1,4 @@
-// Puts tracing together, when it is asked for: who makes the spans, who sends them, and the connection to the
-// collector.
+// Assembles distributed tracing: the tracer, the span exporter and the connection to the collector.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { serverVersion } from "../../base/versions.ts";
@@ -14,12 +13,12 @@ import { Tracer } from "../api/tracing/tracer.ts";
 import type { TracingSettings } from "../config/tracing-settings.ts";
 
 const sendTimeoutMs = 10_000;
-/** How long a close waits for the collector. */
+/** Maximum time that `close` waits for the collector. */
 const closeMs = 1000;
 
 export interface MemberTracing {
   readonly tracer: Tracer;
-  /** Sends what waits, if the collector is there. */
+  /** Sends the buffered spans if the collector is reachable, and closes the connection. */
   close(): Promise<void>;
 }
 

@@ -1,4 +1,4 @@
-// The addresses for members with TLS, and what members call others with, while certificates change.
+// Tests peer TLS in both directions, including certificate changes at run time.
 
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -35,7 +35,7 @@ afterAll(() => rm(folder, { recursive: true }));
 interface Side {
   readonly network: PeerNetwork;
   readonly url: string;
-  /** Replaces one of its files. */
+  /** Replaces one of this side's TLS files. */
   readonly put: (file: "cert" | "key" | "ca" | "crl", content: string | Buffer) => Promise<void>;
 }
 
@@ -65,7 +65,10 @@ async function open(pair: TestPair, flags: Partial<Record<FlagName, string>> = {
   return { network, url, put: (file, content) => writeFile(path(file), content) };
 }
 
-/** What comes of a call of one member to another. One that is let in hears that there is no member yet. */
+/**
+ * Calls one side from the other. Returns "welcome" if TLS admits the call, which shows as a 503
+ * because no member is running.
+ */
 async function call(from: Side, to: Side): Promise<string> {
   try {
     await from.network.dependencies.peerClient?.members(to.url, 2000);

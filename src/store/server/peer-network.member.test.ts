@@ -1,5 +1,5 @@
-// Whole members that find each other over real sockets: in the clear, with mutual TLS, with certificates
-// that each made for itself.
+// Tests members that form a cluster over real sockets: in plaintext, with mutual TLS and with
+// self-signed certificates.
 
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -48,7 +48,7 @@ function start(
       "initial-cluster-state": state,
       "heartbeat-interval": "20",
       "election-timeout": "200",
-      // Else members count only after 5 s.
+      // The strict check counts a member as active only after it has been connected for 5 s.
       "strict-reconfig-check": "false",
       ...flags,
     }) as [FlagName, string][],

@@ -1,5 +1,6 @@
-// The addresses of one member for other members: opened before the member is, so that others can ask who
-// it is while it finds its place; the transport and the pages are put behind them as they come.
+// A member's listeners and dialer for peer traffic. The listeners open before the member does, so
+// that other members get a prompt answer while this one bootstraps. The Raft transport and the HTTP
+// endpoints are attached once they exist.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { Random } from "../../base/random.ts";
@@ -52,7 +53,8 @@ export class PeerNetwork {
     this.#disk = disk;
     this.#log = log;
     this.#tls = tls;
-    // A second for the other's queue, and an election: as long as etcd gives it.
+    // The dial timeout matches etcd's: one second for queueing at the peer, plus an election
+    // timeout.
     this.#dialer = new PeerDialer(
       clock,
       1000 + config.member.electionTimeoutMs,
@@ -62,7 +64,10 @@ export class PeerNetwork {
     this.#client = new HttpPeerClient(this.#dialer);
   }
 
-  /** Listens on every peer address. Rejects with the first failure, with everything closed again. */
+  /**
+   * Listens on every peer URL. On the first failure, it closes the listeners opened so far and
+   * rejects.
+   */
   static async open(
     config: ServerConfig,
     disk: Disk,
@@ -92,7 +97,7 @@ export class PeerNetwork {
     return network;
   }
 
-  /** What a member needs of the network to begin. */
+  /** The network dependencies that `openMember` needs. */
   get dependencies(): Pick<MemberDependencies, "createTransport" | "peerClient" | "lookUpHost"> {
     return {
       createTransport: (facts) => this.#createTransport(facts),
@@ -101,7 +106,7 @@ export class PeerNetwork {
     };
   }
 
-  /** Where it listens, with the real ports. */
+  /** The listen URLs, with the ports that were actually bound. */
   get urls(): readonly string[] {
     return this.#config.listenPeerUrls.map(({ url }, i) =>
       url.replace(/:0$/, `:${this.#listeners[i]?.listener.port ?? 0}`),
@@ -112,12 +117,12 @@ export class PeerNetwork {
     return this.#transport?.metrics;
   }
 
-  /** Pages of the member, once it is there. */
+  /** Starts serving the peer HTTP endpoints. Until this is called, they respond with 503. */
   servePages(source: PeerPagesSource): void {
     this.#pages = new PeerPages(source);
   }
 
-  /** The transport belongs to the member and is closed by it. */
+  /** Closes the listeners and the dialer. The member owns the transport and closes it. */
   async close(): Promise<void> {
     this.#certificates?.close();
     await Promise.all(this.#listeners.map(({ listener }) => listener.close()));
@@ -169,7 +174,10 @@ export class PeerNetwork {
     return transport;
   }
 
-  /** New connections get the new certificates; files that can not be used leave the old ones in place. */
+  /**
+   * Applies changed certificates to new connections. If the new files are unusable, the old
+   * certificates stay in effect.
+   */
   #watchCertificates(): void {
     const tls = this.#tls;
     this.#certificates = new CertificateWatch(

@@ -1,13 +1,15 @@
-// Finds out whether a member can listen for clients, before it touches its data: a start that fails for an address must
-// not have converted them, or the version that ran before could not go on.
+// Checks that the client addresses can be bound before the member converts data from an earlier
+// release. If a start failed on an address after converting, the earlier release could no longer
+// open the data.
 
 import { systemNetwork } from "../../io/net/network.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { bindTarget } from "./bind-target.ts";
 
 /**
- * Listens on each address for a moment, and rejects as listening there in earnest would. Not for every start: a script that
- * waits for the port to open could take that moment for the member being there.
+ * Listens briefly on each address, and rejects with the error that a real listener would get. Use
+ * it only before a conversion, because a script that waits for the port could mistake the probe for
+ * a running member.
  */
 export async function tryClientAddresses(config: ServerConfig): Promise<void> {
   const urls = [

@@ -1,9 +1,12 @@
-// A unix socket outlives the process that listened on it.
+// Removes a stale Unix socket file, which outlives the process that listened on it.
 
 import { systemDisk } from "../../io/disk/disk.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 
-/** A socket that a killed server left behind answers nobody. One in use stays, and binding will say so. */
+/**
+ * Deletes the socket file if it refuses connections. A socket that is in use stays, and the bind
+ * then fails.
+ */
 export async function removeStaleSocket(path: string): Promise<void> {
   if (!(await systemDisk.exists(path))) return;
   try {

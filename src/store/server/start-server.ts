@@ -1,5 +1,5 @@
-// Starts a member and everything that clients see of it: opens the data directory, registers the
-// services, listens on every address, publishes the member. The one place where all parts meet.
+// Starts a server by wiring all of its components together. It opens the member's data directory,
+// registers the services, listens on every address and publishes the member to the cluster.
 
 import { uptime } from "node:os";
 import type { Logger } from "../../base/log/logger.ts";
@@ -31,39 +31,47 @@ import { PeerNetwork } from "./peer-network.ts";
 import { tryClientAddresses } from "./probe-client-addresses.ts";
 
 export interface RunningServer {
-  /** Where it listens for clients, with the real ports. */
+  /** Client URLs, with the ports that were actually bound. */
   readonly clientUrls: readonly string[];
-  /** Where it speaks the native protocol: "tcp://127.0.0.1:2378". Empty when it does not. */
+  /** URLs that serve the native protocol, such as "tcp://127.0.0.1:2378". The list may be empty. */
   readonly nativeUrls: readonly string[];
   /**
-   * Rejects when the member can not go on: its log failed, or (MemberRemovedError) the cluster has removed it. Else
-   * pending for ever.
+   * Rejects if the member fails permanently, or with a MemberRemovedError if the cluster removes
+   * it. It never resolves.
    */
   readonly failure: Promise<never>;
-  /** Ends what is under way, flushes and closes. */
+  /** Drains the calls in flight, flushes the data and closes the member. */
   close(): Promise<void>;
 }
 
 export interface StartOptions {
-  /** Keeps everything in memory; the data directory is not touched. */
+  /** Keeps all data in memory and does not touch the data directory. */
   readonly memory?: boolean;
-  /** Part of another program: addresses for other members are only opened when they were asked for. */
+  /**
+   * True if the member is embedded in another program. It then listens for peers only if the
+   * settings require it.
+   */
   readonly embedded?: boolean;
-  /** Connects to a cluster where members of a new one find each other. */
+  /** Connects to the discovery service. It is required if discovery is configured. */
   readonly openRegistry?: (settings: DiscoverySettings) => Promise<Registry>;
-  /** Gives up: a member that finds no quorum would wait for ever. */
+  /** Aborts the start. Without it, a member that cannot reach a quorum waits indefinitely. */
   readonly signal?: AbortSignal;
-  /** Told of every call, before all others. */
+  /** Additional gRPC interceptors, which run before the member's own guards. */
   readonly interceptors?: readonly ServerInterceptor[];
   readonly clock?: Clock;
 }
 
 const drainMs = 5000;
 const mebibyte = 1024 * 1024;
-/** What stays of the log in memory for members that lag behind, whatever the number of entries. */
+/**
+ * Maximum size of the applied entries kept in memory for slow followers, regardless of their
+ * number.
+ */
 const maxKeptLogBytes = 64 * mebibyte;
 
-/** Asks the cluster that --discovery-endpoints names. */
+/**
+ * Returns a function that finds the initial members through the service at --discovery-endpoints.
+ */
 function discoverBy(settings: DiscoverySettings, log: Logger, options: StartOptions): Discover {
   return async (own, id) => {
     if (options.openRegistry === undefined) throw new Error("there is no client for discovery");
@@ -77,7 +85,10 @@ function discoverBy(settings: DiscoverySettings, log: Logger, options: StartOpti
   };
 }
 
-/** Resolves when the member serves; rejects, with everything closed again, when it can not. */
+/**
+ * Resolves when the member is serving clients. If the start fails, it closes everything that it
+ * opened and rejects.
+ */
 export async function startServer(
   config: ServerConfig,
   log: Logger,
@@ -93,7 +104,8 @@ export async function startServer(
   const lapse = lapseOf(tls?.options.cert);
   if (lapse !== undefined) log.named("api/server").warn(lapse, { file: tls?.files[0] });
   const disk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
-  // Leases and tokens run out while the machine sleeps, too. One clock for all parts, which compare their times.
+  // Leases and tokens must expire even while the machine is suspended. All components share this
+  // clock because they compare timestamps.
   const clock = options.clock ?? suspendAwareClock();
   const parts: Dependencies = {
     clock,
@@ -164,8 +176,10 @@ export async function startServer(
   }
 }
 
-/** What is open, and is closed in this order. */
-/** A conversion can not be undone: it is not begun by a start that is bound to fail. */
+/**
+ * Runs the checks that precede the conversion of an earlier release's data. A conversion is
+ * irreversible, so a start that is bound to fail must not begin one.
+ */
 async function prepareConversion(config: ServerConfig, disk: Disk): Promise<void> {
   await refuseOlderMember(config.dataDir);
   if (await hasOlderData(config.dataDir, disk)) await tryClientAddresses(config);
@@ -192,7 +206,10 @@ async function closeAll(parts: Dependencies): Promise<void> {
   }
 }
 
-/** Undefined for a member that is alone and that nobody will join. */
+/**
+ * Opens the peer listeners. Returns undefined for a single member with default peer URLs if it is
+ * embedded or in memory, or if the port is in use.
+ */
 async function openPeerNetwork(
   config: ServerConfig,
   disk: Disk,
@@ -222,12 +239,12 @@ function failureOf({ replica }: OpenedMember): Promise<never> {
     replica.onFatal = reject;
     replica.onRemoved = () => reject(new MemberRemovedError());
   });
-  // Whoever started the server decides when to look at it.
+  // Avoid an unhandled rejection, because the caller may attach its handler later or never.
   failure.catch(() => {});
   return failure;
 }
 
-/** Rejects when it aborts. */
+/** Returns a promise that rejects when the signal is aborted. */
 function abortOf(signal: AbortSignal | undefined): Promise<never> {
   return new Promise((_, reject) => {
     if (signal?.aborted) reject(signal.reason as Error);
@@ -281,7 +298,7 @@ function memberOptions(config: ServerConfig, memory: boolean): MemberOptions {
   };
 }
 
-/** A port 0 to listen on is advertised as the port that it became. */
+/** Replaces port 0 in an advertised URL with the port that the matching listener bound. */
 function withRealPort(url: string, config: ServerConfig, clientUrls: readonly string[]): string {
   const at = config.listenClientUrls.findIndex((listen: ListenUrl) => listen.url === url);
   return at >= 0 && url.endsWith(":0") ? (clientUrls[at] ?? url) : url;

@@ -1,5 +1,6 @@
-// Reads certificates, keys, CA bundles and revocation lists, whole and sound or not at all: a file that somebody is
-// still writing must not be taken for a shorter one. Every refusal names the file.
+// Reads certificates, keys, CA bundles and revocation lists. A file is accepted only if it is
+// complete and valid, so that a half-written file is never mistaken for a shorter one. The
+// functions throw a ConfigError that names the file.
 
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -9,13 +10,13 @@ import { ConfigError, whyUnreadable } from "../config-error.ts";
 import { describeContents, describeLapse, isCertificate, isPrivateKey } from "./pem-contents.ts";
 import { parseRevocationList, type RevokedSerials } from "./revocation-list.ts";
 
-/** A certificate with those that lead to its CA, and its key. */
+/** A certificate chain, leaf first, and the leaf's private key. */
 export interface CertificateAndKey {
   readonly cert: Buffer;
   readonly key: Buffer;
 }
 
-/** `flag` is who names the file. Throws ConfigError, as all of these do. */
+/** Reads a file. `flag` is the flag that named it, for use in the error message. */
 export function readTlsFile(file: string, flag: string): Buffer {
   try {
     return readFileSync(file);
@@ -26,7 +27,7 @@ export function readTlsFile(file: string, flag: string): Buffer {
   }
 }
 
-/** Those of somebody who calls others; a name that is empty is not given. */
+/** The TLS files of a client. An empty path means that the file is not set. */
 export interface TlsFiles {
   readonly caFile: string | undefined;
   readonly certFile: string | undefined;
@@ -50,7 +51,10 @@ export function readTlsFiles(
   return caFile ? { ...pair, ca: Buffer.from(readAuthorities(caFile, caFlag).join("")) } : pair;
 }
 
-/** `prefix`: of the flags, as in --peer-cert-file. */
+/**
+ * Reads a certificate and its key. `prefix` selects the flag names in error messages, such as
+ * "peer-" for --peer-cert-file.
+ */
 export function readPair(certFile: string, keyFile: string, prefix: string): CertificateAndKey {
   return readPairOf(certFile, keyFile, `--${prefix}cert-file`, `--${prefix}key-file`);
 }
@@ -91,22 +95,23 @@ function readPairOf(
   );
 }
 
-/** What to tell of a certificate that loads, and that nobody will accept at this time. */
+/** Returns a warning if the certificate is expired or not yet valid, or undefined otherwise. */
 export function lapseOf(cert: unknown): string | undefined {
   const lapse = Buffer.isBuffer(cert) ? describeLapse(new X509Certificate(cert)) : undefined;
   return lapse && `the certificate ${lapse}: others will refuse it. Renew it, or set the clock`;
 }
 
 /**
- * Whether an authority has signed this certificate, but Node's clients and servers will call it self-signed: it has its
- * authority's own name and does not say which key signed it. Go looks at the signature and takes it.
+ * Returns whether Node would reject this CA-signed certificate as self-signed. That happens if it
+ * has the same subject as its CA and no authority key identifier. Go checks the signature instead
+ * and accepts it.
  */
 export function passesForSelfSigned(cert: Buffer): boolean {
   const certificate = new X509Certificate(cert);
   return certificate.checkIssued(certificate) && !certificate.verify(certificate.publicKey);
 }
 
-/** A bundle of one CA or many. */
+/** Reads a bundle of one or more CA certificates. */
 export function readAuthorities(file: string, flag: string): string[] {
   return certificatesIn(readTlsFile(file, flag), file, flag);
 }
@@ -121,7 +126,7 @@ export function readRevocations(file: string, flag: string): RevokedSerials {
   }
 }
 
-/** Where systems keep the CAs that everybody trusts, as Go looks for them. */
+/** Locations of the system's CA bundle, in the order in which Go searches them. */
 const systemBundles = [
   "/etc/ssl/certs/ca-certificates.crt",
   "/etc/pki/tls/certs/ca-bundle.crt",
@@ -131,14 +136,17 @@ const systemBundles = [
   "/etc/ssl/cert.pem",
 ];
 
-/** The machine's own CAs, for when no file names others; undefined: those that Node brings. */
+/**
+ * Reads the system's CA bundle. Returns undefined if there is none, in which case Node uses its
+ * built-in CAs.
+ */
 export function readSystemAuthorities(): Buffer | undefined {
   for (const file of [process.env.SSL_CERT_FILE ?? "", ...systemBundles]) {
     if (file === "") continue;
     try {
       return readFileSync(file);
     } catch {
-      // The next one.
+      // Try the next location.
     }
   }
   return undefined;

@@ -1,10 +1,12 @@
-// Certificate revocation lists (RFC 5280, section 5): which serial numbers are revoked. As in etcd the list counts as
-// it stands, for every certificate that a peer shows, whoever issued the list and until when it was meant to be used:
-// an old list must not let a revoked certificate in, nor lock everybody out.
+// Extracts the revoked serial numbers from a certificate revocation list (RFC 5280, section 5).
+//
+// As in etcd, the list applies to every certificate that a peer presents, regardless of the list's
+// issuer or expiry. An outdated list must neither admit a revoked certificate nor lock out all
+// clients.
 
 import type { DetailedPeerCertificate } from "node:tls";
 
-/** Serial numbers in lower-case hexadecimal without leading zeros. */
+/** Serial numbers in lowercase hexadecimal, without leading zeros. */
 export type RevokedSerials = ReadonlySet<string>;
 
 const SEQUENCE = 0x30;
@@ -19,7 +21,10 @@ interface Element {
   readonly end: number;
 }
 
-/** Takes DER, as etcd does, and PEM with one list or several. Throws an Error when it is neither, or cut off. */
+/**
+ * Parses a list in DER, as etcd does, or one or more lists in PEM. Throws if the input is invalid
+ * or truncated.
+ */
 export function parseRevocationList(bytes: Buffer): RevokedSerials {
   const revoked = new Set<string>();
   const text = bytes.toString("latin1");
@@ -36,13 +41,14 @@ export function parseRevocationList(bytes: Buffer): RevokedSerials {
   return revoked;
 }
 
-/** The first revoked serial number among what a peer showed. */
+/** Returns the first revoked serial number in the peer's certificate chain, if any. */
 export function revokedSerial(
   certificate: DetailedPeerCertificate | undefined,
   revoked: RevokedSerials,
 ): string | undefined {
   let one = certificate;
-  // Node puts the trusted root at the end, which the peer need not have shown. A chain is short; the bound is for loops.
+  // Node appends the trusted root even if the peer did not present it, so the root is skipped. The
+  // depth limit guards against cycles.
   for (let depth = 0; one !== undefined && depth < 16; depth++) {
     const issuer = one.issuerCertificate as DetailedPeerCertificate | undefined;
     const isRoot = issuer === one || issuer?.fingerprint256 === one.fingerprint256;
@@ -62,15 +68,15 @@ function readList(der: Buffer, revoked: Set<string>): void {
   const list = read(der, 0, der.length, SEQUENCE);
   if (list.end !== der.length) throw new Error("something follows the revocation list");
   const signed = read(der, list.start, list.end, SEQUENCE);
-  // The signature must be there, or the file is cut off.
+  // Reading the signature detects a truncated file.
   read(der, read(der, signed.end, list.end, SEQUENCE).end, list.end, 0x03);
   let at = signed.start;
   if (der[at] === INTEGER) at = read(der, at, signed.end, INTEGER).end;
-  at = read(der, at, signed.end, SEQUENCE).end; // how it is signed
+  at = read(der, at, signed.end, SEQUENCE).end; // signature algorithm
   at = read(der, at, signed.end, SEQUENCE).end; // issuer
-  at = read(der, at, signed.end).end; // this update
+  at = read(der, at, signed.end).end; // thisUpdate
   if (der[at] === UTC_TIME || der[at] === GENERALIZED_TIME) at = read(der, at, signed.end).end;
-  if (at >= signed.end || der[at] === EXPLICIT_0) return; // nothing is revoked
+  if (at >= signed.end || der[at] === EXPLICIT_0) return; // no revoked certificates
   const entries = read(der, at, signed.end, SEQUENCE);
   for (let from = entries.start; from < entries.end; ) {
     const entry = read(der, from, entries.end, SEQUENCE);
@@ -80,7 +86,7 @@ function readList(der: Buffer, revoked: Set<string>): void {
   }
 }
 
-/** The element at `at`, which must lie within `limit`. */
+/** Reads the header of the DER element at `at`. The element must end at or before `limit`. */
 function read(der: Buffer, at: number, limit: number, tag?: number): Element {
   const found = der[at];
   let length = der[at + 1];

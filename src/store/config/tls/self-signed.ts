@@ -1,7 +1,8 @@
-// Makes the certificate of --auto-tls: self-signed, with the addresses the member listens on, kept in
-// the data folder where etcd keeps its own (fixtures/client), so that it stays the same over restarts.
+// Generates the self-signed certificate for --auto-tls and --peer-auto-tls. The certificate names
+// the member's listen addresses. As in etcd, it is stored under fixtures/ in the data directory, so
+// that it survives restarts.
 
-import "reflect-metadata"; // @peculiar/x509 wants it loaded first
+import "reflect-metadata"; // @peculiar/x509 requires this import to come first.
 import { webcrypto, X509Certificate } from "node:crypto";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -20,11 +21,14 @@ import { isIpAddress } from "../listen-url.ts";
 export interface CertificateFiles {
   readonly certFile: string;
   readonly keyFile: string;
-  /** True when they were made just now. */
+  /** True if this call generated the files. */
   readonly isNew: boolean;
 }
 
-/** Uses the certificate in `folder`, or makes one when there is none or it has expired. */
+/**
+ * Returns the certificate files in `folder`. Generates them first if they are missing or the
+ * certificate has expired.
+ */
 export async function ensureSelfSigned(
   folder: string,
   hosts: readonly string[],
@@ -50,7 +54,10 @@ async function isUsable(certFile: string, keyFile: string): Promise<boolean> {
   }
 }
 
-/** PEM texts of a P-256 key and its certificate for `hosts` (names and addresses). */
+/**
+ * Generates a P-256 key and a certificate for `hosts`, which may be names or IP addresses. Both are
+ * returned as PEM.
+ */
 export async function makeSelfSigned(
   hosts: readonly string[],
   validityYears: number,

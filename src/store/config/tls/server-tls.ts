@@ -1,5 +1,5 @@
-// Turns the TLS flags into what a TLS listener takes, and checks the files before anyone connects:
-// missing, unreadable or mismatched certificates end the start with the file's name.
+// Turns the client TLS flags into options for a TLS listener. The files are validated up front, so
+// a missing, unreadable or mismatched file fails the start with an error that names it.
 
 import { constants } from "node:crypto";
 import { hostname } from "node:os";
@@ -22,25 +22,25 @@ import { readAuthorities, readPair, readRevocations, readSystemAuthorities } fro
 
 export type TlsSettings = ServerConfig["tls"];
 
-/** Settings with the certificate's files as they are, given or self-made. */
+/** The settings and the certificate files in use, whether configured or generated. */
 export interface TlsSource {
   readonly settings: TlsSettings;
   readonly certFile: string;
   readonly keyFile: string;
 }
 
-/** What of the settings decides about TLS for clients. */
+/** The part of the configuration that client TLS depends on. */
 export type ClientAddresses = Pick<
   ServerConfig,
   "tls" | "dataDir" | "listenClientUrls" | "listenClientHttpUrls"
 >;
 
-/** TLS for the addresses of clients, as its files were at one moment. */
+/** The client TLS configuration at the time its files were loaded. */
 export class ServerTls {
   readonly options: TlsOptions;
   readonly files: readonly string[];
   readonly fingerprint: string;
-  /** Set when --auto-tls made a certificate just now. */
+  /** Path of the certificate if --auto-tls generated it during this load. */
   readonly madeCertificate: string | undefined;
   readonly #source: TlsSource;
   readonly #rules: CertificateRules;
@@ -52,14 +52,17 @@ export class ServerTls {
     this.files = all.filter((file) => file !== "");
     this.fingerprint = fingerprintOf(this.files);
     this.options = readServerOptions(source, "");
-    // Not needed for anything: nobody is called with it. A wrong file is told, as etcd does.
+    // Portal never uses this pair, but like etcd it reports invalid files.
     if (clientCertFile !== "") readPair(clientCertFile, clientKeyFile, "client-");
     this.#rules = readRules(settings, "--client-crl-file");
     this.#source = source;
     this.madeCertificate = madeCertificate;
   }
 
-  /** Undefined when neither certificates nor --auto-tls are set. Throws ConfigError. */
+  /**
+   * Loads the files, or returns undefined if neither a certificate nor --auto-tls is set. Throws a
+   * ConfigError if they are unusable.
+   */
   static async load(config: ClientAddresses): Promise<ServerTls | undefined> {
     const { tls: settings } = config;
     if (settings.certFile === "" && !settings.autoTls) return undefined;
@@ -68,12 +71,15 @@ export class ServerTls {
     return new ServerTls({ settings, certFile, keyFile }, made?.isNew ? certFile : undefined);
   }
 
-  /** The same from the files as they are now. Throws ConfigError. */
+  /** Loads the files' current contents. Throws a ConfigError if they are unusable. */
   reload(): ServerTls {
     return new ServerTls(this.#source, undefined);
   }
 
-  /** Why a client with this (verified) certificate may not connect; undefined lets it in. */
+  /**
+   * Returns the reason for rejecting a client with this verified certificate, or undefined to admit
+   * it.
+   */
   refuses(certificate: DetailedPeerCertificate | undefined): string | undefined {
     return refusal(certificate, this.#rules);
   }
@@ -96,7 +102,7 @@ export function readRules(settings: TlsSettings, crlFlag: string): CertificateRu
   return { allowedCommonNames, allowedHostnames, revoked };
 }
 
-/** `prefix`: of the flags that name the files. */
+/** Builds the options for a TLS listener. `prefix` selects the flag names in error messages. */
 export function readServerOptions(source: TlsSource, prefix: "" | "peer-"): TlsOptions {
   const { settings, certFile, keyFile } = source;
   const wantsCertificate = settings.clientCertAuth || settings.trustedCaFile !== "";
@@ -109,7 +115,10 @@ export function readServerOptions(source: TlsSource, prefix: "" | "peer-"): TlsO
   return options;
 }
 
-/** Each certificate is looked at anew: a session that is taken up again would skip that. */
+/**
+ * Returns the options for mutual TLS. Session tickets are disabled, because a resumed session would
+ * skip the certificate checks.
+ */
 function mutual(caFile: string, flag: string): TlsOptions {
   return {
     ...authorities(caFile, flag),
@@ -119,7 +128,7 @@ function mutual(caFile: string, flag: string): TlsOptions {
   };
 }
 
-/** `ca` of both ends. */
+/** Returns the `ca` option for a client or a server. Without a file, it uses the system's CAs. */
 export function authorities(caFile: string, flag: string): Pick<TlsOptions, "ca"> {
   const ca = caFile === "" ? readSystemAuthorities() : readAuthorities(caFile, flag);
   return ca === undefined ? {} : { ca };
@@ -146,7 +155,7 @@ function secureVersion(version: "" | "TLS1.2" | "TLS1.3"): SecureVersion {
   return version === "TLS1.3" ? "TLSv1.3" : "TLSv1.2";
 }
 
-/** What OpenSSL itself has against the files, as keys that are too short. */
+/** Throws a ConfigError if OpenSSL rejects the options, for example because a key is too short. */
 export function checkContext(options: SecureContextOptions, file: string): void {
   try {
     checkTlsOptions(options);

@@ -1,5 +1,6 @@
-// Gets of one connection that may be answered, and wait until the client has read what it was sent before: a round of
-// reads ends for thousands at once, and each answer may be long.
+// Applies backpressure to the Gets of one connection. A ReadIndex round can release thousands of
+// Gets at once, and each value may be large. Gets therefore wait here until the client has read the
+// earlier responses.
 
 import { Status } from "../../../base/status.ts";
 import type { Output } from "../../../io/net/output.ts";
@@ -16,20 +17,26 @@ export class HeldGets {
     this.#answer = answer;
   }
 
-  /** Answers it now or later, after those that came before. */
+  /**
+   * Answers the Get immediately if the output has room and no earlier Get is waiting. Otherwise
+   * queues it.
+   */
   add(call: NativeCall): void {
     if (this.#calls.length === 0 && hasRoom(this.#output)) this.#answer(call);
     else this.#calls.push(call);
   }
 
-  /** The client has room again. */
+  /** Answers queued Gets after the client has drained its output. */
   onDrained(): void {
     while (this.#calls.length > 0 && hasRoom(this.#output)) {
       this.#answer(this.#calls.shift() as NativeCall);
     }
   }
 
-  /** Nobody waits any more; who counts the calls has to hear of their end all the same. */
+  /**
+   * Fails the queued Gets when the connection closes, so that they are released from the in-flight
+   * limits.
+   */
   close(): void {
     const calls = this.#calls;
     this.#calls = [];

@@ -1,4 +1,4 @@
-// The client of the native protocol against a whole member: all that the protocol has, users and TLS included.
+// Tests the native protocol's client against a running member, including authentication and TLS.
 
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -1,9 +1,10 @@
-// Keeps leases alive for one connection: one stream of the lease service, whose answers come in the order of the requests.
+// Renews leases for one native connection over a single LeaseKeepAlive stream, whose responses
+// arrive in request order.
 
 import type { NativeCall } from "../../../rpc/native/native-call.ts";
 import type { LocalCall, LocalCallListener } from "../../api/gateway/local-call.ts";
 
-/** Begins a stream as the connection's client. */
+/** Starts a local gRPC stream with the connection's credentials. */
 export type BeginStream = (path: string, listener: LocalCallListener) => LocalCall;
 
 export class NativeKeepAlive {
@@ -18,7 +19,7 @@ export class NativeKeepAlive {
   renew(call: NativeCall): void {
     this.#waiting.push(call);
     if (this.#stream === undefined || this.#stream.ended) {
-      // A refusal ends it within the constructor, and answers the call.
+      // If the stream is rejected, onEnd runs before this returns and fails the call.
       const stream = this.#begin("/etcdserverpb.Lease/LeaseKeepAlive", {
         onMessage: (source, start, end) => this.#waiting.shift()?.reply(source, start, end),
         onEnd: (code, text) => {
@@ -32,7 +33,7 @@ export class NativeKeepAlive {
     this.#stream.write(call.source.subarray(call.start, call.end), false);
   }
 
-  /** The connection is another user's now. */
+  /** Closes an idle stream after a login, so that the next one uses the new credentials. */
   onLogin(): void {
     if (this.#waiting.length === 0) this.close();
   }

@@ -1,4 +1,4 @@
-// Gets at a member that has to ask the others first, with the leader's word in the hands of the test.
+// Tests Gets that wait for a ReadIndex round. The test decides when the round completes.
 
 import { expect, test } from "vitest";
 import type { Connection } from "../../../io/net/network.ts";
@@ -19,7 +19,7 @@ const longValue = Buffer.concat([
   Buffer.alloc(1 << 20),
 ]);
 
-/** One client, which reads nothing. */
+/** Opens a session whose client never reads its responses. */
 function openClient() {
   const asked: (() => void)[] = [];
   const replica = {

@@ -1,5 +1,6 @@
-// Set and Get of the native protocol, for all connections of a member. A Set is a PutRequest and a Get a RangeRequest by the
-// numbers of their fields too, so the client's bytes go to the log as they came.
+// The fast path for the native protocol's Set and Get, shared by all connections of a member. Set
+// and Get use the same field numbers as PutRequest and RangeRequest, so a Set's bytes are proposed
+// without re-encoding.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import type { NativeCall } from "../../../rpc/native/native-call.ts";
@@ -13,19 +14,22 @@ import { CommandField, type Replica } from "../../member/replica-types.ts";
 export interface NativeKvDependencies {
   readonly replica: Replica;
   readonly callers: CallerSource;
-  /** Rates and quotas, where there are any. */
+  /** Rate limits and quotas, if a limits file is configured. */
   readonly limits: Pick<LimitsGuard, "check"> | undefined;
 }
 
-/** What is asked of a session here. */
+/** The part of a connection's session that NativeKv uses. */
 export interface KvSession {
-  /** Who it is. */
+  /** The connection's credentials. */
   readonly caller: Call;
-  /** It has so much to read that it gets no more long answers. */
+  /** True if the client has so many unread bytes that further Gets are rejected. */
   readonly isFull: boolean;
-  /** Counts a call that may take a while; undefined: it may. */
+  /** Counts a call against the in-flight limits. Returns an error if a limit is exceeded. */
   enter(call: NativeCall): EtcdError | undefined;
-  /** The Get may be answered from now on: with `answer`, when the client has room for it. */
+  /**
+   * Called when a Get's ReadIndex round has completed. The session calls `answer` once its output
+   * has room.
+   */
   onReadable(call: NativeCall): void;
 }
 
@@ -76,7 +80,7 @@ export class NativeKv {
     else replica.readIndex(new WaitingGet(call, session));
   }
 
-  /** Answers a Get of which `onReadable` was told. */
+  /** Answers a Get that was passed to `onReadable`. */
   answer(call: NativeCall, session: KvSession): void {
     try {
       this.#serve(call, session);
@@ -131,7 +135,10 @@ export class NativeKv {
   }
 }
 
-/** A Get that waits for the leader's word. Also that of a client that has gone is answered: it was counted, and has to leave. */
+/**
+ * A Get that is waiting for its ReadIndex round. It is answered even if its client has
+ * disconnected, because answering releases it from the in-flight limits.
+ */
 class WaitingGet {
   readonly call: NativeCall;
   readonly session: KvSession;

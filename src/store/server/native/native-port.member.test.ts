@@ -1,4 +1,4 @@
-// The native port of a whole member over real sockets, as clients meet it that know only frames.
+// Tests a running member's native port with raw frames over real sockets.
 
 import { readFile } from "node:fs/promises";
 import fc from "fast-check";
@@ -35,7 +35,7 @@ async function connect(): Promise<RawPeer> {
   return peer;
 }
 
-/** As a person would write them down. */
+/** Formats frames as "type payload" for comparison. */
 const texts = (frames: readonly Frame[]) =>
   frames.map(({ type, payload }) => `${type} ${payload.toString("latin1")}`);
 
@@ -96,7 +96,7 @@ test("long answers to short requests wait in the store, not in memory", async ()
   peer.pause();
   const before = process.memoryUsage().arrayBuffers;
   const count = 4000;
-  // The Gets have been read when the Set is done, and their turn comes all at once.
+  // The Gets wait behind the Set, and all become ready at once when it completes.
   peer.send(plainSet("first", "1"), ...Array.from({ length: count }, () => plainGet("long")));
   const other = await connect();
   let found = "";
@@ -230,7 +230,8 @@ test("no bytes make it fail, and every request with an id is answered once", asy
       const peer = await connect();
       const id = Buffer.from([0x78, 0x99, 0x01]);
       peer.send(...sent.map(([type, bytes]) => frame(type, bytes)));
-      // A last one with an id of its own: it does not wait for the others, and the server still reads.
+      // A final request with an id does not wait for the others, and shows that the server is still
+      // reading.
       peer.send(frame(MessageType.MsgGetReq, Buffer.concat([field(1, "a"), id])));
       const isLast = ({ payload }: Frame) => payload.subarray(-3).equals(id);
       while (!peer.frames.some(isLast) && !peer.isClosed) await tick();

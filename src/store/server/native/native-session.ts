@@ -1,5 +1,6 @@
-// One client of the native port: who it is, and where each of its requests goes. Set and Get have a way of their own;
-// everything else is handed to the gRPC service of the same name, so that guards, limits and counters are the same.
+// The session of one native connection, which holds its credentials and routes its requests. Set
+// and Get take a fast path. Every other request goes to the corresponding gRPC method, so the same
+// interceptors, limits and metrics apply.
 
 import { Status } from "../../../base/status.ts";
 import { serverVersion } from "../../../base/versions.ts";
@@ -41,7 +42,7 @@ export interface NativeServices {
 }
 
 const protocolVersion = 1;
-/** Calls with long answers are refused while the client has this much to read. */
+/** Calls with large responses are rejected while the client has more unread bytes than this. */
 const maxUnreadBytes = 64 * 1024 * 1024;
 
 /** The gRPC method that serves each message type whose payload is a gRPC request. */
@@ -162,7 +163,7 @@ export class MemberSession implements NativeSession, KvSession {
     return { path, metadata: this.caller.headers, session: this.#local };
   }
 
-  /** Hands the request to a unary method. */
+  /** Forwards the request to a unary gRPC method. */
   #call(
     call: NativeCall,
     path: string,
@@ -208,7 +209,10 @@ export class MemberSession implements NativeSession, KvSession {
     });
   }
 
-  /** A token from another connection, perhaps from another member, which this one will know in a moment. */
+  /**
+   * Logs in with an existing token. If another member issued it, this member may first have to
+   * catch up.
+   */
   async #useToken(call: NativeCall, token: string): Promise<void> {
     const { callers } = this.#services;
     const caller = { headers: ["token", token], peer: this.caller.peer, cancelled: false };

@@ -1,5 +1,6 @@
-// The watches of one connection: one stream of the watch service, whose responses become frames. An event's bytes are copied
-// once. A client that does not read holds the stream back, as over gRPC.
+// Serves the watches of one native connection over a single Watch stream, and turns its responses
+// into frames. An event's bytes are copied only once. A client that does not read applies
+// backpressure to the stream, as it would over gRPC.
 
 import { FieldReader, varintSize, writeVarint } from "../../../base/encoding/varint.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
@@ -10,19 +11,22 @@ import { WatchCancelRequest, WatchEvent } from "../../../wire/generated/portal.t
 import type { LocalCall } from "../../api/gateway/local-call.ts";
 import type { BeginStream } from "./native-keep-alive.ts";
 
-/** Fields of a WatchResponse. */
+/** Field numbers of WatchResponse. */
 const Field = { watchId: 2, created: 3, canceled: 4, cancelReason: 6, events: 11 } as const;
-/** Fields of a WatchRequest, as tags. */
+/** Protobuf tags of WatchRequest's create_request and cancel_request. */
 const createTag = 0x0a;
 const cancelTag = 0x12;
 
 /**
- * A frame is built in memory, because replies cannot be sent in the middle of it. A revision above this size is therefore
- * sent in several frames with `fragment` set, even to a watch that did not ask for that.
+ * A frame is built in memory, because other responses cannot be sent in the middle of it. A
+ * revision above this size is therefore split into frames with `fragment` set, even if the watch
+ * did not ask for fragments.
  */
 export const maxWatchFrameBytes = 16 * 1024 * 1024;
 
-/** How the watch service tells a gRPC status within a response. */
+/**
+ * Matches the form in which the Watch service, like etcd, encodes a gRPC status in a cancel reason.
+ */
 const statusText = /^rpc error: code = (\w+) desc = (.*)$/s;
 const statusCodes: ReadonlyMap<string, StatusCode> = new Map([
   ["Unauthenticated", Status.UNAUTHENTICATED],
@@ -34,7 +38,7 @@ export class NativeWatches {
   readonly #output: Output;
   readonly #reader = new FieldReader(Buffer.alloc(0));
   #stream: LocalCall | undefined;
-  /** In the order in which they will be answered. */
+  /** Pending create requests, in the order in which they will be answered. */
   #creating: NativeCall[] = [];
   readonly #canceling = new Map<number, NativeCall>();
   readonly #watching = new Set<number>();
@@ -47,7 +51,7 @@ export class NativeWatches {
   create(call: NativeCall): void {
     this.#creating.push(call);
     if (this.#stream === undefined || this.#stream.ended) {
-      // A refusal ends it within the constructor, and answers the call.
+      // If the stream is rejected, onEnd runs before this returns and fails the call.
       this.#stream = this.#begin("/etcdserverpb.Watch/Watch", {
         onMessage: (source, start, end) => this.#onResponse(source, start, end),
         onEnd: (code, text) => this.#onEnd(code, text),
@@ -66,12 +70,15 @@ export class NativeWatches {
     this.#stream?.write(wrapped(cancelTag, call), false);
   }
 
-  /** The client has room again. */
+  /** Resumes the stream after the client has drained its output. */
   onDrained(): void {
     if (this.#stream !== undefined) this.#stream.bufferedBytes = 0;
   }
 
-  /** The connection is another user's now. Watches that are there stay, and new ones with them, as that user's. */
+  /**
+   * Closes an idle stream after a login, so that the next one uses the new credentials. A stream
+   * with watches stays open, and both its old and new watches keep the previous user's credentials.
+   */
   onLogin(): void {
     if (this.#watching.size + this.#creating.length === 0) this.close();
   }
@@ -86,7 +93,10 @@ export class NativeWatches {
     let isCreated = false;
     let isCanceled = false;
     let reason = "";
-    /** Where the fields end that an answer to a request has. */
+    /**
+     * End of the header and watch ID, which are the only fields in the reply to a create or cancel
+     * request.
+     */
     let answerEnd = end;
     for (let before = start; reader.next(); before = reader.position) {
       const { field } = reader;
@@ -120,7 +130,7 @@ export class NativeWatches {
     if (writing && this.#stream !== undefined) this.#stream.bufferedBytes = pendingBytes;
   }
 
-  /** The service has ended the stream: nobody is left waiting. */
+  /** Fails the pending requests and cancels every watch after the service has ended the stream. */
   #onEnd(code: StatusCode, text: string): void {
     const calls = [...this.#creating, ...this.#canceling.values()];
     this.#creating = [];
@@ -140,7 +150,7 @@ function refuse(call: NativeCall | undefined, reason: string): void {
   call?.fail(statusCodes.get(name) ?? Status.INVALID_ARGUMENT, text);
 }
 
-/** The call's request as a field of another message. */
+/** Encodes the call's payload as a length-delimited field of a WatchRequest. */
 function wrapped(tag: number, { source, start, end }: NativeCall): Buffer {
   const length = end - start;
   const message = Buffer.allocUnsafe(1 + varintSize(length) + length);

@@ -1,4 +1,5 @@
-// A member in memory with users, and calls on it with whatever credentials a test wants to try.
+// Test helpers: an in-memory member with authentication, and clients that call it with arbitrary
+// credentials.
 
 import { createLogger } from "../../../base/log/logger.ts";
 import { Channel, type ChannelOptions } from "../../../rpc/grpc/client/channel.ts";
@@ -15,7 +16,7 @@ export type Flags = Partial<Record<FlagName, string>>;
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 
-/** All services, with the same metadata on every call. */
+/** A client of all services that sends the same metadata with every call. */
 export class Caller {
   readonly channel: Channel;
   readonly options: { readonly metadata: Metadata };
@@ -42,7 +43,7 @@ export class Caller {
     return createClient(service, this.channel);
   }
 
-  /** "ok", or the text of the refusal. */
+  /** Runs a call and returns "ok" or its error message. */
   outcome(
     call: (this: this, options: { readonly metadata: Metadata }) => Promise<unknown>,
   ): Promise<string> {
@@ -71,7 +72,7 @@ export class Caller {
     return (await this.auth.authenticate({ name, password }, this.options)).token;
   }
 
-  /** What the first answer to a watch of these keys says: "ok", or why it was canceled. */
+  /** Creates a watch and returns "ok", or the reason why it was canceled. */
   async watchOnce(key: string, rangeEnd = ""): Promise<string> {
     const stream = this.watch.watch(this.options);
     const value = { key: bytes(key), rangeEnd: bytes(rangeEnd) };
@@ -90,7 +91,7 @@ export class Caller {
 export class AuthWorld {
   readonly server: RunningServer;
   readonly url: string;
-  /** What the member wrote to its log. */
+  /** The member's log lines. */
   readonly lines: string[];
   readonly #callers: Caller[] = [];
 
@@ -118,7 +119,10 @@ export class AuthWorld {
     return caller;
   }
 
-  /** Root (password "r"), and authentication on. Resolves to root as a caller. */
+  /**
+   * Creates root with password "r" and enables authentication. Resolves to a caller logged in as
+   * root.
+   */
   async enable(): Promise<Caller> {
     const anyone = this.caller();
     await addUser(anyone, "root", "r", ["root"]);
@@ -147,7 +151,7 @@ export async function addUser(
   for (const role of roles) await auth.userGrantRole({ user: name, role }, options);
 }
 
-/** `permissions`: type, key and range end each. */
+/** Creates a role with the given permissions. */
 export async function addRole(
   admin: Caller,
   name: string,

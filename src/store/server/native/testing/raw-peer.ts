@@ -1,4 +1,5 @@
-// A client that knows nothing but frames: what a test sends goes out as it is, what comes is shown as it came.
+// A minimal native protocol client for tests. It sends bytes unchanged and returns frames without
+// decoding them.
 
 import { Wakeup } from "../../../../base/async/wakeup.ts";
 import { type Connection, systemNetwork } from "../../../../io/net/network.ts";
@@ -16,7 +17,7 @@ export function frame(type: number, payload: Uint8Array = Buffer.alloc(0)): Buff
   return Buffer.concat([header, payload]);
 }
 
-/** One bytes field of a message, as a client without a protobuf library would write it; up to 127 bytes. */
+/** Encodes one protobuf bytes field by hand. The text must be at most 127 bytes long. */
 export function field(number: number, text: string): Buffer {
   return Buffer.concat([Buffer.from([number * 8 + 2, text.length]), Buffer.from(text)]);
 }
@@ -45,7 +46,7 @@ export class RawPeer {
     };
   }
 
-  /** `url`: "tcp://127.0.0.1:40123". */
+  /** Connects to a URL such as "tcp://127.0.0.1:40123". */
   static async connect(url: string): Promise<RawPeer> {
     const { hostname, port } = new URL(url.replace("tcp:", "http:"));
     return new RawPeer(await systemNetwork.connect({ host: hostname, port: Number(port) }));
@@ -55,12 +56,12 @@ export class RawPeer {
     this.#connection.write(Buffer.concat(frames));
   }
 
-  /** Says that nothing more will come. */
+  /** Half-closes the connection. */
   end(): void {
     this.#connection.end();
   }
 
-  /** Reads nothing until `resume`. */
+  /** Stops reading until `resume` is called. */
   pause(): void {
     this.#connection.pause();
   }
@@ -73,7 +74,7 @@ export class RawPeer {
     this.#connection.destroy();
   }
 
-  /** The next `count` frames, in their order; fewer when the connection ends before. */
+  /** Waits for the next `count` frames. Returns fewer if the connection closes first. */
   async take(count: number): Promise<Frame[]> {
     while (this.frames.length < count && !this.isClosed) {
       await this.#wakeup.wait();
