@@ -47,7 +47,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true });
 });
 
-test("a token of one member holds on the others at once, and ends with the password on all", async () => {
+test("a token is valid on all members immediately, and a password change revokes it on all", async () => {
   const [first, second, third] = servers as [RunningServer, RunningServer, RunningServer];
   const anyone = at(first);
   await addUser(anyone, "root", "r", ["root"]);

@@ -44,7 +44,7 @@ async function isUnchanged(): Promise<void> {
   expect((await root.auth.authStatus({}, root.options)).enabled).toBe(true);
 }
 
-test("whatever nobody and a user without roles send to the auth calls, nothing changes", async () => {
+test("random Auth requests from anonymous and unprivileged callers change nothing", async () => {
   const callers = [world.caller(), alice];
   await fc.assert(
     fc.asyncProperty(fc.constantFrom(...paths), message, fc.nat(1), async (path, body, who) => {
@@ -62,7 +62,7 @@ test("whatever nobody and a user without roles send to the auth calls, nothing c
   await isUnchanged();
 });
 
-test("whatever root sends, the member goes on", async () => {
+test("the member survives random Auth requests from root", async () => {
   const harmless = paths.filter((path) => !/Disable|Delete|Revoke|ChangePassword/.test(path));
   await fc.assert(
     fc.asyncProperty(fc.constantFrom(...harmless), message, async (path, body) => {
@@ -79,7 +79,7 @@ test("whatever root sends, the member goes on", async () => {
   expect(await root.put("a")).toBe("ok");
 });
 
-test("no text is a token", async () => {
+test("no random string is accepted as a token", async () => {
   const printable = fc.string({ maxLength: 40 }).map((text) => text.replace(/[^\x20-\x7e]/g, "x"));
   const name = fc.constantFrom("token", "authorization", "Token", "AUTHORIZATION");
   const near = fc
@@ -99,7 +99,7 @@ test("no text is a token", async () => {
   );
 });
 
-test("a flood of wrong passwords delays neither reads nor the logins of others by much", async () => {
+test("a flood of wrong passwords does not starve reads", async () => {
   const bad = world.caller();
   let flooding = true;
   const flood = Array.from({ length: 50 }, async () => {

@@ -41,7 +41,7 @@ function get(url: string, options: https.RequestOptions = {}): Promise<[number, 
   });
 }
 
-test("one port serves gRPC and the pages, and a free one is told", async () => {
+test("serves health and metrics on the client port, and reports the port chosen for port 0", async () => {
   const server = await startWith({ "listen-client-urls": "http://127.0.0.1:0" });
   try {
     const url = server.clientUrls[0]!;
@@ -59,7 +59,7 @@ test("one port serves gRPC and the pages, and a free one is told", async () => {
   }
 });
 
-test("TLS with a self-made certificate, and pages on an address of their own", async () => {
+test("serves TLS with a generated certificate, and HTTP on a separate address", async () => {
   const socket = join(folder, "pages.sock");
   const server = await startWith({
     "listen-client-urls": "https://127.0.0.1:0",
@@ -77,7 +77,7 @@ test("TLS with a self-made certificate, and pages on an address of their own", a
   }
 });
 
-test("a taken address ends the start, and a socket in use stays in use", async () => {
+test("fails to start if another process is listening on the Unix socket", async () => {
   const path = join(folder, "taken.sock");
   const owner = createServer((socket) => socket.on("error", () => undefined).end("mine"));
   await new Promise<void>((resolve) => owner.listen(path, resolve));

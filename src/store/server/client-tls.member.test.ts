@@ -119,7 +119,7 @@ function rejections(): string[] {
     .map(({ error }) => error);
 }
 
-test("HTTP/2 by ALPN, and HTTP/1.1 with and without it, on one port", async () => {
+test("serves HTTP/2 by ALPN, and HTTP/1.1 with or without ALPN, on one port", async () => {
   const [url = ""] = (await start({})).clientUrls;
   expect(await shake(url, {})).toBe("h2");
   expect(await shake(url, {}, { ALPNProtocols: ["h2", "http/1.1"] })).toBe("h2");
@@ -127,7 +127,7 @@ test("HTTP/2 by ALPN, and HTTP/1.1 with and without it, on one port", async () =
   expect(await shake(url, {}, { ALPNProtocols: [] })).toBe("none");
 });
 
-test("with a CA only certificates of it get in, and the log says who did not", async () => {
+test("admits only certificates signed by the trusted CA, and logs rejections", async () => {
   const [url = ""] = (await start(mutual)).clientUrls;
   expect(await shake(url, client)).toBe("h2");
   expect(await shake(url, {})).not.toBe("h2");
@@ -140,7 +140,7 @@ test("with a CA only certificates of it get in, and the log says who did not", a
     ]);
 });
 
-test("allowed host names and common names", async () => {
+test("admits only the allowed host names or common names", async () => {
   const names = { "client-cert-allowed-hostname": "a.host,client.host" };
   const [byHost = ""] = (await start({ ...mutual, ...names })).clientUrls;
   expect(await shake(byHost, client)).toBe("h2");
@@ -153,7 +153,7 @@ test("allowed host names and common names", async () => {
   expect(rejections()).toEqual(Array(4).fill("client certificate authentication failed"));
 });
 
-test("revoked certificates are refused, over HTTP/2 and HTTP/1.1, from the moment the list is there", async () => {
+test("rejects a revoked certificate over HTTP/2 and HTTP/1.1 as soon as the list changes", async () => {
   await writeFile(path("crl"), await authority.revoke(other.serial));
   const [url = ""] = (await start({ ...mutual, "client-crl-file": path("crl") })).clientUrls;
   expect(await shake(url, client)).toBe("h2");
@@ -167,7 +167,7 @@ test("revoked certificates are refused, over HTTP/2 and HTTP/1.1, from the momen
   expect(await shake(url, other)).toBe("h2");
 });
 
-test("a session is not taken up again: that would skip the look at the list", async () => {
+test("does not resume TLS sessions, which would skip the revocation check", async () => {
   await writeFile(path("crl"), await authority.revoke());
   const [url = ""] = (await start({ ...mutual, "client-crl-file": path("crl") })).clientUrls;
   const { hostname: host, port } = new URL(url);
@@ -195,7 +195,7 @@ test("a session is not taken up again: that would skip the look at the list", as
   }
 });
 
-test("new certificates, CAs and keys are used without a restart; half a file changes nothing", async () => {
+test("reloads certificates, CAs and keys without a restart, and ignores half-written files", async () => {
   const [url = ""] = (await start(mutual)).clientUrls;
   const renewed = await stranger.issue("renewed");
   const guest = await stranger.issue("guest");
@@ -251,7 +251,7 @@ async function keepOpen(url: string): Promise<() => Promise<string>> {
   };
 }
 
-test("versions and cipher suites", async () => {
+test("enforces the configured TLS versions and cipher suites", async () => {
   const suites = { "cipher-suites": "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384" };
   const [narrow = ""] = (await start(suites)).clientUrls;
   const with12 = (ciphers: string): How => ({ maxVersion: "TLSv1.2", ciphers });
@@ -268,7 +268,7 @@ test("versions and cipher suites", async () => {
   expect(await shake(usual, {}, { minVersion: "TLSv1.1", maxVersion: "TLSv1.1" })).not.toBe("h2");
 });
 
-test("http and https on one address, and on several with sockets of both kinds", async () => {
+test("serves http and https on a shared port, alongside unix and unixs sockets", async () => {
   const port = await freePort();
   const unix = path("plain.sock");
   const unixs = path("secure.sock");
@@ -292,7 +292,7 @@ test("http and https on one address, and on several with sockets of both kinds",
   expect(await shake(alone.replace("http:", "https:"), client)).not.toBe("h2");
 });
 
-test("who says nothing on an address of both kinds does not keep it from closing", async () => {
+test("a silent connection on a shared http and https port does not block shutdown", async () => {
   const port = await freePort();
   const urls = `http://127.0.0.1:${port},https://127.0.0.1:${port}`;
   await start({ "listen-client-urls": urls });
@@ -305,7 +305,7 @@ test("who says nothing on an address of both kinds does not keep it from closing
   await gone;
 });
 
-test("a client that goes in the middle of the handshake is told of and leaves nothing behind", async () => {
+test("logs a client that disconnects during the handshake, and releases the port on close", async () => {
   const port = await freePort();
   for (const urls of [
     `https://127.0.0.1:${port}`,
@@ -320,7 +320,7 @@ test("a client that goes in the middle of the handshake is told of and leaves no
   }
 });
 
-test("pages apart from gRPC, both over TLS, with the same rules", async () => {
+test("applies the same TLS rules to separate gRPC and HTTP listeners", async () => {
   await writeFile(path("crl2"), await authority.revoke(other.serial));
   const port = await freePort();
   const pages = `https://127.0.0.1:${port}`;
@@ -336,7 +336,7 @@ test("pages apart from gRPC, both over TLS, with the same rules", async () => {
   expect(await get({ port: new URL(grpc).port, ...secure })).toContain("404");
 });
 
-test("a self-made certificate stays the same, and one of two files is not enough", async () => {
+test("reuses a generated certificate, and regenerates it if the key is missing", async () => {
   const flags = { "auto-tls": "true", "cert-file": "", "key-file": "" };
   const file = path("data/fixtures/client/cert.pem");
   await start(flags);

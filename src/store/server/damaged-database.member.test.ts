@@ -50,12 +50,15 @@ const readers: Record<string, (client: Client, portal: Portal) => Promise<unknow
   },
 };
 
-test.each(Object.entries(readers))("found by %s", async (name, read) => {
-  const dataDir = join(folder, name);
-  cpSync(join(folder, "data"), dataDir, { recursive: true });
-  const portal = await Portal.start({ dataDir, flags: { "listen-native-urls": "127.0.0.1:0" } });
-  const outcome = read(portal.client, portal).catch(() => "refused");
-  await expect(portal.failure).rejects.toThrow(`tables/1/${damaged} is damaged at byte`);
-  await portal.close();
-  expect(await outcome).toBe("refused");
-});
+test.each(Object.entries(readers))(
+  "fails the member when %s reads a corrupt block",
+  async (name, read) => {
+    const dataDir = join(folder, name);
+    cpSync(join(folder, "data"), dataDir, { recursive: true });
+    const portal = await Portal.start({ dataDir, flags: { "listen-native-urls": "127.0.0.1:0" } });
+    const outcome = read(portal.client, portal).catch(() => "refused");
+    await expect(portal.failure).rejects.toThrow(`tables/1/${damaged} is damaged at byte`);
+    await portal.close();
+    expect(await outcome).toBe("refused");
+  },
+);

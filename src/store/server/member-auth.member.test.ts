@@ -31,7 +31,7 @@ beforeAll(async () => {
 
 afterAll(() => world.close());
 
-test("nobody may do anything but log in, ask for the status, and be refused", async () => {
+test("an anonymous caller may only log in and query the auth status", async () => {
   const nobody = world.caller();
   expect(await nobody.put("a")).toBe(empty);
   expect(await nobody.get("a")).toBe(empty);
@@ -86,7 +86,7 @@ test("nobody may do anything but log in, ask for the status, and be refused", as
   expect(await keepAlive(nobody, 1n)).toBe(empty);
 });
 
-test("a user may do what the roles say, to the byte", async () => {
+test("enforces a role's key ranges exactly at their boundaries", async () => {
   const cases: [string, string, string][] = [
     ["a", "", "ok"],
     ["a\xff\xff", "", "ok"],
@@ -133,7 +133,7 @@ test("a user may do what the roles say, to the byte", async () => {
   expect(await alice.watchOnce("")).toMatch(/permission denied/);
 });
 
-test("nothing hides in a transaction: compares, both branches, what is nested", async () => {
+test("checks the comparisons, both branches and the nested parts of a transaction", async () => {
   const range = (key: string): rpc.RequestOp => ({
     request: { $case: "requestRange", value: rpc.RangeRequest.fromPartial({ key: bytes(key) }) },
   });
@@ -180,7 +180,7 @@ test("nothing hides in a transaction: compares, both branches, what is nested", 
   expect((await root.kv.range({ key: bytes("d") }, root.options)).kvs[0]?.version).toBe(1);
 });
 
-test("a lease with keys of others can not be ended, kept alive, looked into or used", async () => {
+test("denies revoking, renewing, listing or attaching to a lease that holds forbidden keys", async () => {
   const { ID } = await root.lease.leaseGrant({ TTL: 100, ID: 0n }, root.options);
   expect(await alice.outcome((o) => alice.lease.leaseTimeToLive({ ID, keys: true }, o))).toBe("ok");
   expect(await keepAlive(alice, ID)).toBe("ok");
@@ -201,7 +201,7 @@ test("a lease with keys of others can not be ended, kept alive, looked into or u
   expect(await alice.outcome((o) => alice.lease.leaseLeases({}, o))).toBe("ok");
 });
 
-test("what is for admins is not for users; users may look at themselves and their roles", async () => {
+test("denies admin calls to ordinary users, but lets them view their own user and roles", async () => {
   const { maintenance, cluster, auth, kv, options } = alice;
   const of = (call: () => Promise<unknown>) => alice.outcome(() => call());
   expect(await of(() => kv.compact({ revision: 1 }, options))).toBe(denied);
@@ -232,7 +232,7 @@ test("what is for admins is not for users; users may look at themselves and thei
   expect(await of(() => auth.authDisable({}, options))).toBe(denied);
 });
 
-test("the token may come as token or authorization, bare or as Bearer; the first value counts", async () => {
+test("reads the first token or authorization value, with or without a Bearer prefix", async () => {
   const get = (metadata: Record<string, string | string[]>) => world.caller(metadata).get("a");
   expect(await get({ token })).toBe("ok");
   expect(await get({ authorization: token })).toBe("ok");
@@ -255,7 +255,7 @@ test("the token may come as token or authorization, bare or as Bearer; the first
   );
 });
 
-test("wrong passwords, unknown users and users without a password get no token", async () => {
+test("issues no token for a wrong password, an unknown user or a user without a password", async () => {
   const nobody = world.caller();
   const logIn = (name: string, password: string) =>
     nobody.outcome(() => nobody.logIn(name, password));
@@ -274,7 +274,7 @@ test("wrong passwords, unknown users and users without a password get no token",
   );
 });
 
-test("a token ends with its user's password, and with its user", async () => {
+test("revokes a token when the password changes or the user is deleted", async () => {
   await addUser(root, "bob", "one", ["r"]);
   const first = await world.user("bob", "one");
   expect(await first.put("a")).toBe("ok");
@@ -291,7 +291,7 @@ test("a token ends with its user's password, and with its user", async () => {
   expect(await second.get("a", "", { serializable: true })).toBe(invalid);
 });
 
-test("neither the log nor an error shows a password, a token or a hash", async () => {
+test("never reveals a password, token or hash in the log or in an error", async () => {
   await addUser(root, "carol", "hunter2-carol");
   await root.auth.userChangePassword({ name: "carol", password: "hunter3-carol" }, root.options);
   const carol = await world.caller().logIn("carol", "hunter3-carol");
@@ -307,7 +307,7 @@ test("neither the log nor an error shows a password, a token or a hash", async (
   }
 });
 
-test("profiles, which show all that is in memory, and the level of the log are for admins", async () => {
+test("restricts profiles and the log level endpoint to admins", async () => {
   const profiled = await AuthWorld.start({ "enable-pprof": "true" });
   try {
     const admin = await profiled.enable();

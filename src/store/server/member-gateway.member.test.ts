@@ -48,7 +48,7 @@ async function ask(path: string, body: unknown): Promise<Record<string, unknown>
   return (await (await post(path, JSON.stringify(body))).json()) as Record<string, unknown>;
 }
 
-test("a page of another site writes nothing, even where the browser does not ask first", async () => {
+test("rejects a write from a foreign origin, even without a CORS preflight", async () => {
   const body = JSON.stringify({ key: b64("page"), value: b64("1") });
   const put = async (origin: string) => {
     const headers = { origin, "content-type": "text/plain" };
@@ -61,7 +61,7 @@ test("a page of another site writes nothing, even where the browser does not ask
   expect(await put(url)).toBe(200);
 });
 
-test("puts, reads and watches in JSON", async () => {
+test("serves put, range and watch in JSON", async () => {
   expect(await ask("/v3/kv/put", { key: b64("a"), value: b64("1") })).toHaveProperty("header");
   const { kvs } = await ask("/v3/kv/range", { key: b64("a") });
   expect(kvs).toMatchObject([{ key: b64("a"), value: b64("1"), version: "1" }]);
@@ -82,7 +82,7 @@ test("puts, reads and watches in JSON", async () => {
   expect(JSON.parse(lines[1] as string).result.events).toHaveLength(1);
 });
 
-test("an event larger than any buffer reaches a reader that takes its time", async () => {
+test("delivers events larger than any buffer to a slow reader", async () => {
   const value = Buffer.alloc(1_000_000, 1).toString("base64");
   const stop = new AbortController();
   const create = JSON.stringify({ create_request: { key: b64("slow") } });
@@ -102,7 +102,7 @@ test("an event larger than any buffer reaches a reader that takes its time", asy
   expect(events).toBe(12);
 });
 
-test("what is wrong is told with a status and one object", async () => {
+test("reports an error as an HTTP status and one JSON object", async () => {
   const tell = async (path: string, body: string, init?: RequestInit) => {
     const reply = await post(path, body, init);
     return [reply.status, await reply.json()];
@@ -120,7 +120,7 @@ test("what is wrong is told with a status and one object", async () => {
   expect(large.status).toBe(413);
 });
 
-test("browsers from elsewhere are let in by name", async () => {
+test("sends CORS headers only to the allowed origins", async () => {
   const from = async (origin: string) =>
     (await post("/v3/kv/range", "{}", { headers: { origin } })).headers.get(
       "access-control-allow-origin",
@@ -129,7 +129,7 @@ test("browsers from elsewhere are let in by name", async () => {
   expect(await from("http://bad.example")).toBeNull();
 });
 
-test("no body and no header makes it fail, or answer with anything but JSON", async () => {
+test("responds with JSON to arbitrary bodies and headers, and keeps serving", async () => {
   const paths = ["/v3/kv/txn", "/v3/watch", "/v3/lease/keepalive", "/v3/auth/user/add", "/v3/%"];
   const shapes = [
     fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes)),
@@ -165,7 +165,7 @@ test("no body and no header makes it fail, or answer with anything but JSON", as
   expect((await fetch(`${url}/health`)).status).toBe(200);
 });
 
-test("a lock goes from one to the next in the order in which they came", async () => {
+test("grants a lock to waiters in the order of their arrival", async () => {
   const lock = createClient(LockDefinition, channel);
   const name = Buffer.from("order");
   const first = await lock.lock({ name });
@@ -185,7 +185,7 @@ test("a lock goes from one to the next in the order in which they came", async (
   expect(await keysUnder("order/")).toBe(0);
 });
 
-test("who gives up while waiting leaves no key behind", async () => {
+test("deletes the key of a lock or election waiter that cancels", async () => {
   const lock = createClient(LockDefinition, channel);
   const election = createClient(ElectionDefinition, channel);
   const name = Buffer.from("gone");
@@ -206,7 +206,7 @@ test("who gives up while waiting leaves no key behind", async () => {
   await expect.poll(() => keysUnder("seat/")).toBe(1);
 });
 
-test("an observer sees who leads, what they proclaim, and who comes next", async () => {
+test("an observer sees the leader, its proclamations and its successor", async () => {
   const election = createClient(ElectionDefinition, channel);
   const name = Buffer.from("seen");
   const stop = new AbortController();
@@ -232,7 +232,7 @@ test("an observer sees who leads, what they proclaim, and who comes next", async
   await observing;
 });
 
-test("profiles are taken one at a time, and variables can be read", async () => {
+test("takes one CPU profile at a time, and serves /debug/vars", async () => {
   const page = (path: string) => fetch(`${url}${path}`);
   const [one, two] = await Promise.all([
     page("/debug/pprof/profile?seconds=0.2"),

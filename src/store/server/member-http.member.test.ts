@@ -47,43 +47,46 @@ test.each([
   [421, 7, /--host-whitelist/, "host: other.example", ""],
   [403, 7, /--cors/, "origin: http://other.example", ""],
   [400, 3, /Content-Length/, "content-length: many", ""],
-])("the refusal %i is JSON with code %i and %s", async (status, code, reason, header, body) => {
-  const reply = await exchange(`POST /v3/kv/put HTTP/1.1\r\n${header}`, body);
-  const [head, object = ""] = reply.split("\r\n\r\n");
-  expect(head).toMatch(new RegExp(`^HTTP/1.1 ${status} .*application/json`, "s"));
-  expect(JSON.parse(object)).toEqual({ code, message: expect.stringMatching(reason) });
-});
+])(
+  "sends HTTP error %i as JSON with code %i and a message matching %s",
+  async (status, code, reason, header, body) => {
+    const reply = await exchange(`POST /v3/kv/put HTTP/1.1\r\n${header}`, body);
+    const [head, object = ""] = reply.split("\r\n\r\n");
+    expect(head).toMatch(new RegExp(`^HTTP/1.1 ${status} .*application/json`, "s"));
+    expect(JSON.parse(object)).toEqual({ code, message: expect.stringMatching(reason) });
+  },
+);
 
-test("so is that of a request without a host", async () => {
+test("sends a JSON error for a request without a Host header", async () => {
   const reply = await text(open().end("POST /v3/kv/put HTTP/1.1\r\n\r\n"));
   expect(reply).toMatch(/ 400 .*"code":3.*Host header/s);
 });
 
-test("over HTTP/2 too", async () => {
+test("sends a JSON error for an oversized body over HTTP/2", async () => {
   const [body] = await once(overHttp2("/v3/kv/put", blanks), "data");
   expect(JSON.parse(body)).toMatchObject({ code: 8 });
 });
 
-test("headers may have a megabyte over HTTP/2, and longer ones are refused in JSON", async () => {
+test("accepts 1 MiB of headers over HTTP/2, and rejects more with a JSON error", async () => {
   const ask = (bytes: number) =>
     json(overHttp2("/v3/kv/range", '{"key":"YQ=="}', { cookie: "~".repeat(bytes) }));
   expect(await ask(1 << 20)).toHaveProperty("header");
   expect(await ask(2_000_000)).toEqual({ code: 8, message: expect.stringContaining("headers") });
 });
 
-test("paths are led to their shortest form, on this host", async () => {
+test("redirects to the normalized path without leaving the host", async () => {
   expect((await post("//v3/kv/range", '{"key":"YQ=="}')).status).toBe(200);
   expect(await exchange("GET //a/../health?b=// HTTP/1.1")).toMatch(/ 307 .*: \/health\?b=\/\/\r/s);
   expect(await exchange("GET //\\other.example HTTP/1.1")).toContain("location: /%5Cother");
   expect(await exchange(`GET ${url}/health HTTP/1.1`)).toContain(" 200 ");
 });
 
-test("an idle connection is given no end", async () => {
+test("advertises no keep-alive timeout", async () => {
   const { headers } = await fetch(`${url}/health`);
   expect([headers.get("connection"), headers.get("keep-alive")]).toEqual(["keep-alive", null]);
 });
 
-test("headers may have a megabyte, and all that are under way 64 of them", async () => {
+test("accepts 1 MB of headers per request, but limits their total across connections", async () => {
   const head = `GET /health HTTP/1.1\r\ncookie: ${"a".repeat(1_000_000)}`;
   const sockets = Array.from({ length: 80 }, () => open().on("error", () => {}));
   for (const socket of sockets) socket.resume().write(head);
@@ -92,7 +95,7 @@ test("headers may have a megabyte, and all that are under way 64 of them", async
   await expect.poll(() => exchange(head)).toContain(" 200 ");
 });
 
-test("a list that is longer than the memory for replies comes whole", async () => {
+test("returns a complete range that exceeds the response memory budget", async () => {
   const value = btoa("v".repeat(700_001));
   for (let i = 0; i < 9; i++) {
     await post("/v3/kv/put", `\uFEFF${JSON.stringify({ key: btoa(`l/${i}`), value })}`);
@@ -107,12 +110,12 @@ test("a list that is longer than the memory for replies comes whole", async () =
   }
 });
 
-test("each of many requests in one body is answered", async () => {
+test("responds to each of many requests in one body", async () => {
   const lines = await (await post("/v3/lease/keepalive", '{"ID":7}'.repeat(5000))).text();
   expect(lines.match(/^\{"result":.*"ID":"7"\}\}$/gm)).toHaveLength(5000);
 });
 
-test("a watch ends with its client", async () => {
+test("cancels a watch when its client disconnects", async () => {
   const create = '{"create_request":{"key":"YQ=="}}';
   const watchers = async () =>
     /^\w+mvcc_watcher_total (\d+)/m.exec(await (await fetch(`${url}/metrics`)).text())?.[1];
@@ -123,7 +126,7 @@ test("a watch ends with its client", async () => {
   await expect.poll(watchers).toBe("0");
 });
 
-test("alert rules find their series before anything has failed, packed if they ask", async () => {
+test("exports the series for alert rules before any failure, with gzip on request", async () => {
   await post("/v3/maintenance/hashkv", "{}");
   const scrape = (accepted: string) =>
     fetch(`${url}/metrics`, { headers: { "accept-encoding": accepted } });

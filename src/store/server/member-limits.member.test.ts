@@ -50,7 +50,7 @@ async function start(limits: string) {
   return { kv, put, change };
 }
 
-test("rates under a prefix hold for single keys and transactions, and change with the file", async () => {
+test("applies a prefix's write rate to puts and transactions, and reloads it when the file changes", async () => {
   const { kv, put, change } = await start(
     "rates:\n  - prefix: /slow/\n    writes-per-second: 0.001\n    write-burst: 2\n",
   );
@@ -72,7 +72,7 @@ test("rates under a prefix hold for single keys and transactions, and change wit
   await expect.poll(() => put("/slow/3")).toBe("ok");
 });
 
-test("rates of reads hold for ranges in one piece and in a stream", async () => {
+test("applies a read rate to both unary and streamed ranges", async () => {
   const { kv } = await start(
     'rates:\n  - client: "*"\n    reads-per-second: 0.001\n    read-burst: 2\n',
   );
@@ -87,7 +87,7 @@ test("rates of reads hold for ranges in one piece and in a stream", async () => 
   await expect(stream()).rejects.toThrow(text);
 });
 
-test("a quota of keys lets old keys be changed and makes room by deletion", async () => {
+test("a key quota allows updates to existing keys, and deletions free it up", async () => {
   const { kv, put } = await start("quotas:\n  - prefix: /app/\n    keys: 3\n");
   for (const key of ["/app/1", "/app/2", "/app/3", "/app/1", "/other"]) {
     expect(await put(key), key).toBe("ok");
@@ -137,15 +137,18 @@ test.each([
   ["a quota", "quotas:\n  - prefix: /app/\n    keys: 1\n", putOp],
   ["a write rate", "rates:\n  - prefix: /app/\n    writes-per-second: 0.001\n", putOp],
   ["a read rate", "rates:\n  - prefix: /app/\n    reads-per-second: 0.001\n", getOp],
-])("%s holds beside a longer branch and in nested transactions", async (_, limits, operation) => {
-  const { kv } = await start(limits);
-  await kv.txn({ success: [operation("/app/1")] });
-  for (const txn of disguises(operation("/app/2"))) {
-    await expect(kv.txn(txn)).rejects.toThrow("used up");
-  }
-});
+])(
+  "enforces %s next to a longer branch and in nested transactions",
+  async (_, limits, operation) => {
+    const { kv } = await start(limits);
+    await kv.txn({ success: [operation("/app/1")] });
+    for (const txn of disguises(operation("/app/2"))) {
+      await expect(kv.txn(txn)).rejects.toThrow("used up");
+    }
+  },
+);
 
-test("a transaction is charged for one of its branches, not for both", async () => {
+test("charges a transaction for one of its branches, not both", async () => {
   const { kv, put } = await start(
     "quotas:\n  - prefix: /app/\n    keys: 2\nrates:\n  - writes-per-second: 0.001\n    write-burst: 3\n",
   );
@@ -158,7 +161,7 @@ test("a transaction is charged for one of its branches, not for both", async () 
   expect(await put("/app/1")).toContain("writes per second are used up");
 });
 
-test("mistakes in the file are named", async () => {
+test("reports the location of each mistake in the file", async () => {
   const of = (value: unknown) => () => parseLimits(value, "limits.yaml");
   expect(of({ rate: [] })).toThrow("limits.yaml: unknown key rate");
   expect(of({ rates: [{ prefix: "a" }] })).toThrow("limits.yaml: rates[0] limits nothing");

@@ -6,7 +6,7 @@ import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { startServer } from "./start-server.ts";
 
-test("the time that its machine sleeps counts for a member's leases", async () => {
+test("leases expire while the machine is suspended", async () => {
   let sleptMs = 0;
   const clock = suspendAwareClock(systemClock, () => uptimeMs() + sleptMs);
   const flags = new Map<FlagName, string>([["listen-client-urls", "http://127.0.0.1:0"]]);

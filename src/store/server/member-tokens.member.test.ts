@@ -37,7 +37,7 @@ async function start(flags: Flags = {}) {
   return root;
 }
 
-test("a token that is used lives on; one that is not ends, and what streams began goes on", async () => {
+test("keeps a used token alive and expires an idle one, without ending its open streams", async () => {
   await start({ "auth-token-ttl": "2" });
   const root = await world.user("root", "r");
   const [used, unused] = [await world.user("alice", "a"), await world.user("alice", "a")];
@@ -76,7 +76,7 @@ test("a token that is used lives on; one that is not ends, and what streams bega
   watch.cancel();
 });
 
-test("a token whose place in the log is not reached yet is waited for, not refused", async () => {
+test("waits for a token's index to be applied instead of rejecting the token", async () => {
   const root = await start();
   const caller = world.caller({ token: `abcdefghijklmnop.${10_000_000}` });
   let outcome = "";
@@ -88,7 +88,7 @@ test("a token whose place in the log is not reached yet is waited for, not refus
   expect(await root.put("a")).toBe("ok");
 });
 
-test("turning authentication off and on ends all tokens", async () => {
+test("revokes all tokens when authentication is disabled and enabled again", async () => {
   const root = await start();
   await root.auth.authDisable({}, root.options);
   expect(await world.caller().put("a")).toBe("ok");
@@ -97,7 +97,7 @@ test("turning authentication off and on ends all tokens", async () => {
   expect(await root.put("a")).toBe(invalid);
 });
 
-test("JSON web tokens hold on every member with the key, until users or roles change", async () => {
+test("accepts a JWT until users or roles change, and rejects forged ones", async () => {
   const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "prime256v1" });
   const [priv, pub] = [join(folder, "jwt.pem"), join(folder, "jwt.pub")];
   await writeFile(priv, privateKey.export({ type: "pkcs8", format: "pem" }));
@@ -125,7 +125,7 @@ test("JSON web tokens hold on every member with the key, until users or roles ch
   expect(await world.caller({ token: `${none}.${forged}.` }).put("b")).toBe(invalid);
 });
 
-test("a member with the public key alone takes tokens and makes none", async () => {
+test("a member with only a public key cannot issue tokens", async () => {
   const { publicKey } = generateKeyPairSync("ed25519");
   const pub = join(folder, "ed.pub");
   await writeFile(pub, publicKey.export({ type: "spki", format: "pem" }));
@@ -135,7 +135,7 @@ test("a member with the public key alone takes tokens and makes none", async () 
   );
 });
 
-test("the common name of a certificate is a user, but for what comes through a gateway", async () => {
+test("authenticates a client by its certificate's common name, except through the gateway", async () => {
   const authority = await TestAuthority.create("authority");
   const [server, alice] = [await authority.issue("localhost"), await authority.issue("alice")];
   const files = { "ca.pem": authority.cert, "cert.pem": server.cert, "key.pem": server.key };

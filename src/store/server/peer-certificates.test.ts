@@ -79,7 +79,7 @@ async function call(from: Side, to: Side): Promise<string> {
   }
 }
 
-test("a revoked member is neither let in nor called, from the moment the list says so", async () => {
+test("neither admits nor calls a member as soon as its certificate is revoked", async () => {
   const [good, bad] = [await authority.issue("good"), await authority.issue("bad")];
   const one = await open(good);
   const two = await open(bad);
@@ -92,7 +92,7 @@ test("a revoked member is neither let in nor called, from the moment the list sa
   await expect.poll(() => call(one, two)).toBe("welcome");
 });
 
-test("certificates and CAs change without a restart on both ends; half a file changes nothing", async () => {
+test("reloads certificates and CAs on both ends, and ignores half-written files", async () => {
   const one = await open(await authority.issue("one"));
   const two = await open(await authority.issue("two"));
   const renewed = await stranger.issue("two");
@@ -108,7 +108,7 @@ test("certificates and CAs change without a restart on both ends; half a file ch
   await expect.poll(() => call(one, two)).toBe("welcome");
 });
 
-test("allowed common names and host names hold for who calls and who is called", async () => {
+test("applies the allowed common names and host names in both directions", async () => {
   const insider = await authority.issue("inside", ["127.0.0.1", "inside.host"]);
   const outsider = await authority.issue("outside", ["127.0.0.1", "outside.host"]);
   for (const flags of [
@@ -125,7 +125,7 @@ test("allowed common names and host names hold for who calls and who is called",
   }
 });
 
-test("a certificate must lead to where its member comes from, unless told otherwise", async () => {
+test("requires a certificate to match the peer's address unless the check is disabled", async () => {
   const elsewhere = await open(await authority.issue("elsewhere", ["10.1.2.3"]));
   const one = await open(await authority.issue("one"));
   const named = await open(await authority.issue("one"), { "peer-cert-allowed-cn": "elsewhere" });
@@ -137,7 +137,7 @@ test("a certificate must lead to where its member comes from, unless told otherw
   expect(await call(elsewhere, careless)).toBe("welcome");
 });
 
-test("who has a certificate that others will call self-signed is told so at the start", async () => {
+test("warns at startup about a certificate that peers will mistake for self-signed", async () => {
   const one = await open(await authority.issue("one"));
   expect(logged).not.toContain("self-signed");
   const namesake = await open(await authority.issue("authority"));
@@ -145,7 +145,7 @@ test("who has a certificate that others will call self-signed is told so at the 
   expect(logged).toContain("the certificate has the name of the authority that signed it");
 });
 
-test("members that hold only an intermediate authority reach each other, also by name", async () => {
+test("members that trust only an intermediate CA can connect, also by host name", async () => {
   const intermediate = await stranger.delegate("intermediate");
   const flags = { "peer-trusted-ca-file": join(folder, "intermediate") };
   await writeFile(flags["peer-trusted-ca-file"], intermediate.cert);
@@ -156,7 +156,7 @@ test("members that hold only an intermediate authority reach each other, also by
   expect(await call(one, byName(one))).toContain("does not match");
 });
 
-test("an IPv4 member is known by its address on an IPv6 socket", async ({ skip }) => {
+test("matches an IPv4 peer's address on an IPv6 socket", async ({ skip }) => {
   const pair = await authority.issue("member");
   const mapped = "[::ffff:127.0.0.1]";
   const both = await open(pair, { "listen-peer-urls": `https://${mapped}:0` }).catch((error) => {

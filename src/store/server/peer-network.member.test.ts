@@ -62,7 +62,7 @@ async function seatsOf(count: number, scheme: "http" | "https"): Promise<Seat[]>
   return ports.map((port, i) => ({ name: `m${i}`, peerUrl: `${scheme}://127.0.0.1:${port}` }));
 }
 
-test("three found a cluster, one more joins and leaves again", async () => {
+test("three members bootstrap a cluster, and a fourth joins and is removed", async () => {
   const seats = await seatsOf(4, "http");
   const founders = seats.slice(0, 3);
   const servers = await Promise.all(founders.map((seat) => start(seat, founders, "new")));
@@ -107,11 +107,11 @@ async function worksWith(flags: Partial<Record<FlagName, string>>): Promise<void
   }
 }
 
-test("members talk with certificates that each made for itself", async () => {
+test("members connect with self-signed certificates", async () => {
   await worksWith({ "peer-auto-tls": "true" });
 });
 
-test("members show certificates to each other, and others are not let in", async () => {
+test("members connect with mutual TLS, and reject certificates that are not allowed", async () => {
   const pair = await makeCertificate("a member");
   const [certFile, keyFile] = [join(folder, "cert.pem"), join(folder, "key.pem")];
   await writeFile(certFile, pair.cert);
@@ -133,7 +133,7 @@ test("members show certificates to each other, and others are not let in", async
   expect(ends.map((end) => end.status)).toEqual(["rejected", "rejected"]);
 });
 
-test("a member that finds no quorum can be told to give up", async () => {
+test("aborting the signal cancels a start that is waiting for a quorum", async () => {
   const seats = await seatsOf(3, "http");
   const controller = new AbortController();
   const starting = start(seats[0] as Seat, seats, "new", {}, controller.signal);

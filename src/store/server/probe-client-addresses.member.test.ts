@@ -23,7 +23,7 @@ function makeFolder(): string {
   return folder;
 }
 
-test("with nothing to convert, a port opens only when the member serves", async () => {
+test("does not probe the client port if there is no data to convert", async () => {
   const [port] = await freePorts(1);
   const listen = vi.spyOn(systemNetwork, "listen");
   onTestFinished(() => listen.mockRestore());
@@ -38,7 +38,7 @@ test.each([
   ["listen-client-urls", "http"],
   ["listen-metrics-urls", "http"],
   ["listen-native-urls", "tcp"],
-])("a start that fails for --%s converts nothing", async (flag, scheme) => {
+])("does not convert old data if the address in --%s is in use", async (flag, scheme) => {
   const dataDir = makeFolder();
   mkdirSync(join(dataDir, "member"));
   writeFileSync(join(dataDir, "member/db"), brotliDecompressSync(readFileSync(released)));

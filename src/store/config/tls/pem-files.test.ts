@@ -30,7 +30,7 @@ test.each<[string, (pem: string) => string | Buffer]>([
   ["UTF-16", (pem) => Buffer.from(`\uFEFF${pem}`, "utf16le")],
   ["words in an old code page", (pem) => Buffer.from(`für Zürich\n${pem}`, "latin1")],
   ["a certificate commented out", (pem) => cert.replace(/^(?=.)/gm, "# ") + pem],
-])("files with %s mean the same", (_, saved) => {
+])("reads files with %s like well-formed ones", (_, saved) => {
   expect(read({ ca: saved(sound.ca), cert: saved(cert), key: saved(key) })).toEqual(read({}));
 });
 
@@ -47,11 +47,11 @@ test.each<[RegExp, Contents]>([
   [/key\.pem .* has the certificate "CN=server"/, { key: cert }],
   [/key\.pem .* with a passphrase/, { key: createPrivateKey(key).export(locked) }],
   [/does not belong .*"CN=authority", .*"CN=server"/, { cert: sound.ca + cert }],
-])("what can not be used is named: %s", (message, contents) => {
+])("explains why a file is unusable: %s", (message, contents) => {
   expect(() => read(contents)).toThrow(message);
 });
 
-test("a certificate whose time is over is told", async () => {
+test("reports an expired certificate", async () => {
   expect(lapseOf(Buffer.from((await authority.delegate("old", -1)).cert))).toMatch(/expired at 2/);
   expect(lapseOf(Buffer.from(cert))).toBeUndefined();
 });

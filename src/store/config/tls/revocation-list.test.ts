@@ -15,7 +15,7 @@ function asPem(der: Buffer): string {
   return `-----BEGIN X509 CRL-----\n${body}\n-----END X509 CRL-----\n`;
 }
 
-test("DER and PEM, with none, one and many", async () => {
+test("parses DER and PEM lists with zero, one or many entries", async () => {
   expect([...parseRevocationList(await authority.revoke())]).toEqual([]);
   const one = await authority.revoke("00c0ffee");
   expect([...parseRevocationList(one)]).toEqual(["c0ffee"]);
@@ -25,7 +25,7 @@ test("DER and PEM, with none, one and many", async () => {
   expect(parseRevocationList(Buffer.from(asPem(one) + asPem(list))).size).toBe(301);
 });
 
-test("a list that is cut off anywhere is none, and no bytes do harm", async () => {
+test("rejects a list truncated at any offset, and fails cleanly on mutated bytes", async () => {
   const der = await authority.revoke("00aa", "00bb");
   for (let end = 0; end < der.length; end++) {
     expect(() => parseRevocationList(der.subarray(0, end)), `${end} bytes`).toThrow();
@@ -50,7 +50,7 @@ test("a list that is cut off anywhere is none, and no bytes do harm", async () =
   );
 });
 
-test("every certificate that a peer shows counts, and the root that it need not show does not", () => {
+test("checks every certificate that the peer presents, but not the trusted root", () => {
   const make = (serialNumber: string, issuer?: object) => {
     const made = { serialNumber, fingerprint256: serialNumber } as DetailedPeerCertificate;
     made.issuerCertificate = (issuer as DetailedPeerCertificate) ?? made;

@@ -23,7 +23,7 @@ async function configOf(...argv: string[]): Promise<ServerConfig> {
   return parsed.config;
 }
 
-test("a self-made certificate names its hosts and verifies against itself", async () => {
+test("a self-signed certificate names its hosts and verifies against its own key", async () => {
   const hosts = ["localhost", "127.0.0.1", "::1", "2001:db8::7:1", "a.example"];
   const { certificate } = await makeSelfSigned(hosts, 2, new Date("2026-01-02T03:04:05Z"));
   const parsed = new X509Certificate(certificate);
@@ -36,12 +36,12 @@ test("a self-made certificate names its hosts and verifies against itself", asyn
   expect(new Date(parsed.validTo)).toEqual(new Date("2028-01-02T03:04:05Z"));
 });
 
-test("years past 2049 need the other form of time", async () => {
+test("encodes an expiry after 2049 correctly", async () => {
   const { certificate } = await makeSelfSigned(["a"], 40, new Date("2026-01-02T03:04:05Z"));
   expect(new Date(new X509Certificate(certificate).validTo).getUTCFullYear()).toBe(2065);
 });
 
-test("--auto-tls makes a certificate once and keeps it", async () => {
+test("--auto-tls generates a certificate once and then reuses it", async () => {
   const config = await configOf("--auto-tls", "--listen-client-urls=https://127.0.0.1:0");
   const first = await ServerTls.load(config);
   const file = join(folder, "fixtures", "client", "cert.pem");
@@ -54,7 +54,7 @@ test("--auto-tls makes a certificate once and keeps it", async () => {
   expect(await ServerTls.load(await configOf())).toBeUndefined();
 });
 
-test("a TLS handshake works with it and is verified by the client", async () => {
+test("a client can verify the generated certificate in a TLS handshake", async () => {
   const loaded = await ServerTls.load(await configOf("--auto-tls"));
   const server = tls.createServer({ ...loaded?.options, ALPNProtocols: ["h2"] }, (socket) => {
     socket.end("hello");
@@ -71,7 +71,7 @@ test("a TLS handshake works with it and is verified by the client", async () => 
   await new Promise((resolve) => server.close(resolve));
 });
 
-test("bad files are named", async () => {
+test("reports unreadable, invalid and mismatched files, and loads valid ones", async () => {
   const one = await ensureSelfSigned(join(folder, "one"), ["a"], 1);
   const two = await ensureSelfSigned(join(folder, "two"), ["a"], 1);
   const junk = join(folder, "junk.pem");
@@ -99,7 +99,7 @@ test("bad files are named", async () => {
   });
 });
 
-test("bundles, chains and lists that are cut off are not taken for shorter ones", async () => {
+test("rejects truncated bundles, chains, keys and revocation lists", async () => {
   const authority = await TestAuthority.create("authority");
   const { cert, key } = await authority.issue("server");
   const file = (name: string) => join(folder, `cut-${name}`);
@@ -120,7 +120,7 @@ test("bundles, chains and lists that are cut off are not taken for shorter ones"
   loaded?.reload();
 });
 
-test("--client-cert-allowed-hostname and -cn let in by the names in the certificate", async () => {
+test("admits clients by the host names or common name in their certificates", async () => {
   const authority = await TestAuthority.create("authority");
   const { cert, key } = await authority.issue("good.cn", ["good.host", "*.wild.host", "10.0.0.1"]);
   const certFile = join(folder, "names-cert.pem");
@@ -145,7 +145,7 @@ test("--client-cert-allowed-hostname and -cn let in by the names in the certific
   expect(await refused("--client-cert-allowed-cn=good.host")).toBe(text);
 });
 
-test("cipher suites have the names that etcd takes; TLS 1.3 stays on offer", async () => {
+test("validates cipher suites and TLS versions as etcd does", async () => {
   await expect(configOf("--cipher-suites=TLS_NOPE")).rejects.toThrow(
     'unexpected TLS cipher suite "TLS_NOPE"',
   );

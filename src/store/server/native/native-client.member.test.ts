@@ -26,12 +26,12 @@ afterAll(async () => {
 
 const text = (bytes: Uint8Array | undefined) => bytes && Buffer.from(bytes).toString();
 
-test("an embedded member speaks it only when asked", async () => {
+test("an embedded member does not serve the native protocol by default", async () => {
   await using other = await Portal.start({ memory: true });
   expect(other.nativeEndpoints).toEqual([]);
 });
 
-test("set, get and delete, with what was there before", async () => {
+test("sets, gets and deletes keys, and returns previous values", async () => {
   const first = await client.set("a", "1");
   const second = await client.set("a", "2", { prevKv: true });
   expect(second.revision).toBe(first.revision + 1);
@@ -50,7 +50,7 @@ test("set, get and delete, with what was there before", async () => {
   await expect(client.set("none", "", { ignoreValue: true })).rejects.toThrow("key not found");
 });
 
-test("thousands of requests at once, each with its own answer", async () => {
+test("matches thousands of concurrent requests to their responses", async () => {
   const numbers = Array.from({ length: 2000 }, (_, i) => i);
   await Promise.all(numbers.map((i) => client.set(`many/${i}`, String(i))));
   const values = await Promise.all(numbers.map((i) => client.get(`many/${i}`)));
@@ -60,7 +60,7 @@ test("thousands of requests at once, each with its own answer", async () => {
   expect([range.kvs.length, range.more, range.count]).toEqual([3, true, 2000]);
 });
 
-test("a transaction of several operations", async () => {
+test("runs a transaction with several operations", async () => {
   const key = Buffer.from("t");
   const set = { $case: "set" as const, value: { key, value: Buffer.from("1") } };
   const range = { $case: "range" as const, value: { key } };
@@ -75,7 +75,7 @@ test("a transaction of several operations", async () => {
   expect((await client.txn(request)).succeeded).toBe(false);
 });
 
-test("leases end keys, and answer for those that are gone", async () => {
+test("grants, renews and revokes a lease, and reports one that no longer exists", async () => {
   const { lease, ttl } = await client.grantLease(100);
   expect(ttl).toBe(100);
   await client.set("leased", "1", { lease });
@@ -87,7 +87,7 @@ test("leases end keys, and answer for those that are gone", async () => {
   await expect(client.revokeLease(lease)).rejects.toMatchObject({ code: Status.NOT_FOUND });
 });
 
-test("a watch shows past and new changes, and ends with its loop", async () => {
+test("a watch delivers past and new events", async () => {
   const { revision } = await client.set("w/1", "a");
   const watch = await client.watch("w/", { rangeEnd: Buffer.from("w0"), startRevision: revision });
   await client.set("w/2", "b");
@@ -100,7 +100,7 @@ test("a watch shows past and new changes, and ends with its loop", async () => {
   expect(seen).toEqual(["set w/1", "set w/2", "delete w/1"]);
 });
 
-test("a watch that is not read holds the server back, and loses nothing", async () => {
+test("an unread watch applies backpressure and loses no events", async () => {
   const reader = await NativeClient.connect({ address: portal.nativeEndpoints[0] as string });
   const watch = await reader.watch("slow");
   const count = 15_000;
@@ -116,21 +116,21 @@ test("a watch that is not read holds the server back, and loses nothing", async 
   await reader.close();
 });
 
-test("a watch of what is compacted says so", async () => {
+test("a watch fails if its start revision has been compacted", async () => {
   const { revision } = await client.set("c", "1");
   await portal.client.kv.compact(revision);
   const watch = await client.watch("c", { startRevision: 1 });
   await expect(watch.next()).rejects.toThrow(/compacted/);
 });
 
-test("hello tells the limits; a lost connection rejects what is under way", async () => {
+test("hello reports the limits, and calls fail after the connection is closed", async () => {
   const other = await NativeClient.connect({ address: portal.nativeEndpoints[0] as string });
   expect(await other.hello()).toMatchObject({ version: 1, maxPayloadBytes: 2_097_152 });
   await other.close();
   await expect(other.get("a")).rejects.toMatchObject({ code: Status.UNAVAILABLE });
 });
 
-test("users: nobody without a login, and each may do what its roles say", async () => {
+test("rejects anonymous calls and enforces each user's roles", async () => {
   const world = await AuthWorld.start({ "listen-native-urls": "127.0.0.1:0" });
   try {
     const root = await world.enable();
@@ -161,7 +161,7 @@ test("users: nobody without a login, and each may do what its roles say", async 
   }
 });
 
-test("over TLS with the member's certificate", async () => {
+test("works over TLS with the member's certificate", async () => {
   const folder = await mkdtemp(join(tmpdir(), "portal-native-tls-"));
   const flags = { "listen-native-urls": "tls://127.0.0.1:0", "auto-tls": "true" };
   const secured = await Portal.start({ dataDir: folder, flags });
@@ -177,7 +177,7 @@ test("over TLS with the member's certificate", async () => {
   }
 });
 
-test("unknown fields that would change a request are refused with their path; texts are their bytes", async () => {
+test("rejects unknown request fields by their path, and encodes strings as bytes", async () => {
   await expect(client.set("f/1", "1", { ttl: 5 } as never)).rejects.toThrow(
     "request.ttl: there are only",
   );
@@ -197,7 +197,7 @@ test("unknown fields that would change a request are refused with their path; te
   expect(kvs.map(({ value }) => text(value))).toEqual(["7"]);
 });
 
-test("a record that was read can be handed on, with all its fields", async () => {
+test("accepts a record from a read as the input of a write", async () => {
   const { lease } = await client.grantLease({ ttlMs: 600_000 });
   await client.set("g/1", "1", { lease });
   const found = await client.get("g/1");

@@ -61,7 +61,7 @@ function openClient() {
   return { state, held, get, confirm };
 }
 
-test("a Get whose client goes before the leader's word is counted no longer", () => {
+test("releases a Get from the limits if its client disconnects before the ReadIndex round ends", () => {
   const { state, get, confirm } = openClient();
   get();
   expect(state.counted).toBe(1);
@@ -70,7 +70,7 @@ test("a Get whose client goes before the leader's word is counted no longer", ()
   expect(state.counted).toBe(0);
 });
 
-test("a round of reads that ends for thousands does not put all their values into memory", () => {
+test("does not buffer every value when one ReadIndex round releases thousands of Gets", () => {
   const { state, held, get, confirm } = openClient();
   for (let i = 0; i < 1000; i++) get();
   confirm();

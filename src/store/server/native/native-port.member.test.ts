@@ -39,7 +39,7 @@ async function connect(): Promise<RawPeer> {
 const texts = (frames: readonly Frame[]) =>
   frames.map(({ type, payload }) => `${type} ${payload.toString("latin1")}`);
 
-test("who knows only Set and Get gets exactly their basic fields, in order", async () => {
+test("answers plain Sets and Gets in order, with only the basic fields", async () => {
   const peer = await connect();
   peer.send(plainGet("k"), plainSet("k", "1"), plainGet("k"), plainSet("k", "2"), plainGet("k"));
   expect(texts(await peer.take(5))).toEqual([
@@ -51,7 +51,7 @@ test("who knows only Set and Get gets exactly their basic fields, in order", asy
   ]);
 });
 
-test("thousands of requests in one piece are answered in their order, each as if alone", async () => {
+test("answers thousands of pipelined requests in order, as if each ran alone", async () => {
   const peer = await connect();
   const rounds = 2500;
   const requests = Array.from({ length: rounds }, (_, i) => [
@@ -66,14 +66,14 @@ test("thousands of requests in one piece are answered in their order, each as if
   expect(values).toEqual(Array.from({ length: rounds }, (_, i) => String(i)));
 });
 
-test("requests that came before the client said it was done are answered; then it ends", async () => {
+test("answers the pending requests after the client half-closes, and then closes", async () => {
   const peer = await connect();
   peer.send(plainSet("last", "1"), plainGet("last"));
   peer.end();
   expect(texts(await peer.take(3))).toEqual(["1 \n\x04last", "3 \n\x04last\x12\x011"]);
 });
 
-test("who has sent everything may take its time to read the replies", async () => {
+test("lets a client that has half-closed read its responses slowly", async () => {
   const peer = await connect();
   const value = Buffer.concat([Buffer.from([0x12, 0xd0, 0x86, 0x03]), Buffer.alloc(50_000, "v")]);
   peer.send(frame(MessageType.MsgSetReq, Buffer.concat([field(1, "long"), value])));
@@ -88,7 +88,7 @@ test("who has sent everything may take its time to read the replies", async () =
   expect(replies.filter(({ payload }) => payload.length > 50_000)).toHaveLength(count);
 });
 
-test("long answers to short requests wait in the store, not in memory", async () => {
+test("does not buffer large responses for a client that is not reading", async () => {
   const peer = await connect();
   const value = Buffer.concat([Buffer.from([0x12, 0xd0, 0x86, 0x03]), Buffer.alloc(50_000, "v")]);
   peer.send(frame(MessageType.MsgSetReq, Buffer.concat([field(1, "long"), value])));
@@ -110,7 +110,7 @@ test("long answers to short requests wait in the store, not in memory", async ()
   expect(replies.filter(({ payload }) => payload.length > 50_000)).toHaveLength(count);
 });
 
-test("thousands of wrong requests behind one that takes its time are answered in their places", async () => {
+test("keeps the order when thousands of invalid requests follow a slow one", async () => {
   const peer = await connect();
   const count = 10_000;
   peer.send(plainSet("k", "1"), ...Array.from({ length: count }, () => plainSet("", "")));
@@ -119,7 +119,7 @@ test("thousands of wrong requests behind one that takes its time are answered in
   expect(replies.filter(({ type }) => type === MessageType.MsgErrorRsp)).toHaveLength(count);
 });
 
-test("each wrong request gets its error in its place, and the next one works", async () => {
+test("returns an error in place of each invalid request, and keeps serving", async () => {
   const peer = await connect();
   const tooLong = frame(MessageType.MsgSetReq, Buffer.alloc(700_000));
   const large = Buffer.concat([
@@ -156,7 +156,7 @@ test("each wrong request gets its error in its place, and the next one works", a
   expect(texts(replies.slice(-1))).toEqual(["3 \n\x01k\x12\x06before"]);
 });
 
-test("docs/native.md shows what really goes over the wire", async () => {
+test("docs/native.md shows the actual bytes on the wire", async () => {
   const page = await readFile(new URL("../../../../docs/native.md", import.meta.url), "utf8");
   const lines = [...page.matchAll(/^(to|from) the server +([0-9a-f ]+)$/gm)];
   expect(lines).toHaveLength(4);
@@ -171,7 +171,7 @@ test("docs/native.md shows what really goes over the wire", async () => {
   }
 });
 
-test("docs/native.md lists every type", async () => {
+test("docs/native.md lists every message type", async () => {
   const page = await readFile(new URL("../../../../docs/native.md", import.meta.url), "utf8");
   for (const [name, type] of Object.entries(MessageType)) {
     if (type < 0 || (name.endsWith("Rsp") && type > 3 && type < 100)) continue;
@@ -179,7 +179,7 @@ test("docs/native.md lists every type", async () => {
   }
 });
 
-test("whoever speaks something else is told so, and cut off", async () => {
+test("sends an error and disconnects a client that speaks another protocol", async () => {
   const peer = await connect();
   peer.send(Buffer.from("GET / HTTP/1.1\r\nhost: x\r\n\r\n"));
   const [reply] = await peer.take(1);
@@ -189,7 +189,7 @@ test("whoever speaks something else is told so, and cut off", async () => {
   await peer.closed();
 });
 
-test("a port that is in use stops only who asked for it", async () => {
+test("fails to start on a busy native port only if the port was set explicitly", async () => {
   const taken = (server.nativeUrls[0] as string).replace("tcp://", "");
   const flags = [
     ["data-dir", "unused"],
@@ -210,7 +210,7 @@ test("a port that is in use stops only who asked for it", async () => {
   await other.close();
 });
 
-test("no bytes make it fail, and every request with an id is answered once", async () => {
+test("survives arbitrary payloads and answers a request with an id exactly once", async () => {
   const types = fc.constantFrom(
     ...Object.values(MessageType).filter((type) => type >= 0),
     55,
