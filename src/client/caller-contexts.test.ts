@@ -1,4 +1,5 @@
-// Watches and leases share their streams: what a caller gives to be told of them is called in the caller's own context.
+// Watches and leases share streams, but each callback must run in the async context of the caller
+// that registered it.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -16,7 +17,7 @@ const onWarning = (warning: Error) => warnings.push(warning.message);
 beforeAll(() => void process.on("warning", onWarning));
 afterAll(() => void process.off("warning", onWarning));
 
-/** Hands out streams; the latest is the last. */
+/** Returns a stream factory and the list of streams that it has opened. */
 function streams() {
   const opened: FakeStream<unknown, unknown>[] = [];
   const open = (options?: CallOptions) => {

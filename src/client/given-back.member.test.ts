@@ -1,5 +1,6 @@
-// What is given back, or kept alive besides, need not be waited for: its lease ends it when the store is away. Vitest fails
-// when a rejection is left unhandled, which would end the process.
+// Callers need not await a release or a renewal, because the lease expires anyway if the store is
+// unreachable. These tests rely on Vitest failing on an unhandled rejection, which would otherwise
+// crash the process.
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Portal } from "../portal.ts";

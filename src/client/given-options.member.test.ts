@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => portal.close());
 
-/** What only JavaScript lets through. */
+/** Bypasses the type checker, to pass values as a JavaScript caller could. */
 const js = (value: unknown) => value as never;
 
 test.each<[string, () => unknown]>([

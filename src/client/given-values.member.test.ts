@@ -1,5 +1,6 @@
-// What callers give is stored as it was at that moment, or refused with a reason: a message without a field has a meaning, too, such
-// as an empty value or a key that stays for ever.
+// Arguments are either captured at the time of the call or rejected with a reason. They are never
+// dropped silently, because an absent protobuf field has a meaning too, such as an empty value or a
+// key without a lease.
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Status } from "../base/status.ts";

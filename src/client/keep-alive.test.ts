@@ -83,7 +83,7 @@ test("is not held after a pause longer than its TTL, before any timer has said s
   expect(lease.held).toBe(true);
   clock.stall(1);
   expect(lease.held).toBe(false);
-  expect(unkept.held).toBe(true); // Its holder sees to it.
+  expect(unkept.held).toBe(true); // Its holder is responsible for renewing it.
   await close();
 });
 
@@ -102,7 +102,7 @@ test("a late answer to a question that was repeated counts from the first one", 
   const lease = await client.lease(9);
   expect(lease.expiresAtMs).toBe(9_000);
   await clock.pass(6_500);
-  expect(streams[0]?.requests).toHaveLength(2); // At 3 s and at 6 s.
+  expect(streams[0]?.requests).toHaveLength(2); // They were sent at 3 s and 6 s.
   streams[0]?.respond(renewed(lease.id, 9));
   await settle();
   expect(lease.expiresAtMs).toBe(12_000);

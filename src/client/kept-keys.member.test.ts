@@ -62,7 +62,8 @@ test("a lease that is lost while keys are written on it does not lose them", asy
   });
   const begin = client.txn.bind(client);
   vi.spyOn(client, "txn").mockImplementationOnce(() => {
-    // The owner was asleep: by its clock the lease is over, while the store still has it.
+    // Simulate a suspended owner, whose clock says that the lease has expired while the store still
+    // has it.
     first?.noteLost("it could not be renewed in time", undefined);
     return begin();
   });

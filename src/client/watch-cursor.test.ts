@@ -86,7 +86,7 @@ describe("WatchCursor", () => {
             if (position >= history.length) break;
             const piece = history.slice(position, position + size);
             const rest = history[position + size];
-            // A server ends a response inside a revision only as a fragment.
+            // A response that ends in the middle of a revision is always marked as a fragment.
             const fragment = rest !== undefined && rest === piece.at(-1);
             seen.push(...revisionsOf(cursor.accept(response(piece, fragment))?.events ?? []));
             position += size;

@@ -9,7 +9,7 @@ import type { WatchEvent } from "./watch-event.ts";
 
 type Stream = FakeStream<DeepPartial<WatchRequest>, WatchResponse>;
 
-/** A server side: hands out the streams that the client opens. */
+/** Creates a fake Watch service that exposes the streams that the client opens. */
 function watchServer() {
   const streams: Stream[] = [];
   let wake: (() => void) | undefined;

@@ -14,11 +14,11 @@ beforeAll(async () => {
 });
 afterAll(() => portal.close());
 
-/** A server on loopback that is known as one of `service`. */
+/** Starts a server on loopback and registers it as an instance of `service`. */
 async function startInstance(service: string) {
   const server = new GrpcServer();
   server.addRawUnary("/t.T/Ask", (call) => {
-    // Some calls are under way whenever an instance leaves.
+    // The delay ensures that calls are in flight whenever an instance leaves.
     setTimeout(() => call.reply(Buffer.from(String(port)), 0, String(port).length), 5);
   });
   const { port } = await server.listen({ port: 0 });
@@ -99,7 +99,7 @@ describe("portal:/// and etcd:/// targets", () => {
       await vi.waitFor(() => expect(new Set(answers)).toEqual(new Set(ports)), patience);
     };
     await seen(instances.map(({ port }) => port));
-    // A rolling restart, twice over.
+    // Perform two full rolling restarts.
     for (let i = 0; i < 4; i++) {
       instances.push(await startInstance("shop"));
       await instances.shift()?.stop();
