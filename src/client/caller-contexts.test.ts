@@ -28,7 +28,7 @@ function streams() {
   return { opened, open: open as never };
 }
 
-test("watches that are interrupted", async () => {
+test("calls onInterrupted in the async context of each watch's creator", async () => {
   const { opened, open } = streams();
   const { client, close } = testClient(fakeTransport({ watch: { watch: open } }));
   const seen: (string | undefined)[] = [];
@@ -47,7 +47,7 @@ test("watches that are interrupted", async () => {
   await close();
 });
 
-test("leases that are renewed or lost", async () => {
+test("calls lease callbacks in the async context of each lease's creator", async () => {
   const { opened, open } = streams();
   let lastId = 0n;
   const leaseGrant = async () => LeaseGrantResponse.fromPartial({ ID: ++lastId, TTL: 60 });

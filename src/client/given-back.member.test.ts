@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => portal.close());
 
-test("nobody has to wait for the end of locks, leaderships, leases and kept keys", async () => {
+test("causes no unhandled rejection when a release or renewal is not awaited", async () => {
   const client = portal.client.at(portal.endpoints);
   const lock = await client.lock("lock");
   const leadership = await client.election("election").campaign("us");
@@ -38,7 +38,7 @@ test("nobody has to wait for the end of locks, leaderships, leases and kept keys
   await expect(keys.put("kept", "4")).rejects.toMatchObject({ reason: "closed" });
 });
 
-test("nor for that of a lease of the native client", async () => {
+test("causes no unhandled rejection when a native client's lease call is not awaited", async () => {
   const client = await NativeClient.connect({ address: portal.nativeEndpoints[0] ?? "" });
   const { lease } = await client.grantLease(60);
   await client.close();

@@ -38,7 +38,7 @@ test.each<[string, () => unknown]>([
   ["give its id", () => client.leases.revoke(js(Promise.resolve()))],
   ["give a revision", () => client.kv.compact(js(undefined))],
   ["give a client", () => new KeptKeys(js({}))],
-])("refused before anything is sent: %s", async (text, call) => {
+])("rejects invalid options before sending a request: %s", async (text, call) => {
   const { revision } = await client.put("kept", "1");
   await expect(async () => call()).rejects.toMatchObject({
     reason: "invalidArgument",
@@ -48,7 +48,7 @@ test.each<[string, () => unknown]>([
   expect((await client.getAll("kept")).revision).toBe(revision);
 });
 
-test("options that are shared with others work, and each unknown name is told once", async () => {
+test("accepts options objects with unknown names and warns once about each", async () => {
   const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
   onTestFinished(() => warn.mockRestore());
   const shared = { memory: true, port: 80, flags: { "max-txn-op": "1", "max-txn-ops": null } };
@@ -62,7 +62,7 @@ test("options that are shared with others work, and each unknown name is told on
 });
 
 test.each(["60000", 0, null, Number.NaN])(
-  "values as from the environment: a limit of %s",
+  "accepts loosely typed option values, with a timeout of %s",
   async (timeoutMs) => {
     const { endpoints } = portal;
     await using other = new Client(js({ endpoints, timeoutMs, tls: "", retry: { attempts: "3" } }));
@@ -75,7 +75,7 @@ test.each(["60000", 0, null, Number.NaN])(
   },
 );
 
-test("Infinity is no time limit, as 0 is; after a deadline nothing is sent", async () => {
+test("treats Infinity and 0 as no timeout, and sends nothing after a deadline", async () => {
   for (const timeoutMs of [Number.POSITIVE_INFINITY, 0]) {
     await using other = new Client({
       endpoints: portal.endpoints,
@@ -92,7 +92,7 @@ test("Infinity is no time limit, as 0 is; after a deadline nothing is sent", asy
   expect(await client.get("late")).toBeUndefined();
 });
 
-test("times to live are milliseconds, rounded up; the names in seconds mean what they meant", async () => {
+test("rounds ttlMs up to seconds and still accepts the deprecated ttlSeconds", async () => {
   const leases = [
     await client.lease({ ttlMs: 70_001 }),
     await client.lease(71),
@@ -112,7 +112,7 @@ test("times to live are milliseconds, rounded up; the names in seconds mean what
   }
 });
 
-test("a set of endpoints, a lease that is turned off, and a page that is range and options at once", async () => {
+test("accepts a Set of endpoints, a falsy lease and one object as both range and options", async () => {
   await using other = new Client(js({ endpoints: new Set(portal.endpoints) }));
   for (const lease of [false, 0]) await other.put(`z/${lease}`, "1", js({ lease }));
   const page = { from: "z/", limit: 1, sortBy: "key", order: "descending" } as const;

@@ -22,7 +22,7 @@ afterAll(async () => {
 const others = [5, 5n, null, undefined, true, [65], { a: 1 }, new Date(), Promise.resolve("x")];
 const refused = { code: Status.INVALID_ARGUMENT, name: "PortalError" };
 
-test("all forms of bytes are keys and values", async () => {
+test("accepts every kind of byte buffer as a key or value", async () => {
   const memory = Uint8Array.of(65, 66, 67);
   for (const form of [memory.subarray(1), new DataView(memory.buffer, 1), memory.buffer.slice(1)]) {
     await client.put(form as never, form as never);
@@ -36,7 +36,7 @@ test("all forms of bytes are keys and values", async () => {
   }
 });
 
-test("a buffer may be filled anew right after the call", async () => {
+test("lets the caller reuse a buffer immediately after the call", async () => {
   const kept = new KeptKeys({}, { client });
   const given = () => Buffer.from("before");
   const buffers = [given(), given(), given(), given()] as const;
@@ -53,7 +53,7 @@ test("a buffer may be filled anew right after the call", async () => {
   await kept.close();
 });
 
-test("what is neither text nor bytes is refused, and deletes nothing", async () => {
+test("rejects keys and values that are neither strings nor bytes, and deletes nothing", async () => {
   await client.put("safe", "1");
   for (const other of others as never[]) {
     await expect(client.put("a", other)).rejects.toMatchObject(refused);
@@ -68,7 +68,7 @@ test("what is neither text nor bytes is refused, and deletes nothing", async () 
   expect(await client.get("a")).toBeUndefined();
 });
 
-test("what is no lease, time, name or choice is refused", async () => {
+test("rejects an invalid lease, TTL, lock name or enumerated option", async () => {
   for (const lease of [5, "5", null, {}, Promise.resolve(5n)] as never[]) {
     await expect(client.put("a", "1", { lease })).rejects.toThrow("Cannot attach a key to");
   }
@@ -88,7 +88,7 @@ test("what is no lease, time, name or choice is refused", async () => {
   await lease.revoke();
 });
 
-test("a wrong value keeps no other key from being kept", async () => {
+test("KeptKeys still writes valid keys after rejecting an invalid one", async () => {
   const kept = new KeptKeys({}, { client });
   for (const other of others as never[]) {
     await expect(kept.put("wrong", other)).rejects.toMatchObject(refused);

@@ -11,7 +11,7 @@ const program = `
   console.log("done");
 `;
 
-test("a program lives while it waits for a lock, and ends without closing its client", async () => {
+test("a program stays alive while it waits for a lock, and exits without closing its client", async () => {
   await using portal = await Portal.start({ memory: true });
   const lock = await portal.client.lock("turn");
   const seats = portal.client.watch({ prefix: "turn/" }, { startRevision: lock.revision + 1 });

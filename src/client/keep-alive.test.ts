@@ -49,7 +49,7 @@ function leaseServer(ttl = 9, { isSleepTold = true } = {}) {
 
 const renewed = (ID: bigint, TTL: number) => LeaseKeepAliveResponse.fromPartial({ ID, TTL });
 
-test("renews every third of the TTL, all leases on one stream", async () => {
+test("renews all leases on one stream after each third of the TTL", async () => {
   const { client, clock, streams, close } = leaseServer(9);
   const [one, two] = [await client.lease(9), await client.lease(9)];
   for (let round = 1; round <= 5; round++) {
@@ -64,7 +64,7 @@ test("renews every third of the TTL, all leases on one stream", async () => {
   await close();
 });
 
-test("is lost when the server says so, and its signal aborts", async () => {
+test("marks a lease as lost and aborts its signal when the server reports it expired", async () => {
   const { client, clock, streams, close } = leaseServer(9);
   const lease = await client.lease(9);
   await clock.pass(3_000);
@@ -75,7 +75,7 @@ test("is lost when the server says so, and its signal aborts", async () => {
   await close();
 });
 
-test("is not held after a pause longer than its TTL, before any timer has said so", async () => {
+test("reports a lease as not held after a pause longer than its TTL, before any timer fires", async () => {
   const { client, clock, close } = leaseServer(9);
   const lease = await client.lease(9);
   const unkept = await client.leases.grant(9, { keepAlive: false });
@@ -87,7 +87,7 @@ test("is not held after a pause longer than its TTL, before any timer has said s
   await close();
 });
 
-test("is lost when it could not be renewed within its TTL", async () => {
+test("marks a lease as lost when it is not renewed within its TTL", async () => {
   const { client, clock, close } = leaseServer(9);
   const lease = await client.lease(9);
   await clock.pass(8_999);
@@ -97,7 +97,7 @@ test("is lost when it could not be renewed within its TTL", async () => {
   await close();
 });
 
-test("a late answer to a question that was repeated counts from the first one", async () => {
+test("counts the TTL from the first attempt when a repeated renewal is answered late", async () => {
   const { client, clock, streams, close } = leaseServer(9);
   const lease = await client.lease(9);
   expect(lease.expiresAtMs).toBe(9_000);
@@ -112,7 +112,7 @@ test("a late answer to a question that was repeated counts from the first one", 
   await close();
 });
 
-test("goes on with a new stream when the stream breaks", async () => {
+test("resumes renewals on a new stream after the stream breaks", async () => {
   const { client, clock, streams, close } = leaseServer(9);
   const lease = await client.lease(9);
   await clock.pass(3_000);
@@ -126,7 +126,7 @@ test("goes on with a new stream when the stream breaks", async () => {
   await close();
 });
 
-test("leaving its scope revokes it, and nothing is renewed any more", async () => {
+test("revokes a lease and stops renewing it when it is disposed", async () => {
   const { client, clock, streams, revoked, close } = leaseServer(9);
   {
     await using lease = await client.lease(9);
@@ -138,7 +138,7 @@ test("leaving its scope revokes it, and nothing is renewed any more", async () =
   await close();
 });
 
-test("a lease that lasts for centuries takes no timer that long", async () => {
+test("handles a TTL that exceeds the maximum timer delay", async () => {
   const { client, clock, close } = leaseServer(9_000_000_000);
   const lease = await client.lease(9_000_000_000);
   await clock.pass(1_000);
@@ -147,7 +147,7 @@ test("a lease that lasts for centuries takes no timer that long", async () => {
   await close();
 });
 
-test("a lease that ended while the machine slept is not held at the first look, and its signal follows", async () => {
+test("detects immediately that a lease expired during a suspend, and then aborts its signal", async () => {
   const { client, clock, close } = leaseServer(600);
   const lease = await client.lease({ ttlMs: 600_000 });
   expect(lease.held).toBe(true);
@@ -161,7 +161,7 @@ test("a lease that ended while the machine slept is not held at the first look, 
 test.each([
   ["a shorter sleep", true, 500_000],
   ["a step of the wall clock alone", false, 700_000],
-])("after %s it is still held, and renewed at once", async (_what, isSleepTold, sleptMs) => {
+])("keeps the lease and renews it immediately after %s", async (_what, isSleepTold, sleptMs) => {
   const { client, clock, streams, close } = leaseServer(600, { isSleepTold });
   const lease = await client.lease({ ttlMs: 600_000 });
   await clock.pass(10);
@@ -171,7 +171,7 @@ test.each([
   await close();
 });
 
-test("leases that are due at about the same time are renewed together", async () => {
+test("renews leases that are due at about the same time in one pass", async () => {
   const { client, clock, streams, close } = leaseServer(9);
   for (let count = 0; count < 200; count++) {
     await client.lease({ ttlMs: 9_000 });

@@ -20,7 +20,7 @@ async function textOf(key: string): Promise<string | undefined> {
   return (await portal.client.get(key))?.text;
 }
 
-test("keys are there until they are deleted or their owner is closed, on one lease", async () => {
+test("keeps all keys on one lease until they are deleted or the owner is closed", async () => {
   const { client } = portal;
   const keys = new KeptKeys({}, { client });
   await Promise.all(Array.from({ length: 250 }, (_, i) => keys.put(`many/${i}`, `${i}`)));
@@ -36,7 +36,7 @@ test("keys are there until they are deleted or their owner is closed, on one lea
   await expect(keys.put("many/1", "")).rejects.toMatchObject({ reason: "closed" });
 });
 
-test("a lost lease does not lose the keys", async () => {
+test("rewrites the keys after the lease is lost", async () => {
   const { client } = portal;
   const keys = new KeptKeys({ ttlSeconds: 1 }, { client });
   await keys.put("lost/a", "1");
@@ -50,7 +50,7 @@ test("a lost lease does not lose the keys", async () => {
   await keys.close();
 });
 
-test("a lease that is lost while keys are written on it does not lose them", async () => {
+test("rewrites the keys on a new lease when the lease is lost during the write", async () => {
   const client = portal.client.at(portal.endpoints);
   const keys = new KeptKeys({}, { client });
   const grant = client.lease.bind(client);
@@ -75,7 +75,7 @@ test("a lease that is lost while keys are written on it does not lose them", asy
   await client.close();
 });
 
-test("a key that somebody deletes comes back; one that somebody else has taken stays theirs", async () => {
+test("restores a key that another client deleted, and leaves one that another client overwrote", async () => {
   const { client } = portal;
   const keys = new KeptKeys({ checkMs: 50 }, { client });
   await keys.put("shared/a", "ours");
@@ -87,7 +87,7 @@ test("a key that somebody deletes comes back; one that somebody else has taken s
   expect(await textOf("shared/a")).toBe("theirs");
 });
 
-test("a key goes later when the store could not be reached to delete it", async () => {
+test("retries a deletion that failed because the store was unreachable", async () => {
   const client = portal.client.at(portal.endpoints);
   const keys = new KeptKeys({}, { client });
   await Promise.all([keys.put("away/a", "1"), keys.put("away/b", "2")]);

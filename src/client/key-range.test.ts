@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { prefixEnd, toWireRange } from "./key-range.ts";
 
-test("a prefix given as a Buffer is left as it is", () => {
+test("does not modify a prefix that is passed as a Buffer", () => {
   const prefix = Buffer.from("a/");
   expect(Buffer.from(prefixEnd(prefix)).toString()).toBe("a0");
   expect(prefix.toString()).toBe("a/");
@@ -13,6 +13,6 @@ test.each([
   ["a", [0x62]],
   [Uint8Array.of(1, 0xff), [2]],
   [Uint8Array.of(0xff, 0xff), [0]],
-])("the end of prefix %j", (prefix, end) => {
+])("computes the range end of the prefix %j", (prefix, end) => {
   expect([...toWireRange({ prefix }).rangeEnd]).toEqual(end);
 });

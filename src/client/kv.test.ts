@@ -18,7 +18,7 @@ import { testClient } from "./test-client.ts";
 const unavailable = () => new StatusError(Status.UNAVAILABLE, "connection reset");
 const notSent = () => new StatusError(Status.UNAVAILABLE, "nobody there", { notExecuted: true });
 
-test("a read is tried again when nobody answers, a write only when it was surely not executed", async () => {
+test("retries a read after UNAVAILABLE, but a write only if it was certainly not executed", async () => {
   let [reads, writes, refused] = [0, 0, 0];
   const transport = fakeTransport({
     kv: {
@@ -71,7 +71,7 @@ test("errors carry a stable reason", async () => {
   });
 });
 
-test("pages come in order, all as of the revision of the first", async () => {
+test("returns pages in order, all at the revision of the first page", async () => {
   const keys = Array.from({ length: 1_300 }, (_, index) => `k${String(index).padStart(5, "0")}`);
   const revisions: number[] = [];
   const transport = fakeTransport({
@@ -99,7 +99,7 @@ test("pages come in order, all as of the revision of the first", async () => {
   expect(new Set(revisions.slice(1))).toEqual(new Set([41]));
 });
 
-test("a transaction gives back the results of the branch that ran", async () => {
+test("returns the results of the transaction branch that ran", async () => {
   let sent: DeepPartial<TxnRequest> = {};
   const transport = fakeTransport({
     kv: {
@@ -133,7 +133,7 @@ test("a transaction gives back the results of the branch that ran", async () => 
   if (!result.succeeded) expect(result.results[0]?.text).toBe("you");
 });
 
-test("a stale token is replaced once", async () => {
+test("replaces a stale token once", async () => {
   const tokens = ["old", "new"];
   const used: unknown[] = [];
   const transport = fakeTransport({
@@ -153,7 +153,7 @@ test("a stale token is replaced once", async () => {
   expect(used).toEqual(["old", "new"]);
 });
 
-test("nobody is nobody, also over a connection whose certificate is somebody's", async () => {
+test("marks a call with an empty token as anonymous, so that the client certificate is ignored", async () => {
   const sent: unknown[] = [];
   const transport = fakeTransport({
     kv: {
@@ -174,14 +174,14 @@ test("nobody is nobody, also over a connection whose certificate is somebody's",
   ]);
 });
 
-test("a call ends with its signal even while it waits to try again", async () => {
+test("cancels a call through its signal while it waits to retry", async () => {
   const transport = fakeTransport({ kv: { range: () => Promise.reject(unavailable()) } });
   const { client } = testClient(transport);
   const signal = AbortSignal.abort(new Error("enough"));
   await expect(client.get("a", { signal })).rejects.toMatchObject({ reason: "canceled" });
 });
 
-test("a call's time limit and signal also end its wait for the login", async () => {
+test("applies a call's timeout and signal while it waits for the login", async () => {
   const { client } = testClient(fakeTransport({}), { token: () => new Promise(() => {}) });
   await expect(client.get("a", { timeoutMs: 1 })).rejects.toThrow("waiting for the login");
   await expect(client.get("a", { signal: AbortSignal.abort() })).rejects.toMatchObject({

@@ -20,7 +20,7 @@ const seats = async (name: string) => (await client.kv.count({ prefix: `${name}/
 const untilSeats = (name: string, count: number) =>
   expect.poll(() => seats(name), { timeout: 30_000 }).toBe(count);
 
-test("a lock goes to those who wait in their order, also in a namespace", async () => {
+test("grants a lock in request order, also within a namespace", async () => {
   const space = client.namespace("space/");
   const first = await space.lock("order");
   expect(await space.tryLock("order")).toBeUndefined();
@@ -38,7 +38,7 @@ test("a lock goes to those who wait in their order, also in a namespace", async 
   expect(order).toEqual([2, 3, 4]);
 });
 
-test("who gives up leaves no seat on a lease that lives on, however early", async () => {
+test("removes the key of a cancelled contender whose lease lives on, even after an immediate cancel", async () => {
   await using lease = await client.lease({ ttlMs });
   const abort = new AbortController();
   const locking = client.lock("given-up", { lease, signal: abort.signal });
@@ -52,7 +52,7 @@ test("who gives up leaves no seat on a lease that lives on, however early", asyn
   expect(await seats("given-up")).toBe(1);
 });
 
-test("an unlock that has failed can be tried again", async () => {
+test("allows a failed unlock to be retried", async () => {
   const lock = await client.lock("again");
   vi.spyOn(lock.lease, "revoke").mockRejectedValueOnce(new Error("away"));
   await expect(lock.unlock()).rejects.toThrow("away");
@@ -135,7 +135,7 @@ test("after a failed unlock the next task gets a new key, and a repeated unlock 
   expect((await client.txn().when(second.isOurs).commit()).succeeded).toBe(true);
 });
 
-test("client and service stand in one election, in which nobody leads whose lease has ended", async ({
+test("the client and the Election service share one election, and a revoked candidate never leads", async ({
   onTestFinished,
 }) => {
   const channel = new Channel(portal.endpoints);

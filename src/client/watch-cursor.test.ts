@@ -19,7 +19,7 @@ function event(modRevision: number): Event {
 const revisionsOf = (events: readonly Event[]) => events.map((one) => one.kv?.modRevision);
 
 describe("WatchCursor", () => {
-  test("starts behind the revision at which the watch was created", () => {
+  test("starts after the revision at which the watch was created", () => {
     const cursor = new WatchCursor(0);
     cursor.created(41);
     expect(cursor.nextRevision).toBe(42);
@@ -33,7 +33,7 @@ describe("WatchCursor", () => {
     }
   });
 
-  test("looks at each event of a revision in many fragments a constant number of times", () => {
+  test("inspects each event of a heavily fragmented revision a constant number of times", () => {
     const cursor = new WatchCursor(5);
     let looks = 0;
     const { kv } = event(5);
@@ -46,14 +46,14 @@ describe("WatchCursor", () => {
     expect(looks).toBeLessThan(5000);
   });
 
-  test("drops what was delivered before", () => {
+  test("drops events that were already delivered", () => {
     const cursor = new WatchCursor(5);
     expect(revisionsOf(cursor.accept(response([5, 6]))?.events ?? [])).toEqual([5, 6]);
     expect(revisionsOf(cursor.accept(response([6, 6, 7]))?.events ?? [])).toEqual([7]);
     expect(cursor.nextRevision).toBe(8);
   });
 
-  test("advances on progress, and never goes back", () => {
+  test("advances on progress notifications and never moves backward", () => {
     const cursor = new WatchCursor(5);
     const progress = WatchResponse.fromPartial({ header: { revision: 20 } });
     expect(cursor.accept(progress)).toEqual({ events: [], revision: 20 });
@@ -62,7 +62,7 @@ describe("WatchCursor", () => {
     expect(cursor.nextRevision).toBe(21);
   });
 
-  test("holds back a revision that is still in fragments, and forgets it when interrupted", () => {
+  test("holds back an incomplete revision and discards it when interrupted", () => {
     const cursor = new WatchCursor(1);
     expect(revisionsOf(cursor.accept(response([1, 2, 2], true))?.events ?? [])).toEqual([1]);
     expect(cursor.nextRevision).toBe(2);
@@ -70,7 +70,7 @@ describe("WatchCursor", () => {
     expect(revisionsOf(cursor.accept(response([2, 2, 2]))?.events ?? [])).toEqual([2, 2, 2]);
   });
 
-  test("every event comes once, in order, however it is cut up and interrupted", () => {
+  test("delivers every event once and in order under random fragmentation and interruptions", () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1, maxLength: 12 }),

@@ -61,7 +61,7 @@ async function take(events: AsyncIterator<WatchEvent>, count: number): Promise<s
   return seen;
 }
 
-test("continues on a new stream without a gap and without a repetition", async () => {
+test("resumes on a new stream without gaps or duplicates", async () => {
   const server = watchServer();
   const { client, close } = testClient(server.transport);
   const interruptions: unknown[] = [];
@@ -84,7 +84,7 @@ test("continues on a new stream without a gap and without a repetition", async (
   await close();
 });
 
-test("a watch without events continues from where it was created, or from the last progress", async () => {
+test("resumes an idle watch from its creation or its last progress notification", async () => {
   const server = watchServer();
   const { client, close } = testClient(server.transport);
   const watcher = client.watch({ prefix: "a" });
@@ -101,7 +101,7 @@ test("a watch without events continues from where it was created, or from the la
   await close();
 });
 
-test("watches share one stream and get only their own events", async () => {
+test("shares one stream between watches and routes each event to its own watch", async () => {
   const server = watchServer();
   const { client, close } = testClient(server.transport);
   const [a, b] = [client.watch("a"), client.watch("b")];
@@ -120,7 +120,7 @@ test("watches share one stream and get only their own events", async () => {
   await close();
 });
 
-test("compaction surfaces as a CompactedError, after what came before it", async () => {
+test("throws a CompactedError when the server cancels the watch because of compaction", async () => {
   const server = watchServer();
   const { client, close } = testClient(server.transport);
   const watcher = client.watch("a", { startRevision: 3 });
@@ -137,7 +137,7 @@ test("compaction surfaces as a CompactedError, after what came before it", async
   await close();
 });
 
-test("a refused watch fails with the server's reason and leaves the others alone", async () => {
+test("fails a rejected watch with the server's reason and keeps the other watches", async () => {
   const server = watchServer();
   const { client, close } = testClient(server.transport);
   const refused = client.watch("secret");
@@ -158,7 +158,7 @@ test("a refused watch fails with the server's reason and leaves the others alone
   await close();
 });
 
-test("a slow reader is bounded: the watch is given up and taken up again where it was", async () => {
+test("pauses the watch for a slow reader and resumes it at the same revision", async () => {
   const server = watchServer();
   const { client, close } = testClient(server.transport);
   const other = client.watch("other");
@@ -181,7 +181,7 @@ test("a slow reader is bounded: the watch is given up and taken up again where i
 });
 
 test.each(["cancel", "close"])(
-  "a paused watch keeps the stream, which holds the process, until %s",
+  "a paused watch keeps the stream open, and the process alive, until %s",
   async (end) => {
     const server = watchServer();
     const { client, close } = testClient(server.transport);
@@ -199,7 +199,7 @@ test.each(["cancel", "close"])(
   },
 );
 
-test("leaving the loop ends the watch; the last one out closes the stream", async () => {
+test("cancels the watch when the loop exits, and closes the stream with the last watch", async () => {
   const server = watchServer();
   const { client, close } = testClient(server.transport);
   const stream = server.stream(0).then(async (opened) => {
@@ -213,7 +213,7 @@ test("leaving the loop ends the watch; the last one out closes the stream", asyn
   await close();
 });
 
-test("an aborted signal ends the loop with its reason", async () => {
+test("ends the loop with the signal's reason when the signal aborts", async () => {
   const server = watchServer();
   const { client, close } = testClient(server.transport);
   const abort = new AbortController();
@@ -225,7 +225,7 @@ test("an aborted signal ends the loop with its reason", async () => {
   await close();
 });
 
-test("a final failure of the stream ends all watches", async () => {
+test("fails all watches after a permanent stream error", async () => {
   const server = watchServer();
   const { client, close } = testClient(server.transport);
   const watcher = client.watch("a");
@@ -237,7 +237,7 @@ test("a final failure of the stream ends all watches", async () => {
   await close();
 });
 
-test("inside a namespace, keys are without its prefix", async () => {
+test("strips the namespace's prefix from event keys", async () => {
   const server = watchServer();
   const { client, close } = testClient(server.transport, { namespace: "app/" });
   const watcher = client.watch({ all: true });

@@ -38,7 +38,7 @@ const ask = async (channel: Channel) =>
   (await channel.rawUnary("/t.T/Ask", new Uint8Array(0), { timeoutMs: 15_000 })).toString();
 
 describe("endpoint records", () => {
-  test("are what etcd's Go package naming/endpoints writes", async () => {
+  test("match the format of etcd's Go package naming/endpoints", async () => {
     const keys = new KeptKeys({}, { client: portal.client });
     const metadata = { weight: 3 };
     const leave = await registerEndpoint(keys, "go/shop", { address: "10.0.0.1:80", metadata });
@@ -53,7 +53,7 @@ describe("endpoint records", () => {
     await keys.close();
   });
 
-  test("that are none are left out", () => {
+  test("are ignored when they are malformed", () => {
     const decode = (text: string) => decodeEndpoint(Buffer.from(text));
     expect(decode(encodeEndpoint({ address: "a:1", metadata: "x" }))).toEqual({
       address: "a:1",
@@ -69,7 +69,7 @@ describe("endpoint records", () => {
     expect(decode('{"Addr":"[::1]:5"}')?.address).toBe("[::1]:5");
   });
 
-  test("are not written with an address that nobody can reach", () => {
+  test("cannot be written with an unreachable address", () => {
     for (const address of ["0.0.0.0:80", "[::]:80", ":80", "host"]) {
       expect(() => encodeEndpoint({ address }), address).toThrow("as clients reach it");
     }
@@ -77,7 +77,7 @@ describe("endpoint records", () => {
 });
 
 describe("portal:/// and etcd:/// targets", () => {
-  test("instances come and go under load, and no call fails", async () => {
+  test("fail no calls while instances join and leave under load", async () => {
     const instances = [await startInstance("shop"), await startInstance("shop")];
     const channel = new Channel("portal:///shop", {
       resolvers: channelResolvers(portal.client),
@@ -112,7 +112,7 @@ describe("portal:/// and etcd:/// targets", () => {
     await Promise.all(instances.map((instance) => instance.stop()));
   });
 
-  test("a service without endpoints fails at once, and works when one comes", async () => {
+  test("fail calls immediately without endpoints, and succeed once one registers", async () => {
     const resolvers = channelResolvers(portal.client);
     const channel = new Channel("etcd:///late/shop", { resolvers });
     await expect(ask(channel)).rejects.toThrow("found no endpoint");
@@ -122,7 +122,7 @@ describe("portal:/// and etcd:/// targets", () => {
     await instance.stop();
   });
 
-  test("without a store to ask, calls say so", async () => {
+  test("fail calls with the cause when the store is unreachable", async () => {
     const resolvers = channelResolvers(portal.client);
     const read = vi.spyOn(portal.client.kv, "pages").mockImplementation(() => {
       throw new Error("the store is away");
