@@ -135,7 +135,7 @@ describe("restore", () => {
     const odd = await run("restore", damaged, `--data-dir=${dataDir}`);
     expect(odd.err).toContain("snapshot missing hash");
     for (const [content, why] of [
-      [bytes.subarray(0, 5000), "was cut short, or is no snapshot"],
+      [bytes.subarray(0, 5000), "is truncated, or is not a snapshot"],
       [bytes.subarray(0, 8192), "copied from etcd's data directory"],
       [gzipSync(bytes), "compressed with gzip"],
       ["", "is empty"],

@@ -59,7 +59,7 @@ test.each([
   await world.pass(300);
   expect(world.replica.fullDisk).toBeUndefined();
   expect(lines).toEqual([
-    fullDisk ?? "the database can not be written",
+    fullDisk ?? "the database cannot be written",
     "the database can be written again",
   ]);
 });

@@ -22,18 +22,18 @@ const reminderMs = 60_000;
  */
 const snapshotQuietMs = 60_000;
 
-const makeRoom = "make room on that disk; nothing is lost, and the member goes on by itself";
+const makeRoom = "free space on that disk; no data is lost, and the member resumes automatically";
 const troubles = {
   logFull: { text: "the disk is full: no space left for the log", hint: makeRoom },
   databaseFull: { text: "the disk is full: no space left for the database", hint: makeRoom },
   snapshotFull: { text: "the disk is full: no space left for a snapshot", hint: makeRoom },
   noDescriptors: {
-    text: "too many open files: the log can not begin its next file",
+    text: "too many open files: the log cannot create its next segment",
     hint: "raise the limit (ulimit -n, LimitNOFILE); writes wait until a descriptor is free",
   },
   flushFailed: {
-    text: "the database can not be written",
-    hint: "look at the disk; the log keeps all changes, and the flush is tried again",
+    text: "the database cannot be written",
+    hint: "check the disk; the log keeps all changes, and the flush will be retried",
   },
 } as const;
 

@@ -41,9 +41,13 @@ test("what an interrupted restore has left is not taken for a new member", async
   const tables = join(folder, "half/member/tables/1");
   mkdirSync(tables, { recursive: true });
   writeFileSync(join(tables, "1-0"), "rows");
-  await expect(start("half", "half-log")).rejects.toThrow("restore or a copy that was interrupted");
+  await expect(start("half", "half-log")).rejects.toThrow(
+    "restore or a copy was probably interrupted",
+  );
   writeFileSync(join(folder, "half/member/db"), "");
-  await expect(start("half", "half-log")).rejects.toThrow("restore or a copy that was interrupted");
+  await expect(start("half", "half-log")).rejects.toThrow(
+    "restore or a copy was probably interrupted",
+  );
   expect(readdirSync(tables)).toEqual(["1-0"]);
 });
 

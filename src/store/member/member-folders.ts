@@ -93,7 +93,7 @@ export function watchLogFolder(
     const names = await disk.list(folder).catch(() => undefined);
     isLooking = false;
     if (names === undefined || names.some((name) => name.endsWith(".wal"))) return;
-    const text = `Cannot go on: the log in ${folder} was removed or moved while the member ran. Put it back, restore a backup, or add the member to its cluster anew.`;
+    const text = `Cannot continue: the log in ${folder} was removed or moved while the member ran. Put it back, restore a backup, or add the member to its cluster again.`;
     onGone(new StatusError(Status.DATA_LOSS, text));
   });
 }

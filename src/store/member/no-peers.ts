@@ -29,7 +29,7 @@ export const noPeerCalls: PeerCalls = {
 };
 
 export const unreachable = (): Promise<never> =>
-  Promise.reject(new StatusError(Status.UNAVAILABLE, "there is no network between members"));
+  Promise.reject(new StatusError(Status.UNAVAILABLE, "this member has no peer network"));
 
 export const noPeerClient: PeerClient = {
   members: unreachable,
@@ -43,7 +43,7 @@ export const noPeerClient: PeerClient = {
 
 const noDisk = (): Promise<never> =>
   Promise.reject(
-    new StatusError(Status.FAILED_PRECONDITION, "a member that keeps nothing makes no snapshots"),
+    new StatusError(Status.FAILED_PRECONDITION, "an in-memory member cannot create snapshots"),
   );
 
 /** The SnapshotFiles of a member without a data directory. */

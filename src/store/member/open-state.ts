@@ -193,7 +193,7 @@ function sameMember(folder: string, { recovered }: OpenedLog, beginning: Beginni
   if (nodeId === beginning.memberId && clusterId === beginning.clusterId) return beginning;
   throw new StatusError(
     Status.FAILED_PRECONDITION,
-    `Cannot open ${folder}: it was made for member ${nodeId.toString(16)} of cluster ${clusterId.toString(16)}, but the flags make member ${beginning.memberId.toString(16)} of cluster ${beginning.clusterId.toString(16)}. The log is empty: remove the data directory, or start with the flags of before.`,
+    `Cannot open ${folder}: it was created for member ${nodeId.toString(16)} of cluster ${clusterId.toString(16)}, but the flags describe member ${beginning.memberId.toString(16)} of cluster ${beginning.clusterId.toString(16)}. The log is empty: remove the data directory, or start with the previous flags.`,
   );
 }
 
@@ -301,7 +301,7 @@ async function refuseHalfRestored(
   if (hasList) return;
   throw new StatusError(
     Status.DATA_LOSS,
-    `Cannot open ${memberFolder}: it has files of a database, but neither their list nor a log, as after a restore or a copy that was interrupted. Remove this folder, then restore or copy again, or begin empty.`,
+    `Cannot open ${memberFolder}: it has database files, but neither a manifest nor a log. A restore or a copy was probably interrupted. Remove this directory, then restore or copy again, or start empty.`,
   );
 }
 

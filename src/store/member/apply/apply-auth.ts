@@ -170,7 +170,7 @@ export class AuthApplier {
         return { body: rpc.AuthRoleListResponse.encode(reply).finish() };
       }
       default:
-        throw new Error(`the log holds a command of an unknown kind: field ${request.field}`);
+        throw new Error(`the log contains an unknown command: field ${request.field}`);
     }
   }
 

@@ -28,7 +28,7 @@ import { writeResponse } from "./txn-result.ts";
 const appliedWithoutReply: Readonly<Record<ReplyOverflow, EtcdError>> = {
   size: {
     code: Status.RESOURCE_EXHAUSTED,
-    message: "portal: the request was carried out, but its reply is over 2 GiB and can not be sent",
+    message: "portal: the request was carried out, but its reply is over 2 GiB and cannot be sent",
   },
   sort: {
     code: Status.RESOURCE_EXHAUSTED,

@@ -90,7 +90,7 @@ export class CommandView {
       if (this.field === v2RequestField) return this;
     }
     if (this.field === 0) {
-      throw new StatusError(Status.DATA_LOSS, "a log entry carries no known request");
+      throw new StatusError(Status.DATA_LOSS, "a log entry contains no known request");
     }
     return this;
   }

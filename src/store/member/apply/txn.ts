@@ -247,7 +247,7 @@ export class TxnRun {
 
   #scanOf(options: RangeOptions, point: ReadPoint): RangeScan {
     const scan = this.#store.scan(options, point);
-    assert(!("error" in scan), "a checked range failed");
+    assert(!("error" in scan), "a range failed after it was validated");
     this.#scan = scan;
     return scan;
   }

@@ -179,7 +179,7 @@ export class Applier {
     const { term } = raw;
     while (this.#at < entries.length) {
       const entry = entries[this.#at] as Entry;
-      assert(entry.index === this.index + 1, "an entry is out of order");
+      assert(entry.index === this.index + 1, "a committed entry arrived out of order");
       if (this.takesTurns && !delivery.admitsEntry(entry.index, entry.data.length)) return;
       const applying = stateMachine.apply(entry, term);
       if (isUnfinished(applying)) this.#runSteps(applying);
@@ -198,7 +198,7 @@ export class Applier {
       if (pausesAlways || this.#isTimeUp()) break;
     }
     const txn = this.#parts.store.openTxn;
-    assert(txn !== undefined, "an entry pauses outside of a transaction");
+    assert(txn !== undefined, "an entry paused outside a transaction");
     txn.pause();
     if (!this.#steps) this.#firstPauseMs = this.#parts.clock.now();
     this.#steps = steps;

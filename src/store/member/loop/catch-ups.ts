@@ -175,7 +175,7 @@ export class CatchUps implements Backlog {
     const freeBytes = await this.#dependencies.freeBytes().catch(() => Number.POSITIVE_INFINITY);
     catchUp.isCheckingSpace = false;
     if (backlogBytes > freeBytes) {
-      this.#abandon(id, catchUp, "the disk of this member's WAL is too full; make room there");
+      this.#abandon(id, catchUp, "the disk of this member's WAL is too full; free space on it");
     }
   }
 

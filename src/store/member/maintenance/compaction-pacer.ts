@@ -62,7 +62,7 @@ export class CompactionPacer {
     if (error)
       logger
         .named("mvcc/compaction")
-        .warn("a compaction could not be written; it is tried again", { error });
+        .warn("failed to write a compaction; it will be retried", { error });
     const endedMs = clock.now();
     const again = () => unlessDamaged(() => this.#work(note, clock.now() - endedMs));
     clock.setTimer(error ? this.#backoff.nextDelayMs() : this.#pauseMs, again, { unref: true });

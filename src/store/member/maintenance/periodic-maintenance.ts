@@ -178,7 +178,7 @@ export class Upkeep {
     const { replica, log } = this.#parts;
     const status = replica.status();
     if (!shouldDisarm(replica.memberId, replica.alarms(), status)) return;
-    log.named("node/upkeep").info("there is space again; taking the alarm back", {
+    log.named("node/upkeep").info("space is available again; disarming the NOSPACE alarm", {
       "local-member-id": replica.memberId.toString(16),
       "in-use-bytes": status.dbSizeInUseBytes,
       "quota-bytes": status.quotaBytes,

@@ -178,7 +178,7 @@ export class Membership {
           ? EtcdErrors.peerUrlExists
           : undefined;
       default:
-        throw new Error(`the log holds a change of members of an unknown kind: ${change.type}`);
+        throw new Error(`the log contains a configuration change of unknown type ${change.type}`);
     }
   }
 

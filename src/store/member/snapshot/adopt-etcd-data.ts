@@ -84,7 +84,7 @@ export async function adoptEtcdData(
     if (lastSegment === undefined) {
       throw new StatusError(
         Status.DATA_LOSS,
-        `Cannot open ${memberFolder}: there is an etcd's database, but no log. Put the log back, or restore a backup into an empty data directory.`,
+        `Cannot open ${memberFolder}: it has an etcd database, but no log. Put the log back, or restore a backup into an empty data directory.`,
       );
     }
     log?.info("taking over the data of an etcd", { path });

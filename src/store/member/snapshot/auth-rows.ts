@@ -9,7 +9,7 @@ export function checkAuthRow(table: (typeof authTables)[number], key: Buffer, va
   if (key.length > maxNameBytes) {
     throw new StatusError(
       Status.FAILED_PRECONDITION,
-      `The database file can not be taken over: a name in its bucket ${table} is longer than ${maxNameBytes} bytes. Remove that user or role in etcd first.`,
+      `The database file cannot be imported: a name in its bucket ${table} is longer than ${maxNameBytes} bytes. Remove that user or role in etcd first.`,
     );
   }
   if (table === "auth") {

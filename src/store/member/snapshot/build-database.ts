@@ -147,7 +147,7 @@ async function readMeta(
   if (promised && own.index > promised.index) {
     throw new StatusError(
       Status.DATA_LOSS,
-      `The snapshot was sent for entry ${promised.index} of the log, but its database file is of entry ${own.index}`,
+      `The snapshot was sent for log index ${promised.index}, but its database file is at index ${own.index}`,
     );
   }
   const point = edit?.point ?? promised ?? own;

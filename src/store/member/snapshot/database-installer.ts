@@ -62,7 +62,7 @@ export class DatabaseInstaller {
    * `record` has been called.
    */
   async install(path: string, point: SnapshotPoint, note: () => Promise<void>): Promise<void> {
-    assert(!this.#isInstalling, "two snapshots are installed at once");
+    assert(!this.#isInstalling, "two snapshots are being installed at once");
     this.#isInstalling = true;
     try {
       // Stop any defragmentation, because its files are about to be replaced.
@@ -141,7 +141,7 @@ function requireIndex(backend: Backend, { index }: SnapshotPoint): void {
 }
 
 function beingReplaced(): StatusError {
-  const message = "the database is being replaced by another member's";
+  const message = "the database is being replaced by a snapshot from the leader";
   return new StatusError(Status.UNAVAILABLE, message);
 }
 

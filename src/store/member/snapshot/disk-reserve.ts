@@ -31,7 +31,7 @@ export async function diskWithReserve(disk: Disk, options: ReserveOptions): Prom
   const tooFull = (state: string) =>
     new StatusError(
       Status.RESOURCE_EXHAUSTED,
-      `Cannot write a snapshot to ${folder}: the member's disk is too full. ${state}. Make room there, or ask another member.`,
+      `Cannot write a snapshot to ${folder}: the member's disk is too full. ${state}. Free space on it, or ask another member.`,
     );
   const needed = estimatedBytes + reservedBytes;
   const free = await freeBytes();

@@ -64,8 +64,8 @@ async function whyNoHash(file: DiskFile, path: string, sizeBytes: number): Promi
   const packer = packers.find(([magic]) => head.startsWith(magic))?.[1];
   if (packer !== undefined) return `${path} is compressed with ${packer}; unpack it first`;
   return sizeBytes % sectorBytes === 0
-    ? `give that flag if ${path} was copied from etcd's data directory; a saved snapshot of this size was cut short`
-    : `${path} was cut short, or is no snapshot`;
+    ? `pass that flag if ${path} was copied from etcd's data directory; a saved snapshot of this size is truncated`
+    : `${path} is truncated, or is not a snapshot`;
 }
 
 /** Appends the SHA-256 of the file's content and syncs the file. */

@@ -27,7 +27,10 @@ export async function restoreArchive(
   path: string,
   edit: DatabaseEdit,
 ): Promise<void> {
-  assert(backend.readArchive !== undefined, "an archive needs a database in files");
+  assert(
+    backend.readArchive !== undefined,
+    "an archive can only be restored into an on-disk database",
+  );
   await backend.readArchive(path);
   const { revision, scheduledCompaction } = readMarks(backend);
   checkStartRevision(revision);

@@ -129,6 +129,6 @@ export function parseObject(text: string, row: string): Record<string, unknown> 
 export function damagedRow(row: string): StatusError {
   return new StatusError(
     Status.DATA_LOSS,
-    `The database file is damaged: its row ${row} can not be read`,
+    `The database file is damaged: its row ${row} cannot be read`,
   );
 }

@@ -103,7 +103,9 @@ export class SnapshotExchange {
   send(message: Message): void {
     this.#send(message).catch((error: unknown) => {
       if (this.#isClosed) return;
-      this.#parts.trace?.(`has no snapshot for ${message.to.toString(16)}: ${String(error)}`);
+      this.#parts.trace?.(
+        `failed to create a snapshot for ${message.to.toString(16)}: ${String(error)}`,
+      );
       this.#host?.onFailed(message.to);
     });
   }
@@ -247,7 +249,7 @@ export class SnapshotExchange {
     for (;;) {
       const fitting = this.#built.find(fits);
       if (fitting) return fitting;
-      if (this.#isClosed) throw new Error("the member stops");
+      if (this.#isClosed) throw new Error("the member is stopping");
       if (this.#building === undefined) {
         this.#building = this.#build(takesArchives).finally(() => {
           this.#building = undefined;
@@ -260,7 +262,7 @@ export class SnapshotExchange {
 
   async #build(asArchive: boolean): Promise<BuiltFile> {
     const { folder, files, disk } = this.#parts;
-    if (folder === undefined) throw new Error("a member without a disk sends no snapshots");
+    if (folder === undefined) throw new Error("an in-memory member cannot send snapshots");
     await disk.makeFolder(folder);
     const path = join(folder, `sending-${this.#sequence++}.db.tmp`);
     const facts = await (asArchive && files.writeArchive

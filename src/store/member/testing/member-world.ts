@@ -221,7 +221,7 @@ interface Life {
 
 function diskOfLife(disk: Disk, life: Life): Disk {
   const alive = (): Disk => {
-    if (life.isOver) throw systemError("EIO", "after the end of the process");
+    if (life.isOver) throw systemError("EIO", "the process has crashed");
     return disk;
   };
   return {
@@ -296,7 +296,7 @@ export async function turns(count: number): Promise<void> {
  */
 export function dump(replica: MemberReplica, revision = 0) {
   const result = replica.store.range({ key: bytes("\0"), rangeEnd: bytes("\0"), revision });
-  if ("error" in result) throw new Error(`can not read revision ${revision}: ${result.error}`);
+  if ("error" in result) throw new Error(`cannot read revision ${revision}: ${result.error}`);
   return result.kvs.map((encoded) => {
     const kv = KeyValue.decode(encoded);
     return {
