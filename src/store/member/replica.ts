@@ -25,14 +25,16 @@ import type { LeaseCalls } from "./leases/lease-calls.ts";
 import { AppliedPoll } from "./loop/applied-poll.ts";
 import { Applier } from "./loop/applier.ts";
 import type { Log } from "./loop/log.ts";
+import { ProposalDrain } from "./loop/proposal-drain.ts";
 import { outcomeOf, Proposals, type Proposer } from "./loop/proposals.ts";
 import { RaftLoop } from "./loop/raft-loop.ts";
 import { type Reader, ReadRounds } from "./loop/read-rounds.ts";
 import { RequestIds } from "./loop/request-id.ts";
 import { Housekeeping } from "./maintenance/housekeeping.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
-import { memberStatus, shownAlarms, versionOfStorage } from "./member-status.ts";
+import { memberStatus, shownAlarms } from "./member-status.ts";
 import type { DowngradeInfo, Membership, MembershipEffect } from "./membership/membership.ts";
+import { publishAttributes } from "./membership/publish-attributes.ts";
 import type { ConfChangeRequest } from "./membership/reconfigurer.ts";
 import type { MemberAttributes, ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import type {
@@ -46,10 +48,6 @@ import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-reader.ts";
 import { type KnownPeer, PeerSide } from "./transport-bridge.ts";
 import { SpaceGate } from "./write-admission.ts";
-
-const retryMs = 200;
-/** Longest time that a closing cluster member waits for pending proposals. */
-const drainMs = 2000;
 
 export class MemberReplica implements Replica {
   readonly clusterId: bigint;
@@ -77,6 +75,7 @@ export class MemberReplica implements Replica {
   readonly #loop: RaftLoop;
   readonly #duties: ClusterDuties;
   readonly #applier: Applier;
+  readonly #drain: ProposalDrain;
   /**
    * The term in which this member, as the leader, has applied an entry of that same term. 0 if it
    * is not the leader.
@@ -87,7 +86,6 @@ export class MemberReplica implements Replica {
   #ready = false;
   #failure: Error | undefined;
   #closing: Promise<void> | undefined;
-  #whenDrained: (() => void) | undefined;
   #ticks: readonly Timer[] = [];
   /** Called once after a fatal error, such as a WAL failure, has stopped the member. */
   onFatal: ((error: Error) => void) | undefined;
@@ -143,12 +141,11 @@ export class MemberReplica implements Replica {
           if (bytes > 0) this.store.backend.noteLatency?.(ms);
         },
         onLogRefused: (error) => this.#onLogRefused(error),
-        onTurnDone: () => {
-          if (this.#whenDrained && this.#isDrained()) this.#whenDrained();
-        },
+        onTurnDone: () => this.#drain.check(),
         onFailed: (error) => this.fail(error),
       },
     });
+    this.#drain = new ProposalDrain({ clock, loop: this.#loop, proposals: this.#proposals });
     this.#housekeeping = new Housekeeping(this, options, parts);
     this.#peerSide = new PeerSide({
       ...parts,
@@ -222,13 +219,13 @@ export class MemberReplica implements Replica {
    * ready.
    */
   async publish(attributes: MemberAttributes): Promise<void> {
-    const commands = this.#stateMachine.publishCommands(this.memberId, attributes);
-    if (this.#loop.isAlone && this.clusterVersion === "") {
-      commands.push(this.#stateMachine.versionCommand(versionOfStorage));
-    }
-    for (const [field, message] of commands) {
-      while (!(await this.#proposeOnce(field, message))) await this.#leadership.changed(retryMs);
-    }
+    await publishAttributes(attributes, {
+      replica: this,
+      stateMachine: this.#stateMachine,
+      loop: this.#loop,
+      leadership: this.#leadership,
+      snapshots: this.#snapshots,
+    });
     this.#ready = true;
     this.#poll.mayAsk = true;
   }
@@ -371,7 +368,7 @@ export class MemberReplica implements Replica {
     this.#ready = false;
     this.#duties.versions.stop();
     await this.#handOver();
-    await this.#drain();
+    if (!this.#failure) await this.#drain.wait();
     for (const tick of this.#ticks) tick.cancel();
     this.#loop.stop();
     this.#endRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
@@ -379,39 +376,6 @@ export class MemberReplica implements Replica {
     await this.#snapshots.close();
     await this.#housekeeping.stop();
     await this.#log.close();
-  }
-
-  /**
-   * Proposes a command and resolves to false if it should be retried. That is the case if a leader
-   * or a quorum may return, or if a snapshot was installed, which may have included the entry
-   * without reporting its result.
-   */
-  #proposeOnce(field: CommandField, message: Uint8Array): Promise<boolean> {
-    const failed = (error: unknown) => {
-      if (this.isStopped || this.#loop.isAlone) throw error;
-      return false;
-    };
-    const outcome = this.proposeAsync(field, message).then(() => true, failed);
-    return Promise.race([outcome, this.#snapshots.nextInstalled().then(() => false)]);
-  }
-
-  /**
-   * Waits for pending proposals. A single member waits for all of them. A cluster member depends on
-   * its peers, so it waits at most `drainMs`.
-   */
-  async #drain(): Promise<void> {
-    if (this.#failure || this.#isDrained()) return;
-    const timer = this.#loop.isAlone
-      ? undefined
-      : this.#clock.setTimer(drainMs, () => this.#whenDrained?.());
-    await new Promise<void>((resolve) => {
-      this.#whenDrained = resolve;
-    });
-    timer?.cancel();
-  }
-
-  #isDrained(): boolean {
-    return this.#loop.isIdle && this.#proposals.waiting === 0 && this.#proposals.pending === 0;
   }
 
   async #handOver(): Promise<void> {
@@ -496,7 +460,7 @@ export class MemberReplica implements Replica {
     this.#ready = false;
     this.#loop.stop();
     this.#endRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
-    this.#whenDrained?.();
+    this.#drain.cancel();
     this.#leadership.fail(error);
     this.onFatal?.(error);
   }
