@@ -23,11 +23,8 @@ import { systemClock as clock } from "../../io/time/clock.ts";
 import { AuthStore } from "../../store/auth/auth-store.ts";
 import { isUnfinished } from "../../store/member/apply/outcome.ts";
 import { appliedTermOf, MetaKey, StateMachine } from "../../store/member/apply/state-machine.ts";
-import {
-  lastSegmentIn,
-  lockMemberFolders,
-  refuseOlderMember,
-} from "../../store/member/member-folders.ts";
+import { refuseOlderMember } from "../../store/member/compat/format-one.ts";
+import { lastSegmentIn, lockMemberFolders } from "../../store/member/member-folders.ts";
 import { MemberMetrics } from "../../store/member/member-metrics.ts";
 import { confStateOf } from "../../store/member/membership/conf-state.ts";
 import { Membership } from "../../store/member/membership/membership.ts";

@@ -5,13 +5,9 @@ import { join, resolve } from "node:path";
 import { repeat } from "../../base/async/repeat.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
-import { withFile } from "../../io/disk/with-file.ts";
 import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.ts";
-import { hasRecordLock } from "../../io/lock/file-locks.ts";
 import type { Timer } from "../../io/time/clock.ts";
-import { isLmdbFile } from "../storage/compat/lmdb-file.ts";
 import type { MemberDependencies } from "./member-options.ts";
-import { databasePath } from "./snapshot/database-swap.ts";
 
 const lookMs = 2_000;
 
@@ -50,28 +46,6 @@ export async function lockMemberFolders(
 export async function lastSegmentIn(disk: Disk, folder: string): Promise<string | undefined> {
   const name = (await disk.list(folder)).findLast((one) => one.endsWith(".wal"));
   return name === undefined ? undefined : join(folder, name);
-}
-
-/**
- * Rejects if a release with data format 1 is using the directory. Its directory lock is not visible
- * from another container, but LMDB's lock on `db-lock` is.
- */
-export async function refuseOlderMember(dataDir: string): Promise<void> {
-  if (!(await hasRecordLock(join(dataDir, "member", "db-lock")))) return;
-  throw new StatusError(
-    Status.FAILED_PRECONDITION,
-    `Cannot open data directory ${dataDir}: an older Portal is using it, perhaps in another container. Stop that process, or choose another --data-dir.`,
-  );
-}
-
-/**
- * Returns true if starting would convert a format 1 (LMDB) database. Returns false for an
- * unreadable file, whose error is reported when it is opened.
- */
-export function hasOlderData(dataDir: string, disk: Disk): Promise<boolean> {
-  return withFile(disk, databasePath(join(dataDir, "member")), "read", isLmdbFile).catch(
-    () => false,
-  );
 }
 
 /**
