@@ -111,7 +111,7 @@ async function markAsHavingData(
   await ensurePlaceholder(disk, join(dataDir, "member")).catch((error: unknown) => {
     const text =
       "cannot create member/snap/db; scripts that test for it will take this member for empty, and etcd is not kept out of the directory";
-    logger?.named("store/member/open-member").warn(text, { error });
+    logger?.named("node/open-member").warn(text, { error });
   });
 }
 

@@ -135,12 +135,10 @@ async function openFiles(
       // replaced.
       await opened.wal.close();
       await backend.close();
-      dependencies.logger
-        ?.named("store/member/open-state")
-        .info("Recovering from snapshot backend", {
-          "snapshot-index": snapshot.index,
-          "consistent-index": applied.index,
-        });
+      dependencies.logger?.named("node/open-state").info("Recovering from snapshot backend", {
+        "snapshot-index": snapshot.index,
+        "consistent-index": applied.index,
+      });
       await finishInstall(databases, memberFolder, snapshot.index);
       backend = await databases.open(databasePath(memberFolder));
       opened = await openLog(folder, appliedOf(backend), options, dependencies);
@@ -176,12 +174,12 @@ async function defragmentWhenWorthIt(
     "bootstrap-defrag-threshold-bytes": bootstrapDefragBytes,
   };
   if (totalBytes - inUseBytes < bootstrapDefragBytes) {
-    logger?.named("store/member/open-state").info("Skipping defragmentation", facts);
+    logger?.named("node/open-state").info("Skipping defragmentation", facts);
     return;
   }
   await backend.defragment();
   const after = { "defragmented-db-size-bytes": backend.size().totalBytes };
-  logger?.named("store/member/open-state").info("finished defragmenting", { ...facts, ...after });
+  logger?.named("node/open-state").info("finished defragmenting", { ...facts, ...after });
 }
 
 /**

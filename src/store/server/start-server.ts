@@ -120,7 +120,7 @@ export async function startServer(
       logger: log,
       beforeOpening: () => prepareConversion(config, disk),
       ...(config.discovery && { discover: discoverBy(config.discovery, log, options) }),
-      trace: (line) => log.named("store/raft/raw-node").info(line),
+      trace: (line) => log.named("raft/raw-node").info(line),
       ...(config.featureGates.enabled.has("InitialCorruptCheck") && {
         checkData: (replica) => upkeepOf(replica, config, log, parts).checkBeforeServing(),
       }),

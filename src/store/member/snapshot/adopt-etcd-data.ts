@@ -71,7 +71,7 @@ export async function adoptEtcdData(
       `Cannot open ${memberFolder}: an etcd is using it, perhaps in another container. Stop it, or choose another --data-dir.`,
     );
   }
-  const log = logger?.named("store/member/snapshot/adopt-etcd-data");
+  const log = logger?.named("node/snapshot/adopt-etcd-data");
   const own = databasePath(memberFolder);
   const etcdIndex = await naming(path, indexOfEtcd(disk, path));
   // No import is needed in two cases. An etcd whose first start failed leaves an empty database and
