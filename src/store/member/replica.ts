@@ -76,11 +76,6 @@ export class MemberReplica implements Replica {
   readonly #duties: ClusterDuties;
   readonly #applier: Applier;
   readonly #drain: ProposalDrain;
-  /**
-   * The term in which this member, as the leader, has applied an entry of that same term. 0 if it
-   * is not the leader.
-   */
-  #leadsSinceTerm = 0;
   #isStarted = false;
   #serving = false;
   #ready = false;
@@ -256,7 +251,9 @@ export class MemberReplica implements Replica {
    * applied every acknowledged write.
    */
   canReadNow(): boolean {
-    return this.#serving && this.#loop.isFreeAlone && this.#leadsSinceTerm === this.#raw.term;
+    return (
+      this.#serving && this.#loop.isFreeAlone && this.#leadership.establishedTerm === this.#raw.term
+    );
   }
 
   readIndex(reader: Reader): void {
@@ -383,10 +380,9 @@ export class MemberReplica implements Replica {
     await handOver({
       clock: this.#clock,
       electionTimeoutMs: this.#options.electionTimeoutMs,
-      status: this.raftStatus(),
+      raw: this.#raw,
       peers: this.peers(),
       transferTo: (id) => this.#transferTo(id),
-      isSuccessorKnown: () => !this.isLeader && this.#raw.leader !== 0n,
     });
   }
 
@@ -412,7 +408,6 @@ export class MemberReplica implements Replica {
       this.#reads.restart();
       this.#loop.queueRun();
     }
-    if (state.role !== "leader") this.#leadsSinceTerm = 0;
   }
 
   /**
@@ -468,15 +463,11 @@ export class MemberReplica implements Replica {
   #onApplied(): void {
     const { term } = this.#raw;
     const leads = this.isLeader && this.#stateMachine.appliedTerm === term;
-    if (leads && this.#leadsSinceTerm !== term) this.#beginToLead(term);
+    if (leads && this.#leadership.establishedTerm !== term) {
+      this.#leadership.begin(term);
+      if (!this.#loop.isAlone) void this.#duties.versions.check();
+    }
     this.#housekeeping.afterApply();
-  }
-
-  /** Called when the first entry of this leader's term is applied. */
-  #beginToLead(term: number): void {
-    this.#leadsSinceTerm = term;
-    this.#leadership.begin();
-    if (!this.#loop.isAlone) void this.#duties.versions.check();
   }
 
   #tick(): void {

@@ -27,6 +27,8 @@ const failoverGrace = 1.5;
 const startGrace = 3;
 
 export class KnownLeader {
+  /** The term in which this member leads and has applied an entry of that term, or 0. */
+  establishedTerm = 0;
   readonly #parts: KnownLeaderDependencies;
   #leader = 0n;
   #role: Role = "follower";
@@ -92,6 +94,7 @@ export class KnownLeader {
     if (this.#role === "leader" && state.role !== "leader") lessor.demote();
     this.#leader = state.leader;
     this.#role = state.role;
+    if (state.role !== "leader") this.establishedTerm = 0;
     this.#hasTimedOut = false;
     if (isChange) for (const listener of this.#listeners) listener();
     return isChange;
@@ -116,7 +119,8 @@ export class KnownLeader {
    * of its term is applied, which means that everything acknowledged by earlier leaders is applied
    * too.
    */
-  begin(): void {
+  begin(term: number): void {
+    this.establishedTerm = term;
     this.#parts.lessor.promote(this.#parts.clock.now());
     this.#begun.resolve();
   }

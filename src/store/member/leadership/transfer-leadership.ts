@@ -4,19 +4,14 @@
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import type { PeerHealth } from "../../peer/types.ts";
-import type { RaftStatus } from "../../raft/ready.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
 
 export interface HandOverDependencies {
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
-  readonly status: RaftStatus;
+  readonly raw: Pick<RawNode, "status" | "role" | "leader">;
   readonly peers: readonly PeerHealth[];
   transferTo(id: bigint): void;
-  /**
-   * Returns true once this member knows the new leader. Until then, other members may still forward
-   * proposals here.
-   */
-  isSuccessorKnown(): boolean;
 }
 
 const lookMs = 5;
@@ -31,7 +26,8 @@ const lingerMs = 50;
  * leads or after one election timeout. Resolves immediately if no other voter is connected.
  */
 export async function handOver(parts: HandOverDependencies): Promise<void> {
-  const { clock, electionTimeoutMs, status, peers } = parts;
+  const { clock, electionTimeoutMs, raw, peers } = parts;
+  const status = raw.status();
   const active = new Set<bigint>();
   for (const peer of peers) if (peer.activeSinceMs !== undefined) active.add(peer.id);
   const [best] = status.progress
@@ -40,6 +36,8 @@ export async function handOver(parts: HandOverDependencies): Promise<void> {
   if (best === undefined) return;
   parts.transferTo(best.id);
   const deadlineMs = clock.now() + electionTimeoutMs;
-  while (!parts.isSuccessorKnown() && clock.now() < deadlineMs) await delay(clock, lookMs);
+  // Until the new leader is known, other members may still forward proposals here.
+  const isSuccessorKnown = () => raw.role !== "leader" && raw.leader !== 0n;
+  while (!isSuccessorKnown() && clock.now() < deadlineMs) await delay(clock, lookMs);
   await delay(clock, lingerMs);
 }
