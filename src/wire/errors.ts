@@ -161,6 +161,14 @@ export function findEtcdError(message: string): EtcdError | undefined {
   return byMessage.get(message);
 }
 
+/**
+ * Returns true if `error` is the etcd status `expected`. Many statuses share one gRPC code, so etcd's
+ * protocol identifies them by their fixed text.
+ */
+export function isEtcdError(error: unknown, expected: EtcdError): boolean {
+  return error instanceof Error && error.message === expected.message;
+}
+
 export function etcdError(code: StatusCode, message: string): EtcdError {
   return Object.freeze({ code, message });
 }

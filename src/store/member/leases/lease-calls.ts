@@ -5,7 +5,7 @@
 
 import { StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
-import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import { EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts";
 import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
 import { type LeaseTimes, type Lessor, RenewResult } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
@@ -187,5 +187,5 @@ const passing = [
 ];
 
 function isPassing(error: unknown): boolean {
-  return error instanceof StatusError && passing.some(({ message }) => message === error.message);
+  return error instanceof StatusError && passing.some((known) => isEtcdError(error, known));
 }

@@ -5,7 +5,7 @@
 import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
-import { EtcdErrors } from "../../../wire/errors.ts";
+import { EtcdErrors, isEtcdError } from "../../../wire/errors.ts";
 import {
   type AutoCompaction,
   type AutoCompactionSettings,
@@ -75,7 +75,8 @@ export class AutoCompactor {
     try {
       await this.#parts.compact(revision);
     } catch (error) {
-      if (!isCompacted(error)) {
+      // A revision that is already compacted counts as success.
+      if (!isEtcdError(error, EtcdErrors.compacted)) {
         const retry = { "retry-interval": formatDuration(this.#rule.intervalMs) };
         log.warn(`failed auto ${mode} compaction`, { ...fields, ...retry, error });
         return;
@@ -85,9 +86,4 @@ export class AutoCompactor {
     const took = formatDuration(clock.now() - startedMs);
     log.info(`completed auto ${mode} compaction`, { ...fields, took });
   }
-}
-
-/** Returns true if the revision was already compacted, which counts as success. */
-function isCompacted(error: unknown): boolean {
-  return error instanceof Error && error.message === EtcdErrors.compacted.message;
 }

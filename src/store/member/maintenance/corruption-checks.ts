@@ -4,7 +4,7 @@
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
-import { EtcdErrors } from "../../../wire/errors.ts";
+import { EtcdErrors, isEtcdError } from "../../../wire/errors.ts";
 import type { KeyValueHash } from "../../mvcc/history-hash.ts";
 import { judgeCompaction, judgePeriodic, type PeerHash } from "./corruption-rules.ts";
 
@@ -186,16 +186,13 @@ export class CorruptionChecks {
  * unreachable peer.
  */
 function wordsFor(error: unknown): string | undefined {
-  switch (error instanceof Error ? error.message : "") {
-    case EtcdErrors.futureRevision.message:
-      return "cannot fetch hash from slow remote peer";
-    case EtcdErrors.compacted.message:
-      return "cannot fetch hash from remote peer; local member is behind";
-    case EtcdErrors.clusterIdMismatch.message:
-      return "cluster ID mismatch";
-    default:
-      return undefined;
+  if (isEtcdError(error, EtcdErrors.futureRevision)) {
+    return "cannot fetch hash from slow remote peer";
   }
+  if (isEtcdError(error, EtcdErrors.compacted)) {
+    return "cannot fetch hash from remote peer; local member is behind";
+  }
+  return isEtcdError(error, EtcdErrors.clusterIdMismatch) ? "cluster ID mismatch" : undefined;
 }
 
 function hex(id: bigint): string {

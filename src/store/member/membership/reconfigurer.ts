@@ -7,7 +7,7 @@ import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { ConfChangeKind } from "../../../wire/conf-change.ts";
-import { type EtcdError, EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import { type EtcdError, EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { memberJson, promotionJson } from "../../../wire/member-json.ts";
 import type { PeerHealth } from "../../peer/types.ts";
@@ -68,12 +68,11 @@ export interface ReconfigureDependencies {
 }
 
 /** Errors from the leader that end a forwarded promotion. Any other StatusError is retried. */
-const settled: ReadonlySet<string> = new Set([
-  EtcdErrors.learnerNotReady.message,
-  EtcdErrors.memberNotFound.message,
-  EtcdErrors.memberNotLearner.message,
-]);
-
+const settled = [
+  EtcdErrors.learnerNotReady,
+  EtcdErrors.memberNotFound,
+  EtcdErrors.memberNotLearner,
+];
 const retryMs = 50;
 /** Maximum number of queued membership changes. Further changes fail with "too many requests". */
 const maxWaiting = 64;
@@ -146,7 +145,8 @@ export class Reconfigurer {
         try {
           return await this.#parts.promoteAt(urls, id, deadline - clock.now(), token);
         } catch (error) {
-          if (!(error instanceof StatusError) || settled.has(error.message)) throw error;
+          const isFinal = settled.some((known) => isEtcdError(error, known));
+          if (isFinal || !(error instanceof StatusError)) throw error;
         }
       }
       await delay(clock, retryMs);
@@ -171,7 +171,7 @@ export class Reconfigurer {
       await this.#change(refusal, { type: ConfChangeKind.addNode, nodeId: id, context });
     } catch (error) {
       const { message } = error as Error;
-      if (message !== EtcdErrors.notLeader.message) metrics.onPromotionRefused(message);
+      if (!isEtcdError(error, EtcdErrors.notLeader)) metrics.onPromotionRefused(message);
       throw error;
     }
     metrics.learnersPromoted.value += 1;
