@@ -186,11 +186,24 @@ export class Upkeep {
     await this.#alarm(alarmActions.deactivate, replica.memberId, AlarmType.noSpace);
   }
 
-  /** Proposes an alarm change. A failure is retried by a later round. */
+  /** Proposes an alarm change and logs a failure. A later round that finds the same state retries. */
   async #alarm(action: AlarmAction, memberID: bigint, alarm: number): Promise<void> {
+    const { replica, log } = this.#parts;
     const request = AlarmRequest.fromPartial({ action, memberID, alarm: alarm as never });
-    await this.#parts.replica
-      .proposeAsync(CommandField.alarm, AlarmRequest.encode(request).finish())
-      .catch(() => {});
+    try {
+      await replica.proposeAsync(CommandField.alarm, AlarmRequest.encode(request).finish());
+    } catch (error) {
+      const logger = log.named("node/upkeep");
+      const fields = { "member-id": memberID.toString(16), error };
+      if (alarm === AlarmType.corrupt) {
+        // This matters during shutdown too, because the cluster keeps serving the divergent data.
+        logger.error(
+          "failed to raise the CORRUPT alarm; the cluster may still accept writes",
+          fields,
+        );
+      } else if (!this.#abort.signal.aborted) {
+        logger.warn("failed to disarm the NOSPACE alarm; it will be retried", fields);
+      }
+    }
   }
 }
