@@ -8,7 +8,7 @@ import { Permission_Type as WireType } from "../wire/generated/auth.ts";
 import type { CallOptions } from "./call-options.ts";
 import { clientOptionRules } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
-import { chosen } from "./choices.ts";
+import { lookUpChoice } from "./choices.ts";
 import { type KeySelector, toWireRange, type WireRange } from "./key-range.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
 
@@ -55,7 +55,7 @@ export interface RoleList {
  */
 export type NewUser = { readonly password: string } | { readonly noPassword: true };
 
-const WIRE_TYPES = {
+const wireTypes = {
   read: WireType.READ,
   write: WireType.WRITE,
   readwrite: WireType.READWRITE,
@@ -178,7 +178,7 @@ export class Auth {
     keys: KeySelector | WireRange,
     options: CallOptions = {},
   ): Promise<ResponseHeader> {
-    const request = { name, perm: { permType: chosen(WIRE_TYPES, type), ...wireRange(keys) } };
+    const request = { name, perm: { permType: lookUpChoice(wireTypes, type), ...wireRange(keys) } };
     return this.#change((auth, rpc) => auth.roleGrantPermission(request, rpc), options);
   }
 

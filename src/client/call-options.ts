@@ -68,6 +68,6 @@ export const wholeNumber: OptionKind = {
 };
 
 /** Converts a `timeoutMs` option to a time limit. Values that are not positive mean no limit. */
-export function limitMsOf(timeoutMs = 0): number {
+export function toTimeLimitMs(timeoutMs = 0): number {
   return timeoutMs > 0 ? timeoutMs : Number.POSITIVE_INFINITY;
 }

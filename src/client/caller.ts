@@ -12,7 +12,7 @@ import { Metadata } from "../rpc/grpc/metadata.ts";
 import type { CallOptions as RpcCallOptions } from "../rpc/grpc/types.ts";
 import { Retries } from "../rpc/retry/retries.ts";
 import { EtcdErrors } from "../wire/errors.ts";
-import { type CallOptions, callRules, limitMsOf } from "./call-options.ts";
+import { type CallOptions, callRules, toTimeLimitMs } from "./call-options.ts";
 import type { TokenSource } from "./credentials.ts";
 import { ClosedError, cancelled, timedOut, toPortalError } from "./errors.ts";
 import type { Transport } from "./transport.ts";
@@ -24,7 +24,7 @@ export interface RetryOptions {
   readonly maxDelayMs: number;
 }
 
-export type Safety = "read" | "write";
+export type CallKind = "read" | "write";
 
 export interface CallerOptions {
   readonly timeoutMs: number;
@@ -38,7 +38,7 @@ export interface CallerDependencies {
   readonly tokens: TokenSource | undefined;
 }
 
-const STALE_TOKEN_TEXTS: ReadonlySet<string> = new Set([
+const staleTokenMessages: ReadonlySet<string> = new Set([
   EtcdErrors.invalidAuthToken.message,
   EtcdErrors.authOldRevision.message,
   // Authentication was enabled after this client had found it disabled.
@@ -51,7 +51,7 @@ const loginGraceMs = 50;
  * Metadata for an anonymous call. It marks the call as coming from a gateway, so the server does
  * not derive a user from the connection's client certificate.
  */
-const asNobody = { "grpcgateway-accept": "*/*" };
+const anonymousMetadata = { "grpcgateway-accept": "*/*" };
 
 export class Caller {
   readonly transport: Transport;
@@ -88,13 +88,13 @@ export class Caller {
    */
   async unary<Response>(
     call: (options: RpcCallOptions) => Promise<Response>,
-    safety: Safety,
-    given: CallOptions = {},
+    kind: CallKind,
+    rawOptions: CallOptions = {},
     rules: { read(options: CallOptions): CallOptions } = callRules,
   ): Promise<Response> {
-    const options = rules.read(given);
+    const options = rules.read(rawOptions);
     const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
-    const repeatable = safety === "read" || (options.repeatable ?? false);
+    const repeatable = kind === "read" || (options.repeatable ?? false);
     let retries: Retries | undefined;
     let tokenRefreshes = 0;
     for (;;) {
@@ -136,7 +136,7 @@ export class Caller {
     try {
       yield* call(await this.streamOptions(options, metadata));
     } catch (error) {
-      this.noteStreamFailure(error);
+      this.recordStreamFailure(error);
       throw toPortalError(error);
     }
   }
@@ -152,12 +152,12 @@ export class Caller {
     const { signal, token } = options;
     const deadlineMs = this.#deadlineOf(options, Number.POSITIVE_INFINITY);
     const tokens = this.#tokens;
-    const who = token ?? (tokens && (await this.#logIn(tokens, signal, deadlineMs)));
-    return this.#rpcOptions(signal, deadlineMs, who, { ...metadata, hasleader: "true" });
+    const credentials = token ?? (tokens && (await this.#logIn(tokens, signal, deadlineMs)));
+    return this.#rpcOptions(signal, deadlineMs, credentials, { ...metadata, hasleader: "true" });
   }
 
   /** Records a stream failure. If a stale token caused it, the next call logs in again. */
-  noteStreamFailure(error: unknown): void {
+  recordStreamFailure(error: unknown): void {
     if (this.isStaleToken(error)) this.#tokens?.invalidateCurrent();
   }
 
@@ -167,17 +167,20 @@ export class Caller {
    */
   isStaleToken(error: unknown): boolean {
     if (this.#tokens === undefined || !(error instanceof StatusError)) return false;
-    return STALE_TOKEN_TEXTS.has(error.message);
+    return staleTokenMessages.has(error.message);
   }
 
   /**
    * Returns the call's deadline on the monotonic clock. Throws if the deadline has already passed.
    */
   #deadlineOf({ timeoutMs, deadline }: CallOptions, defaultMs: number): number {
-    if (!deadline) return this.clock.now() + limitMsOf(timeoutMs ?? defaultMs);
-    const leftMs = Math.min(limitMsOf(timeoutMs), deadline.getTime() - this.clock.wallNow());
-    if (leftMs <= 0) throw timedOut("before the call");
-    return this.clock.now() + leftMs;
+    if (!deadline) return this.clock.now() + toTimeLimitMs(timeoutMs ?? defaultMs);
+    const remainingMs = Math.min(
+      toTimeLimitMs(timeoutMs),
+      deadline.getTime() - this.clock.wallNow(),
+    );
+    if (remainingMs <= 0) throw timedOut("before the call");
+    return this.clock.now() + remainingMs;
   }
 
   /**
@@ -195,8 +198,8 @@ export class Caller {
       options.timeoutMs = Math.max(1, deadlineMs - this.clock.now());
     }
     if (signal) options.signal = signal;
-    const who = token === "" ? asNobody : token !== undefined && { token };
-    if (who || metadata) options.metadata = new Metadata({ ...metadata, ...who });
+    const credentials = token === "" ? anonymousMetadata : token !== undefined && { token };
+    if (credentials || metadata) options.metadata = new Metadata({ ...metadata, ...credentials });
     return options;
   }
 

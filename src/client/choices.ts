@@ -6,7 +6,7 @@ import { invalidArgument } from "./errors.ts";
  * Returns `choices[name]`. Throws for an unknown name, because an unset protobuf enum field would
  * silently select the first value.
  */
-export function chosen<Name extends string, Choice>(
+export function lookUpChoice<Name extends string, Choice>(
   choices: Readonly<Record<Name, Choice>>,
   name: Name,
 ): Choice {

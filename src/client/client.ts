@@ -9,7 +9,7 @@ import { suspendAwareClock } from "../io/time/suspend-aware-clock.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import { Auth } from "./auth.ts";
 import type { Bytes } from "./bytes.ts";
-import { callKinds, clientOptionRules, limitMsOf } from "./call-options.ts";
+import { callKinds, clientOptionRules, toTimeLimitMs } from "./call-options.ts";
 import { Caller, type RetryOptions } from "./caller.ts";
 import { Cluster } from "./cluster.ts";
 import { type Credentials, TokenSource } from "./credentials.ts";
@@ -206,7 +206,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
       connectTimeoutMs: options.connectTimeoutMs ?? defaultConnectTimeoutMs,
       maxReceiveMessageBytes: options.maxReceiveMessageBytes ?? defaultMaxReceiveMessageBytes,
     });
-  const timeoutMs = limitMsOf(options.timeoutMs ?? defaultTimeoutMs);
+  const timeoutMs = toTimeLimitMs(options.timeoutMs ?? defaultTimeoutMs);
   const {
     attempts = 12,
     minDelayMs = 25,
@@ -247,9 +247,9 @@ function tokenSource(
       const response = await transport.auth.authenticate(credentials, { timeoutMs });
       return response.token;
     } catch (error) {
-      const isOff =
+      const isAuthDisabled =
         error instanceof StatusError && error.message === EtcdErrors.authNotEnabled.message;
-      if (isOff) return "";
+      if (isAuthDisabled) return "";
       // The login failed, so the call that needed the token was never sent.
       throw toPortalError(error, true);
     }

@@ -7,7 +7,7 @@ import {
   type Compare as WireCompare,
 } from "../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
-import { chosen } from "./choices.ts";
+import { lookUpChoice } from "./choices.ts";
 import { type KeySelector, toWireRange } from "./key-range.ts";
 import type { Keyspace } from "./keyspace.ts";
 
@@ -24,14 +24,14 @@ export interface Comparison {
 
 type TargetUnion = NonNullable<WireCompare["targetUnion"]>;
 
-const RESULTS: Readonly<Record<Relation, CompareResult>> = {
+const compareResults: Readonly<Record<Relation, CompareResult>> = {
   "=": CompareResult.EQUAL,
   "!=": CompareResult.NOT_EQUAL,
   ">": CompareResult.GREATER,
   "<": CompareResult.LESS,
 };
 
-const TARGETS: Readonly<Record<TargetUnion["$case"], CompareTarget>> = {
+const compareTargets: Readonly<Record<TargetUnion["$case"], CompareTarget>> = {
   version: CompareTarget.VERSION,
   createRevision: CompareTarget.CREATE,
   modRevision: CompareTarget.MOD,
@@ -69,12 +69,12 @@ function comparison(
   targetUnion: TargetUnion,
 ): Comparison {
   const range = toWireRange(selector);
-  const result = chosen(RESULTS, relation);
+  const result = lookUpChoice(compareResults, relation);
   return {
     toWire: (keyspace) => ({
       ...keyspace.range(range),
       result,
-      target: TARGETS[targetUnion.$case],
+      target: compareTargets[targetUnion.$case],
       targetUnion,
     }),
   };

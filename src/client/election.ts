@@ -31,8 +31,8 @@ export class Election {
    * leader's value.
    */
   async campaign(value: Bytes, options: CampaignOptions = {}): Promise<Leadership> {
-    const wish = { name: this.name, value: toBytes(value), waits: true } as const;
-    return new Leadership(await this.#queues.take(wish, options));
+    const request = { name: this.name, value: toBytes(value), waits: true } as const;
+    return new Leadership(await this.#queues.acquire(request, options));
   }
 
   /** Returns the leader's key and value, or undefined if there is no leader. */
@@ -56,13 +56,13 @@ export class Election {
 
 /** The elected candidate's handle. It is valid until the leader resigns or loses its lease. */
 export class Leadership extends Turn {
-  readonly #say: TurnDependencies["say"];
+  readonly #setValue: TurnDependencies["setValue"];
   #isDeposed = false;
 
   /** @internal */
-  constructor(parts: TurnDependencies) {
-    super(parts);
-    this.#say = parts.say;
+  constructor(dependencies: TurnDependencies) {
+    super(dependencies);
+    this.#setValue = dependencies.setValue;
   }
 
   /**
@@ -75,7 +75,7 @@ export class Leadership extends Turn {
 
   /** Publishes a new value. Rejects with FAILED_PRECONDITION if leadership has been lost. */
   async proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
-    if (await this.#say(toBytes(value), options)) return;
+    if (await this.#setValue(toBytes(value), options)) return;
     this.#isDeposed = true;
     throw new PortalError(Status.FAILED_PRECONDITION, "election: not leader");
   }

@@ -6,7 +6,7 @@ import { Status, type StatusCode, StatusError, type StatusErrorOptions } from ".
 import { causeOf } from "../rpc/grpc/failure-cause.ts";
 import { type EtcdErrorName, EtcdErrors } from "../wire/errors.ts";
 
-const REASONS_BY_CODE = {
+const reasonsByCode = {
   [Status.OK]: "unknown",
   [Status.CANCELLED]: "canceled",
   [Status.UNKNOWN]: "unknown",
@@ -26,7 +26,7 @@ const REASONS_BY_CODE = {
   [Status.UNAUTHENTICATED]: "unauthenticated",
 } as const satisfies Record<StatusCode, string>;
 
-export type CodeReason = (typeof REASONS_BY_CODE)[StatusCode];
+export type CodeReason = (typeof reasonsByCode)[StatusCode];
 
 /**
  * The reason why a call failed, such as "compacted", "leaseNotFound" or "unavailable". These values
@@ -132,7 +132,7 @@ export function timedOut(when: string): PortalError {
  * Runs a best-effort cleanup and ignores any `PortalError` from it, so that it cannot mask the
  * original failure. Keys that the cleanup leaves behind are deleted when their lease expires.
  */
-export async function quietly(clean: () => Promise<unknown>): Promise<void> {
+export async function cleanUpQuietly(clean: () => Promise<unknown>): Promise<void> {
   try {
     await clean();
   } catch (error) {
@@ -149,8 +149,8 @@ export function toPortalError(error: unknown, isUnsent = false): unknown {
   if (error.message === EtcdErrors.compacted.message) {
     return new CompactedError(0, { cause: error });
   }
-  const told = causeOf(error);
-  const message = told === undefined ? error.message : `${error.message} (${told})`;
+  const serverCause = causeOf(error);
+  const message = serverCause === undefined ? error.message : `${error.message} (${serverCause})`;
   const reason = reasonOf(error.code, error.message);
   return new PortalError(error.code, message, {
     cause: error,
@@ -171,5 +171,5 @@ export function errorFromText(text: string): PortalError {
 }
 
 function reasonOf(code: StatusCode, message: string): ErrorReason {
-  return reasonsByText.get(message) ?? REASONS_BY_CODE[code];
+  return reasonsByText.get(message) ?? reasonsByCode[code];
 }

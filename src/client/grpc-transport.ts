@@ -31,8 +31,8 @@ export interface TransportOptions {
  * HTTP/2 keepalive settings. The ping interval stays above etcd's enforced minimum of 5 s. As a
  * result, a dead connection is detected too late to save a lease of only a few seconds.
  */
-const KEEPALIVE = { timeMs: 10_000, timeoutMs: 5_000, permitWithoutStream: false } as const;
-const BACKOFF = { initialMs: 50, maxMs: 2_000 } as const;
+const keepalive = { timeMs: 10_000, timeoutMs: 5_000, permitWithoutStream: false } as const;
+const backoff = { initialMs: 50, maxMs: 2_000 } as const;
 
 /**
  * Creates a transport that connects on its first call. Throws a `PortalError` with INVALID_ARGUMENT
@@ -45,8 +45,8 @@ export function connectTransport(options: TransportOptions): Transport {
     ...(isSecure && { tls: options.tls ?? {} }),
     connectTimeoutMs: options.connectTimeoutMs,
     maxReceiveMessageBytes: options.maxReceiveMessageBytes,
-    keepalive: KEEPALIVE,
-    backoff: BACKOFF,
+    keepalive,
+    backoff,
     holdsProcess: options.holdsProcess ?? false,
     ...onlyGrpcProxy(),
     userAgent: "portal-client",

@@ -20,11 +20,11 @@ async function settle(): Promise<void> {
   for (let turn = 0; turn < 20; turn++) await Promise.resolve();
 }
 
-function leaseServer(ttl = 9, { isSleepTold = true } = {}) {
+function leaseServer(ttl = 9, { isSleepTold: isSuspendDetected = true } = {}) {
   const clock = new ManualClock();
   const leaseClock = suspendAwareClock(
     clock,
-    () => (isSleepTold ? clock.wallNow() : clock.now()),
+    () => (isSuspendDetected ? clock.wallNow() : clock.now()),
     () => clock.now(),
   );
   const streams: Stream[] = [];
@@ -161,15 +161,18 @@ test("detects immediately that a lease expired during a suspend, and then aborts
 test.each([
   ["a shorter sleep", true, 500_000],
   ["a step of the wall clock alone", false, 700_000],
-])("keeps the lease and renews it immediately after %s", async (_what, isSleepTold, sleptMs) => {
-  const { client, clock, streams, close } = leaseServer(600, { isSleepTold });
-  const lease = await client.lease({ ttlMs: 600_000 });
-  await clock.pass(10);
-  clock.suspend(sleptMs);
-  await clock.pass(250);
-  expect([lease.held, streams[0]?.requests.length]).toEqual([true, 1]);
-  await close();
-});
+])(
+  "keeps the lease and renews it immediately after %s",
+  async (_what, isSuspendDetected, sleptMs) => {
+    const { client, clock, streams, close } = leaseServer(600, { isSleepTold: isSuspendDetected });
+    const lease = await client.lease({ ttlMs: 600_000 });
+    await clock.pass(10);
+    clock.suspend(sleptMs);
+    await clock.pass(250);
+    expect([lease.held, streams[0]?.requests.length]).toEqual([true, 1]);
+    await close();
+  },
+);
 
 test("renews leases that are due at about the same time in one pass", async () => {
   const { client, clock, streams, close } = leaseServer(9);

@@ -13,7 +13,7 @@ import type {
 } from "../wire/generated/rpc.ts";
 import type { Caller } from "./caller.ts";
 import type { Lease } from "./lease.ts";
-import { StandingStream } from "./standing-stream.ts";
+import { SharedStream } from "./standing-stream.ts";
 
 /** Receives the renewal results for one lease. */
 export interface Renewable {
@@ -42,27 +42,27 @@ interface Entry {
 }
 
 /** Minimum time before an unanswered renewal is sent again. */
-const repeatMinMs = 500;
+const minResendDelayMs = 500;
 /**
  * Maximum timer delay. Timers stop while the machine is suspended, so this bounds how long after a
  * resume a holder learns that its lease has expired.
  */
-const lookMs = 250;
+const maxTimerDelayMs = 250;
 /**
  * A lease that is due within this fraction of its TTL is renewed early, so that one pass handles
  * many leases.
  */
-const earlyShare = 1 / 30;
+const earlyRenewalFraction = 1 / 30;
 /**
  * A wall clock jump larger than this may mean that the virtual machine was paused, which no other
  * clock reveals.
  */
-const wallStepMs = 1_000;
+const wallClockJumpMs = 1_000;
 
 export class KeepAlive {
   readonly clock: Clock;
   readonly #entries = new Map<bigint, Entry>();
-  readonly #stream: StandingStream<DeepPartial<LeaseKeepAliveRequest>, LeaseKeepAliveResponse>;
+  readonly #stream: SharedStream<DeepPartial<LeaseKeepAliveRequest>, LeaseKeepAliveResponse>;
   #timer: Timer | undefined;
   /** The earliest time at which any lease needs renewal or expires. */
   #dueAtMs = Number.POSITIVE_INFINITY;
@@ -71,29 +71,29 @@ export class KeepAlive {
   /** `clock` must keep advancing while the machine is suspended. */
   constructor(caller: Caller, clock: Clock) {
     this.clock = clock;
-    this.#stream = new StandingStream(caller, {
-      pauseMsMax: 1_000,
-      isWanted: () => this.#entries.size > 0,
+    this.#stream = new SharedStream(caller, {
+      maxBackoffMs: 1_000,
+      isNeeded: () => this.#entries.size > 0,
       open: (options) => caller.transport.lease.leaseKeepAlive(options),
-      onOpen: () => this.#pass(),
+      onOpen: () => this.#processDueLeases(),
       onResponse: (response) => this.#renewed(response),
       onEnd: (failure) => this.#interrupted(failure),
     });
   }
 
   /** Starts renewing a lease. `requestedAtMs` is the time at which the grant request was sent. */
-  add(lease: Renewable, ttlSeconds: number, askedAtMs: number): void {
+  add(lease: Renewable, ttlSeconds: number, requestedAtMs: number): void {
     const ttlMs = ttlSeconds * 1000;
     const entry: Entry = {
       lease,
       ttlMs,
-      expiresAtMs: askedAtMs + ttlMs,
-      renewAtMs: askedAtMs + ttlMs / 3,
-      sentAtMs: askedAtMs,
+      expiresAtMs: requestedAtMs + ttlMs,
+      renewAtMs: requestedAtMs + ttlMs / 3,
+      sentAtMs: requestedAtMs,
       unansweredMs: [],
     };
     this.#entries.set(lease.id, entry);
-    this.#plan(entry);
+    this.#schedule(entry);
     this.#stream.update();
   }
 
@@ -141,7 +141,7 @@ export class KeepAlive {
     entry.ttlMs = response.TTL * 1000;
     entry.expiresAtMs = sentAtMs + entry.ttlMs;
     entry.renewAtMs = entry.sentAtMs + entry.ttlMs / 3;
-    this.#plan(entry);
+    this.#schedule(entry);
     entry.lease.onRenewed(response, entry.expiresAtMs);
   }
 
@@ -149,7 +149,7 @@ export class KeepAlive {
    * Renews the leases that are due, reports expired ones as lost and sets the timer for the next
    * pass.
    */
-  #pass(): void {
+  #processDueLeases(): void {
     const now = this.clock.now();
     this.#dueAtMs = Number.POSITIVE_INFINITY;
     for (const entry of this.#entries.values()) {
@@ -157,17 +157,17 @@ export class KeepAlive {
         this.#lose(entry, "it could not be renewed in time", this.#lastFailure);
         continue;
       }
-      if (this.#stream.isOpen && now >= entry.renewAtMs - entry.ttlMs * earlyShare) {
+      if (this.#stream.isOpen && now >= entry.renewAtMs - entry.ttlMs * earlyRenewalFraction) {
         entry.sentAtMs = now;
         entry.unansweredMs.push(now);
-        entry.renewAtMs = now + Math.max(repeatMinMs, entry.ttlMs / 3);
+        entry.renewAtMs = now + Math.max(minResendDelayMs, entry.ttlMs / 3);
         this.#stream.send({ ID: entry.lease.id });
       }
-      this.#plan(entry);
+      this.#schedule(entry);
     }
   }
 
-  #plan({ renewAtMs, expiresAtMs }: Entry): void {
+  #schedule({ renewAtMs, expiresAtMs }: Entry): void {
     // While the stream is down, only expiry needs a timer. Opening the stream triggers a pass.
     const dueAtMs = this.#stream.isOpen ? Math.min(renewAtMs, expiresAtMs) : expiresAtMs;
     if (dueAtMs >= this.#dueAtMs) return;
@@ -178,15 +178,15 @@ export class KeepAlive {
   #setTimer(): void {
     const { clock } = this;
     const wallAheadMs = clock.wallNow() - clock.now();
-    const delayMs = Math.min(lookMs, Math.max(0, this.#dueAtMs - clock.now()));
+    const delayMs = Math.min(maxTimerDelayMs, Math.max(0, this.#dueAtMs - clock.now()));
     this.#timer?.cancel();
     this.#timer = clock.setTimer(delayMs, () => {
       const now = clock.now();
       // The jump may also be a mere clock adjustment, so no lease is declared lost. All leases are
       // renewed immediately instead, and the server decides.
-      const hasStepped = clock.wallNow() - now > wallAheadMs + wallStepMs;
-      if (hasStepped) for (const entry of this.#entries.values()) entry.renewAtMs = now;
-      if (hasStepped || now >= this.#dueAtMs) this.#pass();
+      const hasJumped = clock.wallNow() - now > wallAheadMs + wallClockJumpMs;
+      if (hasJumped) for (const entry of this.#entries.values()) entry.renewAtMs = now;
+      if (hasJumped || now >= this.#dueAtMs) this.#processDueLeases();
       else this.#setTimer();
     });
   }

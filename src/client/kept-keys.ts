@@ -15,7 +15,7 @@ import { type Clock, systemClock, type Timer } from "../io/time/clock.ts";
 import { type Bytes, toBytes } from "./bytes.ts";
 import { clientOptionRules } from "./call-options.ts";
 import { compare } from "./compare.ts";
-import { ClosedError, hasReason, invalidArgument, quietly } from "./errors.ts";
+import { ClosedError, cleanUpQuietly, hasReason, invalidArgument } from "./errors.ts";
 import type { KeyspaceClient } from "./keyspace-client.ts";
 import type { Lease } from "./lease.ts";
 import { op } from "./operation.ts";
@@ -51,7 +51,7 @@ const rules = clientOptionRules<KeptKeysOptions>("KeptKeys", {
 });
 
 /** Stays below etcd's default limit of 128 operations per transaction. */
-const maxSteps = 100;
+const maxTxnOperations = 100;
 
 /**
  * A set of keys that exist while this object is open and its process is alive.
@@ -69,13 +69,13 @@ export class KeptKeys implements AsyncDisposable {
   readonly #ttlMs: number;
   readonly #checkMs: number;
   readonly #backoff = new Backoff({ initialMs: 100, maxMs: 5_000, jitter: "half" });
-  readonly #wanted = new Map<string, Uint8Array>();
+  readonly #desired = new Map<string, Uint8Array>();
   /** Keys whose desired value has not been written under the current lease yet. */
-  readonly #unwritten = new Set<string>();
+  readonly #pendingWrites = new Set<string>();
   /** Keys that the owner has deleted but that may still exist under the current lease. */
-  readonly #unwanted = new Set<string>();
+  readonly #pendingDeletes = new Set<string>();
   #lease: Lease | undefined;
-  readonly #turns = new SerialQueue();
+  readonly #writeQueue = new SerialQueue();
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -86,8 +86,8 @@ export class KeptKeys implements AsyncDisposable {
     first: KeyspaceClient | KeptKeysOptions,
     second: KeptKeysOptions | KeptKeysDependencies = {},
   ) {
-    const [client, given] = argumentsOf(first, second);
-    const options = rules.read(given);
+    const [client, rawOptions] = argumentsOf(first, second);
+    const options = rules.read(rawOptions);
     this.#client = client;
     this.#clock = options.clock ?? systemClock;
     this.#log = (options.log ?? silentLogger).named("kept-keys");
@@ -107,12 +107,12 @@ export class KeptKeys implements AsyncDisposable {
     try {
       // Validate the key and value now, because an invalid one would fail the transaction that also
       // writes the other keys.
-      this.#wanted.set(checkedKey(key), toBytes(value));
+      this.#desired.set(checkedKey(key), toBytes(value));
     } catch (error) {
       return Promise.reject(error);
     }
-    this.#unwritten.add(key);
-    this.#unwanted.delete(key);
+    this.#pendingWrites.add(key);
+    this.#pendingDeletes.delete(key);
     return markHandled(this.#write());
   }
 
@@ -122,11 +122,11 @@ export class KeptKeys implements AsyncDisposable {
    * the key alive.
    */
   delete(key: string): Promise<void> {
-    if (this.#isClosed || !(this.#wanted.delete(key) || this.#unwanted.has(key))) {
+    if (this.#isClosed || !(this.#desired.delete(key) || this.#pendingDeletes.has(key))) {
       return Promise.resolve();
     }
-    this.#unwritten.delete(key);
-    this.#unwanted.add(key);
+    this.#pendingWrites.delete(key);
+    this.#pendingDeletes.add(key);
     return markHandled(this.#write());
   }
 
@@ -138,10 +138,10 @@ export class KeptKeys implements AsyncDisposable {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#timer?.cancel();
-    await this.#turns.run(async () => {
+    await this.#writeQueue.run(async () => {
       const lease = this.#lease;
       this.#lease = undefined;
-      if (lease !== undefined) await quietly(() => lease.revoke());
+      if (lease !== undefined) await cleanUpQuietly(() => lease.revoke());
     });
   }
 
@@ -151,7 +151,7 @@ export class KeptKeys implements AsyncDisposable {
 
   async #write(): Promise<void> {
     try {
-      await this.#turns.run(() => this.#writeOnce());
+      await this.#writeQueue.run(() => this.#writeOnce());
       this.#backoff.reset();
       this.#schedule(this.#checkMs, () => this.#check(), { unref: true });
     } catch (error) {
@@ -166,11 +166,11 @@ export class KeptKeys implements AsyncDisposable {
   }
 
   async #writeOnce(): Promise<void> {
-    await this.#erase();
-    while (this.#unwritten.size > 0 && !this.#isClosed) {
-      const lease = this.#lease ?? (await this.#takeLease());
-      const keys = [...this.#unwritten].slice(0, maxSteps);
-      const values = keys.map((key) => this.#wanted.get(key) as Uint8Array);
+    await this.#applyDeletes();
+    while (this.#pendingWrites.size > 0 && !this.#isClosed) {
+      const lease = this.#lease ?? (await this.#acquireLease());
+      const keys = [...this.#pendingWrites].slice(0, maxTxnOperations);
+      const values = keys.map((key) => this.#desired.get(key) as Uint8Array);
       const puts = keys.map((key, i) => op.put(key, values[i] as Uint8Array, { lease }));
       try {
         await this.#client
@@ -179,21 +179,21 @@ export class KeptKeys implements AsyncDisposable {
           .commit({ repeatable: true });
       } catch (error) {
         if (!hasReason(error, "leaseNotFound")) throw error;
-        this.#forget(lease);
+        this.#discardLease(lease);
         continue;
       }
       // The lease was lost during the write, so these keys will be deleted with it.
       if (this.#lease !== lease) continue;
       keys.forEach((key, i) => {
-        if (this.#wanted.get(key) === values[i]) this.#unwritten.delete(key);
+        if (this.#desired.get(key) === values[i]) this.#pendingWrites.delete(key);
       });
     }
   }
 
-  async #erase(): Promise<void> {
-    while (this.#unwanted.size > 0 && this.#lease !== undefined) {
+  async #applyDeletes(): Promise<void> {
+    while (this.#pendingDeletes.size > 0 && this.#lease !== undefined) {
       const { id } = this.#lease;
-      const keys = [...this.#unwanted].slice(0, maxSteps / 2);
+      const keys = [...this.#pendingDeletes].slice(0, maxTxnOperations / 2);
       const deletions = keys.map((key) => {
         const isOurs = compare.lease(key, "=", id);
         return this.#client.txn().when(isOurs).do(op.delete(key));
@@ -202,28 +202,28 @@ export class KeptKeys implements AsyncDisposable {
         .txn()
         .do(...deletions)
         .commit({ repeatable: true });
-      for (const key of keys) this.#unwanted.delete(key);
+      for (const key of keys) this.#pendingDeletes.delete(key);
     }
   }
 
-  async #takeLease(): Promise<Lease> {
+  async #acquireLease(): Promise<Lease> {
     const lease = await this.#client.lease({ ttlMs: this.#ttlMs });
     this.#lease = lease;
     lease.onLost((error) => {
       if (this.#lease !== lease) return;
       this.#log.warn("the lease was lost, writing the keys again", { error });
-      this.#forget(lease);
+      this.#discardLease(lease);
       // `#write` logs its own failures and schedules the retry.
       void this.#write().catch(() => undefined);
     });
     return lease;
   }
 
-  #forget(lease: Lease): void {
+  #discardLease(lease: Lease): void {
     lease.release();
     this.#lease = undefined;
-    this.#unwanted.clear();
-    for (const key of this.#wanted.keys()) this.#unwritten.add(key);
+    this.#pendingDeletes.clear();
+    for (const key of this.#desired.keys()) this.#pendingWrites.add(key);
   }
 
   /**
@@ -231,13 +231,13 @@ export class KeptKeys implements AsyncDisposable {
    * no spurious events.
    */
   async #check(): Promise<void> {
-    await this.#turns
+    await this.#writeQueue
       .run(async () => {
-        const keys = [...this.#wanted.keys()];
-        for (let i = 0; i < keys.length && this.#lease !== undefined; i += maxSteps / 2) {
+        const keys = [...this.#desired.keys()];
+        for (let i = 0; i < keys.length && this.#lease !== undefined; i += maxTxnOperations / 2) {
           const lease = this.#lease;
-          const repairs = keys.slice(i, i + maxSteps / 2).flatMap((key) => {
-            const value = this.#wanted.get(key);
+          const repairs = keys.slice(i, i + maxTxnOperations / 2).flatMap((key) => {
+            const value = this.#desired.get(key);
             if (value === undefined) return []; // The owner deleted it meanwhile.
             const repair = this.#client.txn().when(compare.missing(key));
             return [repair.do(op.put(key, value, { lease }))];
@@ -258,7 +258,7 @@ export class KeptKeys implements AsyncDisposable {
     options: { readonly unref: boolean },
   ): void {
     this.#timer?.cancel();
-    if (this.#isClosed || this.#wanted.size + this.#unwanted.size === 0) return;
+    if (this.#isClosed || this.#desired.size + this.#pendingDeletes.size === 0) return;
     // `#write` logs its own failures and schedules the retry.
     const run = () => void work().catch(() => undefined);
     this.#timer = this.#clock.setTimer(delayMs, run, options);

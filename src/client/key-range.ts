@@ -44,15 +44,15 @@ const selectorRules = clientOptionRules("a range of keys", selectorKinds);
  * Strict rules for a range without `to`. A misspelled `to` would leave the range open-ended, and a
  * delete would then remove every later key.
  */
-const endlessRules = new OptionRules("a range of keys", selectorKinds);
+const openRangeRules = new OptionRules("a range of keys", selectorKinds);
 /**
  * String options that are not a misspelled `to`. They appear when one object serves as both the
  * range and the options.
  */
 const textOptions: ReadonlySet<string> = new Set(["sortBy", "order", "ignore", "token"]);
 
-const NOTHING = new Uint8Array(0);
-const ZERO = Uint8Array.of(0);
+const noBytes = new Uint8Array(0);
+const zeroByte = Uint8Array.of(0);
 
 /** Selects all keys that start with `prefix`. An empty prefix selects every key. */
 export function prefix(prefix: Bytes): KeyRange {
@@ -75,34 +75,36 @@ export function isKeyRange(selector: KeySelector): selector is KeyRange {
 }
 
 export function toWireRange(selector: KeySelector): WireRange {
-  if (!isKeyRange(selector)) return { key: toBytes(selector), rangeEnd: NOTHING };
+  if (!isKeyRange(selector)) return { key: toBytes(selector), rangeEnd: noBytes };
   const range = rangeOf(selector);
-  if ("from" in selector && selector.to === undefined) refuseOtherEnd(selector);
+  if ("from" in selector && selector.to === undefined) rejectMisspelledEnd(selector);
   selectorRules.read(selector);
   return range;
 }
 
-function refuseOtherEnd(selector: KeyRange): void {
+function rejectMisspelledEnd(selector: KeyRange): void {
   for (const [name, value] of Object.entries(selector)) {
     if (!Kind.bytes.accepts(value) || textOptions.has(name)) continue;
-    const fault = endlessRules.findError({ [name]: value });
+    const fault = openRangeRules.findError({ [name]: value });
     if (fault !== undefined) throw invalidArgument(fault);
   }
 }
 
 function rangeOf(selector: KeyRange): WireRange {
-  if ("all" in selector && selector.all) return { key: ZERO, rangeEnd: ZERO };
+  if ("all" in selector && selector.all) return { key: zeroByte, rangeEnd: zeroByte };
   if ("prefix" in selector) {
     const key = toBytes(selector.prefix);
-    return key.length === 0 ? { key: ZERO, rangeEnd: ZERO } : { key, rangeEnd: prefixEnd(key) };
+    return key.length === 0
+      ? { key: zeroByte, rangeEnd: zeroByte }
+      : { key, rangeEnd: prefixEnd(key) };
   }
   if (!("from" in selector)) {
     const text = `Cannot tell which keys are meant by ${typeName(selector)}: give a key, or { prefix }, { from, to } or { all: true }`;
     throw invalidArgument(text);
   }
   const from = toBytes(selector.from);
-  const key = from.length === 0 ? ZERO : from;
-  return { key, rangeEnd: selector.to === undefined ? ZERO : toBytes(selector.to) };
+  const key = from.length === 0 ? zeroByte : from;
+  return { key, rangeEnd: selector.to === undefined ? zeroByte : toBytes(selector.to) };
 }
 
 /**
@@ -110,7 +112,7 @@ function rangeOf(selector: KeyRange): WireRange {
  * there is no such key.
  */
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
-  return endOfPrefix(prefix) ?? ZERO;
+  return endOfPrefix(prefix) ?? zeroByte;
 }
 
 /** Returns the smallest key that sorts after `key`. */

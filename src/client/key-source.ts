@@ -6,7 +6,7 @@ import { clientOptionRules } from "./call-options.ts";
 import { isCompacted } from "./errors.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { KeyspaceClient } from "./keyspace-client.ts";
-import { watchUntilSetBack } from "./set-back.ts";
+import { watchUntilRollback } from "./set-back.ts";
 
 export interface Entry {
   readonly key: string;
@@ -80,7 +80,7 @@ export class ClientKeySource implements KeySource {
     revision: number,
     signal: AbortSignal,
   ): AsyncGenerator<readonly KeyChange[], void> {
-    const batches = watchUntilSetBack(this.#client, prefix, {
+    const batches = watchUntilRollback(this.#client, prefix, {
       startRevision: revision + 1,
       signal,
     });

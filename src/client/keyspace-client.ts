@@ -101,12 +101,12 @@ export class KeyspaceClient {
    * ```
    */
   async lock(name: string, options?: LockOptions): Promise<Lock> {
-    return new Lock(name, await this.#queues.take({ name, waits: true }, options));
+    return new Lock(name, await this.#queues.acquire({ name, waits: true }, options));
   }
 
   /** Acquires the lock without waiting. Resolves to undefined if it is already held. */
   async tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
-    const turn = await this.#queues.take({ name, waits: false }, options);
+    const turn = await this.#queues.acquire({ name, waits: false }, options);
     return turn && new Lock(name, turn);
   }
 

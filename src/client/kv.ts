@@ -108,7 +108,7 @@ export class Kv {
       yield rangeResult(response, this.#keyspace);
       if (!response.more || !last) return;
       revision ??= headerOf(response).revision;
-      pageSize.note(response.kvs);
+      pageSize.adjust(response.kvs);
       key = keyAfter(last.key);
     }
   }

@@ -8,7 +8,7 @@ import type { LeaseKeepAliveResponse } from "../wire/generated/rpc.ts";
 import type { CallOptions } from "./call-options.ts";
 import { hasReason, LeaseLostError } from "./errors.ts";
 import type { ResponseHeader } from "./results.ts";
-import { SeatGates } from "./seat-gates.ts";
+import { ContenderGates } from "./seat-gates.ts";
 
 export interface LeaseRenewal {
   readonly header: ResponseHeader;
@@ -56,11 +56,11 @@ export class Lease implements AsyncDisposable {
   readonly #leases: LeaseCalls;
   readonly #abort = callAbortController();
   readonly #stopRenewing: () => void;
-  readonly #isOver: (expiresAtMs: number) => boolean;
-  readonly #sleptMs: () => number;
+  readonly #hasExpired: (expiresAtMs: number) => boolean;
+  readonly #suspendedMs: () => number;
   #resolveLost!: (error: LeaseLostError) => void;
   #held = true;
-  #gates: SeatGates | undefined;
+  #gates: ContenderGates | undefined;
   #expiresAtMs: number;
 
   /** @internal */
@@ -74,7 +74,7 @@ export class Lease implements AsyncDisposable {
     dependencies: {
       readonly leases: LeaseCalls;
       /** Gates to share with another `Lease` object that has the same ID. */
-      readonly gates?: SeatGates | undefined;
+      readonly gates?: ContenderGates | undefined;
       readonly stopRenewing: () => void;
       /** Reports whether automatic renewal is enabled and has missed this expiry time. */
       readonly isOver: (expiresAtMs: number) => boolean;
@@ -93,8 +93,8 @@ export class Lease implements AsyncDisposable {
     this.#leases = dependencies.leases;
     this.#gates = dependencies.gates;
     this.#stopRenewing = dependencies.stopRenewing;
-    this.#isOver = dependencies.isOver;
-    this.#sleptMs = dependencies.sleptMs;
+    this.#hasExpired = dependencies.isOver;
+    this.#suspendedMs = dependencies.sleptMs;
     this.lost = new Promise((resolve) => {
       this.#resolveLost = resolve;
     });
@@ -113,7 +113,7 @@ export class Lease implements AsyncDisposable {
    * it becomes false even before `signal` aborts.
    */
   get held(): boolean {
-    return this.#held && !this.#isOver(this.#expiresAtMs);
+    return this.#held && !this.#hasExpired(this.#expiresAtMs);
   }
 
   /**
@@ -123,12 +123,12 @@ export class Lease implements AsyncDisposable {
    * The client's clock stops while the machine is suspended, so a suspend moves this value earlier.
    */
   get expiresAtMs(): number {
-    return this.#expiresAtMs - this.#sleptMs();
+    return this.#expiresAtMs - this.#suspendedMs();
   }
 
   /** @internal Orders the tasks that use this lease for the same lock or election. */
-  get gates(): SeatGates {
-    this.#gates ??= new SeatGates(this.id);
+  get gates(): ContenderGates {
+    this.#gates ??= new ContenderGates(this.id);
     return this.#gates;
   }
 

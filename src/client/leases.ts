@@ -16,7 +16,7 @@ import type { KeepAlive } from "./keep-alive.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { Lease, type LeaseRenewal, type LeaseTimeToLive, renewal } from "./lease.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
-import type { SeatGates } from "./seat-gates.ts";
+import type { ContenderGates } from "./seat-gates.ts";
 
 export interface GrantOptions extends CallOptions {
   /** The ID of the new lease. By default, the server chooses one. */
@@ -185,12 +185,12 @@ export class Leases {
 
   #hold(
     grant: { id: bigint; grantedTtlSeconds: number; header: ResponseHeader },
-    askedAtMs: number,
+    requestedAtMs: number,
     options: GrantOptions,
-    gates?: SeatGates,
+    gates?: ContenderGates,
   ): Lease {
-    const expiresAtMs = askedAtMs + grant.grantedTtlSeconds * 1000;
-    const { keepAlive: isKept = true } = options;
+    const expiresAtMs = requestedAtMs + grant.grantedTtlSeconds * 1000;
+    const { keepAlive: isKeptAlive = true } = options;
     const { clock } = this.#keepAlive;
     const lease: Lease = new Lease(
       { ...grant, expiresAtMs },
@@ -198,12 +198,12 @@ export class Leases {
         leases: this,
         gates,
         stopRenewing: () => this.#keepAlive.remove(grant.id),
-        isOver: (endMs) => isKept && clock.now() >= endMs,
+        isOver: (endMs) => isKeptAlive && clock.now() >= endMs,
         sleptMs: () => Math.max(0, Math.round(clock.now() - this.#caller.clock.now())),
       },
     );
-    if (isKept && !this.#caller.closed) {
-      const tellRenewed = AsyncResource.bind((one: LeaseRenewal) =>
+    if (isKeptAlive && !this.#caller.closed) {
+      const notifyRenewed = AsyncResource.bind((one: LeaseRenewal) =>
         invokeCallback(options.onRenewed, one),
       );
       this.#keepAlive.add(
@@ -212,12 +212,12 @@ export class Leases {
           handle: lease,
           onRenewed: (response, renewedUntilMs) => {
             lease.noteRenewed(renewedUntilMs);
-            tellRenewed(renewal(response, headerOf(response)));
+            notifyRenewed(renewal(response, headerOf(response)));
           },
           onLost: (why, cause) => lease.noteLost(why, cause),
         },
         grant.grantedTtlSeconds,
-        askedAtMs,
+        requestedAtMs,
       );
     }
     return lease;

@@ -66,8 +66,8 @@ export class LiveView implements AsyncDisposable {
   #failure: unknown;
   #settleReady!: () => void;
 
-  constructor(given: LiveViewOptions, dependencies: LiveViewDependencies) {
-    const options = rules.read(given);
+  constructor(rawOptions: LiveViewOptions, dependencies: LiveViewDependencies) {
+    const options = rules.read(rawOptions);
     if (typeof dependencies?.store?.read !== "function") {
       throw invalidArgument(
         "Cannot make a LiveView: give { store: new ClientKeySource(client) } after its options",
@@ -117,7 +117,7 @@ export class LiveView implements AsyncDisposable {
     while (this.#revision < revision) {
       const leftMs = deadlineMs - this.#clock.now();
       if (leftMs <= 0 || this.#abort.signal.aborted) return false;
-      await this.#changed(leftMs);
+      await this.#waitForChange(leftMs);
     }
     return true;
   }
@@ -156,7 +156,7 @@ export class LiveView implements AsyncDisposable {
           this.#failure = error;
         }
       }
-      await this.#changed(backoff.nextDelayMs());
+      await this.#waitForChange(backoff.nextDelayMs());
     }
   }
 
@@ -201,11 +201,11 @@ export class LiveView implements AsyncDisposable {
       else map?.delete(entry.key);
     }
     this.#revision = revision;
-    if (changes.length > 0) void this.#tell(changes);
+    if (changes.length > 0) void this.#notify(changes);
     this.#wakeup.wake();
   }
 
-  async #tell(changes: readonly KeyChange[]): Promise<void> {
+  async #notify(changes: readonly KeyChange[]): Promise<void> {
     try {
       await this.#options.onChange?.(changes);
     } catch (error) {
@@ -227,7 +227,7 @@ export class LiveView implements AsyncDisposable {
   }
 
   /** Resolves at the next change, when the view is closed, or after `timeoutMs`. */
-  #changed(timeoutMs: number): Promise<void> {
+  #waitForChange(timeoutMs: number): Promise<void> {
     // Like the watch that it replaces, the backoff timer keeps the process alive unless the client
     // is closed.
     const unref = hasReason(this.#failure, "closed");

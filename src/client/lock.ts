@@ -13,8 +13,8 @@ export class Lock extends Turn {
   readonly name: string;
 
   /** @internal */
-  constructor(name: string, parts: TurnDependencies) {
-    super(parts);
+  constructor(name: string, dependencies: TurnDependencies) {
+    super(dependencies);
     this.name = name;
   }
 

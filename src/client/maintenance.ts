@@ -15,7 +15,7 @@ import { archiveMetadata } from "../wire/snapshot-format.ts";
 import type { CallOptions } from "./call-options.ts";
 import { callKinds, clientOptionRules } from "./call-options.ts";
 import type { Caller } from "./caller.ts";
-import { chosen } from "./choices.ts";
+import { lookUpChoice } from "./choices.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
 
 export interface SnapshotOptions extends CallOptions {
@@ -84,20 +84,20 @@ export interface SnapshotPart {
   readonly version: string;
 }
 
-const ALARM_NAMES: Readonly<Record<number, AlarmName>> = {
+const alarmNames: Readonly<Record<number, AlarmName>> = {
   [AlarmType.NONE]: "none",
   [AlarmType.NOSPACE]: "nospace",
   [AlarmType.CORRUPT]: "corrupt",
 };
 
-const ALARM_TYPES: Readonly<Record<AlarmName, AlarmType>> = {
+const alarmTypes: Readonly<Record<AlarmName, AlarmType>> = {
   none: AlarmType.NONE,
   nospace: AlarmType.NOSPACE,
   corrupt: AlarmType.CORRUPT,
   unknown: AlarmType.UNRECOGNIZED,
 };
 
-const DOWNGRADE_ACTIONS = {
+const downgradeActions = {
   validate: DowngradeAction.VALIDATE,
   enable: DowngradeAction.ENABLE,
   cancel: DowngradeAction.CANCEL,
@@ -192,7 +192,7 @@ export class Maintenance {
     const request = {
       action: AlarmAction.DEACTIVATE,
       memberID: alarm.memberId,
-      alarm: chosen(ALARM_TYPES, alarm.alarm),
+      alarm: lookUpChoice(alarmTypes, alarm.alarm),
     };
     const response = await this.#caller.unary(
       (rpc) => maintenance.alarm(request, rpc),
@@ -226,7 +226,7 @@ export class Maintenance {
     options: CallOptions = {},
   ): Promise<{ readonly header: ResponseHeader; readonly version: string }> {
     const { maintenance } = this.#caller.transport;
-    const request = { action: chosen(DOWNGRADE_ACTIONS, action), version: targetVersion };
+    const request = { action: lookUpChoice(downgradeActions, action), version: targetVersion };
     const response = await this.#caller.unary(
       (rpc) => maintenance.downgrade(request, rpc),
       action === "validate" ? "read" : "write",
@@ -239,7 +239,7 @@ export class Maintenance {
 function alarmList(response: AlarmResponse): AlarmList {
   const alarms = response.alarms.map(({ memberID, alarm }) => ({
     memberId: memberID,
-    alarm: ALARM_NAMES[alarm] ?? "unknown",
+    alarm: alarmNames[alarm] ?? "unknown",
   }));
   return { header: headerOf(response), alarms };
 }

@@ -37,16 +37,16 @@ export type StepOptions<Options> = Omit<Options, "signal" | "timeoutMs" | "deadl
 export const op = {
   put(key: Bytes, value: Bytes, options: StepOptions<PutOptions> = {}): Operation<PutResult> {
     putRules.read(options);
-    const given = putRequest(key, value, options);
+    const request = putRequest(key, value, options);
     return {
       writes: true,
       toWire: (keyspace) => ({
         request: {
           $case: "requestPut",
-          value: { ...given, key: keyspace.key(given.key) },
+          value: { ...request, key: keyspace.key(request.key) },
         },
       }),
-      fromWire: (response, keyspace) => putResult(take(response, "responsePut"), keyspace),
+      fromWire: (response, keyspace) => putResult(responseBody(response, "responsePut"), keyspace),
     };
   },
 
@@ -73,7 +73,8 @@ export const op = {
           value: rangeRequest(keyspace.range(range), options),
         },
       }),
-      fromWire: (response, keyspace) => rangeResult(take(response, "responseRange"), keyspace),
+      fromWire: (response, keyspace) =>
+        rangeResult(responseBody(response, "responseRange"), keyspace),
     };
   },
 
@@ -95,7 +96,7 @@ export const op = {
         },
       }),
       fromWire: (response, keyspace) =>
-        deleteResult(take(response, "responseDeleteRange"), keyspace),
+        deleteResult(responseBody(response, "responseDeleteRange"), keyspace),
     };
   },
 } as const;
@@ -105,7 +106,7 @@ type ResponseCase = NonNullable<ResponseOp["response"]>["$case"];
 /**
  * Returns the body of `response`. Throws if the server responded to a different kind of operation.
  */
-export function take<Case extends ResponseCase>(
+export function responseBody<Case extends ResponseCase>(
   response: ResponseOp,
   expected: Case,
 ): Extract<NonNullable<ResponseOp["response"]>, { $case: Case }>["value"] {

@@ -16,7 +16,7 @@ export class PageSize {
   }
 
   /** Adjusts the limit to the average pair size of a full page. */
-  note(kvs: readonly KeyValue[]): void {
+  adjust(kvs: readonly KeyValue[]): void {
     let bytes = 0;
     for (const kv of kvs) bytes += kv.key.length + kv.value.length + 16;
     const wanted = Math.floor((targetBytes * kvs.length) / bytes);

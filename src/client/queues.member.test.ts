@@ -16,9 +16,10 @@ beforeAll(async () => {
 afterAll(() => portal.close());
 
 const ttlMs = 600_000;
-const seats = async (name: string) => (await client.kv.count({ prefix: `${name}/` })).count;
-const untilSeats = (name: string, count: number) =>
-  expect.poll(() => seats(name), { timeout: 30_000 }).toBe(count);
+const countContenders = async (name: string) =>
+  (await client.kv.count({ prefix: `${name}/` })).count;
+const untilContenders = (name: string, count: number) =>
+  expect.poll(() => countContenders(name), { timeout: 30_000 }).toBe(count);
 
 test("grants a lock in request order, also within a namespace", async () => {
   const space = client.namespace("space/");
@@ -32,7 +33,7 @@ test("grants a lock in request order, also within a namespace", async () => {
   const waiting = [];
   for (const place of [2, 3, 4]) {
     waiting.push(wait(place));
-    await untilSeats("space/order", place);
+    await untilContenders("space/order", place);
   }
   await Promise.all([first.unlock(), ...waiting]);
   expect(order).toEqual([2, 3, 4]);
@@ -44,12 +45,12 @@ test("removes the key of a cancelled contender whose lease lives on, even after 
   const locking = client.lock("given-up", { lease, signal: abort.signal });
   abort.abort();
   await expect(locking).rejects.toMatchObject({ code: Status.CANCELLED });
-  expect(await seats("given-up")).toBe(0);
+  expect(await countContenders("given-up")).toBe(0);
   await using _held = await client.lock("given-up");
   await expect(client.lock("given-up", { lease, timeoutMs: 20 })).rejects.toMatchObject({
     code: Status.DEADLINE_EXCEEDED,
   });
-  expect(await seats("given-up")).toBe(1);
+  expect(await countContenders("given-up")).toBe(1);
 });
 
 test("allows a failed unlock to be retried", async () => {
@@ -57,7 +58,7 @@ test("allows a failed unlock to be retried", async () => {
   vi.spyOn(lock.lease, "revoke").mockRejectedValueOnce(new Error("away"));
   await expect(lock.unlock()).rejects.toThrow("away");
   await lock.unlock();
-  expect(await seats("again")).toBe(0);
+  expect(await countContenders("again")).toBe(0);
 });
 
 test("tasks that share a lease hold a lock one at a time, also through different clients", async () => {
@@ -70,7 +71,7 @@ test("tasks that share a lease hold a lock one at a time, also through different
     steps.push(`enter ${id}`);
     revisions.add(lock.revision);
     expect(await client.tryLock("shared/lock", { lease })).toBeUndefined();
-    expect(await seats("shared/lock")).toBe(1);
+    expect(await countContenders("shared/lock")).toBe(1);
     steps.push(`exit ${id}`);
   };
   await Promise.all([
@@ -151,7 +152,7 @@ test("the client and the Election service share one election, and a revoked cand
   expect([firstSeen, await next()]).toEqual(["a", "b"]);
   const [ending, lasting] = [await client.lease({ ttlMs }), await client.lease({ ttlMs })];
   const lost = stand(ending.id, "never").catch((error: Error) => error.message);
-  await untilSeats("vote", 2);
+  await untilContenders("vote", 2);
   const won = stand(lasting.id, "c");
   await ending.revoke();
   await leader.resign();

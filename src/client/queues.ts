@@ -14,25 +14,25 @@ import type { Caller } from "./caller.ts";
 import {
   ClosedError,
   cancelled,
+  cleanUpQuietly,
   hasReason,
   invalidArgument,
   isCompacted,
   LeaseLostError,
-  quietly,
   timedOut,
 } from "./errors.ts";
 import { Keyspace } from "./keyspace.ts";
 import type { Lease } from "./lease.ts";
 import type { Leases } from "./leases.ts";
 import {
+  type Contender,
   KeyQueue,
   leave,
   proclaim,
   type QueueStore,
-  type Seat,
   sessionTtlSeconds,
 } from "./recipes/key-queue.ts";
-import { SeatGates } from "./seat-gates.ts";
+import { ContenderGates } from "./seat-gates.ts";
 import type { TurnDependencies } from "./turn.ts";
 import type { WatchMultiplexer } from "./watch-multiplexer.ts";
 import { Watcher } from "./watcher.ts";
@@ -66,7 +66,7 @@ export interface SharedConnections {
   readonly leases: Leases;
 }
 
-interface Wish {
+interface AcquireRequest {
   readonly name: string;
   readonly value?: Uint8Array;
   readonly waits: boolean;
@@ -98,24 +98,30 @@ export class Queues {
    * Resolves when the contender reaches the head of the queue. If `waits` is false and another
    * contender is ahead, it resolves to undefined.
    */
-  take(wish: Wish & { readonly waits: true }, options?: LockOptions): Promise<TurnDependencies>;
-  take(wish: Wish, options?: LockOptions): Promise<TurnDependencies | undefined>;
-  async take(wish: Wish, given: LockOptions = {}): Promise<TurnDependencies | undefined> {
-    const options = lockRules.read(given);
-    const late = new AbortController();
+  acquire(
+    request: AcquireRequest & { readonly waits: true },
+    options?: LockOptions,
+  ): Promise<TurnDependencies>;
+  acquire(request: AcquireRequest, options?: LockOptions): Promise<TurnDependencies | undefined>;
+  async acquire(
+    request: AcquireRequest,
+    rawOptions: LockOptions = {},
+  ): Promise<TurnDependencies | undefined> {
+    const options = lockRules.read(rawOptions);
+    const timeout = new AbortController();
     const limitMs = Math.max(0, options.timeoutMs || Number.POSITIVE_INFINITY);
     const timer = Number.isFinite(limitMs)
-      ? this.#shared.caller.clock.setTimer(limitMs, () => late.abort())
+      ? this.#shared.caller.clock.setTimer(limitMs, () => timeout.abort())
       : undefined;
-    const { signal, dispose } = anySignal([late.signal, options.signal]);
+    const { signal, dispose } = anySignal([timeout.signal, options.signal]);
     try {
       if (signal.aborted) throw cancelled(signal);
       const ttlMs = 1000 * leaseSecondsOf(options, sessionTtlSeconds);
       const lease = options.lease ?? (await this.#shared.leases.grant({ ttlMs, signal }));
-      return await this.#takeWith(lease, lease !== options.lease, wish, signal);
+      return await this.#acquireWithLease(lease, lease !== options.lease, request, signal);
     } catch (error) {
-      throw late.signal.aborted && hasReason(error, "canceled")
-        ? timedOut(`while waiting for ${wish.name}`)
+      throw timeout.signal.aborted && hasReason(error, "canceled")
+        ? timedOut(`while waiting for ${request.name}`)
         : error;
     } finally {
       timer?.cancel();
@@ -123,23 +129,23 @@ export class Queues {
     }
   }
 
-  async #takeWith(
+  async #acquireWithLease(
     lease: Lease,
     ownsLease: boolean,
-    { name, value, waits }: Wish,
-    givenUp: AbortSignal,
+    { name, value, waits }: AcquireRequest,
+    cancelSignal: AbortSignal,
   ): Promise<TurnDependencies | undefined> {
     // JavaScript callers can pass any object that has an id as the lease.
-    const gates = lease.gates ?? new SeatGates(lease.id);
+    const gates = lease.gates ?? new ContenderGates(lease.id);
     let gate = "";
     let admitNext: (() => void) | undefined;
-    let taken: Seat | undefined;
-    const giveBack = async () => {
+    let entered: Contender | undefined;
+    const release = async () => {
       try {
         if (ownsLease) await lease.revoke();
-        else if (taken) await leave(this.#store({}), taken);
+        else if (entered) await leave(this.#store({}), entered);
       } catch (error) {
-        if (taken && admitNext) gates.abandoned.set(gate, taken);
+        if (entered && admitNext) gates.abandoned.set(gate, entered);
         throw error;
       } finally {
         admitNext?.();
@@ -147,7 +153,7 @@ export class Queues {
       }
     };
     const { caller } = this.#shared;
-    const { signal, dispose } = anySignal([lease.signal, givenUp, caller.closeSignal]);
+    const { signal, dispose } = anySignal([lease.signal, cancelSignal, caller.closeSignal]);
     try {
       gate = latin1(this.#fullName(name));
       if (!waits && gates.isBusy(gate)) return undefined;
@@ -157,18 +163,18 @@ export class Queues {
       gates.abandoned.delete(gate);
       // With a caller's lease, this request is not cancellable. If it were abandoned but still
       // created the key, that key would block the queue for as long as the lease lives.
-      const seat = await this.named(name, ownsLease ? { signal } : {}).enter(lease.id, value);
-      taken = seat;
-      if (seat.isNew && signal.aborted) throw cancelled(signal);
-      if (!seat.isFirst && !waits) return giveBack().then(() => undefined);
+      const contender = await this.named(name, ownsLease ? { signal } : {}).enter(lease.id, value);
+      entered = contender;
+      if (contender.isNew && signal.aborted) throw cancelled(signal);
+      if (!contender.isFirst && !waits) return release().then(() => undefined);
       const key = `${name}/${lease.id.toString(16)}`;
-      const header = await this.named(name, { signal }).untilFirst(seat);
+      const header = await this.named(name, { signal }).untilFirst(contender);
       if (header === undefined) throw new LeaseLostError(lease.id, `its key ${key} is gone`);
-      const say = (news: Uint8Array, options: CallOptions) =>
-        proclaim(this.#store(options), seat, news);
-      return { key, revision: seat.revision, header, lease, giveBack, say };
+      const setValue = (newValue: Uint8Array, options: CallOptions) =>
+        proclaim(this.#store(options), contender, newValue);
+      return { key, revision: contender.revision, header, lease, release, setValue };
     } catch (error) {
-      await quietly(giveBack);
+      await cleanUpQuietly(release);
       if (lease.signal.aborted) throw lease.signal.reason;
       throw caller.closed && hasReason(error, "canceled") ? new ClosedError("Client") : error;
     } finally {

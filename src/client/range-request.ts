@@ -4,7 +4,7 @@ import { Kind } from "../base/options/option-rules.ts";
 import type { DeepPartial, RangeRequest } from "../wire/generated/rpc.ts";
 import type { CallOptions } from "./call-options.ts";
 import { callKinds, clientOptionRules, wholeNumber } from "./call-options.ts";
-import { chosen } from "./choices.ts";
+import { lookUpChoice } from "./choices.ts";
 import type { WireRange } from "./key-range.ts";
 import { rangeAdvice } from "./key-range.ts";
 
@@ -56,8 +56,8 @@ export const rangeRules = clientOptionRules<RangeOptions & { readonly countOnly?
   rangeAdvice,
 );
 
-const SORT_TARGETS = { key: 0, version: 1, createRevision: 2, modRevision: 3, value: 4 } as const;
-const SORT_ORDERS = { ascending: 1, descending: 2 } as const;
+const sortTargets = { key: 0, version: 1, createRevision: 2, modRevision: 3, value: 4 } as const;
+const sortOrders = { ascending: 1, descending: 2 } as const;
 
 export function rangeRequest(
   range: WireRange,
@@ -69,8 +69,8 @@ export function rangeRequest(
     rangeEnd: range.rangeEnd,
     limit: options.limit ?? 0,
     revision: options.revision ?? 0,
-    sortTarget: chosen(SORT_TARGETS, options.sortBy ?? "key"),
-    sortOrder: isSorted ? chosen(SORT_ORDERS, options.order ?? "ascending") : 0,
+    sortTarget: lookUpChoice(sortTargets, options.sortBy ?? "key"),
+    sortOrder: isSorted ? lookUpChoice(sortOrders, options.order ?? "ascending") : 0,
     serializable: options.serializable ?? false,
     keysOnly: options.keysOnly ?? false,
     countOnly: options.countOnly ?? false,

@@ -45,7 +45,7 @@ export interface DeleteResult {
   readonly previous: readonly KeyValue[];
 }
 
-const NO_HEADER: ResponseHeader = Object.freeze({
+const emptyHeader: ResponseHeader = Object.freeze({
   clusterId: 0n,
   memberId: 0n,
   revision: 0,
@@ -53,7 +53,7 @@ const NO_HEADER: ResponseHeader = Object.freeze({
 });
 
 export function headerOf(response: { header: WireHeader | undefined }): ResponseHeader {
-  return response.header ?? NO_HEADER;
+  return response.header ?? emptyHeader;
 }
 
 export function putResult(response: PutResponse, keyspace: Keyspace): PutResult {

@@ -10,7 +10,7 @@
 import { listenForAbort } from "../base/async/listen-for-abort.ts";
 import { Status } from "../base/status.ts";
 import { cancelled, LeaseLostError, PortalError } from "./errors.ts";
-import type { Seat } from "./recipes/key-queue.ts";
+import type { Contender } from "./recipes/key-queue.ts";
 
 const maxWaiters = 100_000;
 
@@ -18,9 +18,9 @@ const maxWaiters = 100_000;
 type Waiter = (error?: Error) => void;
 
 /** The gates of one lease. A `name` is the queue's name including the client's namespace, as a latin1 string. */
-export class SeatGates {
+export class ContenderGates {
   /** Contenders whose key could not be deleted, by queue name. */
-  readonly abandoned = new Map<string, Seat>();
+  readonly abandoned = new Map<string, Contender>();
   /** Has an entry while a task is past the gate. The set holds the waiting tasks in arrival order. */
   readonly #waiters = new Map<string, Set<Waiter>>();
   readonly #leaseId: bigint;

@@ -15,27 +15,27 @@ const retryMs = 1_000;
  * Yields the batches of a watch. Throws a `CompactedError` if the store has rolled back, in which
  * case the caller must read its keys again.
  */
-export async function* watchUntilSetBack(
+export async function* watchUntilRollback(
   client: KeyspaceClient,
   prefix: string,
   options: Omit<WatchOptions, "onInterrupted">,
 ): AsyncGenerator<WatchBatch, void> {
   const ended = new AbortController();
   const { signal } = ended;
-  let isAsking = false;
-  let setBackTo: number | undefined;
-  const ask = async () => {
-    if (isAsking) return;
-    isAsking = true;
-    while (isAsking && !signal.aborted) {
+  let isChecking = false;
+  let rolledBackTo: number | undefined;
+  const checkRevision = async () => {
+    if (isChecking) return;
+    isChecking = true;
+    while (isChecking && !signal.aborted) {
       const reached = watcher.nextRevision - 1;
       try {
         // Use a linearizable read, because the watch's own responses may come from a lagging
         // member.
         const { revision } = await client.kv.count(`${prefix}\0`, { signal });
-        isAsking = false;
+        isChecking = false;
         if (revision >= reached) return;
-        setBackTo = revision;
+        rolledBackTo = revision;
         watcher.cancel();
       } catch (error) {
         if (hasReason(error, "closed")) return;
@@ -45,11 +45,14 @@ export async function* watchUntilSetBack(
       }
     }
   };
-  const watcher = client.watch({ prefix }, { ...options, onInterrupted: () => void ask() });
+  const watcher = client.watch(
+    { prefix },
+    { ...options, onInterrupted: () => void checkRevision() },
+  );
   try {
     yield* watcher.batches();
   } finally {
     ended.abort();
   }
-  if (setBackTo !== undefined) throw new CompactedError(setBackTo);
+  if (rolledBackTo !== undefined) throw new CompactedError(rolledBackTo);
 }

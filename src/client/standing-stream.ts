@@ -12,8 +12,8 @@ import { PortalError, toPortalError } from "./errors.ts";
 
 export interface StreamOwner<Request, Response> {
   /** Maximum backoff between two connection attempts. */
-  readonly pauseMsMax: number;
-  isWanted(): boolean;
+  readonly maxBackoffMs: number;
+  isNeeded(): boolean;
   open(options: CallOptions): BidiStream<Request, Response>;
   onOpen(): void;
   onResponse(response: Response): void;
@@ -24,7 +24,7 @@ export interface StreamOwner<Request, Response> {
   onEnd(failure: unknown): void;
 }
 
-export class StandingStream<Request, Response> {
+export class SharedStream<Request, Response> {
   readonly #caller: Caller;
   readonly #owner: StreamOwner<Request, Response>;
   #stream: BidiStream<Request, Response> | undefined;
@@ -46,10 +46,10 @@ export class StandingStream<Request, Response> {
   }
 
   /**
-   * Opens or closes the stream as needed. The owner calls it whenever `isWanted` may have changed.
+   * Opens or closes the stream as needed. The owner calls it whenever `isNeeded` may have changed.
    */
   update(): void {
-    if (!this.#isWanted) return this.#abort?.abort();
+    if (!this.#isNeeded) return this.#abort?.abort();
     this.#running ??= inRootContext(() => this.#run()).finally(() => {
       this.#running = undefined;
       // The owner may have needed the stream again while the loop was exiting.
@@ -67,23 +67,23 @@ export class StandingStream<Request, Response> {
     this.#stream?.cancel();
   }
 
-  get #isWanted(): boolean {
-    return !this.#caller.closed && this.#owner.isWanted();
+  get #isNeeded(): boolean {
+    return !this.#caller.closed && this.#owner.isNeeded();
   }
 
   async #run(): Promise<void> {
     const { clock, random } = this.#caller;
     const backoff = new Backoff(
-      { initialMs: 20, maxMs: this.#owner.pauseMsMax, jitter: "half" },
+      { initialMs: 20, maxMs: this.#owner.maxBackoffMs, jitter: "half" },
       random,
     );
-    while (this.#isWanted) {
+    while (this.#isNeeded) {
       this.#abort = new AbortController();
       const { signal } = this.#abort;
       const failure = await this.#readOne(signal, backoff).catch(toPortalError);
       this.#stream?.cancel();
       this.#stream = undefined;
-      this.#caller.noteStreamFailure(failure);
+      this.#caller.recordStreamFailure(failure);
       this.#owner.onEnd(signal.aborted ? undefined : failure);
       await delay(clock, backoff.nextDelayMs(), signal);
     }

@@ -10,7 +10,7 @@ import { Leases } from "./leases.ts";
 import type { Transport } from "./transport.ts";
 import { WatchMultiplexer } from "./watch-multiplexer.ts";
 
-const QUICK: CallerOptions = {
+const fastRetries: CallerOptions = {
   timeoutMs: 5_000,
   retry: { attempts: 5, minDelayMs: 1, maxDelayMs: 2 },
 };
@@ -24,7 +24,7 @@ export function testClient(
     token?: () => Promise<string>;
   } = {},
 ) {
-  const caller = new Caller(QUICK, {
+  const caller = new Caller(fastRetries, {
     transport,
     clock: options.clock ?? systemClock,
     random: () => 0.5,

@@ -11,9 +11,9 @@ import type { Lease } from "./lease.ts";
 import type { ResponseHeader } from "./results.ts";
 
 export interface TurnDependencies extends Pick<Turn, "key" | "revision" | "header" | "lease"> {
-  giveBack(): Promise<void>;
+  release(): Promise<void>;
   /** Sets the value of the holder's key. Resolves to undefined if the position has been lost. */
-  say(value: Uint8Array, options: CallOptions): Promise<ResponseHeader | undefined>;
+  setValue(value: Uint8Array, options: CallOptions): Promise<ResponseHeader | undefined>;
 }
 
 export abstract class Turn implements AsyncDisposable {
@@ -27,22 +27,22 @@ export abstract class Turn implements AsyncDisposable {
   /** The header of the response that confirmed the acquisition. */
   readonly header: ResponseHeader;
   readonly lease: Lease;
-  readonly #giveBack: () => Promise<void>;
-  #givingBack: Promise<void> | undefined;
-  #isOver = false;
+  readonly #release: () => Promise<void>;
+  #releasing: Promise<void> | undefined;
+  #isReleased = false;
 
   /** @internal */
-  constructor(parts: TurnDependencies) {
-    this.key = parts.key;
-    this.revision = parts.revision;
-    this.header = parts.header;
-    this.lease = parts.lease;
-    this.#giveBack = parts.giveBack;
+  constructor(dependencies: TurnDependencies) {
+    this.key = dependencies.key;
+    this.revision = dependencies.revision;
+    this.header = dependencies.header;
+    this.lease = dependencies.lease;
+    this.#release = dependencies.release;
   }
 
   /** False once the lock or leadership has been released or its lease has ended. */
   get held(): boolean {
-    return !this.#isOver && this.lease.held;
+    return !this.#isReleased && this.lease.held;
   }
 
   /** Aborts when the lease is lost, which also ends the lock or leadership. */
@@ -59,11 +59,11 @@ export abstract class Turn implements AsyncDisposable {
    * Releases the lock or leadership to the next contender. If the call fails, it can be repeated.
    */
   [Symbol.asyncDispose](): Promise<void> {
-    this.#isOver = true;
-    this.#givingBack ??= this.#giveBack().catch((error: unknown) => {
-      this.#givingBack = undefined;
+    this.#isReleased = true;
+    this.#releasing ??= this.#release().catch((error: unknown) => {
+      this.#releasing = undefined;
       throw error;
     });
-    return markHandled(this.#givingBack);
+    return markHandled(this.#releasing);
   }
 }

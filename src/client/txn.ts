@@ -17,7 +17,7 @@ import type { Caller } from "./caller.ts";
 import type { Comparison } from "./compare.ts";
 import { invalidArgument } from "./errors.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { type Operation, type OperationResults, take } from "./operation.ts";
+import { type Operation, type OperationResults, responseBody } from "./operation.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
 
 export type Operations = readonly Operation<unknown>[];
@@ -34,7 +34,7 @@ export type TxnResult<Success extends Operations, Failure extends Operations> = 
   | { readonly succeeded: false; readonly results: OperationResults<Failure> }
 );
 
-interface TxnDependencies<Success extends Operations, Failure extends Operations> {
+interface TxnClauses<Success extends Operations, Failure extends Operations> {
   readonly conditions: readonly Comparison[];
   readonly success: Success;
   readonly failure: Failure;
@@ -58,35 +58,35 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
 {
   readonly #caller: Caller;
   readonly #keyspace: Keyspace;
-  readonly #parts: TxnDependencies<Success, Failure>;
+  readonly #clauses: TxnClauses<Success, Failure>;
 
   /** @internal */
-  constructor(caller: Caller, keyspace: Keyspace, parts: TxnDependencies<Success, Failure>) {
+  constructor(caller: Caller, keyspace: Keyspace, clauses: TxnClauses<Success, Failure>) {
     this.#caller = caller;
     this.#keyspace = keyspace;
-    this.#parts = parts;
+    this.#clauses = clauses;
   }
 
   /** Adds conditions, all of which must hold. A transaction without conditions always succeeds. */
   when(...conditions: Comparison[]): Txn<Success, Failure> {
-    const all = [...this.#parts.conditions, ...conditions];
-    return new Txn(this.#caller, this.#keyspace, { ...this.#parts, conditions: all });
+    const all = [...this.#clauses.conditions, ...conditions];
+    return new Txn(this.#caller, this.#keyspace, { ...this.#clauses, conditions: all });
   }
 
   /** Adds operations to run if all conditions hold. Another `Txn` can be nested as an operation. */
   do<const More extends Operations>(...more: More): Txn<[...Success, ...More], Failure> {
-    const success = [...this.#parts.success, ...more] as [...Success, ...More];
-    return new Txn(this.#caller, this.#keyspace, { ...this.#parts, success });
+    const success = [...this.#clauses.success, ...more] as [...Success, ...More];
+    return new Txn(this.#caller, this.#keyspace, { ...this.#clauses, success });
   }
 
   /** Adds operations to run if any condition fails. */
   otherwise<const More extends Operations>(...more: More): Txn<Success, [...Failure, ...More]> {
-    const failure = [...this.#parts.failure, ...more] as [...Failure, ...More];
-    return new Txn(this.#caller, this.#keyspace, { ...this.#parts, failure });
+    const failure = [...this.#clauses.failure, ...more] as [...Failure, ...More];
+    return new Txn(this.#caller, this.#keyspace, { ...this.#clauses, failure });
   }
 
   get writes(): boolean {
-    return [...this.#parts.success, ...this.#parts.failure].some((step) => step.writes);
+    return [...this.#clauses.success, ...this.#clauses.failure].some((step) => step.writes);
   }
 
   async commit(options: CallOptions = {}): Promise<TxnResult<Success, Failure>> {
@@ -106,11 +106,11 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
 
   /** @deprecated This method is internal. `Txn.commit` calls it. */
   fromWire(response: ResponseOp, keyspace: Keyspace): TxnResult<Success, Failure> {
-    return this.#result(take(response, "responseTxn"), keyspace);
+    return this.#result(responseBody(response, "responseTxn"), keyspace);
   }
 
   #request(keyspace: Keyspace): DeepPartial<TxnRequest> {
-    const { conditions, success, failure } = this.#parts;
+    const { conditions, success, failure } = this.#clauses;
     for (const condition of conditions) checkPart(condition, "condition");
     for (const step of [...success, ...failure]) checkPart(step, "step");
     return {
@@ -123,7 +123,7 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
   #result(response: TxnResponse, keyspace: Keyspace): TxnResult<Success, Failure> {
     const { succeeded } = response;
     const header = headerOf(response);
-    const steps = succeeded ? this.#parts.success : this.#parts.failure;
+    const steps = succeeded ? this.#clauses.success : this.#clauses.failure;
     const results = steps.map((step, index) =>
       step.fromWire(response.responses[index] ?? { response: undefined }, keyspace),
     );

@@ -13,7 +13,7 @@ import type {
 } from "../wire/generated/rpc.ts";
 import type { Caller } from "./caller.ts";
 import { ClosedError, CompactedError, errorFromText } from "./errors.ts";
-import { StandingStream } from "./standing-stream.ts";
+import { SharedStream } from "./standing-stream.ts";
 
 /** The multiplexer's interface to one watch. */
 export interface Subscription {
@@ -38,13 +38,13 @@ export class WatchMultiplexer {
   readonly #live = new Map<number, Subscription>();
   readonly #ids = new Map<Subscription, number>();
   #pending: Subscription[] = [];
-  readonly #stream: StandingStream<DeepPartial<WatchRequest>, WatchResponse>;
+  readonly #stream: SharedStream<DeepPartial<WatchRequest>, WatchResponse>;
 
   constructor(caller: Caller) {
     this.#caller = caller;
-    this.#stream = new StandingStream(caller, {
-      pauseMsMax: 2_000,
-      isWanted: () => this.#subscriptions.size + this.#paused.size > 0,
+    this.#stream = new SharedStream(caller, {
+      maxBackoffMs: 2_000,
+      isNeeded: () => this.#subscriptions.size + this.#paused.size > 0,
       open: (options) => caller.transport.watch.watch(options),
       onOpen: () => {
         for (const subscription of this.#subscriptions) this.#create(subscription);
@@ -101,12 +101,12 @@ export class WatchMultiplexer {
     this.#ids.clear();
     this.#pending = [];
     if (failure === undefined) return;
-    const isFinal = !isPassing(failure) && !this.#caller.isStaleToken(failure);
+    const isPermanent = !isTransient(failure) && !this.#caller.isStaleToken(failure);
     // Drop the paused watches so that they do not keep reopening a rejected stream. Each one tries
     // again when it resumes.
-    if (isFinal) this.#paused.clear();
+    if (isPermanent) this.#paused.clear();
     for (const subscription of [...this.#subscriptions]) {
-      if (isFinal) this.#fail(subscription, failure);
+      if (isPermanent) this.#fail(subscription, failure);
       else subscription.onInterrupted(failure);
     }
   }
@@ -176,7 +176,7 @@ export class WatchMultiplexer {
     }
     // The token is sent when a stream opens, so a new token requires a new stream.
     subscription.onInterrupted(error);
-    this.#caller.noteStreamFailure(error);
+    this.#caller.recordStreamFailure(error);
     this.#stream.replace();
   }
 
@@ -195,7 +195,7 @@ export class WatchMultiplexer {
 }
 
 /** Reports whether reopening the stream may fix `error`. */
-function isPassing(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   if (!(error instanceof StatusError)) return false;
   switch (error.code) {
     case Status.UNAVAILABLE:

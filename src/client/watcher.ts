@@ -15,7 +15,7 @@ import { Status } from "../base/status.ts";
 import type { DeepPartial, WatchCreateRequest, WatchResponse } from "../wire/generated/rpc.ts";
 import { WatchCreateRequest_FilterType as FilterType } from "../wire/generated/rpc.ts";
 import { clientOptionRules, wholeNumber } from "./call-options.ts";
-import { chosen } from "./choices.ts";
+import { lookUpChoice } from "./choices.ts";
 import { ClosedError, PortalError } from "./errors.ts";
 import { type KeySelector, rangeAdvice, toWireRange } from "./key-range.ts";
 import type { Keyspace } from "./keyspace.ts";
@@ -68,7 +68,7 @@ const watchRules = clientOptionRules<WatchOptions>(
 );
 
 const maxBufferedEvents = 10_000;
-const FILTERS = { puts: [FilterType.NOPUT], deletes: [FilterType.NODELETE], none: [] };
+const eventFilters = { puts: [FilterType.NOPUT], deletes: [FilterType.NODELETE], none: [] };
 
 export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   /** Resolves when the server has created the watch. Rejects if the watch ends before that. */
@@ -80,25 +80,25 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   readonly #request: DeepPartial<WatchCreateRequest>;
   readonly #cursor: WatchCursor;
   readonly #subscription: Subscription;
-  readonly #tellInterrupted: (error: unknown) => void;
+  readonly #notifyInterrupted: (error: unknown) => void;
   readonly #onAbort: () => void;
   #queue: WatchBatch[] = [];
   #queuedEvents = 0;
   #state: "open" | "paused" | "ended" = "open";
   #failure: unknown;
-  readonly #news = new Wakeup();
-  #taken = false;
+  readonly #updated = new Wakeup();
+  #isBeingRead = false;
   #settleReady: { resolve: () => void; reject: (error: unknown) => void };
 
   /** @internal */
   constructor(
     selector: KeySelector,
-    given: WatchOptions,
+    rawOptions: WatchOptions,
     dependencies: { readonly multiplexer: WatchMultiplexer; readonly keyspace: Keyspace },
   ) {
-    const options = watchRules.read(given);
+    const options = watchRules.read(rawOptions);
     this.#options = options;
-    this.#tellInterrupted = AsyncResource.bind((error) =>
+    this.#notifyInterrupted = AsyncResource.bind((error) =>
       invokeCallback(options.onInterrupted, error),
     );
     this.#multiplexer = dependencies.multiplexer;
@@ -143,8 +143,8 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
 
   /** Yields events in the batches in which they arrived. Leaving the loop cancels the watch. */
   async *batches(): AsyncGenerator<WatchBatch, void> {
-    if (this.#taken) throw new TypeError("Watcher is already being read");
-    this.#taken = true;
+    if (this.#isBeingRead) throw new TypeError("Watcher is already being read");
+    this.#isBeingRead = true;
     try {
       for (;;) {
         const batch = this.#queue.shift();
@@ -156,7 +156,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
           if (this.#failure !== undefined) throw this.#failure;
           return;
         } else {
-          await this.#news.wait();
+          await this.#updated.wait();
         }
       }
     } finally {
@@ -197,7 +197,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
       progress,
     });
     this.#queuedEvents += events.length;
-    this.#news.wake();
+    this.#updated.wake();
     if (this.#queuedEvents > (this.#options.bufferedEventsMax ?? maxBufferedEvents)) {
       this.#state = "paused";
       this.#cursor.interrupted();
@@ -213,7 +213,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
 
   #interrupted(error: unknown): void {
     this.#cursor.interrupted();
-    this.#tellInterrupted(error);
+    this.#notifyInterrupted(error);
   }
 
   #end(failure: unknown): void {
@@ -223,7 +223,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     this.#options.signal?.removeEventListener("abort", this.#onAbort);
     this.#multiplexer.remove(this.#subscription);
     this.#settleReady.reject(failure ?? new ClosedError("Watcher"));
-    this.#news.wake();
+    this.#updated.wake();
   }
 }
 
@@ -231,7 +231,7 @@ function createRequest(
   range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
   options: WatchOptions,
 ): DeepPartial<WatchCreateRequest> {
-  const filters = chosen(FILTERS, options.ignore ?? "none");
+  const filters = lookUpChoice(eventFilters, options.ignore ?? "none");
   return {
     ...range,
     prevKv: options.prevKv ?? false,

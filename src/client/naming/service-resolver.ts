@@ -20,7 +20,7 @@ import { LiveView } from "../live-view.ts";
 import { decodeEndpoint, endpointPrefix, weightOf } from "./endpoint-record.ts";
 
 /** Minimum interval between two updates to the channel. */
-const pauseMs = 20;
+const minUpdateIntervalMs = 20;
 /** Maximum size of a service's records. It is far above any legitimate endpoint list. */
 const maxBytes = 16 * 1024 * 1024;
 
@@ -44,8 +44,8 @@ export function channelResolvers(
   log: Logger = silentLogger,
 ): Resolvers & { readonly etcd: ResolverFactory; readonly portal: ResolverFactory } {
   const store = new ClientKeySource(client);
-  const resolve: ResolverFactory = ({ path }, listener, world) =>
-    new ServiceResolver(path, listener, { ...world, store, log });
+  const resolve: ResolverFactory = ({ path }, listener, dependencies) =>
+    new ServiceResolver(path, listener, { ...dependencies, store, log });
   return { etcd: resolve, portal: resolve };
 }
 
@@ -54,8 +54,8 @@ class ServiceResolver implements Resolver {
   readonly #listener: ResolverListener;
   readonly #view: LiveView;
   readonly #clock: Clock;
-  #pause: Timer | undefined;
-  #hasNews = false;
+  #throttleTimer: Timer | undefined;
+  #hasPendingUpdate = false;
   #isClosed = false;
 
   constructor(
@@ -66,16 +66,16 @@ class ServiceResolver implements Resolver {
     this.#prefix = endpointPrefix(service);
     this.#listener = listener;
     this.#clock = dependencies.clock;
-    const store = tellingFailures(dependencies.store, (reason) =>
+    const store = withFailureReports(dependencies.store, (reason) =>
       listener.onFailed(`cannot read the endpoints of ${service}: ${reason}`),
     );
     this.#view = new LiveView(
-      { prefixes: [this.#prefix], bytesMax: maxBytes, onChange: () => this.#tell() },
+      { prefixes: [this.#prefix], bytesMax: maxBytes, onChange: () => this.#publish() },
       { ...dependencies, store },
     );
     // An empty initial list does not trigger `onChange`, but the channel still needs to receive it.
     void this.#view.ready.then(() => {
-      if (this.#view.revision > 0 && this.#endpoints().length === 0) this.#tell();
+      if (this.#view.revision > 0 && this.#endpoints().length === 0) this.#publish();
     });
   }
 
@@ -84,7 +84,7 @@ class ServiceResolver implements Resolver {
 
   close(): void {
     this.#isClosed = true;
-    this.#pause?.cancel();
+    this.#throttleTimer?.cancel();
     void this.#view.close();
   }
 
@@ -92,14 +92,14 @@ class ServiceResolver implements Resolver {
    * Publishes the endpoint list immediately, and coalesces the changes that follow within the
    * minimum interval. A thousand instances may start or stop in one second.
    */
-  #tell(): void {
-    this.#hasNews = this.#pause !== undefined;
-    if (this.#hasNews || this.#isClosed) return;
-    this.#pause = this.#clock.setTimer(
-      pauseMs,
+  #publish(): void {
+    this.#hasPendingUpdate = this.#throttleTimer !== undefined;
+    if (this.#hasPendingUpdate || this.#isClosed) return;
+    this.#throttleTimer = this.#clock.setTimer(
+      minUpdateIntervalMs,
       () => {
-        this.#pause = undefined;
-        if (this.#hasNews) this.#tell();
+        this.#throttleTimer = undefined;
+        if (this.#hasPendingUpdate) this.#publish();
       },
       { unref: true },
     );
@@ -122,7 +122,7 @@ function toResolved({ value }: Entry): ResolvedEndpoint[] {
  * Wraps `store` to report failed reads. The view retries automatically, but calls that wait for the
  * first list need to know why there is none.
  */
-function tellingFailures(store: KeySource, onFailed: (reason: string) => void): KeySource {
+function withFailureReports(store: KeySource, onFailed: (reason: string) => void): KeySource {
   return {
     async read(prefixes) {
       try {

@@ -49,23 +49,23 @@ export interface QueueKeys {
 }
 
 /** A key-value pair as observed at the header's revision. */
-export interface Sighting {
+export interface Observation {
   readonly header: ResponseHeader;
   readonly kv: KeyValue;
 }
 
-export interface QueueChange extends Sighting {
+export interface QueueChange extends Observation {
   readonly isDelete: boolean;
 }
 
-export interface Seat {
+export interface Contender {
   readonly key: Uint8Array;
   /** The key's create revision, which is higher for every later contender. */
   readonly revision: number;
   readonly lease: bigint;
 }
 
-export interface TakenSeat extends Seat {
+export interface EnteredContender extends Contender {
   readonly header: ResponseHeader;
   /** True if the contender was at the head of the queue when it entered. */
   readonly isFirst: boolean;
@@ -87,7 +87,7 @@ export class KeyQueue {
    * Appends a contender to the queue, or finds the one that the lease already has. Election
    * candidates pass the `value` that they publish as leader.
    */
-  async enter(lease: bigint, value?: Uint8Array): Promise<TakenSeat> {
+  async enter(lease: bigint, value?: Uint8Array): Promise<EnteredContender> {
     const key = Buffer.concat([this.#keys.key, Buffer.from(lease.toString(16))]);
     const getFirst = get(this.#oneBy(SortOrder.ASCEND));
     const reply = await this.#store.txn({
@@ -99,35 +99,35 @@ export class KeyQueue {
       response?.$case === "responseRange" ? response.value.kvs[0] : undefined,
     );
     const header = headerOf(reply);
-    const seat = { key, lease, revision: own?.createRevision ?? header.revision };
-    const hasNews = own && value && Buffer.compare(own.value, value) !== 0;
-    const isGone = hasNews && !(await proclaim(this.#store, seat, value));
-    const isFirst = !isGone && first?.createRevision === seat.revision;
-    return { ...seat, header, isFirst, isNew: reply.succeeded };
+    const contender = { key, lease, revision: own?.createRevision ?? header.revision };
+    const hasNewValue = own && value && Buffer.compare(own.value, value) !== 0;
+    const isGone = hasNewValue && !(await proclaim(this.#store, contender, value));
+    const isFirst = !isGone && first?.createRevision === contender.revision;
+    return { ...contender, header, isFirst, isNew: reply.succeeded };
   }
 
   /**
    * Waits until the contender is at the head of the queue, watching only its immediate predecessor.
    * Resolves to undefined if the contender's own key has been deleted by then.
    */
-  async untilFirst(seat: TakenSeat): Promise<ResponseHeader | undefined> {
-    if (seat.isFirst) return seat.header;
-    const nextBefore = {
+  async untilFirst(contender: EnteredContender): Promise<ResponseHeader | undefined> {
+    if (contender.isFirst) return contender.header;
+    const predecessorRequest = {
       ...this.#oneBy(SortOrder.DESCEND),
-      maxCreateRevision: seat.revision - 1,
+      maxCreateRevision: contender.revision - 1,
       keysOnly: true,
     };
     for (;;) {
-      const before = await this.#find(nextBefore);
+      const before = await this.#find(predecessorRequest);
       if (before === undefined) break;
       for await (const { isDelete } of this.#changesAfter(before)) if (isDelete) break;
     }
-    const own = await this.#find({ key: seat.key });
-    return own?.kv.createRevision === seat.revision ? own.header : undefined;
+    const own = await this.#find({ key: contender.key });
+    return own?.kv.createRevision === contender.revision ? own.header : undefined;
   }
 
   /** Returns the key of the lock holder or leader, if there is one. */
-  first(): Promise<Sighting | undefined> {
+  first(): Promise<Observation | undefined> {
     return this.#find(this.#oneBy(SortOrder.ASCEND));
   }
 
@@ -135,34 +135,34 @@ export class KeyQueue {
    * Yields the leader, each value that it proclaims, and then its successors. Short-lived values
    * may be skipped.
    */
-  async *observe(): AsyncGenerator<Sighting, never> {
+  async *observe(): AsyncGenerator<Observation, never> {
     for (;;) {
-      const leader = await this.#firstToCome();
+      const leader = await this.#waitForFirst();
       if (leader === undefined) continue;
       yield leader;
       for await (const change of this.#changesAfter(leader)) {
         if (change.isDelete) break;
-        yield sightingOf(change);
+        yield observationOf(change);
       }
     }
   }
 
-  async #firstToCome(): Promise<Sighting | undefined> {
+  async #waitForFirst(): Promise<Observation | undefined> {
     const reply = await this.#store.range(this.#oneBy(SortOrder.ASCEND));
     const header = headerOf(reply);
     if (reply.kvs[0]) return { header, kv: reply.kvs[0] };
     // The queue is empty, so the first change must be the arrival of a contender.
     for await (const change of this.#store.changes(this.#keys, header.revision + 1))
-      return sightingOf(change);
+      return observationOf(change);
     return undefined;
   }
 
-  async #find(request: DeepPartial<RangeRequest>): Promise<Sighting | undefined> {
+  async #find(request: DeepPartial<RangeRequest>): Promise<Observation | undefined> {
     const reply = await this.#store.range(request);
     return reply.kvs[0] && { header: headerOf(reply), kv: reply.kvs[0] };
   }
 
-  #changesAfter({ kv, header }: Sighting): AsyncIterable<QueueChange> {
+  #changesAfter({ kv, header }: Observation): AsyncIterable<QueueChange> {
     return this.#store.changes({ key: kv.key }, header.revision + 1);
   }
 
@@ -176,7 +176,7 @@ export class KeyQueue {
  */
 export async function proclaim(
   store: QueueStore,
-  { key, revision, lease }: Seat,
+  { key, revision, lease }: Contender,
   value: Uint8Array,
 ): Promise<ResponseHeader | undefined> {
   const reply = await store.txn({
@@ -190,12 +190,15 @@ export async function proclaim(
  * Deletes a contender's key if it still has the original create revision, which lets the next
  * contender advance.
  */
-export async function leave(store: QueueStore, { key, revision }: Seat): Promise<ResponseHeader> {
+export async function leave(
+  store: QueueStore,
+  { key, revision }: Contender,
+): Promise<ResponseHeader> {
   const remove = { request: { $case: "requestDeleteRange", value: { key } } } as const;
   return headerOf(await store.txn({ compare: [createdAt(key, revision)], success: [remove] }));
 }
 
-function sightingOf({ header, kv }: QueueChange): Sighting {
+function observationOf({ header, kv }: QueueChange): Observation {
   return { header: { ...header, revision: kv.modRevision }, kv };
 }
 

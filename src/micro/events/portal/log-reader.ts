@@ -6,7 +6,7 @@ import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import type { KeyspaceClient, KeyValue } from "../../../client/index.ts";
 import { isCompacted } from "../../../client/index.ts";
 import { PageSize } from "../../../client/page-size.ts";
-import { watchUntilSetBack } from "../../../client/set-back.ts";
+import { watchUntilRollback } from "../../../client/set-back.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { decodeMessage } from "../message-bytes.ts";
@@ -73,12 +73,12 @@ async function* follow(
       }
       backoff.reset();
       if (page.more) {
-        size.note(page.kvs);
+        size.adjust(page.kvs);
         continue;
       }
       position.at = Math.max(position.at, page.revision);
       const options = { startRevision: position.at + 1, ignore: "deletes", signal } as const;
-      const batches = watchUntilSetBack(client, keys.log, {
+      const batches = watchUntilRollback(client, keys.log, {
         ...options,
         bufferedEventsMax: maxBufferedEvents,
       });

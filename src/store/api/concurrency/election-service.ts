@@ -3,7 +3,7 @@
 // is deleted.
 
 import { StatusError } from "../../../base/status.ts";
-import { KeyQueue, leave, proclaim, type Seat } from "../../../client/recipes/key-queue.ts";
+import { type Contender, KeyQueue, leave, proclaim } from "../../../client/recipes/key-queue.ts";
 import type {
   ElectionDefinition,
   LeaderKey,
@@ -66,7 +66,7 @@ async function* untilFailure(
   }
 }
 
-function seatOf(leader: LeaderKey | undefined): Seat {
+function seatOf(leader: LeaderKey | undefined): Contender {
   if (leader === undefined) throw unknown('"leader" field must be provided');
   return { key: leader.key, revision: leader.rev, lease: leader.lease };
 }

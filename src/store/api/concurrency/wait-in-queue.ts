@@ -2,10 +2,10 @@
 // fails, its key is deleted.
 
 import {
+  type EnteredContender,
   KeyQueue,
   leave,
   sessionTtlSeconds,
-  type TakenSeat,
 } from "../../../client/recipes/key-queue.ts";
 import type { CallContext } from "../../../rpc/grpc/types.ts";
 import type { ResponseHeader } from "../../../wire/generated/rpc.ts";
@@ -23,7 +23,7 @@ export async function waitInQueue(
     lease,
     value,
   }: { readonly name: Uint8Array; readonly lease: bigint; readonly value?: Uint8Array },
-): Promise<{ readonly seat: TakenSeat; readonly header: ResponseHeader | undefined }> {
+): Promise<{ readonly seat: EnteredContender; readonly header: ResponseHeader | undefined }> {
   const client = new CallerClient(server, call);
   // This client ignores cancellation. Otherwise a key could be created without this function
   // learning of it, and it would not be deleted.
