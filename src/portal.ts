@@ -44,7 +44,7 @@ const rules = new LenientRules<PortalOptions>(
     flags: Kind.object,
     log: Kind.object,
   },
-  { port: hint('give listen: "127.0.0.1:2379"') },
+  { port: hint('use listen: "127.0.0.1:2379"') },
   { createError: (message) => new ConfigError(message) },
 );
 

@@ -55,7 +55,7 @@ function acquireAddon(name: string): ReturnType<Installation["acquireAddon"]> {
   }
   throw new Error(
     `Cannot unpack the native code of ${name} (${failures.join(", ")}). ` +
-      "Set TMPDIR to a folder that can be written and is not mounted noexec.",
+      "Set TMPDIR to a writable directory that is not mounted noexec.",
   );
 }
 

@@ -73,11 +73,11 @@ class Switchboard {
 
   /** Enables a failpoint. Returns an error message, or undefined on success. */
   set(name: string, term: string): string | undefined {
-    if (!isFailpointName(name)) return `there is no failpoint "${name}"`;
+    if (!isFailpointName(name)) return `unknown failpoint "${name}"`;
     if (term === "off") return this.clear(name);
     const act = parseTerm(term);
     if (act === undefined) {
-      return `"${term}" is none of panic, sleep("3s"), return("text"), print(), off`;
+      return `invalid term "${term}": expected panic, sleep("3s"), return("text"), print() or off`;
     }
     this.#counts.set(name, 0);
     failpoints[name] = this.#armed(name, term, act);
@@ -85,7 +85,7 @@ class Switchboard {
   }
 
   clear(name: string): string | undefined {
-    if (!isFailpointName(name)) return `there is no failpoint "${name}"`;
+    if (!isFailpointName(name)) return `unknown failpoint "${name}"`;
     failpoints[name] = undefined;
     return undefined;
   }
@@ -169,13 +169,14 @@ async function answerRequest(
     problem === undefined ? answer(204) : answer(404, `${problem}\n`);
   if (request.method === "DELETE") return change(switchboard.clear(path));
   if (request.method === "PUT") return change(switchboard.set(path, await readBody(request)));
-  if (request.method !== "GET") return answer(405, "GET, PUT or DELETE\n");
+  if (request.method !== "GET") return answer(405, "the method must be GET, PUT or DELETE\n");
   if (path === "") return answer(200, switchboard.list());
   const isCount = path.endsWith("/count");
   const found = isCount
     ? switchboard.count(path.slice(0, -"/count".length))
     : switchboard.term(path);
-  if (found === undefined) return answer(404, `failpoint "${path}" is off, or there is none\n`);
+  if (found === undefined)
+    return answer(404, `failpoint "${path}" is disabled or does not exist\n`);
   answer(200, isCount ? String(found) : `${found}\n`);
 }
 
@@ -183,7 +184,7 @@ async function readBody(request: http.IncomingMessage): Promise<string> {
   let body = "";
   for await (const chunk of request) {
     body += String(chunk);
-    if (body.length > maxTermBytes) throw new Error("too long");
+    if (body.length > maxTermBytes) throw new Error("the failpoint term is too long");
   }
   return body;
 }

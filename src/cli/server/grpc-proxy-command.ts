@@ -21,7 +21,7 @@ export function runGrpcProxy(argv: readonly string[], io: ServerIo): Promise<Ser
   return runProxyCommand(
     {
       name: "grpc-proxy",
-      summary: "Serves the etcd API from another cluster: shares watches, remembers reads.",
+      summary: "Proxies the etcd API of a cluster, coalescing watches and caching reads.",
       flags: grpcProxyFlags,
       isDebugging: ({ debug }) => debug,
       async start(flags, log) {
@@ -142,7 +142,7 @@ function upstreamTls(flags: Flags, log: Logger): ChannelOptions["tls"] {
   if (certFile === "" && keyFile === "" && cacert === "" && !skipVerify) return undefined;
   if ((certFile === "") !== (keyFile === "")) {
     throw new ConfigError("KeyFile and CertFile must both be present", {
-      hint: "Give --cert and --key together.",
+      hint: "Set both --cert and --key.",
     });
   }
   const tls = readTlsFiles({ caFile: cacert, certFile, keyFile, skipVerify });

@@ -58,7 +58,9 @@ export function parseProxyFlags<const Table extends FlagTable>(
   }
   if (words.join(" ") === "start") return readSettings(table, texts);
   if (words.length === 0 || words[0] === "help") return "help";
-  throw new ConfigError(`unknown command "${words.join(" ")}"`, { hint: "There is: start." });
+  throw new ConfigError(`unknown command "${words.join(" ")}"`, {
+    hint: "The only subcommand is `start`.",
+  });
 }
 
 /** Formats the flags for the help output. */
@@ -87,6 +89,6 @@ function unknownFlag(name: string, table: FlagTable): ConfigError {
     Object.values(table).map((flag) => flag.name),
   );
   const hint =
-    near === undefined ? "See --help for the flags there are." : `Did you mean --${near}?`;
+    near === undefined ? "Run with --help to list the flags." : `Did you mean --${near}?`;
   return new ConfigError(`unknown flag: ${name.startsWith("-") ? "" : "--"}${name}`, { hint });
 }

@@ -24,7 +24,7 @@ export function limitBodies(server: FastifyInstance, { bodyLimit, bytesMax }: Bo
     if (!budget.tryAcquire(length)) {
       return reply.code(503).header("retry-after", "1").send({
         code: "unavailable",
-        message: "Too many long requests are under way.",
+        message: "Too many large requests are in flight.",
         hint: "Try again in a moment.",
       });
     }

@@ -57,7 +57,7 @@ export function bannerText(facts: BannerFacts): string {
     ...(dashboardUrl ? [`  ${worker}`] : []),
     "",
     dim(
-      `etcdctl and every etcd client work as well. Ctrl-C stops ${dashboardUrl ? "all of it" : "the server"}.`,
+      `etcdctl and every etcd client work as well. Ctrl-C stops ${dashboardUrl ? "everything" : "the server"}.`,
     ),
     "",
     "",

@@ -116,7 +116,7 @@ export async function runServer(
     await server.close().catch(() => undefined);
     return reportRemoval(ended.failure, config, log, io);
   }
-  return await reportFailure("the member can not go on", ended.failure, config, log, io);
+  return await reportFailure("stopping after a fatal error", ended.failure, config, log, io);
 }
 
 /**
@@ -146,7 +146,7 @@ function switchLevelOnSignal(log: Logger, io: ServerIo): void {
   const usual = threshold.level;
   io.onSignal("SIGUSR2", () => {
     threshold.level = threshold.level === "debug" ? usual : "debug";
-    log.named("cli/server").warn("the level of the log has changed", { to: threshold.level });
+    log.named("cli/server").warn("changed the log level", { to: threshold.level });
   });
 }
 
@@ -241,7 +241,7 @@ async function stop(
   try {
     await server.close();
   } catch (error) {
-    return reportFailure("failed to stop in order", error, config, log, io);
+    return reportFailure("failed to shut down cleanly", error, config, log, io);
   }
   return end(signal, config, log, io);
 }
@@ -270,7 +270,7 @@ function reportRemoval(
 ): ServerEnd {
   const { dataDir } = config;
   const { name } = config.member;
-  const advice = "its data are left where they are; remove the data directory to join anew";
+  const advice = "its data has been kept; to rejoin the cluster, first remove the data directory";
   if (config.log.isExplicit) {
     log.named("cli/server").warn(message, { name, "data-dir": dataDir, advice });
   } else {

@@ -100,24 +100,24 @@ function explainSystemError(error: SystemError, dataDir: string): Explanation | 
       };
     case "EROFS":
       return {
-        message: `${error.path ?? dataDir} lies on a read-only file system`,
-        hint: "Choose a --data-dir that can be written.",
+        message: `${error.path ?? dataDir} is on a read-only file system`,
+        hint: "Choose a writable --data-dir.",
       };
     case "ENOSPC":
       return {
         message: `no space left for the data directory ${dataDir}`,
-        hint: "Free some space on that disk, then start again: nothing that was acknowledged is lost.",
+        hint: "Free some space on that disk and restart. No acknowledged write has been lost.",
       };
     case "ENOTDIR":
     case "EEXIST":
       return {
-        message: `${error.path ?? dataDir} is not a folder`,
+        message: `${error.path ?? dataDir} is not a directory`,
         hint: "Choose another --data-dir, or move that file away.",
       };
     case "EISDIR":
       return {
-        message: `${error.path ?? `something in ${dataDir}`} is a folder, where a file belongs`,
-        hint: "Put the file back, or restore a backup into an empty data directory.",
+        message: `${error.path ?? `a path in ${dataDir}`} is a directory, but a file was expected`,
+        hint: "Restore the file, or restore a backup into an empty data directory.",
       };
     default:
       return undefined;

@@ -28,7 +28,7 @@ export function usageText(program: Program): string {
     "  etcd [flags]                 start a server (Portal, with etcd's flags)",
     "  etcd --version               show the version",
     "  etcd -h | --help             show all flags",
-    "  etcd --config-file FILE      take the settings from a file; flags and variables are ignored then",
+    "  etcd --config-file FILE      read the settings from a file, ignoring flags and variables",
     "",
   ].join("\n");
 }
@@ -54,9 +54,9 @@ export function helpText(program: Program): string {
   return [
     ...head,
     "",
-    `Flags are those of etcd ${etcdVersion}. Each can also be set by an environment variable`,
-    "(--data-dir: ETCD_DATA_DIR) or a key of the YAML file that --config-file names.",
-    "Flags marked * are accepted so that scripts made for etcd run, and do nothing.",
+    `The flags match etcd ${etcdVersion}. Each can also be set by an environment variable`,
+    "(ETCD_DATA_DIR for --data-dir) or by a key in the YAML file of --config-file.",
+    "Flags marked * have no effect. They are accepted so that etcd scripts run.",
     ...Object.values(flagGroups).flatMap(({ title, flags }) => [
       "",
       `${title}:`,
@@ -64,9 +64,9 @@ export function helpText(program: Program): string {
     ]),
     "",
     `  --config-file ''`,
-    "    File with the settings; all flags and variables are ignored then.",
+    "    YAML file with the settings. If set, other flags and variables are ignored.",
     "  --version",
-    `    Print the version of etcd that ${command} stands in for.`,
+    `    Print the etcd version that ${command} is compatible with.`,
     "",
   ].join("\n");
 }

@@ -49,7 +49,7 @@ function writerTo(
     return orElse(fileWriter(output, rotation), output, stderr);
   } catch (error) {
     const reason = errorText(error);
-    throw new ConfigError(`--log-outputs: ${output} can not be opened: ${reason}`);
+    throw new ConfigError(`cannot open ${output} for --log-outputs: ${reason}`);
   }
 }
 
@@ -75,7 +75,7 @@ function orElse(writer: LineWriter, path: string, stderr: LogStreams["stderr"]):
       writer(line);
       hasFailed = false;
     } catch (error) {
-      if (!hasFailed) stderr.write(`the log ${path} can not be written: ${String(error)}\n`);
+      if (!hasFailed) stderr.write(`cannot write to the log file ${path}: ${String(error)}\n`);
       hasFailed = true;
     }
   };

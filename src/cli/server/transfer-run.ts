@@ -88,9 +88,11 @@ export async function runTransfer(
 }
 
 function announce({ url }: RunningTransfer, host: string, log: Logger): void {
-  log.info(`dashboard and REST calls at ${url}; /openapi.json describes them`);
+  log.info(`serving the dashboard and REST API at ${url}; see /openapi.json`);
   if (isLoopback(host)) return;
-  log.warn("others reach this address: unless the cluster has users, they may run programs here");
+  log.warn(
+    "this address is reachable from other machines: unless authentication is enabled, any client can run programs here",
+  );
 }
 
 function isLoopback(host: string): boolean {
@@ -134,10 +136,10 @@ async function startAgent(
       },
       { store: new ClientStore(client), log: log.named("scheduler/agent"), clock },
     );
-    agent.ended.catch((error: unknown) => log.error(`the agent has ended: ${errorText(error)}`));
+    agent.ended.catch((error: unknown) => log.error(`the agent has stopped: ${errorText(error)}`));
     return { end: () => agent.end("stop-workers").catch(() => undefined) };
   } catch (error) {
-    log.error(`this machine runs no workers: ${errorText(error)}`);
+    log.error(`cannot start the agent, so this machine runs no workers: ${errorText(error)}`);
     return undefined;
   }
 }
@@ -150,7 +152,8 @@ function parseListen(text: string): { readonly host: string; readonly port: numb
 
 async function loadTls({ tlsCert, tlsKey, tlsClientCa }: TransferFlags) {
   if (!tlsCert && !tlsKey && !tlsClientCa) return undefined;
-  if (!tlsCert || !tlsKey) throw badArguments("--tls-cert and --tls-key go together", "give both");
+  if (!tlsCert || !tlsKey)
+    throw badArguments("--tls-cert and --tls-key must be given together", "set both flags");
   const files = { caFile: tlsClientCa, certFile: tlsCert, keyFile: tlsKey };
   return loadTlsFiles(files, ["--tls-client-ca", "--tls-cert", "--tls-key"]);
 }
@@ -161,11 +164,13 @@ function explainListen({ listen }: TransferFlags) {
       throw error;
     }
     const why =
-      error.code === "EADDRINUSE" ? "is taken, perhaps by another Transfer" : "is not to be had";
+      error.code === "EADDRINUSE"
+        ? "is already in use, perhaps by another Transfer"
+        : "is not available for listening";
     throw new CommandError(
       ExitCode.error,
       `${listen} ${why}`,
-      "choose another address with --listen; port 0 takes any that is free",
+      "choose another address with --listen; port 0 selects a free port",
     );
   };
 }

@@ -84,8 +84,8 @@ export async function openTransferServer(
   server.setNotFoundHandler((request, reply) =>
     reply.code(404).send({
       code: "not-found",
-      message: `There is nothing at ${request.method} ${request.url.slice(0, 200)}`,
-      hint: "/openapi.json lists what there is",
+      message: `No route for ${request.method} ${request.url.slice(0, 200)}`,
+      hint: "/openapi.json lists the available routes",
     }),
   );
   // The routes use a client without credentials, so a request has only the permissions of its own
@@ -114,6 +114,6 @@ export async function openTransferServer(
 /** Fetches a member's metrics over HTTP, using the client's TLS settings. */
 async function fetchMetrics(url: string, { tls }: Client, timeoutMs: number): Promise<string> {
   const { status, body } = await fetchPage(url, tls ?? {}, timeoutMs);
-  if (status !== 200) throw new Error(`${url} answered ${status}`);
+  if (status !== 200) throw new Error(`${url} returned status ${status}`);
   return body.toString();
 }

@@ -53,7 +53,7 @@ export function parseAuthToken(text: string): AuthTokenSettings {
   if (kind === "simple") return { kind, options };
   if (kind === "jwt") return { kind, options };
   if (kind === "") return { kind: "none", options };
-  throw invalidOptions(`The kind of token is "simple" or "jwt", not "${kind}".`);
+  throw invalidOptions(`The token type must be "simple" or "jwt", not "${kind}".`);
 }
 
 /** Returns warnings about authentication settings that are invalid but tolerated. */
@@ -77,12 +77,14 @@ export function authWarnings(token: AuthTokenSettings, bcryptCost: number): stri
 export function readJwtKeys(options: ReadonlyMap<string, string>): JwtKeys {
   const ttlText = options.get("ttl") ?? "";
   const ttlMs = ttlText === "" ? defaultTtlMs : parseDuration(ttlText);
-  if (ttlMs === undefined) throw invalidOptions(`ttl=${ttlText} is no duration.`);
+  if (ttlMs === undefined) throw invalidOptions(`ttl=${ttlText} is not a duration.`);
   const publicPem = readKeyFile(options.get("pub-key") ?? "");
   const privatePem = readKeyFile(options.get("priv-key") ?? "");
   const method = options.get("sign-method") ?? "";
   if (!methods.test(method)) {
-    throw invalidOptions("sign-method is one of RS, PS, ES, HS with 256, 384 or 512, or EdDSA.");
+    throw invalidOptions(
+      "sign-method must be EdDSA, or one of RS, PS, ES and HS followed by 256, 384 or 512.",
+    );
   }
   if (method.startsWith("HS")) {
     if (privatePem === undefined) throw missingKey();
@@ -109,7 +111,7 @@ function readKeyFile(path: string): Buffer | undefined {
     const bytes = readFileSync(path);
     return bytes.length === 0 ? undefined : bytes;
   } catch (error) {
-    throw invalidOptions(`${path} can not be read: ${(error as NodeJS.ErrnoException).code}.`);
+    throw invalidOptions(`Cannot read ${path}: ${(error as NodeJS.ErrnoException).code}.`);
   }
 }
 
@@ -119,9 +121,9 @@ function readKey(method: string, option: string, read: () => KeyObject): KeyObje
     key = read();
   } catch {
     throw new ConfigError(
-      `--auth-token: ${option} is no ${option === "pub-key" ? "public" : "private"} key in PEM`,
+      `--auth-token: ${option} is not a ${option === "pub-key" ? "public" : "private"} key in PEM format`,
       {
-        hint: "Encrypted keys can not be used.",
+        hint: "Encrypted keys are not supported.",
       },
     );
   }
@@ -133,9 +135,12 @@ function readKey(method: string, option: string, read: () => KeyObject): KeyObje
         ? type === "ec" && key.asymmetricKeyDetails?.namedCurve === curves[method]
         : type === "rsa";
   if (isFit) return key;
-  throw new ConfigError(`--auth-token: ${option} is no key for sign-method=${method}`, {
-    hint: "RS and PS take RSA keys, ES256, ES384 and ES512 keys of the curves P-256, P-384 and P-521, EdDSA Ed25519 keys.",
-  });
+  throw new ConfigError(
+    `--auth-token: ${option} is the wrong type of key for sign-method=${method}`,
+    {
+      hint: "RS and PS need an RSA key. ES256, ES384 and ES512 need a P-256, P-384 and P-521 key respectively. EdDSA needs an Ed25519 key.",
+    },
+  );
 }
 
 function invalidOptions(hint = ""): ConfigError {
@@ -144,6 +149,6 @@ function invalidOptions(hint = ""): ConfigError {
 
 function missingKey(): ConfigError {
   return new ConfigError("auth: missing key data", {
-    hint: "Name a key file with priv-key= or, to verify only, pub-key= in --auth-token.",
+    hint: "In --auth-token, set priv-key= to a key file, or set pub-key= to only verify tokens.",
   });
 }

@@ -22,7 +22,7 @@ export class ConfigError extends Error {
  */
 export function whyUnreadable(error: unknown, file: string): string {
   const { code, message } = error as NodeJS.ErrnoException;
-  return code === "EISDIR" ? `${file} is a folder` : message;
+  return code === "EISDIR" ? `${file} is a directory` : message;
 }
 
 /**

@@ -78,9 +78,9 @@ export class CertificateWatch<Tls extends LoadedFiles> {
       const fresh = this.#load();
       this.#fingerprint = fresh.fingerprint;
       this.#apply(fresh);
-      this.#log.info(`loaded the changed ${this.#what}`, { files: this.#files });
+      this.#log.info(`reloaded the ${this.#what}`, { files: this.#files });
     } catch (error) {
-      const message = `kept the old ${this.#what}: the changed files can not be used`;
+      const message = `kept the old ${this.#what}: cannot load the changed files`;
       this.#log.warn(message, { error });
     }
   }

@@ -20,8 +20,8 @@ export class LimitsFile implements LoadedFiles {
     this.#read = read;
     const { documents, repeatedKeys } = read(path, "--limits-file");
     if (repeatedKeys.length > 0) {
-      throw new ConfigError(`${path}: ${repeatedKeys[0]} stands twice, and one would be lost`, {
-        hint: "Keep one, or begin each rule of a list with a dash.",
+      throw new ConfigError(`${path}: duplicate key ${repeatedKeys[0]}`, {
+        hint: "Remove one of them, or start each rule in a list with a dash.",
       });
     }
     const all = documents.map((one) => parseLimits(one, path));
@@ -68,7 +68,7 @@ function rate(value: unknown, where: string): RateRule {
   const writesPerSecond = positive(one["writes-per-second"], `${where}: writes-per-second`);
   const readsPerSecond = positive(one["reads-per-second"], `${where}: reads-per-second`);
   if (writesPerSecond === undefined && readsPerSecond === undefined) {
-    throw new ConfigError(`${where} limits nothing: give writes-per-second or reads-per-second`);
+    throw new ConfigError(`${where} sets no limit: add writes-per-second or reads-per-second`);
   }
   const burst = (key: string, perSecond: number | undefined): number =>
     positive(one[key], `${where}: ${key}`) ?? Math.max(1, perSecond ?? Number.POSITIVE_INFINITY);
@@ -86,19 +86,20 @@ function rate(value: unknown, where: string): RateRule {
 function quota(value: unknown, where: string): QuotaRule {
   const one = mapping(value, where, ["prefix", "keys"]);
   const keys = positive(one.keys, `${where}: keys`);
-  if (keys === undefined) throw new ConfigError(`${where} limits nothing: give keys`);
+  if (keys === undefined) throw new ConfigError(`${where} sets no limit: add the field "keys"`);
   return { prefix: latin1(text(one.prefix, `${where}: prefix`)), keys };
 }
 
 function mapping(value: unknown, where: string, keys: readonly string[]): Record<string, unknown> {
   if (!isMapping(value)) {
-    throw new ConfigError(`${where} does not hold settings (key: value)`);
+    throw new ConfigError(`${where} is not a YAML mapping (key: value)`);
   }
   for (const key of Object.keys(value)) {
     if (keys.includes(key)) continue;
     const near = nearest(key, keys);
     throw new ConfigError(`${where}: unknown key ${key}`, {
-      hint: near === undefined ? `It may hold: ${keys.join(", ")}.` : `Did you mean ${near}?`,
+      hint:
+        near === undefined ? `The valid keys are: ${keys.join(", ")}.` : `Did you mean ${near}?`,
     });
   }
   return value;

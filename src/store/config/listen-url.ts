@@ -68,7 +68,7 @@ export function parseNativeUrls(text: string): readonly ListenUrl[] | string {
     const asHttp = /^\w+:\/\/|^unixs?:/.test(url) ? url : `tcp://${url}`;
     const one = parseListenUrl(asHttp.replace(/^tcp:/, "http:").replace(/^tls:/, "https:"));
     if (typeof one === "string")
-      return `${part.trim()} is no address: it must be host:port or tls://host:port`;
+      return `${part.trim()} is not a valid address: it must be host:port or tls://host:port`;
     parsed.push({ ...one, url: asHttp });
   }
   return parsed;

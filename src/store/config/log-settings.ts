@@ -39,7 +39,7 @@ export function resolveLogSettings(
   for (const alone of ["default", "systemd/journal"]) {
     if (outputs.length > 1 && outputs.includes(alone)) {
       throw new ConfigError(`multi logoutput for "${alone}" is not supported yet`, {
-        hint: `Leave ${alone} out of --log-outputs, or name stderr instead.`,
+        hint: `Remove ${alone} from --log-outputs, or use stderr instead.`,
       });
     }
   }
@@ -58,7 +58,7 @@ function rotationFrom(text: string, outputs: readonly string[]): LogRotation {
   if (files.length !== 1) {
     throw new ConfigError(
       "--log-outputs requires a single file path when --log-rotate-config-json is defined",
-      { hint: "Name one file with --log-outputs, besides stderr or stdout." },
+      { hint: "List exactly one file in --log-outputs. It may be combined with stderr or stdout." },
     );
   }
   let plain: unknown;

@@ -104,10 +104,10 @@ function refuseShadowed(program: Program, shadowed: readonly string[], warnings:
   if (program === "etcd") {
     throw new ConfigError(
       `conflicting environment variable ${names[0]} is shadowed by corresponding command-line flag`,
-      { hint: `Unset the variable or leave out --${first}.` },
+      { hint: `Unset the variable or remove --${first}.` },
     );
   }
-  warnings.push(`${names.join(", ")} ignored: the command line says otherwise`);
+  warnings.push(`${names.join(", ")} ignored: the command line takes precedence`);
 }
 
 /** Builds the configuration from the texts of the flags that are set. Throws a ConfigError if they are inconsistent. */
@@ -219,6 +219,7 @@ function ignoredFlagWarnings({ featureGates }: ServerConfig, texts: FlagTexts): 
       ignored.push(`--${name}`);
   }
   ignored.push(...featureGates.ignored.map((gate) => `${gate} in --feature-gates`));
-  if (ignored.length > 0) warnings.push(`accepted, but without effect here: ${ignored.join(", ")}`);
+  if (ignored.length > 0)
+    warnings.push(`accepted for compatibility, but ignored: ${ignored.join(", ")}`);
   return warnings;
 }

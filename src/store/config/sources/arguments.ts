@@ -39,7 +39,7 @@ export function parseArguments(argv: readonly string[]): ParsedArguments {
     if (name === "help" || name === "h") return { texts, configFile, asksFor: "help", warnings };
     if (name === "version") return { texts, configFile, asksFor: "version", warnings };
     if (obsoleteFlags.has(name)) {
-      warnings.push(`--${name} means nothing any more and is ignored`);
+      warnings.push(`--${name} is obsolete and is ignored`);
       continue;
     }
     const flag = anyFlag(name);
@@ -70,7 +70,7 @@ export function unknownFlag(name: string): ConfigError {
     ? "listen-client-urls"
     : nearest(name, [...flagNames, "config-file", "version", "help"]);
   return new ConfigError(`flag provided but not defined: --${name}`, {
-    hint: near ? `Did you mean --${near}?` : "See --help for the flags there are.",
+    hint: near ? `Did you mean --${near}?` : "Run with --help to list the flags.",
     exitCode: 2,
   });
 }

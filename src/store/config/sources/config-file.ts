@@ -72,11 +72,11 @@ export function readConfigFile(path: string): ParsedFile {
   const { documents, repeatedKeys, remergedKeys } = readYamlFile(path, "--config-file");
   const { texts, warnings } = parseConfigFile(documents[0], path);
   const notes = repeatedKeys.map(
-    (key) => `${key} stands more than once in ${path}: the last one counts`,
+    (key) => `${key} appears more than once in ${path}: using the last value`,
   );
   for (const key of remergedKeys) {
     notes.push(
-      `${key} in ${path} counts, though a merge key (<<) after it has it too; etcd would take the merged one`,
+      `${key} in ${path} is also set by a later merge key (<<): Portal uses the explicit value, but etcd would use the merged one`,
     );
   }
   if (documents.length === 0) notes.push(`${path} is empty: every setting has its default`);
@@ -93,8 +93,10 @@ export function parseConfigFile(settings: unknown, path: string): ParsedFile {
   const source = settings ?? {};
   if (!isMapping(source)) {
     const isEnvironment = /\bETCD_\w+=/.test(String(source));
-    throw new ConfigError(`${path} does not hold settings (key: value)`, {
-      hint: isEnvironment ? "It holds variables: name it as EnvironmentFile= or --env-file." : "",
+    throw new ConfigError(`${path} is not a YAML mapping of settings (key: value)`, {
+      hint: isEnvironment
+        ? "It contains environment variables. Load it with EnvironmentFile= or --env-file instead."
+        : "",
     });
   }
   const set = (name: string, key: string, value: unknown) => {
@@ -109,7 +111,8 @@ export function parseConfigFile(settings: unknown, path: string): ParsedFile {
   };
   const setSection = (key: string, value: unknown) => {
     if (value === null) return;
-    if (!isMapping(value)) throw new ConfigError(`invalid ${key} in ${path}: it is a section`);
+    if (!isMapping(value))
+      throw new ConfigError(`invalid ${key} in ${path}: it must be a section with nested keys`);
     const section = sections[key] ?? {};
     for (const [inner, innerValue] of Object.entries(value)) {
       const whole = `${key}.${inner}`;

@@ -17,7 +17,7 @@ export function meantValue(name: string, given: string, source: string): string 
   if ((meant === given && !isGarbled) || namesData(name, given)) return given;
   if (!isGarbled) return meant;
   throw new ConfigError(`${source} is not UTF-8: ${JSON.stringify(meant)}`, {
-    hint: "Save the file that sets it in the encoding UTF-8.",
+    hint: "Save the file that sets it as UTF-8.",
   });
 }
 

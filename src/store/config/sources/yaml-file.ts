@@ -34,7 +34,7 @@ export function readYamlFile(path: string, flag: string): YamlFile {
   try {
     bytes = readFileSync(path);
   } catch (error) {
-    throw new ConfigError(`${flag} can not be read: ${whyUnreadable(error, path)}`, {
+    throw new ConfigError(`cannot read ${flag}: ${whyUnreadable(error, path)}`, {
       hint: "Check the path and that this user may read the file.",
     });
   }

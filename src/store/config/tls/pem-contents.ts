@@ -24,8 +24,8 @@ export function describeContents(bytes: Buffer): string {
   const text = bytes.toString("latin1").trim();
   if (text === "") return "is empty";
   if (/^0[\x80-\x84]/.test(text)) return "is binary (DER or PKCS #12); openssl converts it to PEM";
-  if (text.startsWith(btoa("-----BEGI"))) return "is PEM in base64; `base64 -d` unpacks it";
-  return `has ${bytes.length} bytes without a line "-----BEGIN"`;
+  if (text.startsWith(btoa("-----BEGI"))) return "is base64-encoded PEM; `base64 -d` decodes it";
+  return `has ${bytes.length} bytes but no "-----BEGIN" line`;
 }
 
 /**
