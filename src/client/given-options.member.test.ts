@@ -55,7 +55,7 @@ test("accepts options objects with unknown names and warns once about each", asy
   await using member = await Portal.start(js(shared));
   await using other = new Client(js({ endpoints: member.endpoints, region: "west" }));
   for (const key of ["a", "b"]) await other.put(key, "1", js({ timeout: 5 }));
-  const told = ["give listen", "--max-txn-op", '"region" is not', "did you mean timeoutMs"];
+  const told = ["use listen", "--max-txn-op", '"region" is not', "did you mean timeoutMs"];
   expect(warn.mock.calls).toEqual(told.map((text) => [expect.stringContaining(text)]));
   const query = { prefix: "", limit: 1 };
   expect((await other.getAll(query, query)).kvs).toHaveLength(1);

@@ -60,7 +60,7 @@ test("passes the text of a return term to the caller", async () => {
 test("rejects unknown failpoint names and terms", async () => {
   expect((await ask("someOtherPoint", "PUT", "panic")).status).toBe(404);
   expect((await ask("raftBeforeSave", "PUT", "explode")).status).toBe(404);
-  expect((await ask("raftBeforeSave", "PUT", "sleep(soon)")).text).toContain("none of panic");
+  expect((await ask("raftBeforeSave", "PUT", "sleep(soon)")).text).toContain("expected panic");
   expect((await ask("someOtherPoint", "DELETE")).status).toBe(404);
   expect((await ask("raftBeforeSave")).status).toBe(404);
 });

@@ -160,7 +160,7 @@ test("writes the log to the files in --log-outputs", async () => {
     expect(io.err).toBe("");
     const bad = await run("portal", [`--log-outputs=${folder}`], start);
     expect(await bad.end).toEqual({ exitCode: 1 });
-    expect(bad.io.err).toContain("can not be opened");
+    expect(bad.io.err).toContain(`cannot open ${folder} for --log-outputs`);
   } finally {
     await rm(folder, { recursive: true });
   }

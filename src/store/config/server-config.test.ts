@@ -189,7 +189,7 @@ test("rejects inconsistent settings", async () => {
     [["--discovery-endpoints=http://a:1"], "both --discovery-token and --discovery-endpoints"],
     [
       ["--discovery-srv=example.com"],
-      "can not be found by --discovery (etcd 2) or --discovery-srv",
+      "--discovery (etcd 2) and --discovery-srv (DNS) are not supported",
     ],
     [["--discovery-srv=a", "--initial-cluster=a=http://b:1"], "multiple discovery or bootstrap"],
     [["--peer-cert-file=x"], "--peer-cert-file and --peer-key-file must be given together"],
@@ -245,7 +245,7 @@ test("reads flags that the command line omits from the environment", async () =>
 
 test("accepts flags that have no effect, with one warning", async () => {
   const { warnings } = await parse(["--name=a", "--max-wals=5", "--memory-mlock"]);
-  expect(warnings).toEqual(["accepted, but without effect here: --memory-mlock"]);
+  expect(warnings).toEqual(["accepted for compatibility, but ignored: --memory-mlock"]);
 });
 
 test("ignores flags and variables when a configuration file is given", async () => {
@@ -294,7 +294,9 @@ test("ignores flags and variables when a configuration file is given", async () 
     });
     await writeFile(path, "a: [1\n");
     expect((await refusal(["--config-file", path])).message).toContain("is not valid YAML");
-    expect((await refusal(["--config-file", `${path}.not`])).message).toContain("can not be read");
+    expect((await refusal(["--config-file", `${path}.not`])).message).toContain(
+      "cannot read --config-file",
+    );
   } finally {
     await rm(folder, { recursive: true });
   }

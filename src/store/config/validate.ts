@@ -26,7 +26,7 @@ export function validate(config: ServerConfig, settings: FlagSettings, texts: Fl
   checkPeerTls(config);
   if (config.ioThreads !== 0) {
     throw new ConfigError("--io-threads must be 0 in this version", {
-      hint: "Leave the flag out: connections are served on the main thread.",
+      hint: "Remove the flag. The main thread serves all connections.",
     });
   }
   const warnings = [
@@ -51,12 +51,12 @@ function tlsWarnings(tls: ServerConfig["tls"]): string[] {
   const names = [...tls.allowedHostnames, ...tls.allowedCommonNames];
   if (names.length > 0 && !asksForCertificates) {
     warnings.push(
-      "--client-cert-allowed-hostname has no effect: without --client-cert-auth clients show no certificates",
+      "--client-cert-allowed-hostname has no effect: without --client-cert-auth, clients do not present certificates",
     );
   }
   if (tls.crlFile !== "" && !asksForCertificates) {
     warnings.push(
-      "--client-crl-file has no effect: without --client-cert-auth clients show no certificates",
+      "--client-crl-file has no effect: without --client-cert-auth, clients do not present certificates",
     );
   }
   if (tls.autoTls && tls.certFile !== "") {
@@ -65,7 +65,7 @@ function tlsWarnings(tls: ServerConfig["tls"]): string[] {
   const broken = unavailableCipherSuites(tls.cipherSuites);
   if (broken.length > 0) {
     warnings.push(
-      `--cipher-suites: ${broken.join(", ")} can not be used, OpenSSL no longer has it`,
+      `--cipher-suites: ignoring ${broken.join(", ")}, which OpenSSL no longer supports`,
     );
   }
   return warnings;
@@ -77,7 +77,7 @@ function plainUrlWarnings({ tls, ...config }: ServerConfig): string[] {
     .map((one) => one.url)
     .join(", ");
   if (plain === "" || !(tls.certFile !== "" || tls.autoTls || tls.clientCertAuth)) return [];
-  return [`${plain}: served without TLS, although TLS is set up; use https:// to have it used`];
+  return [`${plain}: served without TLS although TLS is configured; use https:// to enable it`];
 }
 
 function checkListenUrls(config: ServerConfig): void {
@@ -92,7 +92,7 @@ function checkListenUrls(config: ServerConfig): void {
     if (target.kind === "unix" || target.host === "localhost") continue;
     if (isIpAddress(target.host)) continue;
     throw new ConfigError(`expected IP in URL for binding (${url})`, {
-      hint: "Listen on an address of this machine, localhost, or 0.0.0.0 for all; names belong into the advertised URLs.",
+      hint: "Listen on an IP address of this machine, on localhost, or on 0.0.0.0 for all addresses. Use host names only in the advertised URLs.",
     });
   }
   if (config.listenClientUrls.length === 0) {
@@ -154,16 +154,13 @@ function checkDiscovery(
     throw new ConfigError("--discovery-endpoints must not contain empty endpoints");
   }
   if (v2Url !== "" || srvDomain !== "") {
-    throw new ConfigError(
-      "the other members can not be found by --discovery (etcd 2) or --discovery-srv (DNS) here",
-      {
-        hint: "Name all members of a new cluster with --initial-cluster, or use --discovery-token and --discovery-endpoints.",
-      },
-    );
+    throw new ConfigError("--discovery (etcd 2) and --discovery-srv (DNS) are not supported", {
+      hint: "List all members of a new cluster in --initial-cluster, or use --discovery-token and --discovery-endpoints.",
+    });
   }
 }
 
-const tlsHint = "Give both files, or --auto-tls for a self-made certificate.";
+const tlsHint = "Set both files, or use --auto-tls to generate a self-signed certificate.";
 
 function checkTls(config: ServerConfig): void {
   const { tls } = config;
@@ -197,7 +194,7 @@ function checkTls(config: ServerConfig): void {
   }
   if (tls.allowedCommonNames.length > 0 && tls.allowedHostnames.length > 0) {
     throw new ConfigError(
-      "AllowedCN and AllowedHostname are mutually exclusive: give one of --client-cert-allowed-cn and --client-cert-allowed-hostname",
+      "AllowedCN and AllowedHostname are mutually exclusive: set only one of --client-cert-allowed-cn and --client-cert-allowed-hostname",
     );
   }
   const unknown = unknownCipherSuite(tls.cipherSuites);
@@ -233,13 +230,13 @@ function checkPeerTls({ peerTls, listenPeerUrls }: ServerConfig): void {
     if (secure && peerTls.certFile === "" && !peerTls.autoTls) {
       throw new ConfigError(
         `TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer url ${url} with HTTPS scheme`,
-        { hint: "Give both files, or --peer-auto-tls for a self-made certificate." },
+        { hint: "Set both files, or use --peer-auto-tls to generate a self-signed certificate." },
       );
     }
   }
   if (peerTls.allowedCommonNames.length > 0 && peerTls.allowedHostnames.length > 0) {
     throw new ConfigError(
-      "AllowedCN and AllowedHostname are mutually exclusive: give one of --peer-cert-allowed-cn and --peer-cert-allowed-hostname",
+      "AllowedCN and AllowedHostname are mutually exclusive: set only one of --peer-cert-allowed-cn and --peer-cert-allowed-hostname",
     );
   }
 }

@@ -91,7 +91,9 @@ export class ClientListeners {
         const isInUse = (error as NodeJS.ErrnoException).code === "EADDRINUSE";
         if (requiresNativeListener || !isInUse) throw error;
         const urls = group.urls.map((one) => one.url).join(", ");
-        this.#log.warn(`${urls} is in use: no native protocol there; see --listen-native-urls`);
+        this.#log.warn(
+          `${urls} is in use, so the native protocol is not served there; see --listen-native-urls`,
+        );
       }
     }
     return open;

@@ -164,7 +164,7 @@ test("charges a transaction for one of its branches, not both", async () => {
 test("reports the location of each mistake in the file", async () => {
   const of = (value: unknown) => () => parseLimits(value, "limits.yaml");
   expect(of({ rate: [] })).toThrow("limits.yaml: unknown key rate");
-  expect(of({ rates: [{ prefix: "a" }] })).toThrow("limits.yaml: rates[0] limits nothing");
+  expect(of({ rates: [{ prefix: "a" }] })).toThrow("limits.yaml: rates[0] sets no limit");
   expect(of({ rates: [{ "writes-per-sec": 1 }] })).toThrow("unknown key writes-per-sec");
   expect(of({ rates: [{ "reads-per-second": "many" }] })).toThrow("must be a number above 0");
   expect(of({ quotas: [{ prefix: 7, keys: 1 }] })).toThrow("is not text");

@@ -142,7 +142,7 @@ test("warns at startup about a certificate that peers will mistake for self-sign
   expect(logged).not.toContain("self-signed");
   const namesake = await open(await authority.issue("authority"));
   expect(await call(one, namesake)).toMatch(/self-signed/);
-  expect(logged).toContain("the certificate has the name of the authority that signed it");
+  expect(logged).toContain("the certificate has the same subject as the CA that signed it");
 });
 
 test("members that trust only an intermediate CA can connect, also by host name", async () => {

@@ -76,12 +76,14 @@ export class PeerNetwork {
   ): Promise<PeerNetwork> {
     const tls = await PeerTls.load(config);
     if (tls.madeCertificate !== undefined) {
-      log.named("api/server").warn("made a self-signed certificate", { file: tls.madeCertificate });
+      log
+        .named("api/server")
+        .warn("generated a self-signed certificate", { file: tls.madeCertificate });
     }
     if (tls.unusableCertificate !== undefined) {
       const text =
-        "the certificate has the name of the authority that signed it: other members will call it self-signed. " +
-        "Make it with another subject, or with an authority key identifier";
+        "the certificate has the same subject as the CA that signed it, so other members will reject it as self-signed. " +
+        "Reissue it with a different subject or with an authority key identifier";
       log.named("api/server").warn(text, { file: tls.unusableCertificate });
     }
     const lapse = lapseOf(tls.server?.cert);

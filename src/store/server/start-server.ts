@@ -75,7 +75,8 @@ const maxKeptLogBytes = 64 * mebibyte;
  */
 function discoverBy(settings: DiscoverySettings, log: Logger, options: StartOptions): Discover {
   return async (own, id) => {
-    if (options.openRegistry === undefined) throw new Error("there is no client for discovery");
+    if (options.openRegistry === undefined)
+      throw new Error("discovery is not available in an embedded member");
     const { token, endpoints } = settings;
     const facts = { "discovery-token": token, "discovery-endpoints": endpoints.join(",") };
     const lines = log.named("v3discovery/discovery", facts);
@@ -100,7 +101,9 @@ export async function startServer(
     config.limitsFile === "" ? undefined : await LimitsFile.load(config.limitsFile);
   const tls = await ServerTls.load(config);
   if (tls?.madeCertificate !== undefined) {
-    log.named("api/server").warn("made a self-signed certificate", { file: tls.madeCertificate });
+    log
+      .named("api/server")
+      .warn("generated a self-signed certificate", { file: tls.madeCertificate });
   }
   const lapse = lapseOf(tls?.options.cert);
   if (lapse !== undefined) log.named("api/server").warn(lapse, { file: tls?.files[0] });
@@ -230,7 +233,7 @@ async function openPeerNetwork(
     const urls = config.listenPeerUrls.map((one) => one.url).join(", ");
     log
       .named("api/server")
-      .warn(`${urls} is in use: no other member can join this one; see --listen-peer-urls`);
+      .warn(`${urls} is in use, so no other member can join this one; see --listen-peer-urls`);
     return undefined;
   }
 }

@@ -55,7 +55,7 @@ test.each<[string, object]>([
 test("uses the last duplicate key and the first document, with warnings", async () => {
   const { config, warnings } = await fromFile("---\nname: a\nname: b\n---\nname: c\n---\n");
   expect(config.member.name).toBe("b");
-  expect(warnings.join("\n")).toMatch(/name stands more than once.*\n.* has 2 documents/);
+  expect(warnings.join("\n")).toMatch(/name appears more than once.*\n.* has 2 documents/);
   expect((await fromFile("")).warnings[0]).toContain("is empty");
 });
 
@@ -96,7 +96,9 @@ test("keeps every rule of a limits file and rejects duplicate keys", async () =>
     { prefix: "no", keys: 1000 },
     { prefix: "", keys: 5 },
   ]);
-  await expect(LimitsFile.load(saved("rates: []\nrates: []"))).rejects.toThrow("stands twice");
+  await expect(LimitsFile.load(saved("rates: []\nrates: []"))).rejects.toThrow(
+    "duplicate key rates",
+  );
 });
 
 test("translates legacy flags from every source and names their successors", async () => {

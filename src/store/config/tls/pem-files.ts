@@ -21,7 +21,7 @@ export function readTlsFile(file: string, flag: string): Buffer {
   try {
     return readFileSync(file);
   } catch (error) {
-    throw new ConfigError(`${flag} can not be read: ${whyUnreadable(error, file)}`, {
+    throw new ConfigError(`cannot read ${flag}: ${whyUnreadable(error, file)}`, {
       hint: "Check the path and that this user may read the file.",
     });
   }
@@ -42,8 +42,8 @@ export function readTlsFiles(
   [caFlag, certFlag, keyFlag]: TlsFlags = ["--cacert", "--cert", "--key"],
 ): Partial<CertificateAndKey> & { readonly ca?: Buffer; readonly rejectUnauthorized?: false } {
   if (!certFile !== !keyFile) {
-    throw new ConfigError(`${certFlag} and ${keyFlag} go together`, {
-      hint: "Give both or neither.",
+    throw new ConfigError(`${certFlag} and ${keyFlag} must be given together`, {
+      hint: "Set both or neither.",
     });
   }
   const pair = certFile && keyFile ? readPairOf(certFile, keyFile, certFlag, keyFlag) : {};
@@ -71,7 +71,7 @@ function readPairOf(
   if (!inCert.some(isCertificate) && inCert.some(isPrivateKey) && inKey.some(isCertificate)) {
     const found = `${certFile} has a private key and no certificate, ${keyFile} ${describeContents(keyBytes)}`;
     throw new ConfigError(`${certFlag} and ${keyFlag} are swapped: ${found}`, {
-      hint: `Give ${certFlag} ${keyFile} ${keyFlag} ${certFile}`,
+      hint: `Use ${certFlag} ${keyFile} ${keyFlag} ${certFile}`,
     });
   }
   const chain = certificatesIn(certBytes, certFile, certFlag);
@@ -90,7 +90,10 @@ function readPairOf(
   throw new ConfigError(
     `the key in ${keyFile} does not belong to ${certFile}, which ${describeContents(certBytes)}`,
     {
-      hint: own > 0 ? `The key's certificate is number ${own + 1} there: it must come first.` : "",
+      hint:
+        own > 0
+          ? `The key matches certificate ${own + 1} in that file, but its certificate must come first.`
+          : "",
     },
   );
 }
@@ -98,7 +101,10 @@ function readPairOf(
 /** Returns a warning if the certificate is expired or not yet valid, or undefined otherwise. */
 export function lapseOf(cert: unknown): string | undefined {
   const lapse = Buffer.isBuffer(cert) ? describeLapse(new X509Certificate(cert)) : undefined;
-  return lapse && `the certificate ${lapse}: others will refuse it. Renew it, or set the clock`;
+  return (
+    lapse &&
+    `the certificate ${lapse}, so connections will be refused. Renew it or correct the system clock`
+  );
 }
 
 /**
@@ -159,12 +165,12 @@ function certificatesIn(bytes: Buffer, file: string, flag: string): string[] {
     throw refusal(`holds no certificate in PEM form: it ${describeContents(bytes)}`);
   }
   return blocks.map(({ text }, index) => {
-    if (text === undefined) throw refusal(`is cut off: certificate ${index + 1} in it has no end`);
+    if (text === undefined) throw refusal(`is cut off: certificate ${index + 1} has no END line`);
     try {
       new X509Certificate(text);
       return text;
     } catch (error) {
-      throw refusal(`is damaged: certificate ${index + 1} can not be read (${errorText(error)})`);
+      throw refusal(`is damaged: certificate ${index + 1} cannot be parsed (${errorText(error)})`);
     }
   });
 }

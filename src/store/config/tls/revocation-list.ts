@@ -35,7 +35,7 @@ export function parseRevocationList(bytes: Buffer): RevokedSerials {
   const block = /-----BEGIN X509 CRL-----([A-Za-z0-9+/=\s]*)-----END X509 CRL-----/g;
   const blocks = [...text.matchAll(block)];
   if (blocks.length === 0 || blocks.length !== text.split("-----BEGIN").length - 1) {
-    throw new Error("a block of the revocation list is cut off or is something else");
+    throw new Error("a PEM block is truncated or is not a revocation list");
   }
   for (const [, body = ""] of blocks) readList(Buffer.from(body, "base64"), revoked);
   return revoked;
@@ -66,7 +66,7 @@ function normal(hexadecimal: string): string {
 
 function readList(der: Buffer, revoked: Set<string>): void {
   const list = read(der, 0, der.length, SEQUENCE);
-  if (list.end !== der.length) throw new Error("something follows the revocation list");
+  if (list.end !== der.length) throw new Error("the revocation list is followed by extra data");
   const signed = read(der, list.start, list.end, SEQUENCE);
   // Reading the signature detects a truncated file.
   read(der, read(der, signed.end, list.end, SEQUENCE).end, list.end, 0x03);
@@ -93,12 +93,12 @@ function read(der: Buffer, at: number, limit: number, tag?: number): Element {
   if (at + 2 > limit || found === undefined || length === undefined) {
     throw new Error("the revocation list is cut off");
   }
-  if (tag !== undefined && found !== tag) throw new Error("this is no revocation list");
+  if (tag !== undefined && found !== tag) throw new Error("the data is not a revocation list");
   let start = at + 2;
   if (length >= 0x80) {
     const size = length & 0x7f;
     if (size === 0 || size > 4 || start + size > limit) {
-      throw new Error("the revocation list has a length that can not be");
+      throw new Error("the revocation list has an invalid length field");
     }
     length = der.readUIntBE(start, size);
     start += size;

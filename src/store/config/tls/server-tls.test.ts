@@ -78,7 +78,7 @@ test("reports unreadable, invalid and mismatched files, and loads valid ones", a
   await writeFile(junk, "nothing");
   const load = async (cert: string, key: string, ...more: string[]) =>
     ServerTls.load(await configOf(`--cert-file=${cert}`, `--key-file=${key}`, ...more));
-  await expect(load(`${junk}.not`, one.keyFile)).rejects.toThrow("--cert-file can not be read");
+  await expect(load(`${junk}.not`, one.keyFile)).rejects.toThrow("cannot read --cert-file");
   await expect(load(junk, one.keyFile)).rejects.toThrow("holds no certificate");
   await expect(load(one.certFile, junk)).rejects.toThrow("holds no usable private key");
   await expect(load(one.certFile, two.keyFile)).rejects.toThrow("does not belong to");
@@ -165,7 +165,9 @@ test("validates cipher suites and TLS versions as etcd does", async () => {
     ["--cipher-suites=TLS_RSA_WITH_RC4_128_SHA"],
     {},
   );
-  expect(typeof broken === "string" ? [] : broken.warnings.join()).toContain("can not be used");
+  expect(typeof broken === "string" ? [] : broken.warnings.join()).toContain(
+    "OpenSSL no longer supports",
+  );
   await expect(
     ServerTls.load(await configOf("--auto-tls", "--cipher-suites=TLS_RSA_WITH_RC4_128_SHA")),
   ).rejects.toThrow("none of the cipher suites");

@@ -141,7 +141,7 @@ export function versionsAndCiphers(
   const ciphers = cipherList(cipherSuites);
   if (ciphers === undefined) {
     throw new ConfigError(`none of the cipher suites ${cipherSuites.join(", ")} can be used`, {
-      hint: "They are broken ones, which OpenSSL no longer has. Name others in --cipher-suites.",
+      hint: "OpenSSL has dropped them as insecure. Choose others in --cipher-suites.",
     });
   }
   return {
@@ -161,6 +161,6 @@ export function checkContext(options: SecureContextOptions, file: string): void 
     checkTlsOptions(options);
   } catch (error) {
     const reason = errorText(error);
-    throw new ConfigError(`TLS can not be set up with ${file}: ${reason}`);
+    throw new ConfigError(`cannot set up TLS with ${file}: ${reason}`);
   }
 }

@@ -40,6 +40,6 @@ export class HeldGets {
   close(): void {
     const calls = this.#calls;
     this.#calls = [];
-    for (const call of calls) call.fail(Status.CANCELLED, "the connection is gone");
+    for (const call of calls) call.fail(Status.CANCELLED, "the connection was closed");
   }
 }

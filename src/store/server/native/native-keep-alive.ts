@@ -39,6 +39,6 @@ export class NativeKeepAlive {
   }
 
   close(): void {
-    this.#stream?.cancel("the connection is gone");
+    this.#stream?.cancel("the connection was closed");
   }
 }

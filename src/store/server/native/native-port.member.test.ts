@@ -206,7 +206,9 @@ test("fails to start on a busy native port only if the port was set explicitly",
   const usual = { ...config, requiresNativeListener: false };
   const other = await startServer(usual, log, options);
   expect(other.nativeUrls).toEqual([]);
-  expect(lines.join("")).toContain("is in use: no native protocol there; see --listen-native-urls");
+  expect(lines.join("")).toContain(
+    "is in use, so the native protocol is not served there; see --listen-native-urls",
+  );
   await other.close();
 });
 

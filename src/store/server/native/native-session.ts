@@ -156,7 +156,7 @@ export class MemberSession implements NativeSession, KvSession {
     this.#watches.close();
     this.#keepAlive.close();
     this.#held.close();
-    for (const local of this.#underWay) local.cancel("the connection is gone");
+    for (const local of this.#underWay) local.cancel("the connection was closed");
   }
 
   #options(path: string) {

@@ -84,7 +84,7 @@ export class NativeWatches {
   }
 
   close(): void {
-    this.#stream?.cancel("the connection is gone");
+    this.#stream?.cancel("the connection was closed");
   }
 
   #onResponse(source: Buffer, start: number, end: number): void {
