@@ -1,9 +1,10 @@
-// raftpb.ConfChange as Go writes it: fields by number, a type of 0 written out. So a change that Portal
-// proposes, or founds a cluster with, has the bytes that etcd would have made of it.
+// Encodes raftpb.ConfChange as Go does, with fields in numeric order and a type of 0 written
+// explicitly. A change that Portal proposes or bootstraps with therefore has the same bytes as
+// etcd's.
 
 import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../base/encoding/varint.ts";
 
-/** raftpb.ConfChangeType. */
+/** The values of raftpb.ConfChangeType. */
 export const ConfChangeKind = {
   addNode: 0,
   removeNode: 1,
@@ -14,7 +15,9 @@ export const ConfChangeKind = {
 export type ConfChangeKind = (typeof ConfChangeKind)[keyof typeof ConfChangeKind];
 
 export interface ConfChangeFields {
-  /** Of the request that asked for it; absent in the first entries of a new cluster. */
+  /**
+   * The id of the request that proposed the change. A new cluster's bootstrap entries have none.
+   */
   readonly id?: bigint;
   readonly type: ConfChangeKind;
   readonly nodeId: bigint;

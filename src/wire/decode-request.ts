@@ -1,15 +1,17 @@
-// Decodes requests that come from outside: what can not be read is the sender's error, whatever a decoder throws.
+// Decodes untrusted requests. Whatever the decoder throws is reported as a malformed request.
 
 import { Status, StatusError } from "../base/status.ts";
 
-/** The bytes of a request are not one. */
+/** The error for a request that is not valid protobuf. */
 export class UnreadableRequest extends StatusError {
   constructor(cause: unknown) {
     super(Status.INTERNAL, `malformed protobuf: ${(cause as Error).message}`, { cause });
   }
 }
 
-/** source[start, end) as a message; throws UnreadableRequest when it is not one. */
+/**
+ * Decodes source[start, end). Throws `MalformedRequestError` if the bytes are not a valid message.
+ */
 export function decodeRequest<T>(
   codec: { decode(bytes: Uint8Array): T },
   source: Uint8Array,

@@ -1,15 +1,18 @@
-// The gRPC statuses that etcd's services answer with. Clients compare the texts, so code and text are
-// interface and must not change. One frozen constant each; `toStatusError` makes the error to throw.
+// The gRPC statuses that etcd's services return. Clients compare the texts, so both the codes and
+// the texts are part of the API and must not change. Each is a frozen constant, and `toStatusError`
+// turns it into an error to throw.
 
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
 
-/** A status that etcd's clients know by its text. */
+/** A status that etcd's clients recognize by its text. */
 export interface EtcdError {
   readonly code: StatusCode;
   readonly message: string;
 }
 
-/** A limit of ours was reached; `setting` is what to change for more. */
+/**
+ * Returns the error for one of Portal's own limits. `setting` names the flag that raises the limit.
+ */
 export function tooMuch(what: string, setting: string): EtcdError {
   return etcdError(Status.RESOURCE_EXHAUSTED, `portal: ${what}: more are refused (see ${setting})`);
 }
@@ -151,12 +154,15 @@ export const EtcdErrors = Object.freeze({
 
 export type EtcdErrorName = keyof typeof EtcdErrors;
 
-/** The error to throw for one of `EtcdErrors`. */
+/** Returns a throwable error for one of `EtcdErrors`. */
 export function toStatusError(error: EtcdError, options?: ErrorOptions): StatusError {
   return new StatusError(error.code, error.message, options);
 }
 
-/** The known status with this text, or undefined. For clients, which tell errors apart by text as etcd's do. */
+/**
+ * Returns the entry of `EtcdErrors` with this text, or undefined. In etcd's protocol, the text is
+ * what identifies an error.
+ */
 export function findEtcdError(message: string): EtcdError | undefined {
   return byMessage.get(message);
 }

@@ -1,5 +1,5 @@
-// Descriptors of .proto files (google.protobuf.FileDescriptorProto) as bytes and as objects, and those of the
-// files that come with protobuf itself. Loading this takes some time: import it when it is needed.
+// Encodes and decodes descriptors of .proto files (google.protobuf.FileDescriptorProto), and lists
+// those of the well-known types. This module is slow to load, so import it lazily.
 
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
@@ -21,7 +21,7 @@ import {
 
 export type { FileDescriptorProto };
 
-/** What a file may be made of: fields that are left out have their default. */
+/** The fields of a new file descriptor. Omitted fields get their defaults. */
 export type FileInit = NonNullable<Parameters<typeof create<typeof FileDescriptorProtoSchema>>[1]>;
 
 export function makeFile(init: FileInit): FileDescriptorProto {
@@ -32,12 +32,15 @@ export function encodeFile(file: FileDescriptorProto): Uint8Array {
   return toBinary(FileDescriptorProtoSchema, file);
 }
 
-/** The files of a google.protobuf.FileDescriptorSet. Throws on bytes that are none. */
+/**
+ * Returns the files of an encoded google.protobuf.FileDescriptorSet. Throws if the bytes are
+ * malformed.
+ */
 export function decodeFileSet(bytes: Uint8Array): readonly FileDescriptorProto[] {
   return fromBinary(FileDescriptorSetSchema, bytes).file;
 }
 
-/** google/protobuf/any.proto and its neighbours. */
+/** Returns the descriptors of the well-known types, such as google/protobuf/any.proto. */
 export function standardFiles(): readonly FileDescriptorProto[] {
   return [
     file_google_protobuf_any,

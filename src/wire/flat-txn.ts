@@ -1,19 +1,27 @@
-// A view of the transactions that come most often, as from Kubernetes or a bulk load: compares of one key's version or
-// revisions, and puts, gets and deletes of one key without options. It builds no objects, and knows no other shape.
-// Invariant: what it reads, the generated decoder reads as the same request.
+// An allocation-free view of the most common transactions, such as those of Kubernetes or a bulk
+// load. A flat transaction compares only the version or revisions of single keys, and only puts,
+// gets or deletes single keys without options.
+//
+// Invariant: whenever this view accepts a request, the generated decoder reads the same request
+// from those bytes.
 
 import { FieldReader } from "../base/encoding/varint.ts";
 
-/** The default of `--max-txn-ops`. */
+/** Maximum length of each list in a flat transaction. It equals the default of `--max-txn-ops`. */
 export const maxFlatOperations = 128;
 
 export class FlatCompare {
   keyStart = 0;
   keyEnd = 0;
-  /** As in Compare: 0 for the version, 1 for the create revision, 2 for the mod revision. */
+  /**
+   * The `Compare.target` value: 0 for the version, 1 for the create revision and 2 for the mod
+   * revision.
+   */
   target = 0;
   result = 0;
-  /** Rounded beyond 2^53, which no version or revision reaches. */
+  /**
+   * The number to compare with. It is rounded beyond 2^53, which no version or revision reaches.
+   */
   wanted = 0;
 }
 
@@ -26,7 +34,7 @@ export class FlatOperation {
   lease = 0n;
 }
 
-/** Its items are used again for the next request. */
+/** A list whose items are reused for the next request. */
 export class FlatList<Item> {
   length = 0;
   readonly #items: Item[] = [];
@@ -40,7 +48,7 @@ export class FlatList<Item> {
     return this.#items[index] as Item;
   }
 
-  /** Undefined when it is full. */
+  /** Appends an item and returns it, or returns undefined if the list is full. */
   add(): Item | undefined {
     if (this.length === maxFlatOperations) return undefined;
     if (this.length === this.#items.length) this.#items.push(new this.#make());
@@ -54,7 +62,7 @@ const OperationTag = { get: 0x0a, put: 0x12, delete: 0x1a } as const;
 const PutTag = { key: 0x0a, value: 0x12, lease: 0x18 } as const;
 const none = new Uint8Array(0);
 
-/** What it shows is valid until the next `read`. No key is empty. */
+/** A parsed flat transaction, valid until the next `read`. None of its keys is empty. */
 export class FlatTxnView {
   readonly compares = new FlatList(FlatCompare);
   readonly success = new FlatList(FlatOperation);
@@ -62,7 +70,10 @@ export class FlatTxnView {
   readonly #txn = new FieldReader(none);
   readonly #item = new FieldReader(none);
 
-  /** False for any other request, and for what is none: those are the generated decoder's. */
+  /**
+   * Parses source[start, end). Returns false if it is malformed or not flat, and the caller then
+   * uses the generated decoder.
+   */
   read(source: Uint8Array, start: number, end: number): boolean {
     this.compares.length = this.success.length = this.failure.length = 0;
     try {
@@ -105,7 +116,7 @@ function readCompare(reader: FieldReader, end: number, compare: FlatCompare | un
       compare.wanted = reader.int64();
     } else return false;
   }
-  // The number counts only when it was given for the target that is compared.
+  // The number applies only if it was set in the field of the compared target.
   if (givenTarget !== compare.target) compare.wanted = 0;
   return compare.keyEnd > compare.keyStart && compare.target >= 0 && compare.target <= 2;
 }
@@ -126,7 +137,7 @@ function readOperation(
   operation.lease = 0n;
   for (reader.reset(reader.source, reader.valueStart, end); reader.position < end; ) {
     const tag = nextTag(reader);
-    // All three kinds have their key under the same tag.
+    // The key has the same tag in all three request types.
     if (tag === PutTag.key) readKey(reader, operation);
     else if (kind !== OperationTag.put) return false;
     else if (tag === PutTag.value) {
@@ -143,7 +154,10 @@ function readKey(reader: FieldReader, item: FlatCompare | FlatOperation): void {
   item.keyEnd = reader.valueEnd;
 }
 
-/** The byte itself: decoders differ in how they take tags that are longer than need be, and groups. */
+/**
+ * Advances to the next field and returns the first byte of its tag. Matching on that byte excludes
+ * overlong tags and groups, which decoders treat differently.
+ */
 function nextTag(reader: FieldReader): number {
   const tag = reader.source[reader.position] as number;
   reader.next();

@@ -1,6 +1,6 @@
-// mvccpb.KeyValue as bytes: written once when a key is put and copied from then on, and read field by field
-// where it lies. The output is byte for byte what etcd's encoder makes (fields in order, zeros left out),
-// because HashKV covers it.
+// Encodes and reads mvccpb.KeyValue. A KeyValue is encoded once when its key is put, and afterwards
+// is only copied or read in place. The encoding must match etcd's byte for byte (fields in order,
+// zeros omitted), because HashKV covers it.
 
 import { writeLatin1 } from "../base/bytes.ts";
 import {
@@ -18,7 +18,7 @@ const versionTag = 0x20;
 const valueTag = 0x2a;
 const leaseTag = 0x30;
 
-/** The numbers of a KeyValue. Revisions are main revisions. */
+/** The numeric fields of a KeyValue. The revisions are main revisions. */
 export interface KeyValueNumbers {
   readonly createRevision: number;
   readonly modRevision: number;
@@ -26,7 +26,7 @@ export interface KeyValueNumbers {
   readonly lease: bigint;
 }
 
-/** Bytes that a KeyValue takes. Empty fields take none. */
+/** Returns the encoded size of a KeyValue. Empty fields take no space. */
 export function keyValueSize(
   keyBytes: number,
   createRevision: number,
@@ -45,7 +45,10 @@ export function keyValueSize(
   return size;
 }
 
-/** Writes the fields up to the value's length; the caller copies the value, then calls `writeKeyValueEnd`. */
+/**
+ * Writes the fields up to the value's length. The caller then copies the value and calls
+ * `writeKeyValueEnd`.
+ */
 export function writeKeyValueStart(
   target: Buffer,
   at: number,
@@ -59,14 +62,14 @@ export function writeKeyValueStart(
   return writeNumbers(target, at, createRevision, modRevision, version, valueBytes);
 }
 
-/** What stands before the key. */
+/** Writes the tag and length that precede the key, and returns the next offset. */
 export function writeKeyHead(target: Buffer, at: number, keyBytes: number): number {
   if (keyBytes === 0) return at;
   target[at] = keyTag;
   return writeVarint(target, at + 1, keyBytes);
 }
 
-/** What stands between key and value. */
+/** Writes the fields between the key and the value's bytes, and returns the next offset. */
 export function writeNumbers(
   target: Buffer,
   at: number,
@@ -100,7 +103,7 @@ export function writeKeyValueEnd(target: Buffer, at: number, lease: bigint): num
   return writeVarintBig(target, at, lease);
 }
 
-/** A KeyValue without its value, as a new buffer. `key` is latin1. */
+/** Encodes a KeyValue without its value into a new buffer. `key` is a latin1 string. */
 export function encodeKeyValueHead(key: string, numbers: KeyValueNumbers): Buffer {
   const { createRevision, modRevision, version, lease } = numbers;
   const size = keyValueSize(key.length, createRevision, modRevision, version, 0, lease);
@@ -110,7 +113,7 @@ export function encodeKeyValueHead(key: string, numbers: KeyValueNumbers): Buffe
   return bytes;
 }
 
-/** Reads one encoded KeyValue in place; may be used again and again. Offsets are into the bytes read. */
+/** A reusable view of an encoded KeyValue. Its offsets refer to the buffer passed to `read`. */
 export class KeyValueView implements KeyValueNumbers {
   readonly #reader = new FieldReader(Buffer.alloc(0));
   keyStart = 0;

@@ -1,11 +1,14 @@
-// Views of the requests that come most often, read from their encoded bytes without building objects.
-// A view is reused for one request after another; what it shows is valid until the next `read`.
+// Allocation-free views of the most common requests. A view is reused from one request to the next,
+// so its fields are valid only until the next `read`.
 
 import { FieldReader, WireType } from "../base/encoding/varint.ts";
 
 const none = new Uint8Array(0);
 
-/** A PutRequest: the key is source[keyStart, keyEnd), the value likewise. */
+/**
+ * A view of a PutRequest. The key is source[keyStart, keyEnd), and the value is source[valueStart,
+ * valueEnd).
+ */
 export class PutView {
   keyStart = 0;
   keyEnd = 0;
@@ -56,7 +59,10 @@ export class PutView {
   }
 }
 
-/** A RangeRequest: the key is source[keyStart, keyEnd), the range's end likewise (empty: one key). */
+/**
+ * A view of a RangeRequest. The key is source[keyStart, keyEnd). An empty range end selects that
+ * single key.
+ */
 export class RangeView {
   keyStart = 0;
   keyEnd = 0;
@@ -98,7 +104,10 @@ export class RangeView {
     return this;
   }
 
-  /** One live key at the current revision, and nothing else asked: what most reads are. */
+  /**
+   * Whether the request reads one key at the current revision with no other options, as most reads
+   * do.
+   */
   get isPlainGet(): boolean {
     return (
       this.rangeEndStart === this.rangeEndEnd &&

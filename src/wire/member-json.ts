@@ -1,20 +1,21 @@
-// A member as etcd writes it in JSON: the context of a ConfChange, and the page /members. Byte for byte
-// what Go's encoder makes of it, since members of both kinds read and compare these.
+// etcd's JSON form of a member, used in the context of a ConfChange and by the /members endpoint.
+// The output matches Go's encoder byte for byte, because both etcd and Portal members read and
+// compare it.
 
 import type { Member } from "./generated/rpc.ts";
 
-/** What a ConfChange says about the member that it is about. */
+/** The member that a ConfChange describes in its context. */
 export interface ChangeContext {
   readonly id: bigint;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
   readonly name: string;
   readonly clientUrls: readonly string[];
-  /** A learner gets its vote; the other fields mean nothing then. */
+  /** Whether the change promotes a learner. If so, only `id` is meaningful. */
   readonly isPromote: boolean;
 }
 
-/** A member as in the first entries of a cluster, in an addition or update, and on /members. */
+/** Returns a member's JSON, as used in bootstrap entries, additions, updates and /members. */
 export function memberJson(member: Partial<Member> & { readonly ID: bigint }): string {
   const parts = [`"id":${member.ID}`, `"peerURLs":${urlsJson(member.peerURLs)}`];
   if (member.isLearner) parts.push('"isLearner":true');
@@ -23,17 +24,17 @@ export function memberJson(member: Partial<Member> & { readonly ID: bigint }): s
   return `{${parts.join(",")}}`;
 }
 
-/** The context of the change that gives a learner its vote. */
+/** Returns the context of a ConfChange that promotes a learner. */
 export function promotionJson(id: bigint): string {
   return `{"id":${id},"peerURLs":null,"isPromote":true}`;
 }
 
-/** Reads the context of a ConfChange. Throws SyntaxError for what no member writes. */
+/** Parses the context of a ConfChange. Throws a `SyntaxError` if it is malformed. */
 export function parseChangeContext(bytes: Uint8Array): ChangeContext {
   return contextOf(parseWithIds(Buffer.from(bytes).toString()));
 }
 
-/** Reads the list that /members shows. Throws SyntaxError for anything else. */
+/** Parses the response of /members. Throws a `SyntaxError` if it is malformed. */
 export function parseMembers(text: string): Member[] {
   const plain = parseWithIds(text);
   if (plain === null) return [];
@@ -45,8 +46,8 @@ export function parseMembers(text: string): Member[] {
 }
 
 /**
- * Ids have 64 bits, more than a number holds, so they are made text first. Inside of a JSON text a quote is
- * escaped: `"id":` with a digit behind it can be nothing but the field.
+ * Parses JSON after quoting the ids, because 64-bit ids do not fit a number. The pattern cannot
+ * match inside a string value, where quotes are escaped.
  */
 function parseWithIds(text: string): unknown {
   return JSON.parse(text.replace(/"id":\s*(\d+)/g, '"id":"$1"'));
@@ -74,7 +75,10 @@ function urlsJson(urls: readonly string[] | undefined): string {
   return urls?.length ? `[${urls.map(textJson).join(",")}]` : "null";
 }
 
-/** Go escapes what HTML or old JavaScript could take amiss. */
+/**
+ * Quotes a string as Go does, which also escapes characters that are unsafe in HTML or older
+ * JavaScript.
+ */
 function textJson(text: string): string {
   return JSON.stringify(text).replace(
     /[<>&\u2028\u2029]/g,

@@ -1,6 +1,6 @@
-// Puts a message of protoc-gen-es on a BinaryWriter that the caller has, which `toBinary` can not do: see SpareWriter for
-// what that saves. The bytes are those of `toBinary`. Types with maps, groups, or fields that the package holds in another
-// shape than their own (wrappers, Struct) get no writer here.
+// Encodes a protoc-gen-es message into the caller's BinaryWriter, which `toBinary` cannot do.
+// `SpareWriter` explains what that saves. The output is identical to that of `toBinary`. Types with
+// maps, groups, wrapper types or Struct are not supported.
 
 import type { DescField, DescMessage, Message } from "@bufbuild/protobuf";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
@@ -9,7 +9,7 @@ type Fields = Message & Record<string, unknown>;
 // biome-ignore lint/suspicious/noExplicitAny: the descriptor says what it is, and the writer checks it
 type Write = (writer: BinaryWriter, value: any) => unknown;
 
-/** By the type's number in descriptor.proto. */
+/** The wire type and writer of each scalar type, by its number in descriptor.proto. */
 const scalars: Readonly<Record<number, readonly [WireType, Write]>> = {
   1: [WireType.Bit64, (writer, value) => writer.double(value)],
   2: [WireType.Bit32, (writer, value) => writer.float(value)],
@@ -30,7 +30,10 @@ const scalars: Readonly<Record<number, readonly [WireType, Write]>> = {
 const Scalar = { INT32: 5, STRING: 9 } as const;
 const Presence = { IMPLICIT: 2, REQUIRED: 3 } as const;
 
-/** Undefined for a message that does not fit its type; `toBinary` has the words for it. */
+/**
+ * Encodes a message. Returns undefined if it does not match its type, so that `toBinary` can
+ * produce the error.
+ */
 export type MessageWriter = (message: Message, writer?: BinaryWriter) => BinaryWriter | undefined;
 
 export function messageWriter(schema: DescMessage): MessageWriter | undefined {
@@ -39,7 +42,7 @@ export function messageWriter(schema: DescMessage): MessageWriter | undefined {
     if (!fields.every(isPlain)) return undefined;
     for (const { message } of fields) if (message && !all.has(message)) all.set(message, []);
   }
-  // In two steps, since types may hold each other.
+  // The field writers are filled in by a second pass, because message types can be recursive.
   const writerOf = (type: DescMessage) => fieldsWriter(type, all.get(type) as Write[]);
   for (const [{ fields }, writes] of all) {
     const ordered = fields.toSorted((a, b) => a.number - b.number);
@@ -106,7 +109,9 @@ function delimited(write: Write): Write {
 
 const absent = Symbol("absent");
 
-/** Gives the value of a single field, or `absent` where nothing is sent for it. */
+/**
+ * Returns a function that reads a singular field's value, or `absent` if the field is not encoded.
+ */
 function readerOf(field: DescField): (message: Fields) => unknown {
   const { localName: name, oneof, presence } = field;
   if (oneof !== undefined) {
@@ -120,14 +125,17 @@ function readerOf(field: DescField): (message: Fields) => unknown {
     return ({ [name]: value }) => (isZero(value) ? absent : value);
   }
   return (message) => {
-    // Defaults lie in the prototype.
+    // Default values live on the prototype, so only an own property counts as set.
     if (message[name] !== undefined && Object.hasOwn(message, name)) return message[name];
     if (presence === Presence.REQUIRED) throw new TypeError(`${name} is not set`);
     return absent;
   };
 }
 
-/** 64-bit integers may be texts. Minus zero is a value of its own. */
+/**
+ * Returns whether a value is its type's default. A 64-bit integer may be a string, and -0 is not a
+ * default.
+ */
 function isZeroValue(value: unknown): boolean {
   if (value instanceof Uint8Array) return value.length === 0;
   return Object.is(value, 0) || value === false || value === 0n || value === "0";

@@ -1,6 +1,6 @@
-// URLs of members as they come in requests and flags: etcd's rules for them, and its order.
+// Validates and sorts the member URLs in requests and flags, by etcd's rules.
 
-/** The URLs, trimmed and sorted; a string is the reason why they can not be a member's. */
+/** Returns the URLs trimmed and sorted, or a string that says why they are invalid. */
 export function parseMemberUrls(texts: readonly string[]): readonly string[] | string {
   if (texts.length === 0) return "no valid URLs given";
   const urls: string[] = [];

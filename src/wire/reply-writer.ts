@@ -1,19 +1,23 @@
-// Writes encoded replies one after another into large shared buffers, so that a batch of replies costs
-// one allocation. Replies are never overwritten: a full buffer is left to whoever still sends from it
-// and a new one is begun. Sizes are known before writing, so nothing is moved afterwards.
+// Encodes responses back to back into large shared buffers, so that a batch of responses costs one
+// allocation. A response is never overwritten: when a buffer is full, a new one is allocated, and
+// pending sends keep the old one alive. Sizes are computed before writing, so no bytes are moved
+// afterwards.
 
 import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../base/encoding/varint.ts";
 
 const chunkBytes = 64 * 1024;
 
-/** One encoded message: source[start, end). Valid for as long as it is referenced. */
+/**
+ * Writes one message at a time into buffer[start, end). Those bytes stay valid for as long as they
+ * are referenced.
+ */
 export class ReplyWriter {
   buffer: Buffer = Buffer.allocUnsafeSlow(chunkBytes);
-  /** Where the message that is being written begins, and where it ends so far. */
+  /** The offset at which the current message starts. `end` is the write position. */
   start = 0;
   end = 0;
 
-  /** Begins a message that takes at most `sizeBytes`. */
+  /** Starts a message of at most `sizeBytes` bytes. */
   begin(sizeBytes: number): void {
     if (sizeBytes > this.buffer.length - this.end) {
       this.buffer = Buffer.allocUnsafeSlow(Math.max(chunkBytes, sizeBytes));
@@ -22,7 +26,10 @@ export class ReplyWriter {
     this.start = this.end;
   }
 
-  /** Leaves the message that is being written to a writer of its own; this one goes on in a new buffer. */
+  /**
+   * Hands the current message over to a new writer and returns it. This writer continues in a fresh
+   * buffer.
+   */
   split(): ReplyWriter {
     const other = new ReplyWriter();
     const fresh = other.buffer;
@@ -34,7 +41,10 @@ export class ReplyWriter {
     return other;
   }
 
-  /** Goes on in a new buffer with room for `sizeBytes`; returns what was written of the message so far. */
+  /**
+   * Continues the message in a new buffer of at least `sizeBytes` bytes, and returns the part
+   * written so far.
+   */
   continueInNewBuffer(sizeBytes: number): Uint8Array {
     const part = this.buffer.subarray(this.start, this.end);
     this.buffer = Buffer.allocUnsafeSlow(Math.max(chunkBytes, sizeBytes));
@@ -59,7 +69,7 @@ export class ReplyWriter {
     this.end += bytes.length;
   }
 
-  /** A field whose tag is one byte: tag, length, bytes. */
+  /** Writes a length-delimited field with a one-byte tag. */
   bytesField(tag: number, bytes: Uint8Array): void {
     this.byte(tag);
     this.varint(bytes.length);
@@ -71,12 +81,15 @@ export function bytesFieldSize(length: number): number {
   return 1 + varintSize(length) + length;
 }
 
-/** A number field with a one-byte tag, left out when 0. */
+/** Returns the size of a varint field with a one-byte tag, which is 0 for the value 0. */
 export function numberFieldSize(value: number): number {
   return value === 0 ? 0 : 1 + varintSize(value);
 }
 
-/** The ResponseHeader of one member: its ids are encoded once, revision and term follow per reply. */
+/**
+ * Encodes a member's ResponseHeader. The ids are encoded once, and the revision and term for each
+ * response.
+ */
 export class HeaderEncoder {
   readonly #ids: Buffer;
 
@@ -90,13 +103,13 @@ export class HeaderEncoder {
     this.#ids = ids;
   }
 
-  /** Bytes of the whole field 1 (tag, length, header). */
+  /** Returns the size of the header field, including its tag and length. */
   size(revision: number, term: number): number {
     const body = this.#ids.length + numberFieldSize(revision) + numberFieldSize(term);
     return bytesFieldSize(body);
   }
 
-  /** Writes field 1 of a response. */
+  /** Writes the header as field 1 of a response. */
   write(writer: ReplyWriter, revision: number, term: number): void {
     writer.byte(0x0a);
     writer.varint(this.#ids.length + numberFieldSize(revision) + numberFieldSize(term));
@@ -109,7 +122,10 @@ export class HeaderEncoder {
   }
 }
 
-/** Field 1 of a response inside a transaction: a header that holds the revision alone. */
+/**
+ * Returns the size of the header field of a response inside a transaction, which holds only the
+ * revision.
+ */
 export function innerHeaderSize(revision: number): number {
   return bytesFieldSize(numberFieldSize(revision));
 }
@@ -126,7 +142,7 @@ function writeRevision(writer: ReplyWriter, revision: number): void {
   writer.varint(revision);
 }
 
-/** What the body of a RangeResponse holds. `kvs` are encoded KeyValues. */
+/** The fields of a RangeResponse other than its header. `kvs` holds encoded KeyValues. */
 export interface RangeBody {
   readonly kvs: readonly Uint8Array[];
   readonly more: boolean;

@@ -1,8 +1,9 @@
-// Members and proxies cancel a watcher with this reason when it allows no fragments and a revision does not fit one response.
+// The reason with which members and proxies cancel a watcher that allows no fragments when a
+// revision does not fit one response.
 //
-// The cancellation also carries `compact_revision`, set to the next revision. etcd's Go client reports a cancellation
-// without it as a normal end, so Kubernetes and similar callers would resume at the same revision for ever. With it
-// they list the keys again, which is the correct recovery.
+// The cancellation also carries `compact_revision`, set to the next revision. etcd's Go client
+// reports a cancellation without it as a normal end, so Kubernetes and similar callers would resume
+// at the same revision forever. With it they list the keys again, which is the correct recovery.
 
 export function tooLargeRevisionText(revision: number, maxBytes: number): string {
   return (

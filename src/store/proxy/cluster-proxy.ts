@@ -1,6 +1,6 @@
-// Cluster through the proxy. Clients ask MemberList where to go next: they are told of the proxies, not of the members
-// behind them, unless --advertise-client-url is empty. With --resolver-prefix all proxies write their address under a
-// prefix, with a lease, and read there who the others are.
+// The proxy's MemberList. Clients use it to discover endpoints, so it lists the proxies instead of
+// the members, unless `--advertise-client-url` is empty. With `--resolver-prefix`, each proxy
+// registers its address under that prefix with a lease and finds the other proxies there.
 
 import { hostname } from "node:os";
 import type { Logger } from "../../base/log/logger.ts";
@@ -12,9 +12,9 @@ import { answerWith, unaryRelay } from "./relay.ts";
 import type { Upstream } from "./upstream.ts";
 
 export interface ClusterProxyOptions {
-  /** "": MemberList is the cluster's own. */
+  /** The address that this proxy advertises. If it is "", MemberList is relayed to the cluster. */
   readonly advertised: string;
-  /** "": the proxy stays by itself. */
+  /** The key prefix under which proxies register. If it is "", the proxy lists only itself. */
   readonly resolverPrefix: string;
   readonly resolverTtlSeconds: number;
 }
@@ -44,14 +44,14 @@ export class ClusterProxy {
       options.resolverPrefix === "" ? undefined : new ListedProxies(options, dependencies);
   }
 
-  /** Takes MemberList when there are proxies to tell of; the rest is passed on. */
+  /** Returns the MemberList handler, which relays the call if the proxy advertises no address. */
   memberListHandler(): RawUnaryHandler {
     const { upstream } = this.#dependencies;
     if (this.#options.advertised === "") return unaryRelay(upstream, path, { isRead: true });
     return (call) => answerWith(call, Promise.resolve(this.#memberList()));
   }
 
-  /** Takes the address back, so that nobody comes here any more. */
+  /** Deregisters this proxy so that clients stop discovering it. */
   async close(): Promise<void> {
     await this.#listed?.close();
   }
@@ -65,7 +65,7 @@ export class ClusterProxy {
   }
 }
 
-/** Keeps this proxy's address under the prefix, and follows who is there. */
+/** Keeps this proxy registered under the prefix and watches the registrations of the others. */
 class ListedProxies {
   readonly #prefix: string;
   readonly #client: Client;
@@ -86,7 +86,7 @@ class ListedProxies {
     const fields = { prefix: resolverPrefix, addr: advertised, "lease-ttl": resolverTtlSeconds };
     this.#own.put(this.#prefix + advertised, JSON.stringify(value)).then(
       () => log.info("registered session with lease", fields),
-      () => undefined, // Logged, and tried again.
+      () => undefined, // The failure is already logged, and the put is retried.
     );
   }
 
@@ -101,7 +101,10 @@ class ListedProxies {
   }
 }
 
-/** What a proxy has written, as etcd's client writes it for its resolver. */
+/**
+ * Parses a registration in the format of etcd's naming resolver. Returns an empty list if it is
+ * malformed.
+ */
 function memberOf(value: Uint8Array): ProxyMember[] {
   try {
     const { Addr, Metadata } = JSON.parse(Buffer.from(value).toString()) as Record<string, unknown>;

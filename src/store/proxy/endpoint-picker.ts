@@ -1,15 +1,16 @@
-// Which endpoint of a TCP gateway the next connection goes to: of those that work, the class with the
-// lowest priority; in it by weight, or by turns where no weights are given, as SRV records mean it.
+// Chooses the endpoint for a TCP gateway's next connection, following the semantics of SRV records.
+// Among the reachable endpoints with the lowest priority value, it picks by weight, or round-robin
+// if there are no weights.
 
 export interface GatewayEndpoint {
   readonly host: string;
   readonly port: number;
-  /** Of its SRV record; 0 for an endpoint that was given. Lower is better. */
+  /** The priority from the SRV record, or 0 for a static endpoint. Lower values are preferred. */
   readonly priority: number;
   readonly weight: number;
 }
 
-/** In records with weights, one with weight 0 gets a connection in so many. */
+/** If some endpoints have weights, those with weight 0 together get one connection in this many. */
 const unweightedShare = 100;
 
 export class EndpointPicker {
@@ -18,7 +19,7 @@ export class EndpointPicker {
   readonly #random: () => number;
   #turn = 0;
 
-  /** `random`: a number in [0, 1). */
+  /** `random` returns a number in [0, 1). */
   constructor(endpoints: readonly GatewayEndpoint[], random: () => number) {
     this.#endpoints = endpoints;
     this.#random = random;
@@ -28,7 +29,7 @@ export class EndpointPicker {
     return [...this.#down];
   }
 
-  /** True when it worked until now. */
+  /** Marks an endpoint as unreachable. Returns false if it was already marked. */
   markDown(endpoint: GatewayEndpoint): boolean {
     if (this.#down.has(endpoint)) return false;
     this.#down.add(endpoint);
@@ -39,7 +40,7 @@ export class EndpointPicker {
     this.#down.delete(endpoint);
   }
 
-  /** Undefined when none works. */
+  /** Returns the next endpoint, or undefined if all are down. */
   pick(): GatewayEndpoint | undefined {
     const working = this.#endpoints.filter((endpoint) => !this.#down.has(endpoint));
     const best = Math.min(...working.map(({ priority }) => priority));

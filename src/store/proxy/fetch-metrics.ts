@@ -1,4 +1,4 @@
-// One GET over HTTP/1.1, for what the proxy, the dashboard and `check datascale` need of a member: its metrics.
+// Fetches a member's /metrics over HTTP/1.1, for the proxy, the dashboard and `check datascale`.
 
 import http from "node:http";
 import https from "node:https";
@@ -15,7 +15,10 @@ export interface FetchedPage {
 const defaultTimeoutMs = 10_000;
 const maxBodyBytes = 64 * 1024 * 1024;
 
-/** Of the member at an endpoint as clients take it. With `tls`, one without a scheme is secure. */
+/**
+ * Returns the metrics of the member at a client endpoint. If `tls` is given, an endpoint without a
+ * scheme uses HTTPS.
+ */
 export async function fetchMetrics(
   endpointText: string,
   tls: ConnectionOptions | undefined,
@@ -31,7 +34,7 @@ export async function fetchMetrics(
   return body.toString();
 }
 
-/** Rejects when the page can not be had, or is larger than 64 MiB. */
+/** Sends a GET request. Rejects if it fails or the body is larger than 64 MiB. */
 export function fetchPage(
   url: string,
   { ca, cert, key, rejectUnauthorized }: ConnectionOptions,

@@ -1,6 +1,6 @@
-// `grpc-proxy start`: many clients in front, one connection to each member behind. Puts the services together,
-// listens, and looks after certificates. What it can answer by itself are serializable reads and the list of members;
-// watches are shared; all else is passed on.
+// The server behind `grpc-proxy start`, which multiplexes many clients onto one connection per
+// member. This file assembles the services, listens and reloads certificates. The proxy answers
+// cached serializable reads and MemberList itself, coalesces watches and relays everything else.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { RejectionLog } from "../../io/net/rejection-log.ts";
@@ -38,14 +38,14 @@ export interface ListenAddress {
 
 export interface GrpcProxyOptions extends WatchProxyOptions, ClusterProxyOptions {
   readonly listen: ListenAddress;
-  /** Pages alone, on one more address. */
+  /** An additional address that serves only the HTTP endpoints. */
   readonly metrics: (ListenAddress & { readonly secure: boolean }) | undefined;
   readonly tls: ServerTls | undefined;
   readonly endpoints: readonly string[];
   readonly syncIntervalMs: number;
-  /** To the members: certificates, message sizes, pings. */
+  /** Options for the connections to members, such as certificates, message sizes and keepalive. */
   readonly channel: ChannelOptions;
-  /** To this proxy, for its own health page. */
+  /** TLS options with which the proxy connects to itself for /proxy/health. */
   readonly selfTls: ChannelOptions["tls"];
   readonly namespace: string;
   readonly ordersReads: boolean;
@@ -56,7 +56,7 @@ export interface GrpcProxyOptions extends WatchProxyOptions, ClusterProxyOptions
 }
 
 const drainMs = 3_000;
-/** Leaves time for another member within the 10 s that Prometheus waits. */
+/** This leaves time to try another member within Prometheus' default scrape timeout of 10 s. */
 const memberPageTimeoutMs = 4_000;
 const maxReceiveBytes = 4 * 1024 * 1024;
 
@@ -75,7 +75,7 @@ export class GrpcProxy {
   #tls: ServerTls | undefined;
   #certificates: CertificateWatch<ServerTls> | undefined;
 
-  /** Throws a StatusError for endpoints that can not be read. */
+  /** Throws a `StatusError` if an endpoint is malformed. */
   constructor(options: GrpcProxyOptions, log: Logger) {
     this.#options = options;
     this.#log = log;
@@ -106,12 +106,12 @@ export class GrpcProxy {
     this.#registerMetrics();
   }
 
-  /** As bound. */
+  /** The port that the proxy is listening on. */
   get port(): number {
     return this.#listeners[0]?.port ?? 0;
   }
 
-  /** Rejects when an address can not be bound. */
+  /** Starts listening. Rejects if an address cannot be bound. */
   async open(): Promise<void> {
     const { listen: address, metrics } = this.#options;
     const pages = proxyPages({

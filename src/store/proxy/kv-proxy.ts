@@ -1,5 +1,6 @@
-// KV through the proxy: writes and linearizable reads go to the cluster, and serializable reads only when
-// the answer is not remembered. With --namespace keys are rewritten on the way; else messages pass as they came.
+// The proxy's KV service. Writes and linearizable reads always go to the cluster, and serializable
+// reads do so only on a cache miss. With `--namespace`, keys are rewritten in both directions.
+// Otherwise messages are forwarded unchanged.
 
 import { Status } from "../../base/status.ts";
 import { RpcError } from "../../rpc/grpc/rpc-error.ts";
@@ -26,7 +27,10 @@ import { type Passport, passportKey, type UnaryOptions, type Upstream } from "./
 
 export interface KvProxyOptions {
   readonly namespace: Namespace | undefined;
-  /** Serializable reads never show an older state than one that was shown before. */
+  /**
+   * Whether serializable reads must never return an older revision than one that the proxy has
+   * already returned.
+   */
   readonly ordersReads: boolean;
 }
 
@@ -37,7 +41,7 @@ export interface KvProxyDependencies {
 
 const service = "/etcdserverpb.KV/";
 const none = new Uint8Array(0);
-/** So often a member that lags behind is passed over for another one, for each endpoint. */
+/** Number of retries per endpoint when a read reaches a member that lags behind. */
 const maxLaggards = 5;
 
 export class KvProxy {
@@ -143,7 +147,8 @@ export class KvProxy {
     const request = TxnRequest.decode(bytes);
     const { namespace } = this.#options;
     const options = optionsFor(call);
-    // A compare may have told the client that a key has changed: what is remembered of it is old, too.
+    // Invalidate the compared keys too, because a comparison may reveal to the client that a cached
+    // value is stale.
     const touched = request.compare.map(({ key, rangeEnd }): Touched => [key, rangeEnd]);
     const reads: ReadInTxn[] = [];
     for (const { request: one } of [...request.success, ...request.failure]) {
@@ -191,7 +196,10 @@ export class KvProxy {
     return reply;
   }
 
-  /** Forgets what is written to, before and after: a read in between may have brought the state of before. */
+  /**
+   * Sends a write and invalidates its keys both before and after, because a concurrent read may
+   * cache the old state.
+   */
   async #write(touched: readonly Touched[], send: () => Promise<Uint8Array>): Promise<Uint8Array> {
     const forget = () => {
       for (const [key, end] of touched) this.#cache.invalidate(key, end);
@@ -216,7 +224,7 @@ interface ReadInTxn {
   readonly read: PendingRead;
 }
 
-/** What an operation of a transaction may write to. */
+/** Adds the ranges that a transaction's operation may write to `into`. */
 function gather(request: RequestOp["request"], into: Touched[]): void {
   switch (request?.$case) {
     case "requestPut":
@@ -234,7 +242,10 @@ function gather(request: RequestOp["request"], into: Touched[]): void {
   }
 }
 
-/** Linearizable answers serve serializable reads, too. */
+/**
+ * Returns the cache key of a request. It ignores `serializable`, so linearizable responses also
+ * serve serializable reads.
+ */
 function cachedRange(request: RangeRequest, passport: Passport): CachedRange {
   const bytes = RangeRequest.encode({ ...request, serializable: true }).finish();
   const { key, rangeEnd, revision } = request;

@@ -1,4 +1,5 @@
-// Lease through the proxy: passed on as it comes. Under --namespace the keys of a lease that lie outside stay unseen.
+// The proxy's LeaseTimeToLive. With `--namespace`, it hides the lease's keys outside the namespace
+// and strips the prefix from the others.
 
 import type { RawUnaryHandler } from "../../rpc/grpc/types.ts";
 import { LeaseTimeToLiveResponse } from "../../wire/generated/rpc.ts";

@@ -1,4 +1,5 @@
-// --namespace: every key that a client names lies under a prefix, which it never sees. Works on decoded messages.
+// Implements `--namespace` on decoded messages. It adds a prefix to the keys in requests and strips
+// it from responses, so clients never see it.
 
 import type {
   Compare,
@@ -21,21 +22,23 @@ interface Keys {
 
 export class Namespace {
   readonly #prefix: Buffer;
-  /** The first key behind all that have the prefix. */
+  /** The first key after all keys that have the prefix. */
   readonly #end: Buffer;
 
-  /** `prefix` is not empty. */
+  /** `prefix` must not be empty. */
   constructor(prefix: string) {
     this.#prefix = Buffer.from(prefix, "utf8");
     this.#end = Buffer.from(successor(this.#prefix));
   }
 
-  /** With the prefix. An empty key stays for whoever sees that it is one. */
+  /**
+   * Returns the key with the prefix added. Callers must reject an empty key first if it is invalid.
+   */
   key(key: Uint8Array): Buffer {
     return Buffer.concat([this.#prefix, key]);
   }
 
-  /** Without the prefix. */
+  /** Returns the key without the prefix. */
   bare(key: Uint8Array): Uint8Array {
     return key.subarray(this.#prefix.length);
   }
@@ -121,7 +124,9 @@ export class Namespace {
   }
 }
 
-/** The first key that is greater than all with this prefix; a zero byte when there is none. */
+/**
+ * Returns the first key after all keys with this prefix, or a single zero byte if there is none.
+ */
 function successor(prefix: Uint8Array): Uint8Array {
   for (let at = prefix.length - 1; at >= 0; at -= 1) {
     if (prefix[at] === 0xff) continue;

@@ -1,5 +1,5 @@
-// The pages of the proxy: /health of the cluster behind it, /proxy/health of the way through it, /metrics of a member,
-// /proxy/metrics of its own.
+// The proxy's HTTP endpoints. /health checks the cluster, and /proxy/health checks the path through
+// the proxy. /metrics returns a member's metrics, and /proxy/metrics the proxy's own.
 
 import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -10,7 +10,7 @@ import type { Upstream } from "./upstream.ts";
 
 export interface ProxyPagesDependencies {
   readonly upstream: Upstream;
-  /** A client of this proxy itself; undefined when it advertises no address. */
+  /** A connection to this proxy itself, or undefined if it advertises no address. */
   readonly self: Upstream | undefined;
   readonly registry: MetricRegistry;
   readonly fetchMetrics: (endpoint: string) => Promise<string>;
@@ -38,7 +38,10 @@ export function proxyPages(dependencies: ProxyPagesDependencies): ReadonlyMap<st
   ]);
 }
 
-/** Of the first member that answers, so that counters come from the same one while it is up. */
+/**
+ * Returns the metrics of the first member that responds, so that counters come from the same member
+ * while it is up.
+ */
 async function memberMetrics({ upstream, fetchMetrics }: ProxyPagesDependencies) {
   const failures: string[] = [];
   for (const endpoint of upstream.endpoints) {
@@ -61,7 +64,10 @@ async function health(check: () => Promise<void>) {
   }
 }
 
-/** A linearizable read. That it is not allowed says that all is well. */
+/**
+ * Performs a linearizable read. "Permission denied" counts as success, because it shows that the
+ * cluster is responding.
+ */
 async function read(upstream: Upstream): Promise<void> {
   const request = RangeRequest.fromPartial({ key: Buffer.from("a") });
   const bytes = RangeRequest.encode(request).finish();

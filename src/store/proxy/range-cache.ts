@@ -1,12 +1,12 @@
-// What the proxy remembers of ranges, so that serializable reads need not go to the cluster. An answer is forgotten when
-// this proxy passes on a write to its range, not when somebody else writes: serializable reads may be old. Bounded in
-// entries and bytes; the one used least recently goes first.
+// The proxy's LRU cache of range responses for serializable reads, limited in entries and in bytes.
+// An entry is invalidated when this proxy forwards a write to its range. Writes that bypass the
+// proxy are not noticed, which is acceptable because serializable reads may be stale.
 
 import { latin1 } from "../../base/bytes.ts";
 
 interface Entry {
   readonly id: string;
-  /** latin1. "" as the end: the one key. */
+  /** The start of the range as a latin1 string. An `end` of "" means this single key. */
   readonly key: string;
   readonly end: string;
   readonly revision: number;
@@ -14,15 +14,15 @@ interface Entry {
 }
 
 export interface CachedRange {
-  /** Requests with equal ids have equal answers; who asks is a part of it. */
+  /** The cache key. It includes the credentials, so users never share responses. */
   readonly id: string;
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
-  /** 0: the current one. */
+  /** The requested revision, or 0 for the current one. */
   readonly revision: number;
 }
 
-/** A read under way: what it brings is not kept when its range was written to meanwhile. */
+/** A read in flight. Its response is not cached if its range is written in the meantime. */
 export interface PendingRead {
   readonly key: string;
   readonly end: string;
@@ -33,9 +33,12 @@ const maxEntries = 2048;
 
 export class RangeCache {
   readonly #maxBytes: number;
-  /** In the order of their last use. */
+  /** All entries, least recently used first. */
   readonly #entries = new Map<string, Entry>();
-  /** Of current answers for one key, by that key: most writes are to one, and most reads of one. */
+  /**
+   * Entries for a single key at the current revision, indexed by key. Most reads and writes concern
+   * one key.
+   */
   readonly #singles = new Map<string, Set<Entry>>();
   readonly #ranges = new Set<Entry>();
   readonly #reads = new Set<PendingRead>();
@@ -68,7 +71,7 @@ export class RangeCache {
     return entry.answer;
   }
 
-  /** To be called before the cluster is asked; and `keep` or `drop` afterwards. */
+  /** Registers a read before it is sent to the cluster. Call `keep` or `drop` when it finishes. */
   beginRead(key: Uint8Array, rangeEnd: Uint8Array): PendingRead {
     const read = { key: latin1(key), end: latin1(rangeEnd), isStale: false };
     this.#reads.add(read);
@@ -95,7 +98,7 @@ export class RangeCache {
     }
   }
 
-  /** A write to these keys is about to be made, or was made. */
+  /** Removes the entries that overlap a write, and marks overlapping reads in flight as stale. */
   invalidate(keyBytes: Uint8Array, rangeEnd: Uint8Array): void {
     const key = latin1(keyBytes);
     const end = latin1(rangeEnd);
@@ -111,7 +114,7 @@ export class RangeCache {
     for (const entry of this.#ranges) if (overlap(entry, { key, end })) this.#remove(entry);
   }
 
-  /** Revisions before this one can no longer be read. */
+  /** Records a compaction and removes the entries for earlier revisions. */
   compact(revision: number): void {
     this.#compactRevision = Math.max(this.#compactRevision, revision);
     for (const entry of this.#entries.values()) {
@@ -137,7 +140,10 @@ export class RangeCache {
   }
 }
 
-/** Keys and tokens may be far longer than the answer. */
+/**
+ * Returns an entry's size. It counts the keys and the token, which can be much larger than the
+ * response.
+ */
 function bytesOf({ id, key, end, answer }: Entry): number {
   return id.length + key.length + end.length + answer.length;
 }
@@ -148,7 +154,7 @@ function overlap(a: Keys, b: Keys): boolean {
   return isBelowEnd(a.key, b) && isBelowEnd(b.key, a);
 }
 
-/** Whether `key` lies before the end of `keys`. */
+/** Returns whether `key` lies before the end of the range `keys`. */
 function isBelowEnd(key: string, keys: Keys): boolean {
   if (keys.end === "\0") return true;
   return keys.end === "" ? key <= keys.key : key < keys.end;

@@ -1,5 +1,5 @@
-// Calls that the proxy only passes on, as bytes: one call to the cluster for each, with its status, its end and its
-// pace handed on in both directions.
+// Relays calls to the cluster without decoding them. Each client call becomes one upstream call.
+// The status, cancellation and backpressure are propagated between the two.
 
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import { causeOf, causeTrailer } from "../../rpc/grpc/failure-cause.ts";
@@ -13,7 +13,10 @@ import type {
 } from "../../rpc/grpc/types.ts";
 import { passportOf, type UnaryOptions, type Upstream } from "./upstream.ts";
 
-/** What a unary call has in common with the one made for it. `onCancel` of the call is taken. */
+/**
+ * Returns the options for the upstream call, with the client's credentials, deadline and
+ * cancellation. It overwrites `call.onCancel`.
+ */
 export function optionsFor(call: RawUnaryCall, isRead = false): UnaryOptions {
   const abort = new AbortController();
   call.onCancel = () => abort.abort();
@@ -25,7 +28,7 @@ export function optionsFor(call: RawUnaryCall, isRead = false): UnaryOptions {
   };
 }
 
-/** Ends a call as the one that was made for it did. */
+/** Fails a client's call with the error of its upstream call. */
 export function failAs(call: RawUnaryCall, error: unknown): void {
   if (!(error instanceof StatusError)) return call.fail(Status.INTERNAL, "internal error");
   const cause = causeOf(error);
@@ -36,7 +39,10 @@ export function failAs(call: RawUnaryCall, error: unknown): void {
   );
 }
 
-/** Answers a call with what `answer` resolves to, a message's bytes. */
+/**
+ * Answers a call with the encoded message that `answer` resolves to, or fails it if `answer`
+ * rejects.
+ */
 export function answerWith(call: RawUnaryCall, answer: Promise<Uint8Array>): void {
   answer.then(
     (bytes) => call.reply(bytes, 0, bytes.length),
@@ -78,7 +84,7 @@ export class StreamRelay implements RawStreamHandler {
   }
 
   onMessage(message: Buffer, start: number, end: number): void {
-    // The client's bytes are not overwritten, and are the proxy's to keep.
+    // No copy is needed, because the server never reuses the buffer of a received message.
     if (!this.#server.write(message, start, end)) this.#client.pause();
   }
 
@@ -95,7 +101,10 @@ export class StreamRelay implements RawStreamHandler {
   }
 }
 
-/** A client that still listens has not cancelled anything: what lies behind the proxy has changed. */
+/**
+ * Maps CANCELLED to UNAVAILABLE. If the client is still there, it did not cancel, so the
+ * cancellation happened upstream.
+ */
 function relayed(code: StatusCode): StatusCode {
   return code === Status.CANCELLED ? Status.UNAVAILABLE : code;
 }

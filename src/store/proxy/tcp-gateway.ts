@@ -1,6 +1,6 @@
-// `gateway start`: hands connections on to the members of a cluster, byte by byte, whatever they speak. An endpoint
-// that can not be reached is left out until a later try reaches it. Keeps nothing: what one side has not
-// taken yet stops the other side from being read.
+// The TCP proxy behind `gateway start`, which forwards connections to cluster members without
+// inspecting the protocol. An unreachable endpoint is skipped until a periodic probe reaches it.
+// Nothing is buffered: if one side is slow, reading from the other side pauses.
 
 import { repeat } from "../../base/async/repeat.ts";
 import type { Logger } from "../../base/log/logger.ts";
@@ -14,9 +14,9 @@ import { EndpointPicker, type GatewayEndpoint } from "./endpoint-picker.ts";
 export interface TcpGatewayOptions {
   readonly listen: HostPort;
   readonly endpoints: readonly GatewayEndpoint[];
-  /** So often what could not be reached is tried again. */
+  /** Interval between probes of unreachable endpoints. */
   readonly retryDelayMs: number;
-  /** Connections at one time; more are closed at once. */
+  /** Maximum number of concurrent client connections. Further ones are closed immediately. */
   readonly connectionsMax: number;
 }
 
@@ -24,7 +24,7 @@ export interface TcpGatewayDependencies {
   readonly network: Network;
   readonly clock: Clock;
   readonly log: Logger;
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
 }
 
@@ -44,7 +44,7 @@ export class TcpGateway {
     this.#picker = new EndpointPicker(options.endpoints, dependencies.random);
   }
 
-  /** Rejects when the address can not be bound. */
+  /** Starts listening. Rejects if the address cannot be bound. */
   static async open(
     options: TcpGatewayOptions,
     dependencies: TcpGatewayDependencies,
@@ -59,7 +59,7 @@ export class TcpGateway {
     return gateway;
   }
 
-  /** As bound. */
+  /** The address that the gateway is listening on. */
   get address(): string {
     return this.#listener?.address ?? "";
   }
@@ -100,7 +100,7 @@ export class TcpGateway {
     });
   }
 
-  /** To the first endpoint that can be reached; undefined when none can. */
+  /** Connects to the first reachable endpoint. Resolves to undefined if there is none. */
   async #connect(): Promise<Connection | undefined> {
     for (;;) {
       const endpoint = this.#picker.pick();
@@ -136,13 +136,13 @@ export class TcpGateway {
     client.resume();
   }
 
-  /** Whatever comes from `from` goes to `to`. */
+  /** Forwards one direction of a connection, with backpressure. */
   #forward(from: Connection, to: Connection): void {
     from.handler = {
       onData: (chunk) => {
         if (!to.write(chunk)) from.pause();
       },
-      // `from` has taken what `to` had sent.
+      // The write buffer of `from` has drained, so reading from `to` can resume.
       onWritable: () => to.resume(),
       onEnd: () => to.end(),
       onClose: () => {

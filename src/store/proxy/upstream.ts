@@ -1,6 +1,6 @@
-// The way from the proxy to the cluster: one channel over all endpoints, taken in turns as etcd's client does. Calls are
-// bytes in and bytes out. A call that surely reached nobody is tried again, one that only reads whatever
-// happened to it.
+// The proxy's connection to the cluster: one channel that balances round-robin over all endpoints,
+// as etcd's client does. Requests and responses stay encoded. A unary call is retried if it
+// certainly reached no member. A read is also retried when its outcome is unknown.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { Status } from "../../base/status.ts";
@@ -24,21 +24,24 @@ import { archiveMetadata } from "../../wire/snapshot-format.ts";
 export interface UpstreamOptions {
   readonly endpoints: readonly string[];
   readonly channel: ChannelOptions;
-  /** 0: the endpoints stay as given. */
+  /**
+   * Interval at which the endpoints are refreshed from MemberList, or 0 to keep the configured
+   * ones.
+   */
   readonly syncIntervalMs: number;
 }
 
-/** Who asks: what of a client's metadata goes on to the cluster. */
+/** The part of a client's metadata that is forwarded to the cluster, including its credentials. */
 export type Passport = Metadata | undefined;
 
 export interface UnaryOptions {
   readonly passport?: Passport;
-  /** On the clock of the channel. */
+  /** The deadline, on the channel's clock. */
   readonly deadlineMs?: number;
   readonly signal?: AbortSignal;
   readonly timeoutMs?: number;
   readonly waitForReady?: boolean;
-  /** It changes nothing, and so may be repeated whatever happened to it. */
+  /** Whether the call has no side effects and so may be retried when its outcome is unknown. */
   readonly isRead?: boolean;
 }
 
@@ -47,11 +50,14 @@ const retryRule: RetryRule = {
   codes: new Set([Status.UNAVAILABLE]),
   backoff: { initialMs: 50, maxMs: 1_000 },
 };
-/** What is under way over endpoints that are no longer used may go on for so long. */
+/** Time that calls in flight get to finish after the endpoints have changed. */
 const graceMs = 60_000;
 
 export class Upstream {
-  /** For a client of the proxy's own. Follows the endpoints, and is closed with this. */
+  /**
+   * A transport for the proxy's own clients. It follows endpoint changes and is closed with this
+   * object.
+   */
   readonly transport: Transport;
   readonly #options: UpstreamOptions;
   readonly #clock: Clock;
@@ -61,7 +67,7 @@ export class Upstream {
   #syncTimer: Timer | undefined;
   #isClosed = false;
 
-  /** Throws a StatusError for an endpoint that can not be read. */
+  /** Throws a `StatusError` if an endpoint is malformed. */
   constructor(options: UpstreamOptions, dependencies: { clock: Clock; log: Logger }) {
     this.#options = options;
     this.#clock = dependencies.clock;
@@ -80,7 +86,7 @@ export class Upstream {
     return this.#clock;
   }
 
-  /** Rejects with an RpcError. */
+  /** Makes a unary call with retries. Rejects with an `RpcError`. */
   async unary(path: string, message: Uint8Array, options: UnaryOptions = {}): Promise<Buffer> {
     const { passport, isRead = false, ...callOptions } = options;
     const call: CallOptions =
@@ -112,7 +118,7 @@ export class Upstream {
     const channel = new Channel(this.#endpoints, {
       ...onlyGrpcProxy(),
       balancer: "round_robin",
-      // Many clients wait for a member that comes back.
+      // Keep the backoff short, because many clients wait for a restarting member.
       backoff: { initialMs: 250, maxMs: 10_000 },
       ...this.#options.channel,
     });
@@ -136,7 +142,8 @@ export class Upstream {
       const path = "/etcdserverpb.Cluster/MemberList";
       const reply = await this.unary(path, request, { timeoutMs: 5_000, isRead: true });
       const { members } = MemberListResponse.decode(reply);
-      // One that has not started has no name yet; a learner answers next to nothing.
+      // Skip members that have not started, which have no name yet, and learners, which refuse most
+      // calls.
       const usable = members.filter(({ name, isLearner }) => name !== "" && !isLearner);
       this.#use(usable.flatMap(({ clientURLs }) => clientURLs));
     } catch (error) {
@@ -162,7 +169,7 @@ function borrowed(channel: Channel): Transport {
 
 const passedNames = ["token", "authorization", "hasleader", archiveMetadata.name] as const;
 
-/** What of a call's metadata goes on to the cluster. */
+/** Returns the part of a call's metadata that is forwarded to the cluster. */
 export function passportOf(call: Pick<ServerCall, "metadata">): Passport {
   let passport: Metadata | undefined;
   for (const name of passedNames) {
@@ -174,7 +181,7 @@ export function passportOf(call: Pick<ServerCall, "metadata">): Passport {
   return passport;
 }
 
-/** Calls with equal keys may share an answer. */
+/** Returns a key for the forwarded metadata. Only calls with equal keys may share a response. */
 export function passportKey(passport: Passport): string {
   return passedNames.map((name) => passport?.get(name) ?? "").join("\n");
 }

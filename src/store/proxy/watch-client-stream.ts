@@ -1,9 +1,13 @@
-// One client's Watch stream at the proxy: its watches, their ids, and the bound on what waits for the client.
+// One client's Watch stream at the proxy. It keeps the client's watches by id and limits the output
+// that waits for the client.
 //
-// The shared session never waits for a client. A watch whose client has no room is parked: it leaves the session and
-// remembers its next revision, and it rejoins from there when the client has read. A response that is too large for
-// the shared session is fetched through a session of its own, which the client's pace does control. The stream is
-// reserved for that watch meanwhile, because etcd's client joins fragments only if they are adjacent.
+// The shared session never waits for a client. A watch whose client falls behind is parked: it
+// leaves the session, remembers its next revision and rejoins from there when the client has caught
+// up.
+//
+// A response that is too large for the shared session is fetched through a dedicated session, which
+// the client's backpressure does control. The stream is reserved for that watch meanwhile, because
+// etcd's client joins fragments only if they are adjacent.
 
 import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
@@ -18,14 +22,17 @@ import {
 import { noWatchId, type ReceiverStream, WatchReceiver } from "./watch-receiver.ts";
 import type { WatchSession } from "./watch-session.ts";
 
-/** With more than this waiting for the client, its stream takes no events and no requests. */
+/** A stream with more unread bytes than this accepts no events and no requests. */
 const maxBufferedBytes = 16 * 1024 * 1024;
 /** A client that reads nothing for this long loses its stream if other clients need the memory of its response. */
 export const stallMs = 2000;
 
 /** The part of WatchProxy that a stream uses. */
 export interface ClientStreamHost {
-  /** Counts the responses that are joined from fragments, until their clients have read them. */
+  /**
+   * The memory budget for responses that are joined from fragments. A response counts until its
+   * client has read it.
+   */
   readonly joinBudget: ByteBudget;
   readonly joinedBytesMax: number;
   join(stream: ClientStream): WatchSession;
@@ -38,11 +45,17 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
   readonly call: RawStreamCall;
   readonly #proxy: ClientStreamHost;
   readonly #receivers = new Map<number, WatchReceiver>();
-  /** Watches in no session, and whether a large response is next for them. */
+  /**
+   * Watches that are in no session. The value is true if the watch's next response needs a
+   * dedicated session.
+   */
   readonly #parked = new Map<WatchReceiver, boolean>();
   #session: WatchSession | undefined;
   #dedicated: { readonly receiver: WatchReceiver; readonly session: WatchSession } | undefined;
-  /** Answers without events that wait for the end of the reservation: at most two for each watch. */
+  /**
+   * Responses without events that wait for the reservation to end. There are at most two for each
+   * watch.
+   */
   readonly #deferred: Uint8Array[] = [];
   #budgetedBytes = 0;
   /** The unread bytes that `abortIfStalled` saw last, and when it first saw that number. */
@@ -152,11 +165,14 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
   forget(receiver: WatchReceiver): void {
     this.#receivers.delete(receiver.id);
     if (this.#dedicated?.receiver === receiver) this.#endReservation();
-    // After its last response.
+    // Deferred, so that the stream ends only after this watch's last response.
     if (this.#isHalfClosed) queueMicrotask(() => this.onHalfClose());
   }
 
-  /** The cluster has answered a progress request, perhaps another client's and from before this client's watches. */
+  /**
+   * Forwards a progress response from the cluster if it covers all of this client's watches. It may
+   * answer another client's request and predate those watches.
+   */
   tellProgress(header: ResponseHeader | undefined): void {
     if (!this.#wantsProgress) return;
     for (const receiver of this.#receivers.values()) if (!this.#session?.feeds(receiver)) return;
@@ -174,7 +190,10 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
     return this.call.bufferedBytes > maxBufferedBytes;
   }
 
-  /** Not at once: a session may be in the middle of telling its receivers. */
+  /**
+   * Schedules `#continue`. It must not run synchronously, because a session may be iterating over
+   * its receivers.
+   */
   #continueSoon(): void {
     queueMicrotask(() => this.#continue());
   }
@@ -214,7 +233,7 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
   }
 
   #share(receiver: WatchReceiver): void {
-    // A session ends with its last watch, so it is asked for each time.
+    // A session closes when its last watch ends, so look it up each time.
     this.#session = this.#proxy.join(this);
     this.#session.add(receiver);
   }

@@ -1,4 +1,4 @@
-// Watch through the proxy: keeps one session to the cluster for all client streams that have the same credentials.
+// The proxy's Watch service. Client streams with the same credentials share one upstream session.
 
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status } from "../../base/status.ts";
@@ -9,7 +9,10 @@ import { ClientStream } from "./watch-client-stream.ts";
 import { WatchSession } from "./watch-session.ts";
 
 export interface WatchProxyOptions {
-  /** Largest response to a watch that does not allow fragments. The proxy has to hold it in memory. Default 256 MiB. */
+  /**
+   * Largest response to a watch that does not allow fragments, which the proxy has to hold in
+   * memory. The default is 256 MiB.
+   */
   readonly joinedBytesMax?: number | undefined;
 }
 
@@ -29,7 +32,7 @@ export class WatchProxy {
   readonly #dependencies: WatchProxyDependencies;
   readonly #sessions = new Map<string, SharedSession>();
   readonly #streams = new Set<ClientStream>();
-  /** Coalesced events of sessions that are no more. */
+  /** Events coalesced by sessions that have since closed. */
   #endedEvents = 0;
 
   constructor(options: WatchProxyOptions, dependencies: WatchProxyDependencies) {
@@ -44,7 +47,7 @@ export class WatchProxy {
     return stream;
   }
 
-  /** How many watches are fed by another client's. */
+  /** Number of client watches that share an upstream watch with another. */
   get coalesced(): number {
     let count = 0;
     for (const { session } of this.#sessions.values()) {
@@ -66,7 +69,7 @@ export class WatchProxy {
     this.#sessions.clear();
   }
 
-  /** For client streams: the session for their call. */
+  /** Returns the shared session for a stream's credentials, creating it if necessary. */
   join(stream: ClientStream): WatchSession {
     const passport = passportOf(stream.call);
     const key = passportKey(passport);
@@ -109,7 +112,10 @@ export class WatchProxy {
     });
   }
 
-  /** Called when the join budget is used up. Refused clients retry, so no timer is needed to check again. */
+  /**
+   * Aborts stalled streams when the join budget is used up. Refused clients retry, so no timer is
+   * needed to check again.
+   */
   abortStalledStreams(): void {
     const nowMs = this.#dependencies.upstream.clock.now();
     for (const stream of this.#streams) stream.abortIfStalled(nowMs);

@@ -1,5 +1,6 @@
-// One watch of a client of the proxy. It is fed by a broadcast, perhaps by another one later, and sends on what lies
-// ahead of what it has sent, in the form that its client asked for.
+// One client watch at the proxy. It receives events from a broadcast and may be moved to another
+// broadcast later. It skips revisions that it has already sent, and applies the client's filters
+// and fragment setting.
 
 import { Status, type StatusCode } from "../../base/status.ts";
 import { type Event, Event_EventType } from "../../wire/generated/kv.ts";
@@ -11,23 +12,28 @@ import {
 } from "../../wire/generated/rpc.ts";
 import { tooLargeRevisionText } from "../../wire/watch-limits.ts";
 
-/** The id in answers that belong to no watch. */
+/** The watch id of responses that concern no particular watch. */
 export const noWatchId = -1;
-/** A client that asked for fragments gets events in messages of about this size. */
+/** Approximate size of the messages sent to a client that allows fragments. */
 const fragmentBytes = 1024 * 1024;
 
-/** What a client's stream is to its watches. */
+/** The parts of a client's stream that its watches use. */
 export interface ReceiverStream {
   readonly joinedBytesMax: number;
   hasRoomFor(receiver: WatchReceiver): boolean;
   send(response: Uint8Array, receiver: WatchReceiver): void;
-  /** Counts memory for a response that is joined from fragments. False: the proxy has none left. */
+  /**
+   * Reserves memory for a response that is joined from fragments. Returns false if the proxy's
+   * budget is used up.
+   */
   budget(bytes: number): boolean;
   /** Sends one message that consists of `parts`. */
   sendJoined(parts: readonly Uint8Array[]): void;
-  /** A response with events is complete, all of its fragments included. */
+  /**
+   * Called when a response with events has been sent completely, including all of its fragments.
+   */
   onResponseSent(receiver: WatchReceiver): void;
-  /** Takes the watch out of its session until the client has room. */
+  /** Removes the watch from its session until the client has caught up. */
   park(receiver: WatchReceiver, isLarge: boolean): void;
   forget(receiver: WatchReceiver): void;
   end(code: StatusCode, message: string): void;
@@ -44,11 +50,16 @@ export class WatchReceiver {
   readonly id: number;
   readonly stream: ReceiverStream;
   readonly #request: WatchCreateRequest;
-  /** The first revision that has not been sent; 0 until the cluster has told where the watch begins. */
+  /**
+   * The first revision that has not been sent, or 0 until the cluster reports where the watch
+   * starts.
+   */
   #next: number;
   #isCreated = false;
   #hasSentFragment = false;
-  /** Encoded events of the fragments so far, for a client that wants them in one response. */
+  /**
+   * Encoded events of the fragments received so far, for a client that needs them in one response.
+   */
   #joined: Uint8Array[] = [];
   #joinedBytes = 0;
   header: ResponseHeader | undefined;
@@ -73,7 +84,7 @@ export class WatchReceiver {
     return this.#isCreated;
   }
 
-  /** Tells the client that its watch is there, once. */
+  /** Sends the `created` response, unless it has already been sent. */
   created(header: ResponseHeader | undefined): void {
     if (this.#next === 0) this.#next = (header?.revision ?? 0) + 1;
     if (this.#isCreated) return;
@@ -81,7 +92,7 @@ export class WatchReceiver {
     this.#send({ header, created: true });
   }
 
-  /** The watch is over, or never was. */
+  /** Handles the cluster's cancellation or refusal of the watch. */
   canceled(response: WatchResponse): void {
     const { header, compactRevision, cancelReason } = response;
     if (this.#isCreated && response.created) {
@@ -95,25 +106,34 @@ export class WatchReceiver {
     this.stream.forget(this);
   }
 
-  /** An answer without events: all up to its header's revision has been sent. */
+  /**
+   * Forwards a progress notification, which says that all events up to the header's revision have
+   * been sent.
+   */
   progress(header: ResponseHeader | undefined): void {
     if (this.#request.progressNotify && this.stream.hasRoomFor(this)) this.#send({ header });
   }
 
-  /** The next events are of `revision`, and the watch is to get them later. */
+  /** Parks the watch. It will resume later with the events of `revision`. */
   park(revision: number, isLarge: boolean): void {
     this.#next = Math.max(this.#next, revision);
     this.stream.park(this, isLarge && this.#next === revision);
   }
 
-  /** The stream to the cluster broke. The fragments of an unfinished response will come again. */
+  /**
+   * Handles the loss of the upstream stream. The fragments of an unfinished response will be
+   * received again.
+   */
   interrupted(): void {
     this.#dropJoined();
     if (!this.#hasSentFragment) return;
     this.stream.end(Status.UNAVAILABLE, "the proxy lost its member in the middle of a revision");
   }
 
-  /** `hasMore`: the events are a fragment, and more of the same response follows. */
+  /**
+   * Delivers events. `hasMore` is true if they are a fragment and more of the same response
+   * follows.
+   */
   events(header: ResponseHeader | undefined, events: readonly Event[], hasMore: boolean): void {
     const wanted = events.filter((event) => this.#wants(event));
     const revision = events.at(-1)?.kv?.modRevision ?? 0;
@@ -129,7 +149,8 @@ export class WatchReceiver {
 
   #sendFragments(header: ResponseHeader | undefined, events: Event[], hasMore: boolean): void {
     const parts = inParts(events);
-    // The client waits for a last fragment, even if the filters have left nothing of it.
+    // The client waits for a final fragment, so send one even if the filters removed all of its
+    // events.
     if (parts.length === 0 && this.#hasSentFragment && !hasMore) parts.push([]);
     for (const [at, part] of parts.entries()) {
       this.#hasSentFragment = hasMore || at < parts.length - 1;
@@ -137,7 +158,10 @@ export class WatchReceiver {
     }
   }
 
-  /** Returns false if the events do not fit, and the watch or its stream has ended. */
+  /**
+   * Buffers the events of a fragment. Returns false if they do not fit, in which case the watch or
+   * its stream has ended.
+   */
   #join(header: ResponseHeader | undefined, events: Event[], revision: number): boolean {
     if (events.length === 0) return true;
     const bytes = encode({ events });

@@ -1,7 +1,9 @@
-// The one stream of watches to the cluster that all clients with the same token share. Watches of the same range are
-// one watch there as soon as they have come equally far: a new watch gets one of its own first, since
-// it must not miss what the others have been told already. The stream is opened again when it breaks, and every watch
-// goes on where it stood.
+// One upstream Watch stream, shared by all clients with the same credentials.
+//
+// Client watches of the same range are coalesced into one upstream watch, called a broadcast. A
+// watch joins a broadcast only if the broadcast has not passed the watch's next revision, because
+// it would otherwise miss events. Until then it has a broadcast of its own. If the stream breaks,
+// it is reopened and every broadcast resumes at its next revision.
 
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
@@ -22,31 +24,37 @@ export interface WatchSessionDependencies {
   readonly upstream: Upstream;
   readonly passport: Passport;
   readonly namespace: Namespace | undefined;
-  /** The session feeds a single watch, and passes fragments on as they come. */
+  /** Whether the session serves a single watch and forwards fragments as they arrive. */
   readonly isDedicated: boolean;
-  /** Ends the streams of all clients of this session: what failed will not get better. */
+  /** Called after a permanent failure, to end the streams of all clients of this session. */
   readonly onFailed: (code: StatusCode, message: string) => void;
-  /** Nobody watches any more. */
+  /** Called when the last watch has left the session. */
   readonly onIdle: () => void;
   readonly onProgress: (header: ResponseHeader | undefined) => void;
 }
 
-/** One watch in the cluster. */
+/** One upstream watch and the client watches that it feeds. */
 interface Broadcast {
   readonly range: WatchRange;
   readonly group: Set<Broadcast>;
   readonly receivers: Set<WatchReceiver>;
-  /** The first revision that has not come yet; 0: the one after the present, whatever that is. */
+  /**
+   * The first revision that has not been received, or 0 to start after the cluster's current
+   * revision.
+   */
   next: number;
-  /** Set while the cluster has the watch. */
+  /** The upstream watch id, while the watch exists in the cluster. */
   id: number | undefined;
-  /** The events of the fragments of an unfinished response. */
+  /** The fragments received so far of an unfinished response. */
   unfinished?: { readonly fragments: WatchEvent[][]; bytes: number } | undefined;
 }
 
 const path = "/etcdserverpb.Watch/Watch";
 const reconnect = { initialMs: 50, maxMs: 2_000 } as const;
-/** A broadcast with so many receivers is left alone: moving them would cost more than the watch. */
+/**
+ * A broadcast with more receivers than this is not merged, because moving them would cost more than
+ * keeping the watch.
+ */
 const maxMoved = 64;
 /**
  * A shared session joins fragments up to this size. Its watches get a larger response through dedicated sessions, which
@@ -59,7 +67,7 @@ export class WatchSession {
   readonly #groups = new Map<string, Set<Broadcast>>();
   readonly #byReceiver = new Map<WatchReceiver, Broadcast>();
   readonly #live = new Map<number, Broadcast>();
-  /** Asked for and not answered yet; answers come in this order. */
+  /** Broadcasts whose create request has not been answered. Responses arrive in this order. */
   #pending: Broadcast[] = [];
   #stream: ClientCallHandle | undefined;
   #reconnectTimer: Timer | undefined;
@@ -71,19 +79,22 @@ export class WatchSession {
     this.#dependencies = dependencies;
   }
 
-  /** Watches of clients, and those in the cluster that feed them. */
+  /** The number of client watches and of the upstream watches that feed them. */
   get counts(): { readonly receivers: number; readonly broadcasts: number } {
     let broadcasts = 0;
     for (const group of this.#groups.values()) broadcasts += group.size;
     return { receivers: this.#byReceiver.size, broadcasts };
   }
 
-  /** How often an event that came once went to one more client. */
+  /** Number of event deliveries beyond the first for each event received. */
   get coalescedEvents(): number {
     return this.#coalescedEvents;
   }
 
-  /** Whether the cluster has created the watch that feeds `receiver`, so that a progress answer covers it. */
+  /**
+   * Returns whether the cluster has created the watch that feeds `receiver`, so that a progress
+   * response covers it.
+   */
   feeds(receiver: WatchReceiver): boolean {
     const broadcast = this.#byReceiver.get(receiver);
     return broadcast !== undefined && isLive(broadcast);
@@ -117,7 +128,7 @@ export class WatchSession {
     this.#checkIdle();
   }
 
-  /** The answer, when all is told, goes to `onProgress`. */
+  /** Requests progress from the cluster. The response goes to `onProgress`. */
   requestProgress(): void {
     this.#write({ requestUnion: { $case: "progressRequest", value: {} } });
   }
@@ -141,8 +152,6 @@ export class WatchSession {
     broadcast.receivers.add(receiver);
     this.#byReceiver.set(receiver, broadcast);
   }
-
-  // ---- The stream
 
   #open(): void {
     const { upstream, passport } = this.#dependencies;
@@ -209,8 +218,6 @@ export class WatchSession {
     this.#stream?.write(bytes, 0, bytes.length);
   }
 
-  // ---- What the cluster says
-
   #onResponse(response: WatchResponse, bytes: number): void {
     if (response.created) {
       this.#onCreated(response);
@@ -264,7 +271,7 @@ export class WatchSession {
 
   #onCanceled(broadcast: Broadcast, response: WatchResponse): void {
     if (broadcast.id !== undefined) this.#live.delete(broadcast.id);
-    // etcd does not count one that it cancelled itself as ended until it is cancelled from here as well.
+    // etcd keeps a watch that it cancelled itself registered until the client cancels it too.
     if (broadcast.id !== undefined) this.#cancel(broadcast.id);
     broadcast.id = undefined;
     this.#leaveGroup(broadcast);
@@ -282,7 +289,8 @@ export class WatchSession {
       for (const receiver of broadcast.receivers) receiver.progress(header);
     } else {
       const shown = namespace ? events.map((event) => bareEvent(namespace, event)) : events;
-      // The header may be ahead of what has come: only the events say how far that is.
+      // The header's revision may be ahead of the events received, so take the position from the
+      // last event.
       const last = events.at(-1)?.kv?.modRevision ?? 0;
       if (!fragment) broadcast.next = Math.max(broadcast.next, last + 1);
       this.#coalescedEvents += events.length * (broadcast.receivers.size - 1);
@@ -294,7 +302,10 @@ export class WatchSession {
     if (broadcast.group.size > 1 && isLive(broadcast)) this.#unite(broadcast);
   }
 
-  /** Lets another watch of the range feed the receivers of this one, when it will bring all that they lack. */
+  /**
+   * Moves this broadcast's receivers to another broadcast of the same range, if one will deliver
+   * every event that they still need.
+   */
   #unite(broadcast: Broadcast): void {
     if (broadcast.receivers.size > maxMoved) return;
     for (const other of broadcast.group) {
@@ -343,13 +354,15 @@ function groupKey({ key, rangeEnd, prevKv }: WatchRange): string {
   return `${Buffer.from(key).toString("base64")} ${Buffer.from(rangeEnd).toString("base64")} ${prevKv}`;
 }
 
-/** Whether the stream may be opened again after ending so. */
+/** Returns whether the stream should be reopened after it ended with this status. */
 function isPassing(code: StatusCode, message: string): boolean {
   if (message === EtcdErrors.noLeader.message) return false;
   return code === Status.UNAVAILABLE || code === Status.CANCELLED || code === Status.OK;
 }
 
-/** As etcd's client reads it: no key at all is every key. */
+/**
+ * Adds the namespace prefix to a watch's range. As in etcd's client, an empty key is allowed here.
+ */
 function namespacedRange(
   namespace: Namespace,
   { key, rangeEnd }: WatchRange,

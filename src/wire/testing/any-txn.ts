@@ -1,12 +1,12 @@
-// Encoded transactions on a few keys for property tests: mostly flat ones, some with an option, a range or a level
-// more, some with bytes changed or added.
+// Generates encoded transactions on a few keys for property tests. Most are flat. Some have an
+// option, a range or a nested transaction, and some have corrupted or extra bytes.
 
 import type { Random } from "../../base/random.ts";
 import { Compare, RequestOp, TxnRequest } from "../generated/rpc.ts";
 
 const numberCases = ["version", "createRevision", "modRevision"] as const;
 
-/** Its puts may name the leases 1 and 2. */
+/** Returns a random encoded transaction. Its puts may refer to leases 1 and 2. */
 export function anyTxn(random: Random): Buffer {
   const some = <Item>(make: (random: Random) => Item) =>
     Array.from({ length: random.below(4) }, () => make(random));

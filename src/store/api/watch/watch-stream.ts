@@ -1,6 +1,7 @@
-// One Watch stream: its watchers by id, requests in, responses out as bytes. Responses are gathered and sent
-// in one write when the service says so. A stream whose output is over its bound takes no events and reads no
-// requests until it has drained, so that what it holds is bounded whatever the client does.
+// One Watch stream. It keeps its watchers by id, parses requests and encodes responses. Responses
+// are gathered and then sent in one write when the service flushes. While its output exceeds the
+// limit, the stream accepts no events and reads no requests, so its memory use is bounded whatever
+// the client does.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/types.ts";
@@ -19,10 +20,13 @@ import type { UnreadResponses } from "./unread-responses.ts";
 import { type WatchId, WatchRequestView } from "./watch-request.ts";
 import { type SenderLimits, WatchSender } from "./watch-sender.ts";
 
-/** The id in answers that concern no watcher, or all of the stream. */
+/** The watch id of responses that concern no watcher, or every watcher on the stream. */
 const noWatchId = -1;
 const framePrefixBytes = 5;
-/** What is gathered beyond this is sent at once. Events of this size are sent from their run, without a copy. */
+/**
+ * Gathered output of this size is sent immediately. Larger runs of events are sent from their own
+ * buffer without a copy.
+ */
 const maxGatherBytes = 64 * 1024;
 
 const emptyRange = "mvcc: watcher range is empty";
@@ -31,7 +35,7 @@ const duplicateId = "mvcc: duplicate watch ID provided on the WatchStream";
 const request = new WatchRequestView();
 const empty = Buffer.alloc(0);
 
-/** What a stream needs of the WatchService. */
+/** The parts of `WatchService` that a stream uses. */
 interface WatchStreamHost extends SenderLimits {
   readonly hub: WatchHub;
   readonly outputs: OutputPool;
@@ -53,16 +57,16 @@ export class WatchStream implements RawStreamHandler {
   readonly #sender: WatchSender;
   readonly #service: WatchStreamHost;
   readonly #call: RawStreamCall;
-  /** Where its watchers are counted. */
+  /** The client account to which this stream's watchers are charged. */
   readonly #account: ClientAccount | undefined;
   readonly #subscriptions = new Map<WatchId, Subscription>();
-  /** Those that were refused something, and wait to be resumed. */
+  /** Subscriptions whose delivery was declined and that wait to be resumed. */
   readonly #heldBack = new Set<Subscription>();
-  /** See `reserve`. */
+  /** The subscription that has exclusive use of the stream. See `reserve`. */
   #reservedFor: Subscription | undefined;
   #nextId = 0;
   #isHalfClosed = false;
-  /** Responses gathered: #gathered[0, #gatheredEnd). */
+  /** The gathered responses are in #gathered[0, #gatheredEnd). */
   #gathered: Buffer | undefined;
   #gatheredEnd = 0;
   #gatheredMessages = 0;
@@ -106,7 +110,10 @@ export class WatchStream implements RawStreamHandler {
     });
   }
 
-  /** A client that sends nothing more still wants its events. */
+  /**
+   * Keeps the stream open while it has watchers, because a client that has finished sending still
+   * expects events.
+   */
   onHalfClose(): void {
     this.#isHalfClosed = true;
     this.#endIfOver();
@@ -137,7 +144,7 @@ export class WatchStream implements RawStreamHandler {
     return this.#sender.unreadBytes;
   }
 
-  /** Whether there is room for the events of `run` from `from` on. */
+  /** Returns whether the stream can accept the events of `run`, starting at index `from`. */
   takes(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean {
     if (this.#reservedFor !== undefined && this.#reservedFor !== subscription) return false;
     if (isLive ? this.#sender.isCongested : this.#sender.isFull) return false;
@@ -151,13 +158,14 @@ export class WatchStream implements RawStreamHandler {
   }
 
   /**
-   * Gives the stream to one watcher for the parts of a large revision, or takes it back. Nothing else may be sent in
-   * between: the parts are one gRPC message, or fragments, which etcd's client joins only if they are adjacent.
+   * Reserves the stream for one watcher while it sends a large revision, or ends the reservation.
+   * Nothing else may be sent in between. The parts are either one gRPC message or fragments, which
+   * etcd's client joins only if they are adjacent.
    */
   reserve(subscription: Subscription | undefined): void {
     this.#reservedFor = subscription;
     if (subscription) this.#call.pause();
-    // The hub is delivering now, and requests would call it back.
+    // Defer resuming. The hub is delivering right now, and a request would re-enter it.
     else process.nextTick(() => this.#continue());
   }
 
@@ -171,13 +179,13 @@ export class WatchStream implements RawStreamHandler {
     this.abort("the client reads no watch responses, and others wait for the memory");
   }
 
-  /** Drops what is not sent yet and resets the stream. */
+  /** Discards the unsent output and resets the stream. */
   abort(reason: string): void {
     this.#close();
     this.#call.abort(reason);
   }
 
-  /** Ends the stream with a status. */
+  /** Sends the remaining output and ends the stream with a status. */
   end(code: StatusCode, message: string): void {
     if (this.#closed) return;
     this.send();
@@ -186,12 +194,15 @@ export class WatchStream implements RawStreamHandler {
     this.#call.end(code, message);
   }
 
-  /** Tells the client that the watcher has ended, and cannot have the events before `compactRevision`. */
+  /**
+   * Tells the client that the watcher was cancelled and that events before `compactRevision` are
+   * unavailable.
+   */
   onLost(subscription: Subscription, compactRevision: number, reason: string): void {
     if (this.#subscriptions.delete(subscription.id)) this.#account?.removeWatchers(1);
     const lost = { canceled: true, compactRevision, cancelReason: reason };
     const fields = encodeFields(lost);
-    // etcd leaves the revision of this header 0.
+    // etcd sends revision 0 in this header.
     this.#writeFields(this.#service.headerField(0), subscription.idField, fields);
     this.#endIfOver();
   }
@@ -200,7 +211,7 @@ export class WatchStream implements RawStreamHandler {
     if (this.#progressAsked) this.#service.retryProgress(this);
   }
 
-  /** Answers a progress request once all watchers have seen everything. */
+  /** Answers a pending progress request if all watchers have caught up. */
   tryProgress(): void {
     if (!this.#progressAsked || this.isFull || this.#closed) return;
     const revision = this.#service.hub.progressRevision(this.#watchers());
@@ -209,14 +220,18 @@ export class WatchStream implements RawStreamHandler {
       this.#writeFields(this.#service.headerField(revision), encodeIdField(noWatchId), empty);
       return;
     }
-    // Only those that are behind end in `onCaughtUp`; one that has not begun gets no answer.
+    // Keep the request pending only if a watcher is behind, because `onCaughtUp` will then retry. A
+    // watcher that starts at a future revision leaves the request unanswered.
     for (const watcher of this.#watchers()) {
       if (watcher.state === "ready" || watcher.state === "blocked") return;
     }
     this.#progressAsked = false;
   }
 
-  /** The scheduled time has come: every watcher that asked for it and got no event meanwhile is answered. */
+  /**
+   * Sends a progress notification to every watcher that asked for them and has had no event since
+   * the last tick.
+   */
   notifyProgress(): void {
     const hub = this.#service.hub;
     for (const subscription of this.#subscriptions.values()) {
@@ -231,7 +246,7 @@ export class WatchStream implements RawStreamHandler {
     }
   }
 
-  /** Gathers one response with events: run.buffer[start, end). */
+  /** Gathers one response with the encoded events in run.buffer[start, end). */
   writeEvents(
     idField: Buffer,
     run: EventRun,
@@ -245,7 +260,7 @@ export class WatchStream implements RawStreamHandler {
     let at = this.#begin(header, idField, size, sharedBytes);
     const out = this.#gathered as Buffer;
     if (isFragment) {
-      out[at++] = 0x38; // fragment
+      out[at++] = 0x38; // The tag of the `fragment` field.
       out[at++] = 1;
     }
     if (sharedBytes === 0) return this.#finish(at + run.buffer.copy(out, at, start, end));
@@ -253,7 +268,7 @@ export class WatchStream implements RawStreamHandler {
     this.continueResponse(run, start, end);
   }
 
-  /** Begins a response whose events, `eventBytes` in all, follow through `continueResponse`. */
+  /** Starts a response whose events, `eventBytes` in total, follow through `continueResponse`. */
   beginResponse(idField: Buffer, eventBytes: number): void {
     const header = this.#service.headerField(this.#service.hub.revision);
     this.#finish(
@@ -268,7 +283,10 @@ export class WatchStream implements RawStreamHandler {
     if (this.#sender.isCongested && !this.#closed) this.#service.unread.hold(this, run.buffer);
   }
 
-  /** Splits the events into responses below the fragment size. The last one is marked as a fragment only if `hasMore`. */
+  /**
+   * Splits the events into responses below the fragment size. The last one is marked as a fragment
+   * only if `hasMore` is true.
+   */
   writeFragments(idField: Buffer, run: EventRun, from: number, to: number, hasMore: boolean): void {
     const header = this.#service.headerField(this.#service.hub.revision);
     const maxBytes = this.#service.fragmentBytes - header.length - idField.length - 2;
@@ -282,7 +300,7 @@ export class WatchStream implements RawStreamHandler {
     }
   }
 
-  /** Hands what is gathered to the call. */
+  /** Writes the gathered responses to the call. */
   send(): void {
     const gathered = this.#gathered;
     if (gathered === undefined) return;
@@ -294,7 +312,10 @@ export class WatchStream implements RawStreamHandler {
     if (!this.#closed) this.#sender.write(bytes.source, bytes.start, bytes.end, messages);
   }
 
-  /** No watcher is left and none can come. What is unread stays counted until it is read. */
+  /**
+   * Ends a half-closed stream that has no watchers left. A congested stream stays open, so that its
+   * unread bytes remain accounted for.
+   */
   #endIfOver(): void {
     if (this.#isHalfClosed && this.#subscriptions.size === 0 && !this.#sender.isCongested)
       this.end(Status.OK, "");
@@ -341,7 +362,7 @@ export class WatchStream implements RawStreamHandler {
     if (request.progressNotify) this.#service.scheduleProgress(this);
   }
 
-  /** Whether who asks may read the keys; else it was told. */
+  /** Returns whether the user may read the keys. If not, sends the refusal. */
   #mayWatch(key: Buffer, rangeEnd: Buffer): boolean {
     this.#caller ??= this.#service.callerOf(this.#call);
     const refusal = this.#service.refusal(this.#caller, key, rangeEnd);
@@ -354,7 +375,9 @@ export class WatchStream implements RawStreamHandler {
     return this.#nextId++;
   }
 
-  /** The answer to a watch that can not be: created and canceled at once, with the reason. */
+  /**
+   * Refuses a create request as etcd does, with one response that is both `created` and `canceled`.
+   */
   #refuse(reason: string): void {
     const fields = encodeFields({ created: true, canceled: true, cancelReason: reason });
     this.#writeFields(this.#currentHeader(), encodeIdField(noWatchId), fields);
@@ -392,7 +415,7 @@ export class WatchStream implements RawStreamHandler {
     return this.#service.headerField(this.#service.hub.currentRevision);
   }
 
-  /** Gathers a response without events; `fields` follow the watch id. */
+  /** Gathers a response without events. The encoded `fields` follow the watch id. */
   #writeFields(header: Buffer, idField: Buffer, fields: Uint8Array): void {
     if (this.#closed) return;
     const at = this.#begin(header, idField, header.length + idField.length + fields.length);
@@ -400,7 +423,11 @@ export class WatchStream implements RawStreamHandler {
     this.#finish(at + fields.length);
   }
 
-  /** Makes room for a message of `size` bytes, but for those that are not copied, and writes prefix, header and id. Returns where to go on. */
+  /**
+   * Starts a message of `size` bytes by writing its frame prefix, header and watch id. No space is
+   * reserved for `sharedBytes`, which are sent without a copy. Returns the offset at which to
+   * continue.
+   */
   #begin(header: Buffer, idField: Buffer, size: number, sharedBytes = 0): number {
     const out = this.#makeRoom(framePrefixBytes + size - sharedBytes);
     let at = this.#gatheredEnd;
@@ -447,7 +474,10 @@ function encodeFields(fields: Partial<WatchResponse>): Uint8Array {
   return WatchResponse.encode(WatchResponse.fromPartial(fields)).finish();
 }
 
-/** As requests mean it: empty is the one key, a single zero byte has no end. */
+/**
+ * Converts a request's `range_end` for the hub. An empty value (one key) becomes undefined, and a
+ * single zero byte (no upper bound) becomes an empty buffer.
+ */
 function rangeEndOf(rangeEnd: Buffer): Buffer | undefined {
   if (rangeEnd.length === 0) return undefined;
   return rangeEnd.length === 1 && rangeEnd[0] === 0 ? empty : rangeEnd;
