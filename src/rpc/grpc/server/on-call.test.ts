@@ -119,7 +119,7 @@ describe("onCall", () => {
 
   it("fails a unary call whose interceptor neither calls next nor returns a response", async () => {
     const client = await open([async () => undefined]);
-    await expect(client.one("a")).rejects.toThrow("an interceptor of One gave no reply");
+    await expect(client.one("a")).rejects.toThrow("an interceptor of One produced no response");
   });
 
   it("applies backpressure to the handler, and reports a cancelled stream to the interceptor", async () => {
